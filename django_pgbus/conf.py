@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import difflib
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, fields
 from functools import cache
 from typing import Any
@@ -27,6 +27,28 @@ ANY_EVENT_QUEUE = EVENT_QUEUE + ANY_QUEUE
 EVERYTHING = f"{ANY_QUEUE}, {ANY_EVENT_QUEUE}"
 
 _FLAGS = dict.fromkeys(("true", "yes", "on", "1"), True) | dict.fromkeys(("false", "no", "off", "0"), False)
+
+
+class _Sections(Mapping[str, Any]):
+    """A read-only dict of dicts. Its repr shows only the keys, because the values can hold credentials."""
+
+    def __init__(self, sections: Mapping[str, Any]) -> None:
+        self._sections = dict(sections)
+
+    def __getitem__(self, key: str) -> Any:
+        return self._sections[key]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._sections)
+
+    def __len__(self) -> int:
+        return len(self._sections)
+
+    def __hash__(self) -> int:
+        return hash(frozenset(self))
+
+    def __repr__(self) -> str:
+        return "{" + ", ".join(f"{key!r}: ..." for key in self) + "}"
 
 
 def _setting(default: Any, text: str, *, unit: str = "", kind: str = "text", low: float | None = None) -> Any:
@@ -135,6 +157,25 @@ class Settings:
         "Dotted paths of the middleware classes that wrap tasks and event handlers, outermost first.",
         kind="paths",
     )
+    ORIGIN: str | None = _setting(
+        None, "This database's unique name among those that share a broker. It is required with BROKERS."
+    )
+    BROKERS: Mapping[str, Any] = _setting(
+        _Sections({}), "The message brokers that connect this database to others, by alias.", kind="sections"
+    )
+    REMOTES: Mapping[str, Any] = _setting(
+        _Sections({}), "The destinations of `remote()` by alias, each with its databases and shards.", kind="sections"
+    )
+    INBOXES: Mapping[str, Any] = _setting(
+        _Sections({}), "The inboxes that read from a broker by alias, each with its allow-lists.", kind="sections"
+    )
+    INBOX_RETENTION: float = _setting(
+        30 * 86400.0,
+        "How long an inbox keeps message ids to recognise duplicates. It must exceed the broker's retention.",
+        unit="s",
+        kind="duration",
+        low=1,
+    )
 
     @property
     def beat_interval(self) -> float:
@@ -179,7 +220,11 @@ def get_settings() -> Settings:
 
 @cache
 def _cached() -> Settings:
-    return _load(getattr(django_settings, "PGBUS", {}) or {})
+    try:
+        return _load(getattr(django_settings, "PGBUS", {}) or {})
+    except (TypeError, ValueError) as error:
+        # Error reports show the locals of each frame, and those of _load() hold passwords and tokens.
+        raise error.with_traceback(None) from None
 
 
 def _load(declared: dict[str, Any]) -> Settings:
@@ -203,6 +248,10 @@ def _read(setting: Any, value: Any) -> Any:
         return value
     if kind == "paths":
         return _paths(value)
+    if kind == "sections":
+        if not isinstance(value, Mapping):
+            raise TypeError(f"must be a dict, not {type(value).__name__}.")
+        return _Sections(value)
     if kind == "flag":
         if not isinstance(value, bool):
             raise TypeError(f"must be True or False, not {short_repr(value)}.")

@@ -63,6 +63,14 @@ class ConsumeRefused(PgbusError):
     """A stream cannot be consumed because the connection is to a standby server or is inside a transaction."""
 
 
+class BrokerUnavailable(PgbusError):
+    """The message broker cannot be used at the moment. `reason` says why, and never includes a credential."""
+
+    def __init__(self, reason: str = "") -> None:
+        super().__init__(reason)
+        self.reason = reason
+
+
 class InvalidSchedule(PgbusError, ValueError):
     """A schedule's definition is invalid. `field` names the invalid argument, if there is one."""
 

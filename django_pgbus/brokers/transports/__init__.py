@@ -1,0 +1,60 @@
+"""Transports send messages to a broker and fetch them from it. `base` defines the interface."""
+
+from __future__ import annotations
+
+import atexit
+import os
+
+from django.core.exceptions import ImproperlyConfigured
+from django.utils.module_loading import import_string
+
+from django_pgbus.brokers.config import BrokerConfig, BrokerSubscription, get_broker
+from django_pgbus.brokers.transports.base import BrokerStatus, Incoming, Outgoing, SendResult, Transport
+from django_pgbus.exceptions import BrokerUnavailable
+
+__all__ = [
+    "BrokerStatus",
+    "BrokerSubscription",
+    "BrokerUnavailable",
+    "Incoming",
+    "Outgoing",
+    "SendResult",
+    "Transport",
+    "close_transports",
+    "get_transport",
+    "reset_transports",
+]
+
+# Keyed by the broker's settings, so that a test can change ORIGIN or INBOXES and keep its in-memory broker.
+_transports: dict[BrokerConfig, Transport] = {}
+
+
+def get_transport(alias: str = "default") -> Transport:
+    """Return this process's transport for an entry of `BROKERS`. This does not connect."""
+    config = get_broker(alias)
+    if (transport := _transports.get(config)) is not None:
+        return transport
+    where = f"PGBUS['BROKERS'][{alias!r}]['TRANSPORT']"
+    try:
+        found = import_string(config.transport)
+    except ImportError as error:
+        raise ImproperlyConfigured(f"{where} cannot be imported: {error}") from error
+    if not (isinstance(found, type) and issubclass(found, Transport)):
+        raise ImproperlyConfigured(f"{where} must name a subclass of Transport, got {config.transport!r}.")
+    return _transports.setdefault(config, found(config))
+
+
+def close_transports() -> None:
+    """Close the connections of all transports. They reconnect when they are next used."""
+    for transport in list(_transports.values()):
+        transport.close()
+
+
+def reset_transports() -> None:
+    """Close and discard all transports, and with them the messages of in-memory brokers."""
+    close_transports()
+    _transports.clear()
+
+
+atexit.register(close_transports)
+os.register_at_fork(after_in_child=_transports.clear)  # A child must not use or close its parent's connections.

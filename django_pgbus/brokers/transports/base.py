@@ -1,0 +1,157 @@
+"""The interface between pgbus and a message broker."""
+
+from __future__ import annotations
+
+import re
+from abc import ABC, abstractmethod
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Final, Literal
+
+from django_pgbus.brokers.config import BrokerConfig, BrokerSubscription, subject_problem
+from django_pgbus.reprs import short_repr
+
+ID_HEADER: Final = "Nats-Msg-Id"
+MAX_HEADER_BYTES: Final = 65_535  # JetStream's limit for all headers of a message
+
+_HEADER_NAME: Final = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
+
+
+@dataclass(frozen=True, slots=True)
+class Outgoing:
+    """A message to send. The transport adds `id` to the headers."""
+
+    id: str
+    subject: str
+    body: bytes = field(repr=False)
+    headers: Mapping[str, str] = field(default_factory=dict, repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class Incoming:
+    """A message that was fetched and must be acknowledged."""
+
+    id: str | None  # None if the producer gave it no id
+    subject: str
+    body: bytes = field(repr=False)
+    headers: Mapping[str, str] = field(default_factory=dict, repr=False)  # without the id
+    broker_id: str = ""  # the same in every delivery, and not reused if the broker's stream is recreated
+    receipt: Any = field(default=None, repr=False)  # what the transport needs to acknowledge the message
+
+
+@dataclass(frozen=True, slots=True)
+class SendResult:
+    """What became of a sent message. "rejected" means that sending the same message again cannot succeed."""
+
+    state: Literal["stored", "duplicate", "rejected"]
+    reason: str = ""
+
+
+STORED: Final = SendResult("stored")
+DUPLICATE: Final = SendResult("duplicate")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BrokerStatus:
+    """The state of the broker's stream and, optionally, of one subscription. A limit of None means unlimited."""
+
+    max_age: float | None = None  # seconds
+    max_messages: int | None = None
+    max_bytes: int | None = None
+    max_payload: int | None = None  # bytes in one message, including its headers
+    duplicate_window: float = 0.0  # seconds
+    replicas: int = 1
+    messages: int = 0
+    bytes: int = 0
+    first_sequence: int = 0
+    last_sequence: int = 0
+    first_stored_at: datetime | None = None  # of the oldest message, whatever its subject
+    # The remaining fields are None unless a subscription was given.
+    pending: int | None = None  # messages that have not been delivered yet
+    unacknowledged: int | None = None  # messages that have been delivered but not acknowledged
+    acknowledged_floor: int | None = None  # the subscription needs no message up to this sequence
+    # Messages above the floor that the broker has deleted. This is an upper bound, because their subjects are no longer
+    # known. It returns to 0 when the subscription moves on, so read it before fetching.
+    dropped_unread: int | None = None
+
+
+class Transport(ABC):
+    """
+    A connection to one broker, shared by all threads of a process.
+
+    Every method is synchronous and thread-safe. If the broker cannot be used, a method raises `BrokerUnavailable` within a
+    bounded time, and the next call tries again. The constructor must not connect.
+    """
+
+    def __init__(self, config: BrokerConfig) -> None:
+        self.config = config
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.config.alias!r}>"
+
+    @abstractmethod
+    def send(self, messages: Sequence[Outgoing]) -> list[SendResult]:
+        """
+        Send the messages in order, and return one result for each once the broker has stored it.
+
+        A subject that no stream takes raises `BrokerUnavailable`. Some messages may have been stored before that error.
+        """
+
+    @abstractmethod
+    def fetch(self, subscription: BrokerSubscription, limit: int, timeout: float) -> list[Incoming]:
+        """
+        Return up to `limit` messages, waiting up to `timeout` seconds for the first. Create a missing subscription.
+
+        The broker delivers each message again, every `ACK_WAIT` seconds, until it is acknowledged.
+        """
+
+    @abstractmethod
+    def acknowledge(self, messages: Sequence[Incoming]) -> None:
+        """Tell the broker not to deliver these messages again. An acknowledgement can be lost."""
+
+    @abstractmethod
+    def status(self, subscription: BrokerSubscription | None = None) -> BrokerStatus:
+        """Return the state of the broker's stream, and of the subscription if one is given."""
+
+    def close(self) -> None:  # noqa: B027
+        """Release connections and threads. A later call opens them again."""
+
+
+def encode_headers(message: Outgoing) -> bytes:
+    """Return the message's headers in the NATS wire format. Raise ValueError if they or the subject are invalid."""
+    if problem := subject_problem(message.subject):
+        raise ValueError(problem)
+    if not message.id:
+        raise ValueError("A message must have an id.")
+    block = f"NATS/1.0\r\n{_header_line(ID_HEADER, message.id)}"
+    for name, value in message.headers.items():
+        # Headers that start with "Nats-" are commands. Nats-Rollup, for example, deletes earlier messages.
+        if not isinstance(name, str) or not _HEADER_NAME.fullmatch(name) or name.lower().startswith("nats-"):
+            raise ValueError(
+                f"A header name must be an HTTP token that does not start with 'Nats-': {short_repr(name)}."
+            )
+        block += _header_line(name, value)
+    encoded = f"{block}\r\n".encode()
+    if len(encoded) > MAX_HEADER_BYTES:
+        raise ValueError(f"The headers have {len(encoded):,} bytes, but the limit is {MAX_HEADER_BYTES:,}.")
+    return encoded
+
+
+def _header_line(name: str, value: object) -> str:
+    if not isinstance(value, str) or not value.replace("\t", " ").isprintable():
+        raise ValueError(f"The header {short_repr(name)} must be a string without line breaks or control characters.")
+    return f"{name}: {value}\r\n"
+
+
+def rejection(message: Outgoing, max_payload: int) -> SendResult | None:
+    """Return the result for a message that is invalid or too large, or None if it can be sent."""
+    try:
+        size = len(encode_headers(message)) + len(message.body)
+    except ValueError as error:
+        return SendResult("rejected", str(error))
+    if size > max_payload:
+        return SendResult(
+            "rejected", f"The message has {size:,} bytes with its headers, but the broker's limit is {max_payload:,}."
+        )
+    return None

@@ -1,0 +1,207 @@
+"""A broker in this process's memory, for tests."""
+
+from __future__ import annotations
+
+import threading
+import time
+import uuid
+from collections import deque
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime, timedelta
+from typing import NamedTuple
+
+from django_pgbus.brokers.config import BrokerConfig, BrokerSubscription
+from django_pgbus.brokers.transports.base import (
+    DUPLICATE,
+    STORED,
+    BrokerStatus,
+    Incoming,
+    Outgoing,
+    SendResult,
+    Transport,
+    rejection,
+)
+from django_pgbus.exceptions import BrokerUnavailable
+
+
+class _StoredMessage(NamedTuple):
+    sequence: int
+    stored_at: float
+    message: Incoming
+
+
+@dataclass(slots=True)
+class _ReadPosition:
+    delivered: int  # the highest sequence that has been delivered or skipped
+    due: dict[int, float] = field(default_factory=dict)  # when each unacknowledged sequence is delivered again
+
+
+class MemoryTransport(Transport):
+    """
+    Behaves like one JetStream stream, with deduplication, redelivery, retention and a size limit.
+
+    Tests can set `max_payload` and `duplicate_window`, and set `unavailable` to a reason to start an outage.
+    """
+
+    def __init__(self, config: BrokerConfig) -> None:
+        super().__init__(config)
+        self.max_payload = 1 << 20
+        self.duplicate_window = 120.0
+        self.unavailable: str | None = None
+        self._changed = threading.Condition()
+        self._stored: deque[_StoredMessage] = deque()
+        self._last_sequence = 0
+        self._seen: dict[str, float] = {}
+        self._positions: dict[str, _ReadPosition] = {}
+        self._clock_offset = 0.0
+        self._instance = uuid.uuid4().hex
+
+    @property
+    def messages(self) -> list[Incoming]:
+        """All stored messages, including the acknowledged ones."""
+        with self._changed:
+            self._expire()
+            return [stored.message for stored in self._stored]
+
+    def inject(
+        self, subject: str, body: bytes, *, id: str | None = None, headers: Mapping[str, str] | None = None
+    ) -> None:
+        """Store a message without validation or deduplication, as if another producer had sent it."""
+        with self._changed:
+            self._last_sequence += 1
+            message = Incoming(id, subject, body, dict(headers or {}), f"{self._instance}:{self._last_sequence}")
+            self._stored.append(_StoredMessage(self._last_sequence, self._now(), message))
+            self._changed.notify_all()
+
+    def advance(self, seconds: float) -> None:
+        """Move the broker's clock forward, to pass the duplicate window, `ACK_WAIT` or `MAX_AGE`."""
+        with self._changed:
+            self._clock_offset += seconds
+            self._changed.notify_all()
+
+    def redeliver(self) -> None:
+        """Make every unacknowledged message available again now."""
+        with self._changed:
+            for position in self._positions.values():
+                position.due = dict.fromkeys(position.due, self._now())
+            self._changed.notify_all()
+
+    @contextmanager
+    def outage(self, reason: str = "The broker is down (simulated outage).") -> Iterator[None]:
+        """Make every call raise `BrokerUnavailable` inside the block."""
+        before, self.unavailable = self.unavailable, reason
+        try:
+            yield
+        finally:
+            self.unavailable = before
+
+    def send(self, messages: Sequence[Outgoing]) -> list[SendResult]:
+        """Store the messages that are valid and new."""
+        with self._changed:
+            self._check_available()
+            return [rejection(message, self.max_payload) or self._store(message) for message in messages]
+
+    def fetch(self, subscription: BrokerSubscription, limit: int, timeout: float) -> list[Incoming]:
+        """Return messages that are new or due for redelivery."""
+        deadline = time.monotonic() + timeout
+        with self._changed:
+            while True:
+                self._check_available()
+                found = self._deliver(subscription, limit)
+                remaining = deadline - time.monotonic()
+                if found or remaining <= 0:
+                    return found
+                self._changed.wait(min(remaining, 0.05))  # Nothing notifies when ACK_WAIT passes.
+
+    def acknowledge(self, messages: Sequence[Incoming]) -> None:
+        """Stop redelivering the messages."""
+        with self._changed:
+            self._check_available()
+            for message in messages:
+                name, sequence = message.receipt
+                self._positions[name].due.pop(sequence, None)
+
+    def status(self, subscription: BrokerSubscription | None = None) -> BrokerStatus:
+        """Return the state of the stream and the subscription."""
+        with self._changed:
+            self._check_available()
+            self._expire()
+            age = timedelta(seconds=self._now() - self._stored[0].stored_at) if self._stored else None
+            status = BrokerStatus(
+                max_age=self.config.max_age or None,
+                max_payload=self.max_payload,
+                duplicate_window=self.duplicate_window,
+                replicas=self.config.replicas,
+                messages=len(self._stored),
+                bytes=sum(len(stored.message.body) for stored in self._stored),
+                first_sequence=self._dropped() + 1 if self._last_sequence else 0,
+                last_sequence=self._last_sequence,
+                first_stored_at=None if age is None else datetime.now(UTC) - age,
+            )
+            if subscription is None:
+                return status
+            position = self._position(subscription)
+            floor = min(position.due) - 1 if position.due else position.delivered
+            return replace(
+                status,
+                pending=sum(
+                    stored.sequence > position.delivered and _matches(subscription.subject, stored.message.subject)
+                    for stored in self._stored
+                ),
+                unacknowledged=len(position.due),
+                acknowledged_floor=floor,
+                dropped_unread=max(0, self._dropped() - floor),
+            )
+
+    def _now(self) -> float:
+        return time.monotonic() + self._clock_offset
+
+    def _dropped(self) -> int:
+        """Return the highest sequence that has expired."""
+        return self._last_sequence - len(self._stored)
+
+    def _check_available(self) -> None:
+        if self.unavailable is not None:
+            raise BrokerUnavailable(self.unavailable)
+
+    def _expire(self) -> None:
+        while self.config.max_age and self._stored and self._now() - self._stored[0].stored_at >= self.config.max_age:
+            self._stored.popleft()
+
+    def _position(self, subscription: BrokerSubscription) -> _ReadPosition:
+        return self._positions.setdefault(subscription.name, _ReadPosition(self._dropped()))
+
+    def _store(self, message: Outgoing) -> SendResult:
+        if not message.subject.startswith(f"{self.config.prefix}."):
+            raise BrokerUnavailable(f"No stream takes the subject {message.subject!r}.")
+        if message.id in self._seen and self._now() - self._seen[message.id] < self.duplicate_window:
+            return DUPLICATE
+        self._seen[message.id] = self._now()
+        self.inject(message.subject, message.body, id=message.id, headers=message.headers)
+        return STORED
+
+    def _deliver(self, subscription: BrokerSubscription, limit: int) -> list[Incoming]:
+        self._expire()
+        position, now, dropped = self._position(subscription), self._now(), self._dropped()
+        position.due = {sequence: due for sequence, due in position.due.items() if sequence > dropped}
+        position.delivered = max(position.delivered, dropped)
+        sequences = [sequence for sequence, due in position.due.items() if due <= now][:limit]
+        while len(sequences) < limit and position.delivered < self._last_sequence:
+            position.delivered += 1
+            if _matches(subscription.subject, self._stored[position.delivered - dropped - 1].message.subject):
+                sequences.append(position.delivered)
+        position.due.update(dict.fromkeys(sequences, now + self.config.ack_wait))
+        return [
+            replace(self._stored[sequence - dropped - 1].message, receipt=(subscription.name, sequence))
+            for sequence in sequences
+        ]
+
+
+def _matches(pattern: str, subject: str) -> bool:
+    """Return whether a subject matches a pattern, in which `*` is one name and a final `>` is one or more."""
+    wanted, names = pattern.split("."), subject.split(".")
+    if wanted[-1] == ">":
+        wanted[-1:] = ["*"] * max(1, len(names) - len(wanted) + 1)
+    return len(wanted) == len(names) and all(want in ("*", name) for want, name in zip(wanted, names, strict=True))
