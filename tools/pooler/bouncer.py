@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
+import signal
 import socket
 import subprocess
 import tempfile
@@ -122,6 +123,14 @@ class Bouncer:
             cursor_factory=psycopg.ClientCursor,
         ) as console:
             return console.execute(f"SHOW {what}".encode()).fetchall()
+
+    def repoint(self, server: dict[str, Any]) -> None:
+        """Switch to another server without closing client connections, as a deployment does after a failover."""
+        config = self._folder / "config"
+        lines = config.read_text().splitlines()
+        lines[lines.index("[databases]") + 1] = f"* = host={server['HOST']} port={server['PORT']}"
+        config.write_text("\n".join(lines) + "\n")
+        self._process.send_signal(signal.SIGHUP)
 
     def stop(self) -> None:
         """End it."""
