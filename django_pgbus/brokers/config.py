@@ -80,6 +80,13 @@ class BrokerSubscription:
     name: str
     subject: str
 
+    def takes(self, subject: str) -> bool:
+        """Return whether a subject matches. In the pattern, `*` is one name and a final `>` is one or more."""
+        wanted, names = self.subject.split("."), subject.split(".")
+        if wanted[-1] == ">":
+            wanted[-1:] = ["*"] * max(1, len(names) - len(wanted) + 1)
+        return len(wanted) == len(names) and all(want in ("*", name) for want, name in zip(wanted, names, strict=True))
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InboxConfig:

@@ -8,7 +8,7 @@ entries in a stream is an estimate. Each function runs a fixed number of queries
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
@@ -58,14 +58,20 @@ def alarms() -> Alarms:
 
 def overview(limit: int = MAX_STREAMS, text: str = "") -> list[StreamState]:
     """Return the first `limit` streams whose names contain `text`, ordered by name, with up to 20 groups each."""
-    rows = stats_sql.STREAMS.rows(text=text.lower(), id=None, most=limit, partitions=MAX_PARTITIONS)
+    rows = stats_sql.STREAMS.rows(text=text.lower(), id=None, names=None, most=limit, partitions=MAX_PARTITIONS)
     return _streams(rows, OVERVIEW_GROUPS_PER_STREAM, OVERVIEW_COUNT_LIMIT)
 
 
 def stream(id: int, group: str | None = None) -> StreamState | None:
     """Return one stream with its groups, or with only the named group. Return None if the stream does not exist."""
-    rows = stats_sql.STREAMS.rows(text="", id=id, most=1, partitions=MAX_PARTITIONS)
+    rows = stats_sql.STREAMS.rows(text="", id=id, names=None, most=1, partitions=MAX_PARTITIONS)
     return next(iter(_streams(rows, MAX_GROUPS, MAX_COUNT, group)), None)
+
+
+def with_names(names: Collection[str]) -> list[StreamState]:
+    """Return those of the named streams that exist, with their groups."""
+    rows = stats_sql.STREAMS.rows(text="", id=None, names=list(names), most=len(names), partitions=MAX_PARTITIONS)
+    return _streams(rows, MAX_GROUPS, OVERVIEW_COUNT_LIMIT)
 
 
 def named(name: str) -> StreamState | None:

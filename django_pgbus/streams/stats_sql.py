@@ -25,6 +25,7 @@ STREAMS = Statement(
         FROM pgbus_streams AS known
         WHERE strpos(lower(known.name), %(text)s::text) > 0
           AND (%(id)s::bigint IS NULL OR known.id = %(id)s::bigint)
+          AND (%(names)s::text[] IS NULL OR known.name = ANY(%(names)s::text[]))
         ORDER BY known.name
         LIMIT %(most)s::int
     ) AS stream

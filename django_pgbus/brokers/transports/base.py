@@ -61,6 +61,8 @@ class BrokerStatus:
     max_bytes: int | None = None
     max_payload: int | None = None  # bytes in one message, including its headers
     duplicate_window: float = 0.0  # seconds
+    discards_old: bool = True  # At a size limit, the stream deletes old messages instead of refusing new ones.
+    needs_subscription: bool = False  # The stream deletes a message at once if no subscription takes it.
     replicas: int = 1
     messages: int = 0
     bytes: int = 0
@@ -113,6 +115,10 @@ class Transport(ABC):
     @abstractmethod
     def status(self, subscription: BrokerSubscription | None = None) -> BrokerStatus:
         """Return the state of the broker's stream, and of the subscription if one is given."""
+
+    def subscriptions(self) -> list[BrokerSubscription] | None:
+        """Return the existing subscriptions, or None if there is no stream yet. Create nothing. Only the doctor asks."""
+        raise NotImplementedError
 
     def close(self) -> None:  # noqa: B027
         """Release connections and threads. A later call opens them again."""

@@ -34,6 +34,7 @@ class _StoredMessage(NamedTuple):
 
 @dataclass(slots=True)
 class _ReadPosition:
+    subscription: BrokerSubscription
     delivered: int  # the highest sequence that has been delivered or skipped
     due: dict[int, float] = field(default_factory=dict)  # when each unacknowledged sequence is delivered again
 
@@ -147,13 +148,19 @@ class MemoryTransport(Transport):
             return replace(
                 status,
                 pending=sum(
-                    stored.sequence > position.delivered and _matches(subscription.subject, stored.message.subject)
+                    stored.sequence > position.delivered and subscription.takes(stored.message.subject)
                     for stored in self._stored
                 ),
                 unacknowledged=len(position.due),
                 acknowledged_floor=floor,
                 dropped_unread=max(0, self._dropped() - floor),
             )
+
+    def subscriptions(self) -> list[BrokerSubscription]:
+        """Return the subscriptions that have been used."""
+        with self._changed:
+            self._check_available()
+            return [position.subscription for position in self._positions.values()]
 
     def _now(self) -> float:
         return time.monotonic() + self._clock_offset
@@ -171,7 +178,7 @@ class MemoryTransport(Transport):
             self._stored.popleft()
 
     def _position(self, subscription: BrokerSubscription) -> _ReadPosition:
-        return self._positions.setdefault(subscription.name, _ReadPosition(self._dropped()))
+        return self._positions.setdefault(subscription.name, _ReadPosition(subscription, self._dropped()))
 
     def _store(self, message: Outgoing) -> SendResult:
         if not message.subject.startswith(f"{self.config.prefix}."):
@@ -190,18 +197,10 @@ class MemoryTransport(Transport):
         sequences = [sequence for sequence, due in position.due.items() if due <= now][:limit]
         while len(sequences) < limit and position.delivered < self._last_sequence:
             position.delivered += 1
-            if _matches(subscription.subject, self._stored[position.delivered - dropped - 1].message.subject):
+            if subscription.takes(self._stored[position.delivered - dropped - 1].message.subject):
                 sequences.append(position.delivered)
         position.due.update(dict.fromkeys(sequences, now + self.config.ack_wait))
         return [
             replace(self._stored[sequence - dropped - 1].message, receipt=(subscription.name, sequence))
             for sequence in sequences
         ]
-
-
-def _matches(pattern: str, subject: str) -> bool:
-    """Return whether a subject matches a pattern, in which `*` is one name and a final `>` is one or more."""
-    wanted, names = pattern.split("."), subject.split(".")
-    if wanted[-1] == ">":
-        wanted[-1:] = ["*"] * max(1, len(names) - len(wanted) + 1)
-    return len(wanted) == len(names) and all(want in ("*", name) for want, name in zip(wanted, names, strict=True))
