@@ -27,7 +27,7 @@ NAME: Final = re.compile(r"[a-z0-9_-]{1,63}")
 
 _FILES: Final = ("CREDENTIALS_FILE", "TLS_CA", "TLS_CERT", "TLS_KEY")
 _BROKER_KEYS: Final = (
-    *("SERVERS", "STREAM", "PREFIX", "REPLICAS", "MAX_AGE", "TIMEOUT", "ACK_WAIT", "TRANSPORT"),
+    *("SERVERS", "STREAM", "PREFIX", "REPLICAS", "MAX_AGE", "TIMEOUT", "ACK_WAIT", "TRANSPORT", "USE_IN_TESTS"),
     *("USER", "PASSWORD", "TOKEN", *_FILES),
 )
 
@@ -45,6 +45,7 @@ class BrokerConfig:
     timeout: float = 5.0  # how long a call waits for the broker
     ack_wait: float = 30.0  # how long the broker waits for an acknowledgement before it delivers a message again
     transport: str = NATS_TRANSPORT
+    use_in_tests: bool = False
     user: str | None = field(default=None, repr=False)
     password: str | None = field(default=None, repr=False)
     token: str | None = field(default=None, repr=False)
@@ -215,6 +216,12 @@ class _Section:
             raise self.error(key, "must be a list of non-empty strings, or a comma-separated string.")
         return tuple(dict.fromkeys(value))
 
+    def flag(self, key: str) -> bool:
+        value = self.values.get(key, False)
+        if not isinstance(value, bool):
+            raise self.error(key, f"must be True or False, got {short_repr(value)}.")
+        return value
+
     def count(self, key: str, default: int, high: int) -> int:
         value = self.values.get(key, default)
         if isinstance(value, str) and re.fullmatch(r"[0-9]{1,9}", value):
@@ -251,6 +258,7 @@ def _broker(alias: str, values: object) -> BrokerConfig:
         timeout=section.seconds("TIMEOUT", default.timeout, 0.1, 300),
         ack_wait=section.seconds("ACK_WAIT", default.ack_wait, 0.1, 3600),
         transport=section.string("TRANSPORT") or default.transport,
+        use_in_tests=section.flag("USE_IN_TESTS"),
         **{key.lower(): section.string(key) for key in ("USER", "PASSWORD", "TOKEN", *_FILES)},
     )
     for number, server in enumerate(config.servers, 1):

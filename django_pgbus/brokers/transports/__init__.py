@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import atexit
 import os
+import sys
 
 from django.core.exceptions import ImproperlyConfigured
 from django.utils.module_loading import import_string
 
 from django_pgbus.brokers.config import BrokerConfig, BrokerSubscription, get_broker
 from django_pgbus.brokers.transports.base import BrokerStatus, Incoming, Outgoing, SendResult, Transport
+from django_pgbus.brokers.transports.memory import MemoryTransport
 from django_pgbus.exceptions import BrokerUnavailable
 
 __all__ = [
@@ -30,7 +32,12 @@ _transports: dict[BrokerConfig, Transport] = {}
 
 
 def get_transport(alias: str = "default") -> Transport:
-    """Return this process's transport for an entry of `BROKERS`. This does not connect."""
+    """
+    Return this process's transport for an entry of `BROKERS`. This does not connect.
+
+    In tests it is an in-memory transport, unless the entry sets `USE_IN_TESTS`. A test database has the project's real
+    `ORIGIN`, so its inbox would otherwise acknowledge real messages.
+    """
     config = get_broker(alias)
     if (transport := _transports.get(config)) is not None:
         return transport
@@ -41,7 +48,15 @@ def get_transport(alias: str = "default") -> Transport:
         raise ImproperlyConfigured(f"{where} cannot be imported: {error}") from error
     if not (isinstance(found, type) and issubclass(found, Transport)):
         raise ImproperlyConfigured(f"{where} must name a subclass of Transport, got {config.transport!r}.")
+    if not config.use_in_tests and not issubclass(found, MemoryTransport) and _is_under_test():
+        found = MemoryTransport
     return _transports.setdefault(config, found(config))
+
+
+def _is_under_test() -> bool:
+    """Return whether Django's test environment is set up, or a test started this worker."""
+    state = getattr(sys.modules.get("django.test.utils"), "_TestState", None)
+    return hasattr(state, "saved_data") or "PGBUS_DATABASES_UNDER_TEST" in os.environ
 
 
 def close_transports() -> None:

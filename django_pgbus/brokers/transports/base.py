@@ -73,8 +73,8 @@ class BrokerStatus:
     pending: int | None = None  # messages that have not been delivered yet
     unacknowledged: int | None = None  # messages that have been delivered but not acknowledged
     acknowledged_floor: int | None = None  # the subscription needs no message up to this sequence
-    # Messages above the floor that the broker has deleted. This is an upper bound, because their subjects are no longer
-    # known. It returns to 0 when the subscription moves on, so read it before fetching.
+    # Messages that the broker deleted before the subscription reached them. This is an upper bound, because their
+    # subjects are no longer known. It returns to 0 when the subscription moves on, so read it before fetching.
     dropped_unread: int | None = None
 
 

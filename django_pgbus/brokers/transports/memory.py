@@ -153,7 +153,7 @@ class MemoryTransport(Transport):
                 ),
                 unacknowledged=len(position.due),
                 acknowledged_floor=floor,
-                dropped_unread=max(0, self._dropped() - floor),
+                dropped_unread=max(0, self._dropped() - position.delivered),
             )
 
     def subscriptions(self) -> list[BrokerSubscription]:

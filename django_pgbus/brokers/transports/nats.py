@@ -1,0 +1,186 @@
+"""
+The transport for NATS JetStream.
+
+nats-py is asynchronous, so each transport runs an event loop in a thread of its own. Callers wait for that loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import concurrent.futures
+import contextvars
+import random
+import threading
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from typing import Final, TypeVar
+
+from django_pgbus.brokers.config import BrokerConfig, BrokerSubscription
+from django_pgbus.brokers.transports import jetstream
+from django_pgbus.brokers.transports.base import BrokerStatus, Incoming, Outgoing, SendResult, Transport
+from django_pgbus.brokers.transports.nats_connection import CLOSE_SECONDS, NatsConnection, NoResponders, describe
+from django_pgbus.exceptions import BrokerUnavailable
+from django_pgbus.tasks.execution.scope import outside_job
+
+T = TypeVar("T")
+
+# A larger send is split, so that the write buffer stays small and TIMEOUT applies to a bounded amount of work.
+MAX_CHUNK_MESSAGES: Final = 1000
+MAX_CHUNK_BYTES: Final = 4 << 20
+
+
+class NatsTransport(Transport):
+    """Connects on first use, and again after any failure, trying each of `SERVERS` in turn."""
+
+    def __init__(self, config: BrokerConfig) -> None:
+        super().__init__(config)
+        self._lock = threading.Lock()
+        self._thread: _LoopThread | None = None
+
+    def send(self, messages: Sequence[Outgoing]) -> list[SendResult]:
+        """Publish the messages, and wait until the stream has stored them."""
+        return [result for chunk in _chunks(messages) for result in self._call(jetstream.send, chunk)]
+
+    def fetch(self, subscription: BrokerSubscription, limit: int, timeout: float) -> list[Incoming]:
+        """Pull messages from the subscription's durable consumer."""
+        if limit < 1:
+            return []
+        # The extra time lets the pull request time out first, and return the messages that it has received.
+        return self._call(jetstream.fetch, subscription, limit, timeout, extra_seconds=timeout + 1)
+
+    def acknowledge(self, messages: Sequence[Incoming]) -> None:
+        """Acknowledge the messages, and wait for the server's confirmation."""
+        if messages:
+            self._call(jetstream.acknowledge, messages)
+
+    def status(self, subscription: BrokerSubscription | None = None) -> BrokerStatus:
+        """Ask the server for the state of the stream and the consumer. Create them if they are missing."""
+        return self._call(jetstream.status, subscription)
+
+    def close(self) -> None:
+        """Close the connection and end the thread. Calls in progress raise `BrokerUnavailable`."""
+        with self._lock:
+            thread, self._thread = self._thread, None
+        if thread is not None:
+            thread.stop()
+
+    def _call(self, operation: Callable[..., Awaitable[T]], *args: object, extra_seconds: float = 0) -> T:
+        seconds = 2 * self.config.timeout + extra_seconds  # one TIMEOUT to connect, and one for the answer
+        with self._lock:
+            if self._thread is None:
+                self._thread = outside_job(lambda: _LoopThread(self.config))
+            call = self._thread.call(lambda connection: operation(connection, *args), extra_seconds)
+            # An empty context keeps the caller's job and trace out of the connection's long-lived tasks.
+            future = contextvars.Context().run(asyncio.run_coroutine_threadsafe, call, self._thread.loop)
+        try:
+            result = future.result(seconds + 2 * CLOSE_SECONDS)
+        except concurrent.futures.CancelledError:
+            result = BrokerUnavailable("The transport was closed.")
+        except TimeoutError:
+            result = BrokerUnavailable(f"No answer within {seconds:g} s.")
+        finally:
+            future.cancel()
+        if isinstance(result, BrokerUnavailable):
+            # This exception has no cause or context, since the locals of nats-py's frames hold credentials.
+            raise BrokerUnavailable(f"Broker {self.config.alias!r}: {_without_secrets(result.reason, self.config)}")
+        return result
+
+
+class _LoopThread:
+    """An event loop in a thread, and its current connection."""
+
+    def __init__(self, config: BrokerConfig) -> None:
+        self.config = config
+        self.loop = asyncio.new_event_loop()
+        # Every failure reaches a caller. asyncio's own log record would add a traceback through nats-py.
+        self.loop.set_exception_handler(lambda loop, context: None)
+        self._servers = random.sample(config.servers, len(config.servers))  # Spread the processes over the servers.
+        self._connection: NatsConnection | None = None
+        self._connecting: asyncio.Task[NatsConnection] | None = None
+        self._stopping = asyncio.Event()
+        self._thread = threading.Thread(target=self._run, name=f"pgbus-broker-{config.alias}", daemon=True)
+        self._thread.start()
+
+    def stop(self) -> None:
+        self.loop.call_soon_threadsafe(self._stopping.set)
+        self._thread.join(5 * CLOSE_SECONDS)
+
+    def _run(self) -> None:
+        with asyncio.Runner(loop_factory=lambda: self.loop) as runner:  # It cancels the remaining calls when it ends.
+            runner.run(self._serve())
+
+    async def _serve(self) -> None:
+        await self._stopping.wait()
+        if self._connecting is not None:
+            self._connecting.cancel()
+        if self._connection is not None:
+            await self._connection.close()
+
+    async def call(
+        self, operation: Callable[[NatsConnection], Awaitable[T]], extra_seconds: float
+    ) -> T | BrokerUnavailable:
+        """Run an operation on the current connection. A failure is returned, not raised."""
+        try:
+            connection = await self._connected()
+        except Exception as error:
+            return BrokerUnavailable(describe(error))
+        connection.calls += 1
+        seconds = self.config.timeout + extra_seconds
+        try:
+            async with asyncio.timeout(seconds):
+                try:
+                    return await operation(connection)
+                except NoResponders:  # The stream or consumer may have been deleted. If so, create it again.
+                    connection.prepared.clear()
+                    return await operation(connection)
+        except Exception as error:
+            # This server may be cut off from the rest of its cluster, so the next call tries another.
+            if self._connection is connection:
+                self._connection = None
+            if not isinstance(error, TimeoutError):
+                return BrokerUnavailable(describe(error))
+            cause = describe(connection.last_error) if connection.last_error else "the cluster may have lost its quorum"
+            return BrokerUnavailable(f"No answer within {self.config.timeout:g} s ({cause}).")
+        finally:
+            connection.calls -= 1
+            if connection is not self._connection and not connection.calls:
+                await connection.close()
+
+    async def _connected(self) -> NatsConnection:
+        if self._connection is not None and self._connection.client.is_connected:
+            return self._connection
+        if self._connecting is None or self._connecting.done():  # Concurrent calls share one attempt.
+            self._connecting = asyncio.create_task(self._connect())
+        return await asyncio.shield(self._connecting)
+
+    async def _connect(self) -> NatsConnection:
+        lost, self._connection = self._connection, None
+        if lost is not None:
+            await lost.close()
+        failures = []
+        for _ in range(len(self._servers)):
+            server = self._servers.pop(0)
+            self._servers.append(server)
+            connection = NatsConnection(self.config)
+            try:
+                await connection.open(server, self.config.timeout / len(self._servers))
+            except BrokerUnavailable as error:
+                failures.append(f"{server} ({error.reason})")
+            else:
+                self._connection = connection
+                return connection
+        raise BrokerUnavailable(f"Cannot connect to {', '.join(sorted(failures))}.")
+
+
+def _chunks(messages: Sequence[Outgoing]) -> Iterator[Sequence[Outgoing]]:
+    start = size = 0
+    for end, message in enumerate(messages, 1):
+        size += len(message.body)
+        if end - start >= MAX_CHUNK_MESSAGES or size >= MAX_CHUNK_BYTES or end == len(messages):
+            yield messages[start:end]
+            start, size = end, 0
+
+
+def _without_secrets(text: str, config: BrokerConfig) -> str:
+    for secret in filter(None, (config.password, config.token)):
+        text = text.replace(secret, "********")
+    return text

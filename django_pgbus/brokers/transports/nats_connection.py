@@ -1,0 +1,184 @@
+"""
+One connection to a NATS server. Everything here runs in the transport's event loop.
+
+nats-py's own reconnection is turned off, because it buffers messages during an outage and sends them after the caller
+has been told that they failed. The transport opens a new connection instead.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import ssl
+from collections.abc import AsyncIterator, Callable
+from typing import Any, Final
+
+from django_pgbus.brokers.config import BrokerConfig
+from django_pgbus.exceptions import BrokerUnavailable
+
+try:
+    from nats.aio.client import Client
+    from nats.aio.msg import Msg
+except ImportError as error:
+    raise ImportError('The NATS transport requires nats-py: pip install "django-pgbus[nats]".') from error
+
+CLOSE_SECONDS: Final = 1.0
+
+
+class NoResponders(BrokerUnavailable):
+    """Nothing listens on a subject: its stream or consumer is missing, or has no leader."""
+
+
+class _TolerantClient(Client):
+    """
+    Delivers messages whose subject or headers are malformed.
+
+    The server stores such messages, but they end nats-py's read loop, so one of them would block an inbox forever.
+    """
+
+    async def _process_headers(self, headers: bytes) -> dict[str, str] | None:
+        try:
+            return await super()._process_headers(headers)
+        except (IndexError, ValueError):
+            return None
+
+    def _build_message(self, sid: int, subject: bytes, *args: Any) -> Any:
+        if not subject.isascii():
+            subject = subject.decode(errors="replace").encode()
+        return super()._build_message(sid, subject, *args)
+
+
+class NatsConnection:
+    """A nats-py client, and the calls that are waiting for its replies."""
+
+    def __init__(self, config: BrokerConfig) -> None:
+        self.config = config
+        self.client: Client = _TolerantClient()
+        self.calls = 0  # the transport's calls that are using this connection
+        self.prepared: set[object] = set()  # the stream and consumers that are known to exist
+        self.last_error: BaseException | None = None
+        self._waiting: set[asyncio.Event] = set()
+
+    async def open(self, server: str, seconds: float) -> None:
+        """Connect and authenticate."""
+        config = self.config
+        try:
+            async with asyncio.timeout(seconds):
+                await self.client.connect(
+                    [server],
+                    name="django-pgbus",
+                    user=config.user,
+                    password=config.password,
+                    token=config.token,
+                    user_credentials=config.credentials_file,
+                    tls=_tls_context(config),
+                    allow_reconnect=False,
+                    max_reconnect_attempts=1,  # With 0, nats-py would try forever.
+                    reconnect_time_wait=0,
+                    connect_timeout=int(seconds) + 1,
+                    pending_size=0,  # The transport limits what it sends. A forced flush would ignore its timeout.
+                    error_cb=self._on_error,  # The default callback logs a traceback, whose locals hold credentials.
+                    closed_cb=self._on_closed,
+                )
+        except BaseException as error:
+            cause = self.last_error or error  # The error itself may only say that no server is available.
+            await self.close()
+            if isinstance(error, Exception):
+                raise BrokerUnavailable(describe(cause)) from None
+            raise
+
+    async def close(self) -> None:
+        """Close the socket without waiting for a server that has stopped reading."""
+        writer = getattr(self.client._transport, "_io_writer", None)
+        try:
+            with contextlib.suppress(Exception):
+                if writer is not None:
+                    writer.transport.abort()
+                async with asyncio.timeout(CLOSE_SECONDS):
+                    await self.client.close()
+        finally:
+            await self._on_closed()
+
+    @contextlib.asynccontextmanager
+    async def replies(self, subject: str, is_last: Callable[[Msg], bool]) -> AsyncIterator[None]:
+        """Pass each message on `subject` to `is_last`. Leaving the block waits until that has returned True."""
+        done, complete = asyncio.Event(), False
+
+        async def receive(message: Msg) -> None:
+            nonlocal complete
+            if not complete and is_last(message):
+                complete = True
+                done.set()
+
+        subscription = await self.client.subscribe(subject, cb=receive)
+        self._waiting.add(done)
+        try:
+            yield
+            if not self.client.is_closed:
+                await done.wait()
+        finally:
+            self._waiting.discard(done)
+            with contextlib.suppress(Exception):
+                await subscription.unsubscribe()
+        if not complete:
+            cause = self.client.last_error
+            raise BrokerUnavailable(f"The connection was lost{f' ({describe(cause)})' if cause else ''}.")
+
+    async def request(self, subject: str, body: bytes = b"") -> Msg:
+        """Publish a message and return its reply."""
+        inbox, received = self.client.new_inbox(), []
+
+        def receive(message: Msg) -> bool:
+            received.append(message)
+            return True
+
+        async with self.replies(inbox, receive):
+            await self.client.publish(subject, body, reply=inbox)
+        if status_of(received[0]) == "503":
+            raise NoResponders("JetStream did not respond. It is disabled, or has no leader.")
+        return received[0]
+
+    async def api(self, call: str, body: dict[str, Any] | None = None, *, missing: int | None = None) -> dict[str, Any]:
+        """Call the JetStream API. Return an empty dict if it answers with the error code `missing`."""
+        reply = await self.request(f"$JS.API.{call}", json.dumps(body).encode() if body else b"")
+        answer: dict[str, Any] = json.loads(reply.data)
+        if (error := answer.get("error")) is None:
+            return answer
+        if missing is not None and error.get("err_code") == missing:
+            return {}
+        raise BrokerUnavailable(f"JetStream refused {call}: {error.get('description')}.")
+
+    async def _on_error(self, error: Exception) -> None:
+        self.last_error = error
+
+    async def _on_closed(self) -> None:
+        for done in self._waiting:
+            done.set()
+
+
+def status_of(message: Msg) -> str | None:
+    """Return the code of a status message from the server, such as "503"."""
+    return (message.headers or {}).get("Status")
+
+
+def describe(error: BaseException) -> str:
+    """Return a short description of an error."""
+    if isinstance(error, BrokerUnavailable):
+        return error.reason
+    return str(error).removeprefix("nats: ") or (
+        "timed out" if isinstance(error, TimeoutError) else type(error).__name__
+    )
+
+
+def _tls_context(config: BrokerConfig) -> ssl.SSLContext | None:
+    """Return a context if the settings ask for TLS. The files are read for each connection, so they can be renewed."""
+    if not (config.tls_ca or config.tls_cert or any(server.lower().startswith("tls:") for server in config.servers)):
+        return None
+    try:
+        context = ssl.create_default_context(cafile=config.tls_ca)
+        if config.tls_cert:
+            context.load_cert_chain(config.tls_cert, config.tls_key, password="")  # Never prompt for a passphrase.
+    except OSError as error:
+        raise BrokerUnavailable(f"TLS_CA, TLS_CERT or TLS_KEY cannot be loaded: {error}") from None
+    return context

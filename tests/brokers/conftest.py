@@ -1,0 +1,47 @@
+"""Brokers for tests. `memory_broker` and `nats_broker` are entries for `PGBUS["BROKERS"]`."""
+
+from __future__ import annotations
+
+import uuid
+
+import pytest
+
+from django_pgbus.brokers.config import MEMORY_TRANSPORT
+from django_pgbus.brokers.transports import reset_transports
+from tools.brokers.cluster import NatsCluster, NatsServerMissing, find_server
+
+
+@pytest.fixture(autouse=True)
+def _fresh_transports():
+    reset_transports()
+    yield
+    reset_transports()
+
+
+@pytest.fixture(scope="session")
+def nats_installed():
+    try:
+        find_server()
+    except NatsServerMissing as error:
+        pytest.skip(str(error))
+
+
+@pytest.fixture(scope="session")
+def nats_server(nats_installed):
+    """One real server that all tests share. A test that kills a server must start its own."""
+    with NatsCluster() as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def nats_broker(nats_server):
+    """A STREAM and PREFIX of this test's own on the shared server."""
+    name = f"test{uuid.uuid4().hex[:12]}"
+    yield nats_server.broker_settings(STREAM=name, PREFIX=name, TIMEOUT=30)
+    reset_transports()
+    nats_server.request(f"$JS.API.STREAM.DELETE.{name}", timeout=30)
+
+
+@pytest.fixture
+def memory_broker():
+    return {"TRANSPORT": MEMORY_TRANSPORT, "STREAM": "pgbus", "PREFIX": "pgbus"}

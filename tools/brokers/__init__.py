@@ -1,0 +1,1 @@
+"""Message brokers for tests, chaos runs and benchmarks."""
