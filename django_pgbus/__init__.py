@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from django_pgbus import workflows as workflows
+    from django_pgbus.brokers.relays import relay
+    from django_pgbus.brokers.remote import remote
     from django_pgbus.concurrency.policy import Limit
     from django_pgbus.debouncing.policy import Debounce
     from django_pgbus.events.event import Event
@@ -143,6 +145,8 @@ __all__ = [
     "publish",
     "publish_many",
     "recurring",
+    "relay",
+    "remote",
     "report_progress",
     "resume_queue",
     "resume_schedule",
@@ -175,6 +179,8 @@ _MODULE_BY_NAME = {
     "resume_queue": "tasks.control.pausing",
     "Entry": "streams.entry",
     "ConsumeRefused": "exceptions",
+    "relay": "brokers.relays",
+    "remote": "brokers.remote",
     "consume": "streams.consumers",
     "Event": "events.event",
     "apublish": "events.publishing",

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from importlib.util import find_spec
 from typing import Any
 
 import django
 from django.apps import AppConfig
 from django.apps import apps as installed
+from django.core.exceptions import ImproperlyConfigured
 from django.db.models.signals import post_migrate, pre_migrate
 from django.utils.translation import gettext_lazy as _
 
@@ -31,6 +33,7 @@ class PgbusConfig(AppConfig):
         from django_pgbus.worker import fixtures
 
         fixtures.connect()
+        _declare_remote_relays()
         pre_migrate.connect(_before_syncdb, sender=self, dispatch_uid="pgbus.syncdb")
         post_migrate.connect(_after_syncdb, sender=self, dispatch_uid="pgbus.syncdb")
         post_migrate.connect(_advance_sequences, sender=self, dispatch_uid="pgbus.sequences")
@@ -38,6 +41,17 @@ class PgbusConfig(AppConfig):
         post_migrate.connect(_declare_subscriptions, sender=self, dispatch_uid="pgbus.subscriptions")
         post_migrate.connect(_declare_streams, sender=self, dispatch_uid="pgbus.streams")
         post_migrate.connect(_export_test_databases, sender=self, dispatch_uid="pgbus.test_databases")
+
+
+def _declare_remote_relays() -> None:
+    """Declare the streams and relays of remote jobs, so that `migrate` creates the streams and workers run the relays."""
+    from django_pgbus.conf import get_settings
+
+    with suppress(ImproperlyConfigured):  # The system checks report invalid settings.
+        if get_settings().REMOTES:
+            from django_pgbus.brokers.remote import declare
+
+            declare()
 
 
 def _export_test_databases(**kwargs: Any) -> None:

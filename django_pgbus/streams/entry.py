@@ -18,7 +18,7 @@ class Entry:
 
     # Workers create tens of thousands of entries per second, so the timestamp stays an integer until `appended_at` is
     # read (see postgres/timestamps.py).
-    __slots__ = ("_at", "attempt", "payload", "position", "stream")
+    __slots__ = ("_at", "_text", "attempt", "payload", "position", "stream")
 
     def __init__(self, stream: str = "", position: int = 0, payload: Any = None, at: int = 0, attempt: int = 1) -> None:
         self.stream = stream
@@ -26,6 +26,7 @@ class Entry:
         self.payload = payload
         self.attempt = attempt
         self._at = at
+        self._text = ""  # In a handler, the payload as it is stored. Relays send it without encoding it again.
 
     @property
     def appended_at(self) -> datetime:

@@ -112,7 +112,9 @@ async def _await_handler(consumer: Consumer, begin: Callable[[], Awaitable[Any]]
 
 def entry_of(stream: str, row: Row, attempt: int = 1) -> Entry:
     """Build an `Entry` from a database row. Raises InvalidPayload if the payload cannot be decoded."""
-    return Entry(stream, row[0], payload.decode_value(row[2]), row[1], attempt)
+    entry = Entry(stream, row[0], payload.decode_value(row[2]), row[1], attempt)
+    entry._text = row[2]
+    return entry
 
 
 def lost_transaction(error: BaseException, session: Any) -> bool:

@@ -1,0 +1,269 @@
+"""
+Relays: consumer groups that publish a stream's entries to a broker.
+
+    relay("ledger", to="warehouse")
+
+An entry counts as handled once the broker has stored its message. It may be sent more than once, always with the same id.
+An outage makes the whole group wait (`TryLater`). An entry that can never be sent becomes a dead letter at once.
+"""
+
+from __future__ import annotations
+
+import sys
+import threading
+import time
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import nullcontext
+from dataclasses import dataclass
+from typing import Any, Final
+
+from django.core.exceptions import ImproperlyConfigured
+
+from django_pgbus.brokers import envelope
+from django_pgbus.brokers.config import NAME, get_broker, get_config, subject_problem
+from django_pgbus.brokers.transports import get_transport
+from django_pgbus.brokers.transports.base import Outgoing, SendResult
+from django_pgbus.events.topics import check_topic
+from django_pgbus.exceptions import (
+    BrokerUnavailable,
+    GiveUp,
+    InvalidHandler,
+    InvalidStream,
+    TaskSuperseded,
+    TryLater,
+)
+from django_pgbus.postgres import is_connection_loss
+from django_pgbus.reprs import short_repr
+from django_pgbus.streams.consumers import Key, Start, _checked_function, consume, consumers
+from django_pgbus.streams.entry import Entry
+from django_pgbus.streams.stream import Stream, check_stream_name
+from django_pgbus.tasks import tracing
+
+DEFAULT_BATCH_SIZE: Final = 500
+# How long the outcomes of a batch answer for its entries. The calls that ask for them follow immediately.
+OUTCOME_SECONDS: Final = 10.0
+
+PerEntry = str | Callable[[Entry], str]
+# The exception of each entry that cannot be sent, by message id.
+Faults = dict[str, Exception]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Relay:
+    """A declared relay. The relay of remote jobs has neither `to` nor `subject`, because each job names its own."""
+
+    stream: str
+    group: str
+    broker: str
+    to: str | None = None
+    subject: PerEntry | None = None
+    topic: PerEntry | None = None
+    key: Key | None = None
+
+    def message(self, entry: Entry, id: str, subject: str, headers: Mapping[str, str]) -> Outgoing:
+        """Return the message for an entry. `subject` and `headers` apply unless the entry has its own."""
+        if self.topic is None:
+            body = envelope.entry_body(self.stream, entry._text)
+        else:
+            topic = self.topic if isinstance(self.topic, str) else check_topic(self.topic(entry))
+            body = envelope.event_body(topic, entry._text)
+        return Outgoing(id, self.subject(entry) if callable(self.subject) else subject, body, headers)
+
+    def default_subject(self) -> str:
+        """Return the subject of all entries, or "" if each entry has its own."""
+        if self.to is not None:  # Dots separate the names in a subject, and none of those may be empty.
+            return f"{get_broker(self.broker).prefix}.{self.to}.streams.{self.stream.replace('.', '_')}"
+        return self.subject if isinstance(self.subject, str) else ""
+
+
+def relay(
+    stream: str | Stream,
+    *,
+    to: str | None = None,
+    subject: PerEntry | None = None,
+    broker: str = "default",
+    group: str = "relay",
+    topic: PerEntry | None = None,
+    key: Key | None = None,
+    batch_size: int = DEFAULT_BATCH_SIZE,
+    start: Start = "beginning",
+    sensitive: Iterable[str] = (),
+) -> Relay:
+    """
+    Declare a consumer group that publishes a stream to a broker. Call it in a `streams` module of an installed app.
+
+    - `to`: the `ORIGIN` of the receiving database. Its inbox appends each entry to its stream of the same name.
+    - `subject`: instead of `to`, a subject, or a function that returns one for each entry.
+    - `broker`: a key of `PGBUS["BROKERS"]`.
+    - `group`: the group's name. It is part of each message's id, so a renamed relay delivers its entries again.
+    - `topic`: a topic, or a function that returns one for each entry. The receiver then publishes an event.
+    - `key`: a function that returns the key of an entry. Entries with the same key reach the broker in order, because
+      each is sent only after the previous one was stored.
+    - `batch_size`, `start` and `sensitive`: as for `consume()`. `sensitive` masks nothing in the broker.
+
+    Raises InvalidHandler, InvalidStream or InvalidTopic.
+    """
+    if (to is None) == (subject is None):
+        raise InvalidHandler("relay() expects either to= (the ORIGIN of the receiving database) or subject=.")
+    if isinstance(subject, str) and (problem := subject_problem(subject)):
+        raise InvalidHandler(problem)
+    if batch_size is None:
+        raise InvalidHandler("batch_size must be a positive integer, got None.")
+    declaration = Relay(
+        stream=stream.name if isinstance(stream, Stream) else check_stream_name(stream),
+        group=_checked_group(group),
+        broker=_checked_name("broker", broker),
+        to=None if to is None else _checked_name("to", to),
+        subject=subject if isinstance(subject, str) else _checked_function("subject", subject),
+        topic=check_topic(topic) if isinstance(topic, str) else _checked_function("topic", topic),
+        key=key,
+    )
+    module = sys._getframe(1).f_globals.get("__name__", __name__)
+    register(declaration, module, batch_size=batch_size, start=start, sensitive=sensitive)
+    return declaration
+
+
+def register(declaration: Relay, module: str, **options: Any) -> None:
+    """Declare the consumer group of a relay. Another process finds the declaration by importing `module`."""
+    known = _relay_of(consumers.get((declaration.stream, declaration.group)))
+    if known is not None and _destination(known) != _destination(declaration):
+        raise InvalidHandler(
+            f"The stream {declaration.stream!r} has two relays in the group {declaration.group!r}. Give each relay a "
+            "different group=."
+        )
+    sender = _Sender(declaration)
+
+    def handler(entries: list[Entry]) -> None:
+        sender.handle(entries)
+
+    # The parentheses keep a worker from mistaking a name in `module` for the decorated handler.
+    handler.__module__, handler.__qualname__ = module, "relay()"
+    handler.__dict__["relay"] = declaration
+    consume(declaration.stream, group=declaration.group, key=declaration.key, **options)(handler)
+
+
+def declared() -> list[Relay]:
+    """Return the relays that this process has declared, including those of remote jobs."""
+    return [found for _, consumer in sorted(consumers.items()) if (found := _relay_of(consumer))]
+
+
+class _Sender(threading.local):
+    """
+    Sends the batches of one relay.
+
+    If some entries of a batch cannot be sent, the call fails, and the group calls again with each entry in turn. Those
+    calls are answered from the outcomes of the batch, which saves a round trip to the broker for each.
+    """
+
+    def __init__(self, declaration: Relay) -> None:
+        self.relay = declaration
+        self.outcomes: dict[str, Exception | None] = {}
+        self.outcomes_expire = 0.0
+
+    def handle(self, entries: Sequence[Entry]) -> None:
+        """Return once the broker has stored all entries. Raises TryLater, or GiveUp if an entry cannot be sent."""
+        try:
+            origin, stream, group = get_config().origin, self.relay.stream, self.relay.group
+            ids = [envelope.message_id(origin, stream, group, entry.position, entry._at) for entry in entries]
+            if len(ids) == 1 and ids[0] in self.outcomes and time.monotonic() < self.outcomes_expire:
+                fault = self.outcomes.pop(ids[0])
+            else:
+                self.outcomes = {}
+                faults = self._send(entries, ids)
+                fault = next(iter(faults.values()), None)
+                if faults and len(ids) > 1:
+                    self.outcomes = {id: faults.get(id) for id in ids}
+                    self.outcomes_expire = time.monotonic() + OUTCOME_SECONDS
+        except (BrokerUnavailable, ImproperlyConfigured) as error:
+            raise TryLater(str(error)) from None
+        if isinstance(fault, GiveUp):
+            raise fault
+        if fault is not None:
+            raise GiveUp(f"The entry's message could not be built ({type(fault).__name__}).") from fault
+
+    def _send(self, entries: Sequence[Entry], ids: Sequence[str]) -> Faults:
+        faults: Faults = {}
+        span = tracing.Sending(operation="publish", destination=self.relay.stream, count=len(entries))
+        with tracing.sending(span) if tracing.hooks else nullcontext():
+            for messages in self._rounds(entries, ids, envelope.trace_headers(span.headers), faults):
+                for message, result in zip(messages, self._transmit(messages), strict=True):
+                    if result.state == "rejected":
+                        faults[message.id] = GiveUp(f"The broker cannot take this entry. {result.reason}")
+        return faults
+
+    def _rounds(
+        self, entries: Sequence[Entry], ids: Sequence[str], headers: Mapping[str, str], faults: Faults
+    ) -> list[list[Outgoing]]:
+        """Build the messages, in rounds that hold at most one message of each key. Add failed entries to `faults`."""
+        rounds: list[list[Outgoing]] = []
+        counts: Counter[str] = Counter()
+        declaration, subject = self.relay, self.relay.default_subject()
+        for entry, id in zip(entries, ids, strict=True):
+            key = None if declaration.key is None else _key_of(declaration.key, entry)
+            try:
+                message = declaration.message(entry, id, subject, headers)
+            except (TryLater, TaskSuperseded):
+                raise
+            except Exception as error:
+                if is_connection_loss(error):
+                    raise TryLater("The relay's subject or topic function lost its database connection.") from None
+                faults[id] = error
+                continue
+            number = 0
+            if key is not None:
+                number = counts[key]
+                counts[key] += 1
+            if number == len(rounds):
+                rounds.append([])
+            rounds[number].append(message)
+        return rounds
+
+    def _transmit(self, messages: Sequence[Outgoing]) -> list[SendResult]:
+        try:
+            return get_transport(self.relay.broker).send(messages)
+        except (BrokerUnavailable, ImproperlyConfigured, TaskSuperseded):
+            raise
+        except Exception as error:  # No entry is at fault. The error's text is left out: it may quote a credential.
+            raise TryLater(
+                f"The transport of the broker {self.relay.broker!r} raised {type(error).__name__}."
+            ) from None
+
+
+def _key_of(key: Key, entry: Entry) -> str | None:
+    try:
+        value = key(entry)
+        return None if value is None else str(value)
+    except TaskSuperseded:
+        raise
+    except Exception:  # The group has already reported this error, and treats the entry as unordered.
+        return None
+
+
+def _relay_of(consumer: Any) -> Relay | None:
+    found = consumer and getattr(consumer.func, "relay", None)
+    return found if isinstance(found, Relay) else None
+
+
+def _destination(declaration: Relay) -> list[Any]:
+    """Return what identifies a relay's destination. Functions count by their place, so that a module can be reloaded."""
+    parts = (declaration.broker, declaration.to, declaration.subject, declaration.topic)
+    return [getattr(part, "__code__", part) for part in parts]
+
+
+def _checked_name(option: str, value: object) -> str:
+    if not isinstance(value, str) or not NAME.fullmatch(value):
+        raise InvalidHandler(
+            f"{option} must be 1 to 63 lowercase letters, digits, '_' or '-', got {short_repr(value)}."
+        )
+    return value
+
+
+def _checked_group(group: object) -> str:
+    try:
+        return check_stream_name(group)
+    except InvalidStream:
+        raise InvalidHandler(
+            "A relay's group is part of its message ids, so it must be 1 to 100 ASCII letters, digits or the "
+            f"characters '_-.:', got {short_repr(group)}."
+        ) from None

@@ -1,0 +1,286 @@
+"""
+Enqueue jobs for another database, in the caller's transaction.
+
+    remote(ship, to="fulfilment").enqueue(order.id)
+
+Each job is an entry of an internal stream, one for each broker, which a relay publishes. The entry is a JSON object:
+
+- "subject": fixed at enqueue, so that a rewound relay reaches the same database even after shards have moved.
+- "job": the task's path and options, as they are sent.
+- "call": the arguments. It is named "masked_call" if any may be sensitive, so that the relay's `sensitive` keys cover it.
+- "due_in", "due_at", "expires": seconds. The relay turns them into times, counting from the append by the database's clock.
+- "masked_context", "trace": the middleware context and the trace headers.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from contextlib import nullcontext
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime, timedelta
+from typing import Any, Final, NamedTuple
+
+from asgiref.sync import sync_to_async
+from django.core.exceptions import ImproperlyConfigured
+from django.utils import timezone
+
+from django_pgbus.brokers import envelope, relays, shards
+from django_pgbus.brokers.config import RemoteConfig, get_broker, get_config
+from django_pgbus.brokers.transports.base import Outgoing
+from django_pgbus.conf import get_settings
+from django_pgbus.exceptions import BatchError, InvalidKey, InvalidPayload
+from django_pgbus.reprs import short_repr
+from django_pgbus.streams import appending
+from django_pgbus.streams.entry import Entry
+from django_pgbus.streams.stream import Stream
+from django_pgbus.tasks import middleware, payload, policy, tracing
+from django_pgbus.tasks.backend import _check_run_after
+from django_pgbus.tasks.batching.context import open_block
+from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task
+from django_pgbus.tasks.enqueueing import storing
+from django_pgbus.tasks.enqueueing.bulk import Rows
+from django_pgbus.tasks.enqueueing.calls import check_arguments
+from django_pgbus.tasks.lookup import checked_path, find_task
+
+STREAM: Final = "pgbus.remote"
+GROUP: Final = "relay"
+RETENTION: Final = timedelta(days=7)  # Entries that have not been sent are kept longer.
+# The default size limit of NATS. A project that raises MAX_PAYLOAD_BYTES above it must raise the broker's limit too.
+MAX_MESSAGE_BYTES: Final = 1 << 20
+RESERVED_BYTES: Final = 1024  # for the id, the times and the trace headers that the relay adds
+
+_encode: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
+
+
+class RemoteJob(NamedTuple):
+    """Where a job was addressed. The sender gets no `TaskResult`, because the job's id and result stay there."""
+
+    database: str
+    shard: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RemoteTask:
+    """A task whose jobs run in another database. `remote()` returns it. `task` is None if only the path is known."""
+
+    path: str
+    to: str
+    task: AnyTask | None = field(repr=False)
+    key: shards.ShardKey | None = field(repr=False)
+    options: Mapping[str, Any]
+
+    def using(
+        self,
+        *,
+        priority: int | None = None,
+        queue_name: str | None = None,
+        run_after: datetime | timedelta | None = None,
+        max_attempts: int | None = None,
+        timeout: float | timedelta | None = None,
+        expires: float | timedelta | None = None,
+    ) -> RemoteTask:
+        """
+        Return a copy whose jobs have these options, as `Task.using()` does. Raises InvalidTask.
+
+        `expires` and a timedelta `run_after` count from the enqueue here, so they include the time in transit.
+        """
+        given = {
+            "priority": None if priority is None else _checked_priority(priority),
+            "queue": None if queue_name is None else policy.checked_queue(queue_name),
+            "run_after": None if run_after is None else self._checked_run_after(run_after),
+            "max_attempts": policy.checked_max_attempts(max_attempts),
+            "timeout": policy.checked_timeout(timeout),
+            "expires": policy.checked_expires(expires),
+        }
+        return replace(self, options={**self.options, **{name: one for name, one in given.items() if one is not None}})
+
+    def enqueue(self, /, *args: Any, **kwargs: Any) -> RemoteJob:
+        """
+        Store a job for the other database, with one statement in the caller's transaction.
+
+        Raises InvalidPayload or InvalidKey before any SQL. Inside `with Batch(...)` it raises BatchError, because a batch
+        cannot wait for a job in another database. Uniqueness and limits are applied by the receiver, not here.
+        """
+        return self._store([(args, kwargs)], numbered=False)[0]
+
+    def enqueue_many(self, rows: Rows) -> list[RemoteJob]:
+        """Store one job for each `(args, kwargs)` pair, all or none, with one statement. See `enqueue()`."""
+        return self._store([_checked_row(index, row) for index, row in enumerate(rows)], numbered=True)
+
+    async def aenqueue(self, /, *args: Any, **kwargs: Any) -> RemoteJob:
+        """Asynchronous version of `enqueue()`."""
+        return (await sync_to_async(self._store, thread_sensitive=True)([(args, kwargs)], numbered=False))[0]
+
+    async def aenqueue_many(self, rows: Rows) -> list[RemoteJob]:
+        """Asynchronous version of `enqueue_many()`."""
+        return await sync_to_async(self.enqueue_many, thread_sensitive=True)(rows)
+
+    def _store(self, rows: Sequence[tuple[Sequence[Any], Mapping[str, Any]]], *, numbered: bool) -> list[RemoteJob]:
+        config = _config_of(self.to)
+        if open_block() is not None:
+            raise BatchError(
+                f"A batch cannot wait for {self.path}, which runs in another database. Enqueue the remote job outside "
+                "the `with Batch(...)` block, or from a task in the batch."
+            )
+        if not rows:
+            return []
+        jobs, entries, prefix = [], [], get_broker(config.broker).prefix
+        span = tracing.Sending(operation="send", destination=self.to, task=self.path, count=len(rows))
+        context = middleware.capture()
+        with tracing.sending(span) if tracing.hooks else nullcontext():
+            shared = self._shared_members(context, envelope.trace_headers(span.headers))
+            for index, (args, kwargs) in enumerate(rows):
+                try:
+                    call = payload.prepare(args, kwargs)
+                    if self.task is not None:
+                        check_arguments(self.task, call.args, call.kwargs)
+                    shard = shards.choose(config, self.path, self.task, self.key, call)
+                    subject = _encode(f"{prefix}.{config.owners[shard]}.jobs.{shard}")
+                    entries.append(_checked_size(f'{{"subject":{subject},{shared}:{call.text}}}'))
+                except InvalidPayload as error:
+                    if not numbered:
+                        raise
+                    raise type(error)(f"rows[{index}]: {error}", path=f"rows[{index}].{error.path}") from None
+                except InvalidKey as error:
+                    if not numbered:
+                        raise
+                    raise InvalidKey(f"rows[{index}]: {error}") from error.__cause__
+                jobs.append(RemoteJob(config.owners[shard], shard))
+            if len(entries) == 1:
+                appending.append(stream_of(config.broker), entries[0])
+            else:
+                appending.append_many(stream_of(config.broker), entries)
+        return jobs
+
+    def _shared_members(self, context: str, trace: Mapping[str, str]) -> str:
+        """Return the JSON members that all entries of one call share, up to the name of the arguments' member."""
+        job = {"task": self.path, **self.options}
+        members: dict[str, Any] = {"job": job}
+        if isinstance(run_after := job.pop("run_after", None), timedelta):
+            members["due_in"] = run_after.total_seconds()
+        elif run_after is not None:
+            members["due_at"] = run_after.timestamp()
+        if "expires" in job:
+            members["expires"] = job.pop("expires")
+        if trace:
+            members["trace"] = trace
+        text = _encode(members)[1:-1] + (f',"masked_context":{context}' if context else "")
+        is_plain = self.task is not None and not policy.policy_of(self.task).sensitive
+        return f'{text},"call"' if is_plain else f'{text},"masked_call"'
+
+    def _checked_run_after(self, run_after: datetime | timedelta) -> datetime | timedelta | None:
+        _check_run_after(run_after)
+        if getattr(self.task, "debounce", None) is not None:
+            raise InvalidTask(
+                f"{self.path} is debounced, so its due time comes from debounce(wait=...). Remove run_after."
+            )
+        if isinstance(run_after, datetime) and timezone.is_naive(run_after) and timezone.is_aware(timezone.now()):
+            raise InvalidTask("run_after must be a datetime with a time zone, got a naive one.")
+        return storing._due(run_after)
+
+
+def remote(task: AnyTask | str, *, to: str, key: shards.ShardKey | None = None) -> RemoteTask:
+    """
+    Return an object whose `enqueue()` sends jobs of `task` to one of the databases in `PGBUS["REMOTES"][to]`.
+
+    - `task`: a task, or the dotted path of one that only the receiver has. A path is never imported here, so its
+      arguments are not checked against the function, and all of them are treated as sensitive.
+    - `key`: a string, integer or UUID, or a function of the task's arguments that returns one. Jobs with the same key
+      reach the same database. The default is the key of the task's concurrency limit, uniqueness, rate limit or debounce.
+      With several databases, `key` is required if those keys differ or if `task` is a path.
+
+    Raises InvalidTask or InvalidKey.
+    """
+    if key is not None and not callable(key):
+        shards.checked_key(key)
+    if isinstance(task, str):
+        return RemoteTask(path=envelope.checked_task_path(task), to=to, task=None, key=key, options={})
+    if not isinstance(task, Task):
+        raise InvalidTask(f"remote() expects a task or its dotted path, got {type(task).__name__}.")
+    # Send only what using() has changed, so that the receiver's declaration decides the rest. `expires` is always sent,
+    # because it counts from the enqueue here.
+    declared = find_task(checked_path(task))
+    options = {name: getattr(task, name) for name in getattr(task, "overridden", ())}
+    options |= {"run_after": task.run_after, "expires": getattr(task, "expires", None)}
+    if task.priority != declared.priority:
+        options["priority"] = int(task.priority)
+    if task.queue_name != declared.queue_name:
+        options["queue_name"] = task.queue_name
+    return RemoteTask(path=task.module_path, to=to, task=task, key=key, options={}).using(**options)
+
+
+def stream_of(broker: str) -> str:
+    """Return the name of a broker's internal stream. Each broker has its own, so that an outage holds up no other."""
+    return STREAM if broker == "default" else f"{STREAM}.{broker}"
+
+
+def declare() -> None:
+    """Declare the internal stream and the relay of each broker that `REMOTES` uses. Runs no SQL."""
+    for broker in {config.broker for config in get_config().remotes.values()}:
+        stream = Stream(stream_of(broker), retention=RETENTION)
+        relays.register(
+            JobRelay(stream=stream.name, group=GROUP, broker=broker),
+            __name__,
+            batch_size=relays.DEFAULT_BATCH_SIZE,
+            sensitive=("masked_call", "masked_context"),
+        )
+
+
+class JobRelay(relays.Relay):
+    """The relay of an internal stream."""
+
+    __slots__ = ()
+
+    def message(self, entry: Entry, id: str, subject: str, headers: Mapping[str, str]) -> Outgoing:
+        """Return the message for a remote job, with the subject and the trace that were stored at enqueue."""
+        stored = entry.payload
+        body = stored["job"] | (stored.get("call") or stored["masked_call"])
+        appended = entry._at / 1e6
+        due = appended + stored["due_in"] if "due_in" in stored else stored.get("due_at")
+        if due is not None:
+            body["run_after"] = _iso(due)
+        if "expires" in stored:
+            body["expires_at"] = _iso(max(appended, due or 0.0) + stored["expires"])
+        if "masked_context" in stored:
+            body["context"] = stored["masked_context"]
+        return Outgoing(id, stored["subject"], _encode(body).encode(), stored.get("trace") or headers)
+
+
+def _iso(timestamp: float) -> str:
+    clamped = min(max(timestamp, storing.EARLIEST_DUE.timestamp()), storing.LATEST_DUE.timestamp())
+    return datetime.fromtimestamp(clamped, UTC).isoformat()
+
+
+def _config_of(alias: str) -> RemoteConfig:
+    remotes = get_config().remotes
+    if not isinstance(alias, str) or alias not in remotes:
+        raise ImproperlyConfigured(
+            f"PGBUS['REMOTES'] has no entry {short_repr(alias)}. Configured: {', '.join(remotes) or 'none'}."
+        )
+    return remotes[alias]
+
+
+def _checked_priority(priority: object) -> int:
+    try:
+        return policy.checked_priority(priority)
+    except ValueError as error:
+        raise InvalidTask(str(error)) from None
+
+
+def _checked_row(index: int, row: Any) -> tuple[Sequence[Any], Mapping[str, Any]]:
+    match row:
+        case [list() | tuple() as args, Mapping() as kwargs]:
+            return args, kwargs
+    raise InvalidPayload(f"rows[{index}] must be a pair (args, kwargs) of a list and a dict.", path=f"rows[{index}]")
+
+
+def _checked_size(entry: str) -> str:
+    limit = max(MAX_MESSAGE_BYTES, get_settings().MAX_PAYLOAD_BYTES) - RESERVED_BYTES
+    if (size := len(entry.encode())) > limit:
+        raise InvalidPayload(
+            f"The remote job takes {size:,} bytes with its options and context, but a message to the broker has room "
+            f"for {limit:,}. Store the data and pass its key.",
+            path="args",
+        )
+    return entry
