@@ -1,0 +1,420 @@
+"""Relays and remote jobs, on the in-memory transport."""
+
+from __future__ import annotations
+
+import json
+from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from uuid import UUID
+
+import pytest
+from asgiref.sync import async_to_sync
+from django.core.exceptions import ImproperlyConfigured
+from django.db import connection, transaction
+from django.test.utils import CaptureQueriesContext
+from django.utils import translation
+
+from django_pgbus import (
+    Batch,
+    BatchError,
+    Debounce,
+    InvalidHandler,
+    InvalidKey,
+    InvalidPayload,
+    Limit,
+    Stream,
+    TryLater,
+    Unique,
+    relay,
+    remote,
+    task,
+)
+from django_pgbus.admin.streams import payloads as admin_payloads
+from django_pgbus.brokers import envelope, relays
+from django_pgbus.brokers.config import MEMORY_TRANSPORT
+from django_pgbus.brokers.remote import STREAM, declare
+from django_pgbus.brokers.shards import shard_of
+from django_pgbus.brokers.transports import get_transport, reset_transports
+from django_pgbus.exceptions import BrokerUnavailable
+from django_pgbus.observability.mcp import payloads as mcp_payloads
+from django_pgbus.streams import groups, logs, retry_entries
+from django_pgbus.streams import stream as streams
+from django_pgbus.streams.consumers import consumers
+from django_pgbus.streams.consuming.calling import entry_of
+from django_pgbus.tasks import tracing
+from django_pgbus.tasks.compat import InvalidTask
+from django_pgbus.testing import consume_stream
+from tests.processes.harness import execute
+
+SETTINGS = {
+    "ORIGIN": "shop",
+    "BROKERS": {"default": {"TRANSPORT": MEMORY_TRANSPORT}},
+    "REMOTES": {
+        "fulfilment": {"DATABASES": {"east": range(32), "west": range(32, 64)}},
+        "billing": {"DATABASES": ["billing"]},
+    },
+}
+
+
+@task(limit=Limit(to=1, key=lambda order, **more: f"order-{order}"))
+def ship(order, **more):
+    pass
+
+
+@task(sensitive=("card",))
+def charge(order, card):
+    pass
+
+
+@task(limit=Limit(to=1, key=lambda order: "carrier"), unique=Unique(key=lambda order: f"order-{order}"))
+def label(order):
+    pass
+
+
+@task(debounce=Debounce(wait=5, key=lambda order: f"order-{order}"))
+def reindex(order):
+    pass
+
+
+@pytest.fixture
+def broker(db, settings):
+    """Return the in-memory broker. The stream `out` and the internal stream exist, and declarations end with the test."""
+    settings.PGBUS = SETTINGS
+    before = dict(consumers), dict(streams.streams)
+    declare()
+    Stream(STREAM).ensure()
+    Stream("out").ensure()
+    yield get_transport()
+    reset_transports()
+    logs.forget()
+    for registry, content in zip((consumers, streams.streams), before, strict=True):
+        registry.clear()
+        registry.update(content)
+
+
+@pytest.fixture
+def sends(broker, monkeypatch):
+    """Return a list that gets the messages of each call of `send()`."""
+    calls, send = [], broker.send
+
+    def recording(messages):
+        calls.append(list(messages))
+        return send(messages)
+
+    monkeypatch.setattr(broker, "send", recording)
+    return calls
+
+
+@pytest.fixture
+def traced():
+    """Give each span a trace header that names its operation."""
+
+    @contextmanager
+    def span(sending):
+        sending.headers["traceparent"] = sending.operation
+        yield
+
+    hook = tracing.Hook(sends=span)
+    tracing.register(hook)
+    yield
+    tracing.unregister(hook)
+
+
+def payloads(messages):
+    return [json.loads(message.body)["payload"] for message in messages]
+
+
+def failures():
+    return execute("SELECT position, attempts, status = 'dead' FROM pgbus_stream_exceptions ORDER BY position")
+
+
+def call_relay(*values):
+    """Call the handler of out/relay as a worker does, with entries that have these payloads."""
+    rows = [(position, 1, json.dumps(value)) for position, value in enumerate(values, 1)]
+    consumers["out", "relay"].func([entry_of("out", row) for row in rows])
+
+
+def sent_jobs(broker):
+    consume_stream(STREAM)
+    return [envelope.parse(message.body) for message in broker.messages]
+
+
+# --- relays ---------------------------------------------------------------------------------------
+
+
+def test_a_rolled_back_entry_does_not_reach_the_broker(broker):
+    relay("out", to="east")
+    Stream("out").append(1)
+    with transaction.atomic():
+        Stream("out").append(2)
+        transaction.set_rollback(True)
+    Stream("out").append({"name": "Zoë", "large": 2**70})
+
+    consume_stream("out")
+
+    assert [envelope.parse(message.body) for message in broker.messages] == [
+        ("out", 1),
+        ("out", {"name": "Zoë", "large": 2**70}),
+    ]
+    assert {message.subject for message in broker.messages} == {"pgbus.east.streams.out"}
+
+
+def test_two_relays_of_one_stream_are_not_duplicates_of_each_other(broker):
+    relay("out", to="east")
+    relay("out", group="events", subject=lambda entry: f"pgbus.west.{entry.payload}", topic="order.placed")
+    Stream("out").append(7)
+
+    consume_stream("out")
+
+    assert {message.subject: type(envelope.parse(message.body)) for message in broker.messages} == {
+        "pgbus.east.streams.out": envelope.EntryMessage,
+        "pgbus.west.7": envelope.EventMessage,
+    }
+    assert {(one.stream, one.group) for one in relays.declared()} >= {("out", "events"), (STREAM, "relay")}
+
+
+def test_a_too_large_entry_is_one_dead_letter_and_its_neighbours_arrive(broker, sends):
+    relay("out", to="east")
+    Stream("out").append_many([1, "x" * ((1 << 20) - 2), 3])
+
+    consume_stream("out", raise_failures=False)
+
+    assert payloads(broker.messages) == [1, 3]
+    assert failures() == [(2, 1, True)]
+    assert len(sends) == 1
+
+
+def test_a_redriven_entry_keeps_its_id(broker, sends):
+    relay("out", to="east")
+    Stream("out").append_many([1, "x" * 1000])
+    broker.max_payload = 500
+    consume_stream("out", raise_failures=False)
+    broker.max_payload = 5000
+
+    retry_entries.redrive(id for (id,) in execute("SELECT id FROM pgbus_stream_exceptions"))
+    consume_stream("out")
+
+    assert [message.id for message in broker.messages] == [message.id for message in sends[0]]
+    assert failures() == []
+
+
+def test_an_entry_without_a_valid_subject_is_a_dead_letter_at_once(broker):
+    relay("out", subject=lambda entry: entry.payload["subject"])
+    Stream("out").append_many([{}, {"subject": "pgbus.a b"}, {"subject": "pgbus.east"}, {"subject": None}])
+
+    consume_stream("out", raise_failures=False)
+
+    assert [message.subject for message in broker.messages] == ["pgbus.east"]
+    assert failures() == [(1, 1, True), (2, 1, True), (4, 1, True)]
+
+
+def test_an_outage_or_a_broken_transport_is_no_fault_of_an_entry(broker, monkeypatch):
+    relay("out", to="east")
+    with broker.outage("no quorum"), pytest.raises(TryLater, match="no quorum"):
+        call_relay(1, 2)
+
+    monkeypatch.setattr(broker, "send", lambda messages: 1 / 0)
+    with pytest.raises(TryLater):
+        call_relay(1, 2)
+
+
+def test_an_unknown_broker_makes_the_relay_wait(broker):
+    relay("out", to="east", broker="other")
+
+    with pytest.raises(TryLater, match="other"):
+        call_relay(1)
+
+
+def test_the_order_of_a_key_holds_across_a_failed_send(broker, monkeypatch):
+    relay("out", to="east", key=lambda entry: entry.payload[0])
+    values, send = ["a1", "a2", "b1", "a3", "b2"], broker.send
+
+    def losing_a1(messages):
+        send([message for message in messages if payloads([message]) != ["a1"]])
+        raise BrokerUnavailable("timeout")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(broker, "send", losing_a1)
+        with pytest.raises(TryLater):
+            call_relay(*values)
+    call_relay(*values)
+
+    assert payloads(broker.messages) == ["b1", "a1", "a2", "b2", "a3"]
+
+
+def test_an_entry_carries_the_relays_span_and_a_job_its_callers(broker, traced):
+    relay("out", to="east")
+    Stream("out").append(1)
+    remote(ship, to="fulfilment").enqueue(1)
+
+    consume_stream("out")
+    consume_stream(STREAM)
+
+    assert [message.headers for message in broker.messages] == [{"traceparent": "publish"}, {"traceparent": "send"}]
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {},
+        {"to": "east", "subject": "pgbus.east"},
+        {"to": "East.1"},
+        {"subject": "pgbus.>"},
+        {"subject": 7},
+        {"to": "east", "group": "my relay"},
+        {"to": "east", "batch_size": None},
+        {"to": "east", "key": "order"},
+        {"to": "west", "group": "taken"},
+    ],
+)
+def test_an_invalid_relay_is_refused(broker, options):
+    relay("out", to="east", group="taken")
+
+    with pytest.raises(InvalidHandler):
+        relay("out", **options)
+
+
+# --- remote jobs ----------------------------------------------------------------------------------
+
+
+def test_the_shard_of_a_key_never_changes():
+    assert [shard_of(key, 64) for key in ("order-1", "order-2", "Zoë", 7, "7", UUID(int=1))] == [12, 3, 16, 14, 14, 13]
+    assert shard_of("order-1", 1000) == 396
+
+
+def test_the_tasks_own_key_chooses_the_database(broker):
+    shard = shard_of("order-1", 64)
+    database = "east" if shard < 32 else "west"
+
+    jobs = [remote(one, to="fulfilment").enqueue(1) for one in (ship, reindex)]
+    jobs.append(remote(label, to="fulfilment", key=lambda order: f"order-{order}").enqueue(order=1))
+    jobs.append(async_to_sync(remote("other.tasks.pack", to="fulfilment", key="order-1").aenqueue)(1))
+    consume_stream(STREAM)
+
+    assert jobs == [(database, shard)] * 4
+    assert [message.subject for message in broker.messages] == [f"pgbus.{database}.jobs.{shard}"] * 4
+
+
+def test_a_single_database_needs_no_key(broker):
+    assert [remote(one, to="billing").enqueue(1).database for one in (label, "other.tasks.pack")] == ["billing"] * 2
+
+
+def test_a_remote_job_keeps_its_typed_values_options_and_context(broker, settings):
+    settings.PGBUS = {**SETTINGS, "MIDDLEWARE": ["django_pgbus.middleware.LanguageMiddleware"]}
+    delayed = ship.using(priority=5, run_after=timedelta(hours=1), max_attempts=2)
+    with translation.override("fr"):
+        remote(delayed, to="fulfilment").using(queue_name="far", expires=60, timeout=9).enqueue(
+            UUID(int=1), price=Decimal("1.10")
+        )
+
+    (job,) = sent_jobs(broker)
+
+    due = Stream(STREAM).read()[0].appended_at + timedelta(hours=1)
+    assert job[:4] == (ship.module_path, [UUID(int=1)], {"price": Decimal("1.10")}, {"language": "fr"})
+    assert job.using(due - timedelta(minutes=1)) == {
+        "queue_name": "far",
+        "priority": 5,
+        "run_after": due,
+        "max_attempts": 2,
+        "timeout": 9,
+        "expires": 60,
+    }
+    assert job.using(due + timedelta(seconds=45))["expires"] == 15
+    assert 0 < job.using(due + timedelta(days=1))["expires"] < 0.001
+
+
+def test_a_job_without_overrides_leaves_the_options_to_the_receiver(broker):
+    remote(ship, to="fulfilment").enqueue(1)
+
+    assert sent_jobs(broker)[0].using(datetime.now(UTC)) == {}
+
+
+def test_remote_jobs_are_stored_by_one_insert_in_the_callers_transaction(broker):
+    shipping = remote(ship, to="fulfilment")
+    shipping.enqueue(0)
+    with transaction.atomic():
+        shipping.enqueue(9)
+        transaction.set_rollback(True)
+
+    with CaptureQueriesContext(connection) as queries:
+        shipping.enqueue(1)
+        shipping.enqueue_many([([2], {}), ((), {"order": 3})])
+        assert shipping.enqueue_many([]) == []
+
+    # Any append may add a savepoint and a look at the stream's partitions.
+    assert len([query for query in queries if "pgbus_stream_" in query["sql"] and "INSERT" in query["sql"]]) == 2
+    assert [job.args or job.kwargs for job in sent_jobs(broker)] == [[0], [1], [2], {"order": 3}]
+
+
+@pytest.mark.parametrize(
+    ("error", "call"),
+    [
+        (InvalidPayload, lambda: remote(ship, to="fulfilment").enqueue()),
+        (InvalidPayload, lambda: remote(ship, to="fulfilment").enqueue(object())),
+        (InvalidPayload, lambda: remote(charge, to="fulfilment").enqueue(1, "x" * ((1 << 20) - 100))),
+        (InvalidPayload, lambda: remote(ship, to="fulfilment").enqueue_many([([1], {}), (["\x00"], {})])),
+        (InvalidPayload, lambda: remote(ship, to="fulfilment").enqueue_many([1])),
+        (InvalidKey, lambda: remote(label, to="fulfilment").enqueue(1)),
+        (InvalidKey, lambda: remote("other.tasks.pack", to="fulfilment").enqueue(1)),
+        (InvalidKey, lambda: remote(ship, to="fulfilment", key=lambda order: None).enqueue(1)),
+        (InvalidKey, lambda: remote(ship, to="fulfilment", key=lambda: "a").enqueue(1)),
+        (InvalidKey, lambda: remote(ship, to="fulfilment", key=1.5)),
+        (InvalidTask, lambda: remote("pack", to="billing")),
+        (InvalidTask, lambda: remote(print, to="billing")),
+        (InvalidTask, lambda: remote(ship, to="billing").using(priority=101)),
+        (InvalidTask, lambda: remote(ship, to="billing").using(queue_name="a b,")),
+        (InvalidTask, lambda: remote(ship, to="billing").using(run_after=datetime.fromisoformat("2030-01-01"))),
+        (InvalidTask, lambda: remote(reindex, to="billing").using(run_after=timedelta(1))),
+        (ImproperlyConfigured, lambda: remote(ship, to="nowhere").enqueue(1)),
+    ],
+)
+def test_an_invalid_remote_job_is_refused_before_any_sql(broker, django_assert_num_queries, error, call):
+    with django_assert_num_queries(0), pytest.raises(error):
+        call()
+
+
+def test_the_largest_accepted_job_fits_the_broker(broker):
+    remote(charge, to="billing").using(expires=5, run_after=timedelta(1)).enqueue(1, "x" * ((1 << 20) - 1024 - 200))
+
+    assert len(sent_jobs(broker)) == 1
+
+
+def test_a_remote_job_cannot_join_a_batch(broker):
+    with pytest.raises(BatchError), Batch():
+        remote(ship, to="fulfilment").enqueue(1)
+
+    assert Stream(STREAM).read() == []
+
+
+def test_sensitive_arguments_are_masked_in_dead_letters_and_logs(broker, caplog):
+    remote(charge, to="billing").enqueue(1, "card-4242")
+    remote("other.tasks.pack", to="billing").enqueue("card-4242")
+    remote(ship, to="billing").enqueue("plain-order")
+    broker.max_payload = 10
+
+    consume_stream(STREAM, raise_failures=False)
+
+    consumer = consumers[STREAM, "relay"]
+    stored = execute("SELECT payload::text, traceback FROM pgbus_stream_exceptions")
+    assert len(stored) == 3
+    for shown in (
+        str([admin_payloads.payload(text, consumer) for text, _ in stored]),
+        str([mcp_payloads.of_entry(text, traceback, consumer=consumer) for text, traceback in stored]),
+    ):
+        assert "card-4242" not in shown
+        assert "plain-order" in shown
+        assert charge.module_path in shown
+    assert "card-4242" not in caplog.text
+
+
+def test_a_rewound_relay_sends_the_same_ids_to_the_same_database(broker, sends, settings):
+    remote(ship, to="fulfilment").enqueue_many([([order], {}) for order in range(5)])
+    consume_stream(STREAM)
+    settings.PGBUS = {**SETTINGS, "REMOTES": {"fulfilment": {"DATABASES": ["north"]}}}
+
+    groups.rewind(STREAM, "relay", 0)
+    consume_stream(STREAM)
+
+    assert sends[1] == sends[0]
+    assert len(broker.messages) == 5
