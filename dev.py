@@ -51,7 +51,7 @@ SYSTEM_POSTGRES = (
 
 # command: (extras, dependency group, steps to run, environment)
 COMMANDS = {
-    "demo": ("pool,prometheus", "example", [["python", "example_project/manage.py", "demo"]], {}),
+    "demo": ("pool,prometheus,nats", "example", [["python", "example_project/manage.py", "demo"]], {}),
     "test": ("pool,orjson", "test", [["python", "-m", "pytest"]], {}),
     "lint": (
         "pool,orjson",

@@ -38,6 +38,7 @@ ACCEPTS = {
     "text": "string",
     "flag": "True or False",
     "paths": "list of dotted paths",
+    "sections": "dict of dicts",
 }
 
 
