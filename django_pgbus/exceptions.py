@@ -175,6 +175,10 @@ class ChildFailed(PgbusError):
         self.failures = list(failures)
 
 
+class MessageRefused(PgbusError):
+    """An inbox could not accept a message from a broker, and kept it as a dead letter."""
+
+
 class GiveUp(Exception):
     """Raise this in a task or handler to fail without a retry. `reason` is stored as the dead letter's error message."""
 

@@ -225,6 +225,23 @@ route_broken = Signal()  # handler, position, exception
 # A consumer's key function raised an exception, so the entry is handled without ordering.
 key_broken = Signal()  # handler, position, exception
 
+# --- Inboxes --------------------------------------------------------------------------------------------
+
+# An inbox could not accept a message, and stored it as the dead letter with the id `job`.
+message_refused = Signal()  # inbox, message_id, job, reason
+
+# A uniqueness key or a concurrency limit rejected the job of a message. The message is acknowledged.
+message_rejected = Signal()  # inbox, message_id, task, exception
+
+# The broker deleted up to `count` messages before the inbox had received them.
+messages_dropped = Signal()  # inbox, count
+
+# An inbox cannot use its broker. Sent once per outage and process.
+broker_lost = Signal()  # inbox, reason
+
+# An inbox has reached its broker again, after an outage of `seconds`.
+broker_back = Signal()  # inbox, seconds
+
 # --- Schedules ------------------------------------------------------------------------------------------
 
 # A schedule skipped its run times (slots) up to `slot`. `count` is None if there were too many to count.

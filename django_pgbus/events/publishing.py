@@ -117,6 +117,11 @@ async def apublish_many(
     )
 
 
+def publish_encoded(topics: Sequence[str], bodies: Sequence[str]) -> list[int]:
+    """Publish events whose topics are valid and whose stored JSON is complete. This is internal; inboxes use it."""
+    return _store_and_signal([new_id() for _ in topics], topics, bodies, {"priority": None, "delay": None})
+
+
 def _publish(
     pairs: Sequence[tuple[str, str]],
     event_ids: Sequence[UUID] | None,
@@ -135,31 +140,31 @@ def _publish(
     tail = f',"headers":{_headers(headers, correlation_id)}}}'
     if get_settings().MIDDLEWARE:
         tail = middleware.carried(tail, middleware.capture())
+    topics = [topic for topic, _ in pairs]
     if not tracing.hooks:
-        return _store_and_signal(ids, pairs, tail, options)
+        return _store_and_signal(ids, topics, _bodies(pairs, tail), options)
     one = len(pairs) == 1
-    topic = pairs[0][0] if one or len({topic for topic, _ in pairs}) == 1 else ""
+    topic = topics[0] if one or len(set(topics)) == 1 else ""
     about = tracing.Sending(operation="publish", destination=topic, count=len(pairs), id=str(ids[0]) if one else "")
     with tracing.sending(about):
-        return _store_and_signal(ids, pairs, tracing.carried(tail, about.headers), options)
+        return _store_and_signal(ids, topics, _bodies(pairs, tracing.carried(tail, about.headers)), options)
+
+
+def _bodies(pairs: Sequence[tuple[str, str]], tail: str) -> list[str]:
+    """Return the stored JSON of each event. `tail` is the text that follows every payload: `,"headers":{...}}`."""
+    return [f'{{"payload":{body}{tail}' for _, body in pairs]
 
 
 def _store_and_signal(
-    ids: Sequence[UUID], pairs: Sequence[tuple[str, str]], tail: str, options: Mapping[str, Any]
+    ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], options: Mapping[str, Any]
 ) -> list[int]:
-    """
-    Store the events, send `event_published` or `event_unrouted` for each, and return the number of handlers per event.
-
-    `tail` is the JSON text that follows the payload in every stored event: `,"headers":{...}}`.
-    """
-    bodies = [f'{{"payload":{body}{tail}' for _, body in pairs]
-    topics = [topic for topic, _ in pairs]
-    if len(pairs) <= MAX_EVENTS_PER_STATEMENT:
+    """Store the events, send `event_published` or `event_unrouted` for each, and return the handlers per event."""
+    if len(ids) <= MAX_EVENTS_PER_STATEMENT:
         counts = _store(ids, topics, bodies, options)
     else:
         with transaction.atomic(using=database()):
             counts = []
-            for start in range(0, len(pairs), MAX_EVENTS_PER_STATEMENT):
+            for start in range(0, len(ids), MAX_EVENTS_PER_STATEMENT):
                 part = slice(start, start + MAX_EVENTS_PER_STATEMENT)
                 counts += _store(ids[part], topics[part], bodies[part], options)
     for id, topic, copies in zip(ids, topics, counts, strict=True):

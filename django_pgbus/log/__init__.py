@@ -5,7 +5,18 @@ Each record has a `pgbus` attribute for JSON formatters. It is a dict with the s
 job id, queue and attempt.
 """
 
-from django_pgbus.log import events, jobs, schedules, streams, workers
+from django_pgbus.log import events, inboxes, jobs, schedules, streams, workers
 from django_pgbus.log.records import FIELD_NAMES, FIELDS, RECEIVERS, logger
 
-__all__ = ["FIELDS", "FIELD_NAMES", "RECEIVERS", "events", "jobs", "logger", "schedules", "streams", "workers"]
+__all__ = [
+    "FIELDS",
+    "FIELD_NAMES",
+    "RECEIVERS",
+    "events",
+    "inboxes",
+    "jobs",
+    "logger",
+    "schedules",
+    "streams",
+    "workers",
+]

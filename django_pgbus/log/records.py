@@ -19,7 +19,7 @@ FIELDS: Final = (
     *("age", "by", "claimed", "code", "committed", "count", "delay", "ending", "entries", "failed", "group", "handler"),
     *("handlers", "hard", "held", "high", "holder", "limit", "low", "module", "name", "part", "paused", "pid"),
     *("policy", "position", "positions", "queue", "reason", "reclaims", "restart", "seconds", "section", "stream"),
-    *("succeeded", "task", "topic", "total", "worker"),
+    *("succeeded", "task", "topic", "total", "worker", "inbox", "message_id"),
 )
 FIELD_NAMES: Final = {"event_id": "event", "id": "batch"}
 DELIVERY_FIELDS: Final = ("task", "id", "queue", "delivery", "attempts", "batch", "event", "topic")

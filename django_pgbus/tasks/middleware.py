@@ -120,7 +120,11 @@ def capture() -> str:
 
     An exception from a middleware propagates. Raises InvalidPayload if the context is not JSON or is too large.
     """
-    values = {name: value for name, one in installed().items() if (value := one.capture()) is not None}
+    return encode_context({name: value for name, one in installed().items() if (value := one.capture()) is not None})
+
+
+def encode_context(values: dict[str, Any]) -> str:
+    """Return the context by middleware name as a JSON object, or "" if there is none. Raises InvalidPayload."""
     if not values:
         return ""
     text = encode_value(values, KEY, "The middleware context takes")

@@ -1,5 +1,5 @@
 """
-A worker's configuration, and the parsers for `--queues` and `--streams`.
+A worker's configuration, and the parsers for `--queues`, `--streams` and `--inboxes`.
 
     default,mail: 10; critical: 5       two queue groups, each with its own threads
     *                                   all task queues, with the default number of threads
@@ -20,6 +20,7 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Final
 
+from django_pgbus.brokers.config import get_config
 from django_pgbus.conf import ANY_EVENT_QUEUE, EVENT_QUEUE, database, get_settings
 from django_pgbus.conf import ANY_QUEUE as ANY
 from django_pgbus.queues.queue import check_name
@@ -87,6 +88,7 @@ class ProcessPlan:
     max_age: float | None = None
     log_level: int | None = None
     streams: tuple[str, ...] = ()  # patterns of STREAM/GROUP
+    inboxes: tuple[str, ...] = ()  # keys of the INBOXES setting
     declares: bool = True  # whether the process stores its event subscriptions in the database at startup
     project: Project | None = None  # how to set up Django; None uses only the settings module
 
@@ -158,6 +160,7 @@ def make_plan(
     queues: str | None = None,
     events: bool = False,
     streams: str | None = None,
+    inboxes: str | None = None,
     excluded: str | None = None,
     threads: int | None = None,
     processes: int | None = None,
@@ -177,6 +180,7 @@ def make_plan(
 
     `events` adds a queue group for all event queues. Without `queues`, that is the only queue group. A worker that is
     given queues consumes streams only if `streams` is given too. A worker that is given only `streams` serves no queues.
+    It runs all inboxes unless `inboxes` is given.
     """
     settings = get_settings()
     streams_only = streams is not None and queues is None and not events
@@ -197,6 +201,7 @@ def make_plan(
             excluded=excluded or "",
         ),
         streams=parse_streams(streams),
+        inboxes=parse_inboxes(ANY if inboxes is None else inboxes),
         database=database(),
         lease=settings.VISIBILITY_TIMEOUT,
         beat=settings.beat_interval,
@@ -260,6 +265,15 @@ def parse_streams(text: str) -> tuple[str, ...]:
             raise ValueError(f"Invalid consumer group {name!r}: expected STREAM/GROUP, or STREAM for all its groups.")
         patterns.append(f"{stream}/{group or ANY}")
     return tuple(patterns)
+
+
+def parse_inboxes(text: str) -> tuple[str, ...]:
+    """Parse an `--inboxes` value into names of inboxes, or raise ValueError. `*` means all, and "" none."""
+    known, names = get_config().inboxes, tuple(dict.fromkeys(_names(text)))
+    for name in names:
+        if name != ANY and name not in known:
+            raise ValueError(f"PGBUS['INBOXES'] has no inbox {name!r}. Configured: {', '.join(known) or 'none'}.")
+    return tuple(known) if ANY in names else names
 
 
 def _names(text: str) -> Iterator[str]:

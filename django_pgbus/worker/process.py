@@ -32,6 +32,7 @@ from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.tasks.outcomes import Rescheduled
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.console import exit_now
+from django_pgbus.worker.inboxes.loop import InboxLoop
 from django_pgbus.worker.ipc.parent_watch import watch_supervisor
 from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.ipc.reports import Reports
@@ -136,6 +137,7 @@ class WorkerProcess:
             on_progress=self._on_settled,
             on_lease_lost=self._wake_deadline_loop,
         )
+        self._inbox_loop = InboxLoop(plan, self._on_settled)
         self._scheduler = Scheduler(plan, schedules_in_code)
         self._listener = ListenLoop(self._on_notifications, self._catch_up)
         self._heartbeat = HeartbeatLoop(
@@ -170,6 +172,7 @@ class WorkerProcess:
             self._completer,
             self._fetch_loop,
             self._stream_loop,
+            *([self._inbox_loop] if self._plan.inboxes else []),
             self._scheduler,
             self._listener,
             self._dispatcher,
@@ -207,7 +210,8 @@ class WorkerProcess:
             if level > ShutdownStage.RUN:
                 return DONE
             if self._plan.burst and self._nothing_left():
-                return SOME_FAILED if self._completer.failed + self._stream_loop.failed else DONE
+                failed = self._completer.failed + self._stream_loop.failed + self._inbox_loop.failed
+                return SOME_FAILED if failed else DONE
             if reason := reason_to_recycle(
                 self._plan,
                 jobs=self._completer.done,
@@ -220,10 +224,12 @@ class WorkerProcess:
 
     def _nothing_left(self) -> bool:
         """
-        Return whether `--burst` may exit: both the queues and the streams were seen empty after the last work finished.
+        Return whether `--burst` may exit: the queues, streams and inboxes were seen empty after the last work finished.
 
-        Both are checked again after any work, because a job can append to a stream and a stream handler can enqueue jobs.
+        All are checked again after any work, because a job can append to a stream and a stream handler can enqueue jobs.
         """
+        if not self._inbox_loop.is_empty_since(self._worked_at):
+            return False
         if not (self._fetch_loop.idle and self._stream_loop.idle and not self._held and self._completer.idle):
             return False
         if (fired_at := self._scheduler.burst_done_at) is None:
@@ -246,6 +252,7 @@ class WorkerProcess:
         self._state = "draining"
         self._completer.prompt = True
         self._scheduler.drain()
+        self._inbox_loop.drain()
         self._fetch_loop.drain()
         for delivery in self._held.all():
             delivery.draining = True
@@ -261,7 +268,7 @@ class WorkerProcess:
         while time.monotonic() < grace_ends and self._shutdown.level < ShutdownStage.NOW:
             # Also wait until the loops have stopped claiming: the jobs of a claim in progress are not in `_held` yet.
             drained = self._fetch_loop.drained and (self._stream_loop.drained or self._stream_loop.busy)
-            claiming = not drained and time.monotonic() < drained_by
+            claiming = not (drained and self._inbox_loop.drained) and time.monotonic() < drained_by
             if not (self._busy() or claiming):
                 break
             self._shutdown.wait(0.05 if self._busy() else 0.005)

@@ -135,6 +135,7 @@ IN_USE = Statement(
                OR (SELECT min(job_id) FROM pgbus_workflow_waits WHERE NOT checked) IS NOT NULL AS unchecked_waits,
            ((SELECT min(expires_at) FROM pgbus_workflow_messages) <= statement_timestamp()) IS TRUE AS expired_messages,
            EXISTS (SELECT FROM pgbus_streams) AS streams,
+           (SELECT min(received_at) FROM pgbus_inbox_messages) IS NOT NULL AS inbox_messages,
            EXISTS (SELECT FROM pgbus_schedule_versions) AS schedules_in_code
     """
 )

@@ -24,6 +24,7 @@ from django_pgbus.models import (
     Message,
     ProcessedEvent,
     RateLimit,
+    ReceivedMessage,
     Semaphore,
     Slot,
     StoredStep,
@@ -197,6 +198,7 @@ class World:
             EventCount.objects.create(status="unrouted", name="old", last_at=old)
         Slot.objects.create(message_id=10**15, key="lost", ordinal=1, duration=900)
         UniquenessKey.objects.create(key="lost", message_id=10**15, strategy="until_executed", queue="default")
+        ReceivedMessage.objects.create(inbox="old", message_id="old", received_at=old)
         Semaphore.objects.create(key="unused", capacity=1)
         StoredStep.objects.create(
             job_id=10**15, name="lost", kind="step", number=1, state="done", atomic=False, delivery=1, started_at=old

@@ -80,7 +80,8 @@ def connection_limits() -> Findings:
     fullest, allowed, used = max(limits, key=lambda limit: limit[2] / max(limit[1], 1))
     workers = doctor_sql.LIVE_WORKERS.rows()
     scheduler = 1 if registry.declarations or schedule_stats.any_exists() else 0
-    needed = sum(worker.capacity + EXTRA_CONNECTIONS_PER_WORKER + scheduler for worker in workers)
+    inbox = 1 if get_settings().INBOXES else 0
+    needed = sum(worker.capacity + EXTRA_CONNECTIONS_PER_WORKER + scheduler + inbox for worker in workers)
     short = needed > lowest_limit
     full = used > allowed * NEARLY_FULL
     if short:

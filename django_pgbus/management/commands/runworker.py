@@ -58,6 +58,11 @@ class Command(BaseCommand):
             "stream) or `*`. Tasks and event handlers then run only if --queues or --events is also given. "
             "Defaults to all groups, or to none if --queues or --events is given.",
         )
+        add(
+            "--inboxes",
+            metavar="NAMES",
+            help='Comma-separated inboxes from which to receive broker messages, or "" for none. Defaults to all.',
+        )
         add("--exclude-queues", metavar="QUEUES", help="Comma-separated queues to exclude from every queue group.")
         add("--threads", type=types.count, help="Number of threads for each queue group that does not specify one.")
         add("--processes", type=types.count, help="Number of worker processes.")
@@ -65,7 +70,7 @@ class Command(BaseCommand):
             "--burst",
             "--batch",
             action="store_true",
-            help="Exit when the queues are empty and the consumer groups have caught up.",
+            help="Exit when the queues and inboxes are empty and the consumer groups have caught up.",
         )
         add(
             "--reload",
@@ -132,6 +137,7 @@ class Command(BaseCommand):
                 queues=options["queues"],
                 events=options["events"],
                 streams=options["streams"],
+                inboxes=options["inboxes"],
                 excluded=options["exclude_queues"],
                 threads=options["threads"],
                 processes=options["processes"],

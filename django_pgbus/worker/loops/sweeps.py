@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from django_pgbus.batches import sweeps as batches
+from django_pgbus.brokers.inbox import state as inboxes
 from django_pgbus.checkpoints import mailbox
 from django_pgbus.checkpoints import sweeps as checkpoints
 from django_pgbus.concurrency import sweeps as concurrency
@@ -73,6 +74,7 @@ SWEEPS: Final = (
     Sweep("purge failed entries", 300, streams.purge_dead, streams.MAX_DELETE_ROWS, needs="streams"),
     Sweep("drop old partitions", 60, streams.drop_old_partitions, needs="streams"),
     Sweep("trim expired stream entries", 60, streams.trim_tail, streams.MAX_DELETE_ROWS, needs="streams"),
+    Sweep("purge inbox message ids", 60, inboxes.purge_ids, inboxes.MAX_ROWS, needs="inbox_messages"),
     Sweep("mark removed schedules", 10, schedules.mark_removed, schedules.MAX_ROWS, needs="schedules_in_code"),
     Sweep("purge removed schedules", 3600, schedules.purge_removed, schedules.MAX_ROWS),
     Sweep("purge schedule versions", 3600, schedules.purge_versions, schedules.MAX_ROWS, needs="schedules_in_code"),

@@ -1,0 +1,157 @@
+"""
+Decide what a message asks for, and whether its inbox allows that.
+
+Anyone who can write to the broker chooses the bytes. The stored payload is therefore never copied from the message. It is
+encoded again from the arguments alone, so that a message cannot bring chain links or other members that name code.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from datetime import UTC, datetime
+from typing import Any, Final, NamedTuple
+
+from django.db import DatabaseError
+
+from django_pgbus.brokers import envelope
+from django_pgbus.brokers.config import InboxConfig
+from django_pgbus.brokers.transports.base import Incoming
+from django_pgbus.conf import get_settings
+from django_pgbus.events import publishing, topics
+from django_pgbus.exceptions import MessageRefused, PgbusError
+from django_pgbus.postgres.encoding import storable
+from django_pgbus.postgres.retrying import sqlstate
+from django_pgbus.reprs import short_repr, shorten
+from django_pgbus.tasks import middleware, tracing
+from django_pgbus.tasks.backend import PgbusBackend
+from django_pgbus.tasks.compat import AnyTask, InvalidTask
+from django_pgbus.tasks.enqueueing import storing
+from django_pgbus.tasks.enqueueing.calls import check_arguments
+from django_pgbus.tasks.lookup import checked_path, find_task
+from django_pgbus.tasks.payload import Payload, encode_value, prepare
+
+MAX_REASON_LENGTH: Final = 1000
+
+
+class JobToEnqueue(NamedTuple):
+    """A job. `task` has the sender's overrides."""
+
+    task: AnyTask
+    payload: Payload
+    group: Hashable  # Jobs of one group can be inserted by one statement.
+    takes_locks: bool  # whether the enqueue can wait for a uniqueness key, a concurrency key or a debounce key
+    has_secrets: bool
+
+
+class EventToPublish(NamedTuple):
+    """An event. `document` is the payload of its handlers' jobs."""
+
+    topic: str
+    document: str
+
+
+class EntryToAppend(NamedTuple):
+    """A stream entry. `payload` is JSON."""
+
+    stream: str
+    payload: str
+
+
+class RefusedMessage(NamedTuple):
+    """A message that becomes a dead letter. Its body is masked unless it is known to contain no secrets."""
+
+    reason: str
+    has_secrets: bool = True
+
+
+Verdict = JobToEnqueue | EventToPublish | EntryToAppend | RefusedMessage
+
+
+class Examiner:
+    """Examines the messages of one batch. It looks up each task once."""
+
+    def __init__(self, inbox: InboxConfig) -> None:
+        self._inbox = inbox
+        self._now = datetime.now(UTC)
+        self._tasks: dict[str, AnyTask] = {}
+        self._middleware = middleware.installed() if get_settings().MIDDLEWARE else {}
+
+    def examine(self, message: Incoming) -> Verdict:
+        """Return what to store for a message. Its id is not examined."""
+        has_secrets = True
+        try:
+            parsed = envelope.parse(message.body)
+            if isinstance(parsed, envelope.JobMessage):
+                task = self._task(parsed.task)
+                has_secrets = bool(getattr(task, "sensitive", ()) or parsed.context)
+                return self._job(task, parsed, message, has_secrets=has_secrets)
+            if isinstance(parsed, envelope.EventMessage):
+                return self._event(parsed, message)
+            if parsed.stream not in self._inbox.streams:
+                raise self._not_listed("stream", parsed.stream, "STREAMS")
+            return EntryToAppend(parsed.stream, encode_value(parsed.payload, "payload", "The payload takes"))
+        except Exception as error:
+            return RefusedMessage(reason_for(error), has_secrets)
+
+    def _task(self, path: str) -> AnyTask:
+        if (task := self._tasks.get(path)) is not None:
+            return task
+        if path not in self._inbox.tasks:
+            raise self._not_listed("task", path, "TASKS")
+        try:
+            task = find_task(path)
+        except (Exception, SystemExit) as error:  # Importing runs the project's code, which may raise anything.
+            raise MessageRefused(f"The task {path} cannot be imported ({type(error).__name__}: {error}).") from None
+        if not isinstance(backend := task.get_backend(), PgbusBackend):
+            raise MessageRefused(f"The task {path} must use a PgbusBackend, but uses {type(backend).__name__}.")
+        checked_path(task)
+        self._tasks[path] = task
+        return task
+
+    def _job(self, task: AnyTask, job: envelope.JobMessage, message: Incoming, *, has_secrets: bool) -> JobToEnqueue:
+        if overrides := job.using(self._now):
+            task = task.using(**overrides)
+        payload = prepare(job.args, job.kwargs)
+        check_arguments(task, payload.args, payload.kwargs)
+        payload = storing.with_job_options(task, payload)
+        if job.context or message.headers:
+            payload = payload._replace(text=self._with_context(payload.text, job.context, message))
+        group = (job.task, task.queue_name, task.priority, task.run_after)
+        return JobToEnqueue(task, payload, group, _takes_locks(task), has_secrets)
+
+    def _event(self, event: envelope.EventMessage, message: Incoming) -> EventToPublish:
+        if not any(topics.matches(pattern, event.topic) for pattern in self._inbox.topics):
+            raise self._not_listed("topic", event.topic, "TOPICS")
+        headers = encode_value(event.headers, "headers", "The headers take")
+        document = f'{{"payload":{publishing.encode_payload(event.payload)},"headers":{headers}}}'
+        return EventToPublish(event.topic, self._with_context(document, event.context, message))
+
+    def _with_context(self, document: str, context: dict[str, Any], message: Incoming) -> str:
+        """Append the context of the middleware that is installed here, and the trace, to a job's payload."""
+        known = {name: value for name, value in context.items() if name in self._middleware and value is not None}
+        document = middleware.carried(document, middleware.encode_context(known))
+        return tracing.carried(document, envelope.trace_headers(message.headers))
+
+    def _not_listed(self, kind: str, name: str, key: str) -> MessageRefused:
+        return MessageRefused(
+            f"The {kind} {shorten(name, 500)} is not listed in PGBUS['INBOXES'][{short_repr(self._inbox.alias)}]"
+            f"[{key!r}]. To accept the message, add the {kind} there and redrive the dead letter."
+        )
+
+
+def reason_for(error: BaseException) -> str:
+    """Describe why a message was refused. Only errors of pgbus are quoted, because others may repeat the message."""
+    if isinstance(error, (PgbusError, InvalidTask)):
+        return storable(shorten(str(error), MAX_REASON_LENGTH))
+    if isinstance(error, DatabaseError):
+        return f"The database refused the message ({type(error.__cause__ or error).__name__}, {sqlstate(error)})."
+    return storable(f"The message could not be stored ({type(error).__name__}).")
+
+
+def _takes_locks(task: AnyTask) -> bool:
+    unique, limit = getattr(task, "unique", None), getattr(task, "limit", None)
+    return (
+        (unique is not None and unique.strategy == "until_executed")
+        or (limit is not None and limit.on_conflict != "block")
+        or getattr(task, "debounce", None) is not None
+    )

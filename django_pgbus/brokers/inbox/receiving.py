@@ -1,0 +1,220 @@
+"""
+Store batches of messages. A message's id and its effect are always written in the same transaction.
+
+A batch normally takes one transaction. Each further task whose enqueue locks keys gets its own, because keys are in lock
+order only within one statement. A transaction that fails is split in halves, until the message at fault is alone.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Hashable, Sequence
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from django.db import connections, transaction
+
+from django_pgbus import signals
+from django_pgbus.brokers import envelope
+from django_pgbus.brokers.config import InboxConfig, get_config
+from django_pgbus.brokers.inbox import dead_letters, sql
+from django_pgbus.brokers.inbox.examining import (
+    EntryToAppend,
+    EventToPublish,
+    Examiner,
+    JobToEnqueue,
+    RefusedMessage,
+    Verdict,
+    reason_for,
+)
+from django_pgbus.brokers.transports import get_transport
+from django_pgbus.brokers.transports.base import Incoming
+from django_pgbus.conf import database
+from django_pgbus.events import publishing
+from django_pgbus.exceptions import MessageRefused
+from django_pgbus.postgres import is_conflict, is_connection_loss
+from django_pgbus.postgres.arrays import texts
+from django_pgbus.postgres.lock_timeout import set_lock_timeout
+from django_pgbus.postgres.retrying import is_server_trouble
+from django_pgbus.streams import appending
+from django_pgbus.tasks.enqueueing import storing
+
+BATCH_SIZE: Final = 500
+# How long a transaction waits for a key or an id that another transaction holds. The halves of a failed transaction wait
+# less, because finding the one blocked message among 500 takes nine more tries.
+LOCK_TIMEOUT: Final = "2s"
+SPLIT_LOCK_TIMEOUT: Final = "50ms"
+OWN_ID_PREFIX: Final = "\t"  # starts the ids that an inbox makes up; a sender's id cannot contain it
+
+
+@dataclass(slots=True)
+class ReceivedBatch:
+    """
+    What became of a batch.
+
+    stored: the messages that may be acknowledged. A message that waited too long for a lock is left out, so that the
+    broker delivers it again.
+    totals: how many messages were "accepted", "duplicates", "rejected" (by a key or limit) and "dead_lettered".
+    """
+
+    stored: list[Incoming] = field(default_factory=list)
+    totals: Counter[str] = field(default_factory=Counter)
+
+
+class _InboxItem(NamedTuple):
+    id: str  # as it is recorded
+    message: Incoming
+    verdict: Verdict
+
+
+def receive(inbox: str = "default", *, limit: int = BATCH_SIZE, timeout: float = 0.0) -> ReceivedBatch:
+    """
+    Fetch, store and acknowledge one batch in this thread, without a worker. Raises BrokerUnavailable.
+
+    This is for tests. Inside `atomic()`, the messages are acknowledged before that transaction commits.
+    """
+    config = get_config().inboxes[inbox]
+    transport = get_transport(config.broker)
+    batch = store(config, transport.fetch(config.subscription, limit, timeout))
+    if batch.stored:
+        transport.acknowledge(batch.stored)
+    return batch
+
+
+def store(inbox: InboxConfig, messages: Sequence[Incoming], batch: ReceivedBatch | None = None) -> ReceivedBatch:
+    """
+    Store the messages, and add what became of them to `batch`. No message can make this raise.
+
+    If the database is unavailable, the error propagates and `batch` covers the transactions known to have committed.
+
+    Locks: delayed (for a debounced task) or semaphores (under `discard` and `raise`).
+    """
+    batch = ReceivedBatch() if batch is None else batch
+    examiner = Examiner(inbox)
+    for part in _transactions([_examined(examiner, message) for message in messages]):
+        _store_or_split(inbox.alias, part, batch, LOCK_TIMEOUT)
+    return batch
+
+
+def store_again(inbox: InboxConfig, message: Incoming) -> str:
+    """
+    Store a message whose dead letter was redriven, and return its outcome. Raises MessageRefused if it is still refused.
+
+    A second id is recorded for it, so that the message takes effect once even if this job runs twice.
+    """
+    verdict = Examiner(inbox).examine(message)
+    if isinstance(verdict, RefusedMessage):
+        raise MessageRefused(verdict.reason)
+    try:
+        (outcome,) = _commit(inbox.alias, [_InboxItem(f"{OWN_ID_PREFIX}redriven {message.id}", message, verdict)], None)
+    except Exception as error:
+        if _is_outage(error) or is_conflict(error):
+            raise
+        reason = reason_for(error)
+    else:
+        return outcome
+    raise MessageRefused(reason)  # outside `except`, because the original error may quote a sensitive argument
+
+
+def _examined(examiner: Examiner, message: Incoming) -> _InboxItem:
+    try:
+        return _InboxItem(envelope.checked_id(message.id), message, examiner.examine(message))
+    except envelope.InvalidMessage as error:
+        # The broker's own id stands in, so that a redelivery is recognised.
+        return _InboxItem(f"{OWN_ID_PREFIX}{message.broker_id}", message, RefusedMessage(str(error)))
+
+
+def _transactions(items: Sequence[_InboxItem]) -> list[list[_InboxItem]]:
+    """Divide a batch so that no transaction has more than one group of jobs that lock keys."""
+    first_group: Hashable = None
+    parts: defaultdict[Hashable, list[_InboxItem]] = defaultdict(list)
+    for item in items:
+        group = None
+        if isinstance(item.verdict, JobToEnqueue) and item.verdict.takes_locks:
+            group = item.verdict.group
+            first_group = first_group or group
+        parts[None if group == first_group else group].append(item)
+    return list(parts.values())
+
+
+def _store_or_split(inbox: str, items: Sequence[_InboxItem], batch: ReceivedBatch, lock_timeout: str) -> None:
+    try:
+        totals = _commit(inbox, items, lock_timeout)
+    except (Exception, SystemExit) as error:  # Key functions and signal receivers are the project's code.
+        if _is_outage(error):
+            raise
+        if len(items) > 1:
+            retries = [items[: len(items) // 2], items[len(items) // 2 :]]
+        elif is_conflict(error):
+            retries = []
+        elif isinstance(verdict := items[0].verdict, RefusedMessage):
+            raise  # Not even a dead letter can be stored, so the fault is not the message's.
+        else:
+            has_secrets = not isinstance(verdict, JobToEnqueue) or verdict.has_secrets
+            retries = [[items[0]._replace(verdict=RefusedMessage(reason_for(error), has_secrets))]]
+    else:
+        batch.stored += [item.message for item in items]
+        batch.totals += totals
+        return
+    for part in retries:
+        _store_or_split(inbox, part, batch, SPLIT_LOCK_TIMEOUT)
+
+
+def _is_outage(error: BaseException) -> bool:
+    """Return whether the database is at fault. A key function's query reports that as the cause of InvalidKey."""
+    return any(one and (is_connection_loss(one) or is_server_trouble(one)) for one in (error, error.__cause__))
+
+
+def _commit(inbox: str, items: Sequence[_InboxItem], lock_timeout: str | None) -> Counter[str]:
+    """Record the ids and store the effects of the new ones, in one transaction. Return the number of each outcome."""
+    # Inside the caller's transaction, as in a project's tests, leave `lock_timeout` unchanged.
+    is_own = not connections[database()].in_atomic_block
+    first = {item.id: item for item in reversed(items)}
+    with transaction.atomic(using=database()):
+        if is_own and lock_timeout:
+            set_lock_timeout(lock_timeout)
+        new_ids = {id for (id,) in sql.RECORD.tuples(inbox=inbox, ids=texts(first))}
+        new = [item for item in items if item.id in new_ids and first[item.id] is item]
+        rejected = _enqueue(new)
+        _publish_and_append(new)
+        refused = [(id, message, verdict) for id, message, verdict in new if isinstance(verdict, RefusedMessage)]
+        letters = dead_letters.insert(inbox, refused) if refused else []
+    for id, task, error in rejected:
+        signals.message_rejected.send_robust(sender=None, inbox=inbox, message_id=id, task=task, exception=error)
+    for (id, _, verdict), job in zip(refused, letters, strict=True):
+        signals.message_refused.send_robust(sender=None, inbox=inbox, message_id=id, job=job, reason=verdict.reason)
+    return +Counter(
+        accepted=len(new) - len(rejected) - len(refused),
+        duplicates=len(items) - len(new),
+        rejected=len(rejected),
+        dead_lettered=len(refused),
+    )
+
+
+def _enqueue(items: Sequence[_InboxItem]) -> list[tuple[str, str, Exception]]:
+    """Enqueue the jobs, and return (message id, task, error) for those that a uniqueness key or a limit rejected."""
+    groups: defaultdict[Hashable, list[tuple[str, JobToEnqueue]]] = defaultdict(list)
+    for id, _, verdict in items:
+        if isinstance(verdict, JobToEnqueue):
+            groups[verdict.group].append((id, verdict))
+    rejected = []
+    for jobs in groups.values():
+        task, payloads = jobs[0][1].task, [job.payload for _, job in jobs]
+        backend, path = task.get_backend(), task.module_path
+        if getattr(task, "debounce", None) is not None:
+            storing.store_many(backend, task, path, payloads)
+            continue
+        results = storing.insert(backend, task, path, payloads, block=None, ignore_on_conflict=True)
+        rejected += [(id, path, one) for (id, _), one in zip(jobs, results, strict=True) if isinstance(one, Exception)]
+    return rejected
+
+
+def _publish_and_append(items: Sequence[_InboxItem]) -> None:
+    if events := [item.verdict for item in items if isinstance(item.verdict, EventToPublish)]:
+        publishing.publish_encoded([event.topic for event in events], [event.document for event in events])
+    entries: defaultdict[str, list[str]] = defaultdict(list)
+    for item in items:
+        if isinstance(item.verdict, EntryToAppend):
+            entries[item.verdict.stream].append(item.verdict.payload)
+    for stream in sorted(entries):
+        appending.append_many(stream, entries[stream])

@@ -1,0 +1,75 @@
+"""The statements of inboxes."""
+
+from django_pgbus.postgres import Statement
+
+# Returns the ids that are new. An insert waits for an open transaction that has inserted the same id, so two batches
+# with common ids would deadlock unless both insert in the same order.
+RECORD = Statement(
+    sql="""
+    INSERT INTO pgbus_inbox_messages (inbox, message_id, received_at)
+    SELECT %(inbox)s::text, received.id, statement_timestamp()
+    FROM unnest(%(ids)s::text[]) AS received (id)
+    ORDER BY received.id COLLATE "C"
+    ON CONFLICT DO NOTHING
+    RETURNING message_id
+    """
+)
+
+DEAD_LETTER = Statement(
+    sql="""
+    INSERT INTO pgbus_dead_letters (queue, task, backend, payload, attempts, errors, reason)
+    SELECT %(queue)s::text, %(task)s::text, %(backend)s::text, refused.payload::json, 1,
+           jsonb_build_array(jsonb_build_object(
+               'exception', %(exception)s::text,
+               'traceback', %(exception)s::text || ': ' || refused.reason,
+               'attempt', 1,
+               'started_at', statement_timestamp(),
+               'failed_at', statement_timestamp())),
+           'gave_up'
+    FROM unnest(%(payloads)s::text[], %(reasons)s::text[]) WITH ORDINALITY AS refused (payload, reason, ordinal)
+    ORDER BY refused.ordinal
+    RETURNING id
+    """
+)
+
+# `status` is NULL if the broker has not answered since the last update. `failing_for` is NULL if it is available.
+SAVE_STATE = Statement(
+    sql="""
+    INSERT INTO pgbus_inboxes AS state (name, updated_at, contacted_at, received_at, error, failing_since, accepted,
+                                        duplicates, rejected, dead_lettered, status)
+    VALUES (%(name)s::text, statement_timestamp(),
+            statement_timestamp() - make_interval(secs => %(contacted_ago)s::float8),
+            statement_timestamp() - make_interval(secs => %(received_ago)s::float8),
+            %(error)s::text,
+            statement_timestamp() - make_interval(secs => %(failing_for)s::float8),
+            %(accepted)s::bigint, %(duplicates)s::bigint, %(rejected)s::bigint, %(dead_lettered)s::bigint,
+            coalesce(%(status)s::text::jsonb, '{}'))
+    ON CONFLICT (name) DO UPDATE
+    SET updated_at = excluded.updated_at,
+        contacted_at = greatest(state.contacted_at, excluded.contacted_at),
+        received_at = greatest(state.received_at, excluded.received_at),
+        error = excluded.error,
+        failing_since = CASE WHEN excluded.error <> '' THEN least(state.failing_since, excluded.failing_since) END,
+        accepted = state.accepted + excluded.accepted,
+        duplicates = state.duplicates + excluded.duplicates,
+        rejected = state.rejected + excluded.rejected,
+        dead_lettered = state.dead_lettered + excluded.dead_lettered,
+        status = coalesce(%(status)s::text::jsonb, state.status)
+    """,
+    locks=("inboxes",),
+)
+
+PURGE = Statement(
+    sql="""
+    DELETE FROM pgbus_inbox_messages
+    WHERE ctid = ANY (ARRAY(
+        SELECT old.ctid
+        FROM pgbus_inbox_messages AS old
+        WHERE old.received_at < statement_timestamp() - make_interval(secs => %(age)s::float8)
+        ORDER BY old.received_at
+        LIMIT %(limit)s::int
+        FOR UPDATE SKIP LOCKED
+    ))
+    """,
+    locks=("inbox_messages",),
+)

@@ -1,0 +1,1 @@
+"""The threads that run inboxes: one `Fetcher` per inbox talks to its broker, and one `InboxLoop` to the database."""

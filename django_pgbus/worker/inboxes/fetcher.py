@@ -1,0 +1,111 @@
+"""The thread that fetches and acknowledges the messages of one inbox. It never uses the database."""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from collections.abc import Callable
+from typing import Final
+
+from django.core.exceptions import ImproperlyConfigured
+
+from django_pgbus import signals
+from django_pgbus.brokers.config import InboxConfig
+from django_pgbus.brokers.inbox.receiving import BATCH_SIZE
+from django_pgbus.brokers.inbox.state import BrokerContact
+from django_pgbus.brokers.transports import get_transport
+from django_pgbus.brokers.transports.base import Incoming, Transport
+from django_pgbus.exceptions import BrokerUnavailable
+from django_pgbus.worker.loops.base import MAX_WAIT_SECONDS, Loop, backoff
+
+MAX_BATCHES_AHEAD: Final = 2  # One batch is stored while the next is fetched.
+# How long a fetch waits for a message. A shutdown waits for the fetch to end.
+FETCH_SECONDS: Final = 0.5
+SHORT_FETCH_SECONDS: Final = 0.05  # under --burst, and while an acknowledgement is about to be due
+BUSY_STATUS_SECONDS: Final = 5.0
+IDLE_STATUS_SECONDS: Final = 60.0
+MAX_BACKOFF_SECONDS: Final = 5.0
+FAILURES_UNTIL_BURST_ENDS: Final = 2
+
+
+class Fetcher(Loop):
+    """Passes batches to the `InboxLoop` through `fetched`, and acknowledges what that loop puts into `stored`."""
+
+    part = "inbox"
+
+    def __init__(self, inbox: InboxConfig, on_change: Callable[[], None], *, burst: bool) -> None:
+        super().__init__()
+        self.inbox = inbox
+        self.fetched: deque[list[Incoming]] = deque()  # A batch stays here until it has been stored.
+        self.stored: deque[list[Incoming]] = deque()
+        self.contact = BrokerContact()
+        self.empty_at = float("-inf")  # when the last fetch that found nothing began
+        self.draining = False
+        self._is_done = False
+        self._on_change = on_change
+        self._burst = burst
+        self._status_at = float("-inf")
+        self._received_at = float("-inf")
+
+    @property
+    def is_unavailable(self) -> bool:
+        """Return whether the broker has failed so often that `--burst` no longer waits for it."""
+        return self._failures >= FAILURES_UNTIL_BURST_ENDS
+
+    @property
+    def drained(self) -> bool:
+        """Return whether a shutdown has nothing to wait for. It does not wait for a broker that is unavailable."""
+        return self._is_done or (bool(self.contact.error) and not self.fetched)
+
+    def step(self) -> float:
+        """Acknowledge the stored batches and fetch the next."""
+        is_last = self.draining and not self.fetched  # Read before acknowledging: a batch may be stored meanwhile.
+        transport = get_transport(self.inbox.broker)
+        while self.stored:
+            # If this fails, the broker delivers the messages again and they are recognised as duplicates.
+            transport.acknowledge(self.stored.popleft())
+        self._is_done = is_last
+        if self.draining or len(self.fetched) >= MAX_BATCHES_AHEAD:
+            return MAX_WAIT_SECONDS
+        status_is_new = self._read_status(transport)
+        began = time.monotonic()
+        timeout = SHORT_FETCH_SECONDS if self._burst or self.fetched or self.stored else FETCH_SECONDS
+        messages = transport.fetch(self.inbox.subscription, BATCH_SIZE, timeout)
+        before, self.contact = self.contact, BrokerContact(time.monotonic(), self.contact.status)
+        if messages:
+            self._received_at = time.monotonic()
+            self.fetched.append(messages)
+        else:
+            self.empty_at = began
+        if before.failing_since is not None:
+            seconds = time.monotonic() - before.failing_since
+            signals.broker_back.send_robust(type(self), inbox=self.inbox.alias, seconds=seconds)
+        if messages or status_is_new:
+            self._on_change()
+        return 0.0
+
+    def on_error(self, error: BaseException) -> float:
+        """Report the start of an outage, and back off."""
+        is_expected = isinstance(error, (BrokerUnavailable, ImproperlyConfigured))
+        # The message of any other error might contain credentials.
+        reason = (is_expected and str(error)) or f"The transport raised {type(error).__name__}."
+        since = self.contact.failing_since
+        self.contact = self.contact._replace(error=reason, failing_since=since or time.monotonic())
+        self._status_at = float("-inf")
+        if since is None:
+            signals.broker_lost.send_robust(type(self), inbox=self.inbox.alias, reason=reason)
+            self._on_change()
+        return backoff(self._failures, first=0.2, longest=MAX_BACKOFF_SECONDS)
+
+    def _read_status(self, transport: Transport) -> bool:
+        """Read the broker's status if that is due, and return whether it was."""
+        before = self.contact.status
+        is_busy = self._received_at > self._status_at or bool(before and (before.pending or before.unacknowledged))
+        if time.monotonic() < self._status_at + (BUSY_STATUS_SECONDS if is_busy else IDLE_STATUS_SECONDS):
+            return False
+        status = transport.status(self.inbox.subscription)
+        self._status_at, self.contact = time.monotonic(), self.contact._replace(status=status)
+        # Fetching resets this number, so the log is the only lasting record of it.
+        if status.dropped_unread and not (before and before.dropped_unread):
+            signals.messages_dropped.send_robust(type(self), inbox=self.inbox.alias, count=status.dropped_unread)
+        return True

@@ -1,0 +1,109 @@
+"""The threads that run an inbox, against the in-memory broker."""
+
+from __future__ import annotations
+
+import threading
+from contextlib import contextmanager
+
+import pytest
+
+from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
+from django_pgbus.brokers.inbox import state
+from django_pgbus.brokers.transports import get_transport
+from django_pgbus.models import InboxState, Message
+from django_pgbus.worker.config import make_plan
+from django_pgbus.worker.inboxes.loop import InboxLoop
+from tests.brokers import inbox_tasks as tasks
+from tests.brokers.inbox_tasks import SUBJECT, inbox_settings, job
+from tests.sessions import execute, until
+
+committed = pytest.mark.django_db(transaction=True)
+
+
+@pytest.fixture(autouse=True)
+def broker(settings):
+    settings.PGBUS = inbox_settings({"TRANSPORT": MEMORY_TRANSPORT})
+    return get_transport()
+
+
+@contextmanager
+def running():
+    loop = InboxLoop(make_plan(burst=True).process, lambda: None)
+    threading.Thread(target=loop.run, name="pgbus-inbox").start()
+    try:
+        yield loop
+        loop.drain()
+        until(lambda: loop.drained)
+    finally:
+        loop.stop()
+        until(lambda: not any(thread.name.startswith("pgbus-inbox") for thread in threading.enumerate()))
+
+
+def signals_logged(caplog):
+    return [record.pgbus["signal"] for record in caplog.records if hasattr(record, "pgbus")]
+
+
+@pytest.mark.parametrize(("option", "names"), [(None, ("default",)), ("*", ("default",)), ("", ())])
+def test_a_worker_runs_all_inboxes_unless_told_otherwise(option, names):
+    assert make_plan(queues="mail", inboxes=option).process.inboxes == names
+
+
+def test_an_unknown_inbox_is_an_error():
+    with pytest.raises(ValueError, match="defualt"):
+        make_plan(inboxes="defualt")
+
+
+@committed
+def test_the_loop_stores_acknowledges_and_counts(broker):
+    for number in range(1200):
+        broker.inject(SUBJECT, job(tasks.ship, number), id=str(number % 1100))
+    broker.inject(SUBJECT, b"")
+    with running() as loop:
+        until(lambda: loop.is_empty_since(0))
+    totals = InboxState.objects.values_list("accepted", "duplicates", "dead_lettered").get()
+    assert (totals, Message.objects.count(), loop.failed) == ((1100, 100, 1), 1100, 1)
+    assert broker.status(get_config().inboxes["default"].subscription).unacknowledged == 0
+
+
+@committed
+def test_a_broker_outage_is_logged_once_and_recorded(broker, caplog):
+    caplog.set_level("INFO", "django_pgbus")
+    with running() as loop:
+        with broker.outage("No quorum."):
+            until(lambda: loop.failed and InboxState.objects.filter(error="No quorum.").exclude(failing_since=None))
+            assert (loop.trouble(), loop.drained) == (None, True)
+        broker.inject(SUBJECT, job(tasks.ship), id="a")
+        until(lambda: Message.objects.exists() and InboxState.objects.filter(error="", failing_since=None))
+    assert signals_logged(caplog) == ["broker_lost", "broker_back"]
+
+
+@committed
+def test_the_loop_reconnects_to_the_database(broker):
+    with running():
+        until(InboxState.objects.exists)
+        execute(
+            "SELECT pg_terminate_backend(pid) FROM pg_stat_activity "
+            "WHERE application_name = 'pgbus inbox' AND datname = current_database()"
+        )
+        broker.inject(SUBJECT, job(tasks.ship), id="a")
+        until(Message.objects.exists)
+
+
+@committed
+def test_an_idle_inbox_saves_its_state_once(broker, monkeypatch):
+    saves, fetches, fetch = [], [], broker.fetch
+    monkeypatch.setattr(state, "save", lambda *args: saves.append(args))
+    monkeypatch.setattr(broker, "fetch", lambda *args: fetches.append(args) or fetch(*args))
+    with running() as loop:
+        until(lambda: loop.wake() or (saves and len(fetches) > 3))
+    assert len(saves) == 1
+
+
+@committed
+def test_messages_that_expired_unread_are_reported(broker, caplog):
+    broker.status(get_config().inboxes["default"].subscription)
+    broker.inject(SUBJECT, job(tasks.ship), id="a")
+    broker.advance(broker.config.max_age)
+    with running():
+        until(InboxState.objects.exists)
+    assert signals_logged(caplog) == ["messages_dropped"]
