@@ -210,6 +210,9 @@ class TryLater(Exception):
     """
 
     MAX_DELAY = 86_400
+    # Defaults for a subclass that does not call __init__().
+    reason = ""
+    seconds: float | None = None
 
     def __init__(self, reason: str = "", *, delay: float | timedelta | None = None) -> None:
         seconds = None if delay is None else as_seconds(delay)

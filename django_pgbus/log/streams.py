@@ -55,6 +55,19 @@ def _group_rewound(*, stream: str, group: str, position: int, positions: int, by
     )
 
 
+@logs_signal(signals.group_backoff_started)
+def _group_backoff_started(*, stream: str, group: str, reason: str, delay: float, **kwargs: Any) -> None:
+    logger.warning(
+        "Consumer group %s/%s is backing off because its handler raised TryLater (%s). Next try in %.1f s.",
+        *(stream, group, reason or "no reason given", delay),
+    )
+
+
+@logs_signal(signals.group_backoff_ended)
+def _group_backoff_ended(*, stream: str, group: str, seconds: float, **kwargs: Any) -> None:
+    logger.info("Consumer group %s/%s stopped backing off after %.1f s.", stream, group, seconds)
+
+
 @logs_signal(signals.group_refused)
 def _group_refused(*, stream: str, group: str, reason: str, **kwargs: Any) -> None:
     logger.error("Consumer group %s/%s is halted: %s", stream, group, reason)

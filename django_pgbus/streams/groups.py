@@ -16,6 +16,7 @@ from django_pgbus.postgres import retrying
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams import logs, logs_sql, partitions, retention_lock, sql
 from django_pgbus.streams.consumers import Consumer, Start, consumers
+from django_pgbus.streams.consuming import backing_off
 from django_pgbus.streams.consuming.fence import FENCE_VERSION
 from django_pgbus.streams.consuming.leases import GroupId
 from django_pgbus.streams.log_statement import log_table
@@ -153,11 +154,12 @@ def pause(stream: str, group: str, *, by: str = "") -> bool:
 
 def resume(stream: str, group: str, *, by: str = "") -> bool:
     """
-    Let workers claim entries for a paused group again. Return False if the group was not paused.
+    Let workers claim entries again for a group that is paused or backing off. Return False if it was neither.
 
     Raises StreamDoesNotExist. Locks: stream_groups.
     """
-    return _set_paused(stream, group, paused=False, by=by)
+    was_backing_off = backing_off.end(stream, group, find(stream, group).id, force=True)
+    return _set_paused(stream, group, paused=False, by=by) or was_backing_off
 
 
 def _set_paused(stream: str, group: str, *, paused: bool, by: str) -> bool:
@@ -179,6 +181,7 @@ def rewind(stream: str, group: str, position: int, *, by: str = "") -> int:
     - Retry entries and dead letters after `position` are deleted, because their entries will be delivered again. A dead
       letter is kept if retention has already removed its entry from the stream.
     - Unfinished work at or below `position` continues.
+    - A backoff after TryLater ends.
     - The effects of earlier handler calls are not undone.
 
     Waits if a retention sweep of the stream is running. Raises ValueError if the group has not yet claimed `position`.
@@ -209,6 +212,7 @@ def rewind(stream: str, group: str, position: int, *, by: str = "") -> int:
 
     positions = retrying(transition)
     if positions:
+        backing_off.end(stream, group, found.id, force=True)
         signals.group_rewound.send_robust(
             sender=None, stream=stream, group=group, position=position, positions=positions, by=by
         )

@@ -43,6 +43,7 @@ class RetryEntry(StreamLease):
     key: str | None
     row: Row | None  # None if retention has removed the entry from the stream.
     suspect: bool = False
+    begun: bool = False  # True once `begin()` has counted the attempt.
     # Maps position to id for the entries of the same key that are handled together with this one, including itself.
     backlog: dict[int, int] = field(default_factory=dict)
 
@@ -177,7 +178,8 @@ def begin(retry: RetryEntry) -> bool:
     This is separate from the claim so that a crash counts against the entry that was running, but not against the other
     entries that the process had claimed. Locks: stream_exceptions.
     """
-    return bool(sql.BEGIN_RETRY.count(id=retry.id, token=retry.token))
+    retry.begun = bool(sql.BEGIN_RETRY.count(id=retry.id, token=retry.token))
+    return retry.begun
 
 
 def done(retry: RetryEntry) -> bool:

@@ -186,6 +186,17 @@ MAKE_ENTRIES_DUE = Statement(
     locks=("stream_exceptions",),
 )
 
+# End the current wait of a consumer group that is backing off.
+MAKE_GROUP_DUE = Statement(
+    sql="""
+    UPDATE pgbus_stream_groups
+    SET backoff_until = statement_timestamp()
+    WHERE id = %(group)s::bigint
+      AND backoff_until > statement_timestamp()
+    """,
+    locks=("stream_groups",),
+)
+
 # --- schedules ------------------------------------------------------------------------------------------
 
 SET_NEXT_SLOT = Statement(

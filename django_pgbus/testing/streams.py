@@ -24,7 +24,7 @@ from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.streams import groups, retry_entries
 from django_pgbus.streams import sql as streams_sql
 from django_pgbus.streams.consumers import Consumer, consumers
-from django_pgbus.streams.consuming import handling, keys, leases, retries, routing
+from django_pgbus.streams.consuming import backing_off, handling, keys, leases, retries, routing
 from django_pgbus.streams.consuming.fence import Fence, check_session
 from django_pgbus.streams.consuming.leases import GroupId, Range
 from django_pgbus.streams.entry import Entry
@@ -57,10 +57,13 @@ def consume_stream(
     exist yet are created, and paused groups are skipped.
 
     - `group`: run only this group. By default, all declared groups of the stream run.
-    - `include_delayed`: also retry failed entries whose next attempt is not due yet.
+    - `include_delayed`: also retry failed entries whose next attempt is not due yet, and try a group that is
+      backing off.
     - `limit`: raise AssertionError if one group receives more than this many entries.
     - `raise_failures`: by default, a failed entry is stored as a worker would store it, the other entries claimed with it
       are handled, and then the handler's exception is raised. With False, failures are only stored.
+
+    If a handler raises TryLater, its group backs off as in a worker and is not run again in this call. Nothing is raised.
     """
     name = stream if isinstance(stream, str) else stream.name
     chosen = _select_consumers(name, group)
@@ -109,6 +112,8 @@ class _InlineGroup:
     # Maps a position to the last exception raised when the handler was called with only that entry.
     errors: dict[int, BaseException] = field(default_factory=dict)
     interrupted: KeyboardInterrupt | None = None
+    had_backoff: bool = False  # The group had a backoff when it was last read.
+    backed_off: bool = False  # The handler raised TryLater during this call.
 
     def run(self) -> int:
         """Handle all available entries, and return how many were passed to the handler."""
@@ -125,14 +130,23 @@ class _InlineGroup:
     def _handle(self) -> bool:
         """Retry one failed entry, or else claim and handle the next entries. Return whether the group made progress."""
         row, system = self._probe()
-        if row.paused:
+        if row.paused or self.backed_off:
             return False
+        self.had_backoff = row.backoff_in is not None
+        if self.had_backoff and row.backoff_in > 0:
+            if not self.include_delayed:
+                return False
+            sql.MAKE_GROUP_DUE.count(group=self.group.id)
         if retry := self._claim_retry():
             self._handle_retry(retry)
             return True
         token = uuid.uuid4()
         known: dict[int, str | None] = {}
         keyed = self.consumer.key is not None
+        lease = get_settings().VISIBILITY_TIMEOUT
+        if row.expired and (held := leases.reclaim(self.group, worker=token, lease=lease, token=token)):
+            self._handle_range(held, keys.keys_of(self.consumer, held.rows) if keyed else {})
+            return True
         with transaction.atomic(using=database()) if keyed else nullcontext():
             claim = leases.claim(
                 self.group,
@@ -141,12 +155,12 @@ class _InlineGroup:
                 system=system,
                 limit=self.consumer.limit,
                 worker=token,
-                lease=get_settings().VISIBILITY_TIMEOUT,
+                lease=lease,
                 token=token,
                 is_first=keyed or _in_atomic_block(),
             )
             if keyed and claim.range is not None:
-                known = handling.keys_of(self.consumer, claim.range.rows)
+                known = keys.keys_of(self.consumer, claim.range.rows)
                 keys.hold(self.group, claim.range.lease, (key for key in known.values() if key is not None))
         if claim.range is not None:
             self._handle_range(claim.range, known)
@@ -181,21 +195,33 @@ class _InlineGroup:
 
     def _handle_range(self, held: Range, known: dict[int, str | None]) -> None:
         handled = handling.handle(self._wrapped_consumer(), held, CONTROL, known)
-        if not handled.ended and not handled.lost:
+        if not handled.ended and not handled.lost and handled.backoff is None:
             leases.commit(held.token, handled.failures)
-        self._record(handled, len(held.rows))
+        self._record(held, handled, len(held.rows))
 
     def _handle_retry(self, retry: RetryEntry) -> None:
         outcome = retries.handle_retry(self._wrapped_consumer(), retry, CONTROL)
         if isinstance(outcome, handling.RangeOutcome):
-            return self._record(outcome, len(retry.backlog))
+            return self._record(retry, outcome, len(retry.backlog) or 1)
+        if outcome == RetryOutcome.DONE:
+            self._end_backoff()
         self.handled += outcome == RetryOutcome.DONE
         self._count(1)
         return (
             None if outcome in {RetryOutcome.DONE, RetryOutcome.WAITING} else self._raise([(retry.position, outcome)])
         )
 
-    def _record(self, handled: handling.RangeOutcome, entries: int) -> None:
+    def _end_backoff(self) -> None:
+        if self.had_backoff:
+            backing_off.end(self.consumer.stream, self.consumer.group, self.group.id)
+
+    def _record(self, held: Range | RetryEntry, handled: handling.RangeOutcome, entries: int) -> None:
+        if handled.entries:
+            self._end_backoff()
+        if handled.backoff is not None:
+            self.backed_off = True
+            backing_off.begin(self.consumer, held, handled.backoff)
+            backing_off.hand_back(held, handled.upto, handled.failures)
         self.handled += handled.entries
         self._count(entries)
         self._raise([(failure.position, failure.exception) for failure in handled.failures if failure.attempts])

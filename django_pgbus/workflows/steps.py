@@ -22,6 +22,7 @@ from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble, sqlstate
 from django_pgbus.tasks.compat import TaskResult
 from django_pgbus.tasks.execution.awaiting import await_uncancelled
+from django_pgbus.tasks.execution.backoff import try_later_in
 from django_pgbus.tasks.execution.executor import MAX_CONFLICT_TRIES
 from django_pgbus.tasks.execution.failures import describe
 from django_pgbus.tasks.execution.reporting import report_error
@@ -131,8 +132,10 @@ def _inside(run: WorkflowRun, name: str) -> Iterator[None]:
     except (*INTERRUPTS, Snooze, WorkflowError):  # These concern the run, and are not the step's outcome.
         raise
     except Exception as error:
-        # A later step may belong to an `except` branch, which every replay must then take too.
-        run.before_next_step(partial(_store_failure, run, name, error))
+        # A later step may belong to an `except` branch, which every replay must then take too. TryLater is never stored,
+        # because the step must run again.
+        if try_later_in(error) is None:
+            run.before_next_step(partial(_store_failure, run, name, error))
         raise
     finally:
         current_step.reset(token)

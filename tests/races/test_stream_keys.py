@@ -100,7 +100,7 @@ class Worker:
                 is_first=True,
             ).range
             assert held is not None
-            known = handling.keys_of(self.consumer, held.rows)
+            known = keys.keys_of(self.consumer, held.rows)
             keys.hold(self.claimer.group, held.lease, (key for key in known.values() if key is not None))
             if end is not None:
                 end()
@@ -108,7 +108,7 @@ class Worker:
 
     def handle(self, held: Range, around: Around | None = None) -> RangeOutcome:
         """Handle a range, and commit it or hand back the rest."""
-        done = handling.handle(self.consumer, held, around or Around(), handling.keys_of(self.consumer, held.rows))
+        done = handling.handle(self.consumer, held, around or Around(), keys.keys_of(self.consumer, held.rows))
         if not done.ended:
             if done.upto < held.high:
                 leases.requeue(held.token, done.upto, done.failures)

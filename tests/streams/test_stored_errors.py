@@ -6,7 +6,7 @@ import pytest
 
 from django_pgbus.models import EntryException
 from django_pgbus.postgres import encoding
-from django_pgbus.streams.consuming import handling
+from django_pgbus.streams.consuming.keys import keys_of
 from django_pgbus.testing import consume_stream
 from tests.sessions import execute
 from tests.streams.following import a_group, a_stream, empty_registries
@@ -66,7 +66,7 @@ def test_a_key_is_escaped_where_the_database_lacks_its_characters(monkeypatch):
     a_stream()
     consumer = a_group(key=lambda entry: entry.payload)
     monkeypatch.setattr(encoding, "server_encoding", lambda: "LATIN1")
-    keys = handling.keys_of(consumer, [(1, 0, '"\\u65e5"'), (2, 0, '"\\u00e4"')])
+    keys = keys_of(consumer, [(1, 0, '"\\u65e5"'), (2, 0, '"\\u00e4"')])
     assert keys == {1: "\\u65e5", 2: "ä"}
 
 

@@ -35,7 +35,12 @@ READ_ONLY_SQLSTATE: Final = "25006"
 # entries.
 LEASE_CHECK_SECONDS: Final = 0.05
 # The modules whose stack frames are left out at the top of a failed entry's stored traceback.
-OUR_FRAMES: Final = (__name__, "django_pgbus.streams.consuming.handling", "django_pgbus.streams.consuming.retries")
+OUR_FRAMES: Final = (
+    __name__,
+    "django_pgbus.streams.consuming.handling",
+    "django_pgbus.streams.consuming.keys",
+    "django_pgbus.streams.consuming.retries",
+)
 
 
 class RunControl(Protocol):

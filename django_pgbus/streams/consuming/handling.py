@@ -3,7 +3,7 @@ Run a group's handler over a leased range of entries, or over a backlog (the pos
 
 A range is a run of consecutive entries that a worker claims together. A failure never stops the rest of the range. If a
 batch fails, its entries are tried one at a time, and each entry that still fails becomes a retry entry, a row that is
-retried separately.
+retried separately. TryLater is not a failure: it ends the run, and the unfinished entries are handed back.
 
 A transactional handler runs in the same transaction that marks the range as handled. The last statement of that
 transaction checks the lease. If the worker has lost the lease, everything that the handler wrote is rolled back.
@@ -22,17 +22,14 @@ from typing import Any, Final
 from django.db import connections, transaction
 from django.db.transaction import TransactionManagementError
 
-from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.exceptions import InvalidKey, TaskSuperseded
+from django_pgbus.exceptions import TaskSuperseded
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.postgres.after_commit import isolate_commit_hooks
-from django_pgbus.postgres.cleanup import savepoint_per_query
-from django_pgbus.postgres.encoding import first_missing, storable
-from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.streams import retry_entries
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import keys, leases
+from django_pgbus.streams.consuming.backing_off import BackoffRequest, request_in
 from django_pgbus.streams.consuming.calling import (
     RunControl,
     call,
@@ -76,6 +73,8 @@ class RangeOutcome:
     # True if the database connection was lost, perhaps during the commit. To learn whether the outcome was stored, the
     # caller must check whether the lease on the entries still exists.
     unknown: bool = False
+    # Set if the handler raised TryLater. Nothing is stored yet: the caller starts the backoff and hands the entries back.
+    backoff: BackoffRequest | None = None
 
 
 class HandlerRun:
@@ -101,7 +100,8 @@ class HandlerRun:
         self.low, self.high = (held.low, held.high) if isinstance(held, Range) else (rows[0][0] - 1, rows[-1][0])
         self.failures: dict[int, EntryFailure] = {}
         self.failed_keys: set[str] = set()
-        self.handled = 0
+        self.finished: list[Entry] = []
+        self.backoff: BackoffRequest | None = None
         # True if the commit itself failed, for example on a deferred constraint. Constraints are then checked after
         # each entry to find the one that is responsible.
         self.failed_at_commit = False
@@ -113,7 +113,7 @@ class HandlerRun:
         """Return which entries have been handled so far, and which of them failed."""
         upto = self.high if self.stopped_at is None else self.stopped_at - 1
         failures = [self.failures[position] for position in sorted(self.failures) if position <= upto]
-        return RangeOutcome(upto=upto, failures=failures, entries=self.handled, **more)
+        return RangeOutcome(upto=upto, failures=failures, entries=len(self.finished), backoff=self.backoff, **more)
 
     def end(self, result: RangeOutcome) -> bool:
         """Store which entries were handled or failed, and end the lease on them. Return False if the lease was lost."""
@@ -127,8 +127,27 @@ class HandlerRun:
         """Forget which entries were handled or failed, because the handler's transaction was rolled back."""
         self.failures.clear()
         self.failed_keys.clear()
-        self.handled = 0
+        self.finished.clear()
         self.stopped_at = None
+
+    def backs_off(self, error: BaseException) -> bool:
+        """Return whether `error` is or contains a TryLater, and record it if so."""
+        self.backoff = request_in(self.consumer, self.rows.values(), error)
+        return self.backoff is not None
+
+    def stop_after_finished(self, entries: Sequence[Entry]) -> None:
+        """
+        Stop at the first unfinished entry after the last finished one, so that no finished entry is handed back.
+
+        With a `key`, entries can finish out of order. The unfinished ones that they overtook are postponed.
+        """
+        finished = {entry.position for entry in self.finished}
+        last = max(finished, default=0)
+        rest = [entry for entry in entries if entry.position not in finished and entry.position not in self.failures]
+        self.stopped_at = next((entry.position for entry in rest if entry.position > last), None)
+        for entry in rest:
+            if entry.position < last:
+                self.defer(entry)
 
     def fail(self, entry: Entry, error: BaseException) -> None:
         """Record the first failed attempt of an entry."""
@@ -202,13 +221,19 @@ class HandlerRun:
                 raise LeaseLost from error
             except BaseException as error:
                 if self.consumer.transactional and (
-                    not savepoints or is_conflict(error) or lost_transaction(error, connections[database()].connection)
+                    not savepoints
+                    or is_conflict(error)
+                    or lost_transaction(error, connections[database()].connection)
+                    or backoff.try_later_in(error) is not None
                 ):
                     raise  # The whole transaction must be rolled back.
+                if self.backs_off(error):
+                    self.stopped_at = entry.position
+                    return
                 self.fail(entry, error)
                 connection_lost = is_connection_loss(error)
             else:
-                self.handled += 1
+                self.finished.append(entry)
 
     def in_batches(self, entries: Sequence[Entry]) -> None:
         """Call the handler with the entries in batches. The entries of a failed batch are tried one at a time."""
@@ -237,10 +262,13 @@ class HandlerRun:
             call(self.consumer, entries, self.held, self.control)
         except TaskSuperseded as error:
             raise LeaseLost from error
-        except BaseException:
-            self.one_by_one(self.decode_again(entries))
+        except BaseException as error:
+            if self.backs_off(error):
+                self.stopped_at = entries[0].position
+            else:
+                self.one_by_one(self.decode_again(entries))
         else:
-            self.handled += len(entries)
+            self.finished += entries
         return None
 
 
@@ -253,7 +281,8 @@ def handle(
     try:
         entries = run.entries()
         if consumer.transactional:
-            return in_transaction(run, _wait_for_keys(run, entries))
+            entries = _wait_for_keys(run, entries)
+            return RangeOutcome(upto=held.low) if held.recalled else in_transaction(run, entries)
         if consumer.key is None:
             if entries:
                 run.in_batches(entries)
@@ -289,6 +318,8 @@ def _handle_in_key_order(run: HandlerRun, entries: list[Entry]) -> None:
                 later.append(entry)
         if now:
             run.in_batches(now)
+        if run.backoff is not None or (later and run.held.recalled):
+            return run.stop_after_finished(entries)
         if run.stopped_at is not None:
             return _stop_before(run, later)
         if later and not run.control.wait():
@@ -319,7 +350,7 @@ def _wait_for_keys(run: HandlerRun, entries: list[Entry]) -> list[Entry]:
     deadline = time.monotonic() + KEY_WAIT_SECONDS
     while True:
         blocked = keys.blocked(run.held.group, run.low, _keys_of(run, entries), first=min(run.rows, default=0))
-        if not blocked.by_range or time.monotonic() > deadline or not run.control.wait():
+        if not blocked.by_range or run.held.recalled or time.monotonic() > deadline or not run.control.wait():
             break
     for entry in entries:
         if run.keys.get(entry.position) in blocked:
@@ -352,7 +383,7 @@ def in_transaction(run: HandlerRun, entries: list[Entry]) -> RangeOutcome:
                     for batch in _batches(run.consumer, entries):
                         run.check_lease()
                         call(run.consumer, batch, run.held, run.control)
-                    run.handled = len(entries)
+                    run.finished = list(entries)
                 result = run.result(ended=True)
                 if not run.end(result):
                     raise LeaseLost
@@ -369,6 +400,8 @@ def in_transaction(run: HandlerRun, entries: list[Entry]) -> RangeOutcome:
             if committed.is_set():
                 report_hook_failure(run.consumer, run.rows.values(), error)
                 return result
+            if run.backs_off(error):
+                return RangeOutcome(upto=run.low, backoff=run.backoff)
             if lost_transaction(error, session):
                 connections[database()].close()
                 return RangeOutcome(upto=run.low, unknown=True)
@@ -405,37 +438,6 @@ def _check_not_broken() -> None:
 
 
 # --- keys and delays --------------------------------------------------------------------------------------
-
-
-def keys_of(consumer: Consumer, rows: Sequence[Row]) -> dict[int, str | None]:
-    """
-    Call the group's `key` function for each entry, and return the keys by position.
-
-    If the function raises or returns an invalid key, the `key_broken` signal is sent and the entry gets no key, so it
-    is not ordered.
-    """
-    assert consumer.key is not None
-    found: dict[int, str | None] = {}
-    broken: list[tuple[int, BaseException]] = []
-    with savepoint_per_query(database()):
-        for row in rows:
-            try:
-                value = consumer.key(entry_of(consumer.stream, row))
-                found[row[0]] = None if value is None else _checked_key(str(value))
-            except BaseException as error:  # Includes SystemExit.
-                found[row[0]] = None
-                broken.append((row[0], describe_failure(consumer, row, error).exc_info))
-    for position, reason in broken:
-        signals.key_broken.send_robust(sender=None, handler=consumer.path, position=position, exception=reason)
-    return found
-
-
-def _checked_key(key: str) -> str:
-    if problem := key_problem(key):
-        raise InvalidKey(f"The key of an entry {problem}.")
-    # Replace characters in the key that the database encoding cannot store. Keys are stored when entries are claimed, so
-    # such a character would make every claim of these entries fail.
-    return stored(key if first_missing(key) is None else storable(key))
 
 
 def _keys_of(run: HandlerRun, entries: Sequence[Entry]) -> Iterator[str]:

@@ -2,11 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
+from django_pgbus import signals
+from django_pgbus.conf import database
+from django_pgbus.exceptions import InvalidKey
+from django_pgbus.postgres.cleanup import savepoint_per_query
+from django_pgbus.postgres.encoding import first_missing, storable
+from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.streams import sql
-from django_pgbus.streams.consuming.leases import GroupId
+from django_pgbus.streams.consumers import Consumer
+from django_pgbus.streams.consuming.calling import describe_failure, entry_of
+from django_pgbus.streams.consuming.leases import GroupId, Row
 
 
 @dataclass(slots=True)
@@ -22,6 +30,37 @@ class BlockedKeys:
 
     def __contains__(self, key: object) -> bool:
         return key in self.by_retry_entry or key in self.by_range
+
+
+def keys_of(consumer: Consumer, rows: Sequence[Row]) -> dict[int, str | None]:
+    """
+    Call the group's `key` function for each entry, and return the keys by position.
+
+    If the function raises or returns an invalid key, the `key_broken` signal is sent and the entry gets no key, so it
+    is not ordered.
+    """
+    assert consumer.key is not None
+    found: dict[int, str | None] = {}
+    broken: list[tuple[int, BaseException]] = []
+    with savepoint_per_query(database()):
+        for row in rows:
+            try:
+                value = consumer.key(entry_of(consumer.stream, row))
+                found[row[0]] = None if value is None else _checked_key(str(value))
+            except BaseException as error:  # Includes SystemExit.
+                found[row[0]] = None
+                broken.append((row[0], describe_failure(consumer, row, error).exc_info))
+    for position, reason in broken:
+        signals.key_broken.send_robust(sender=None, handler=consumer.path, position=position, exception=reason)
+    return found
+
+
+def _checked_key(key: str) -> str:
+    if problem := key_problem(key):
+        raise InvalidKey(f"The key of an entry {problem}.")
+    # Replace characters in the key that the database encoding cannot store. Keys are stored when entries are claimed, so
+    # such a character would make every claim of these entries fail.
+    return stored(key if first_missing(key) is None else storable(key))
 
 
 def hold(group: GroupId, lease: int, keys: Iterable[str]) -> None:

@@ -74,6 +74,7 @@ class StreamLease:
     lasts: float = float("inf")  # How many seconds the lease lasts after `confirmed_at`.
     superseded: bool = False
     in_doubt: bool = False  # True once a statement that ends the lease has been sent, even if no reply arrived.
+    recalled: bool = False  # The group is backing off, so entries that have not been started must be handed back.
 
     @property
     def holds(self) -> list[LeaseId]:

@@ -25,6 +25,7 @@ from django_pgbus.postgres.after_commit import isolate_commit_hooks
 from django_pgbus.streams import retry_entries
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import leases
+from django_pgbus.streams.consuming.backing_off import request_in
 from django_pgbus.streams.consuming.calling import (
     RunControl,
     call,
@@ -58,7 +59,7 @@ def handle_retry(consumer: Consumer, retry: RetryEntry, control: RunControl) -> 
 
     If the entry has never been attempted, the later entries with the same key are handled in the same run. Handling
     them one at a time would be too slow to catch up with a busy key. The result is a `RangeOutcome` if entries were
-    handled together, and a `RetryOutcome` otherwise.
+    handled together or the handler raised TryLater, and a `RetryOutcome` otherwise.
     """
     if retry.is_lost:
         return RetryOutcome.LOST
@@ -99,12 +100,14 @@ def _handle_backlog(run: HandlerRun, retry: RetryEntry) -> RangeOutcome:
         run.in_batches(entries)
     except LeaseLost:
         return RangeOutcome(upto=run.low, lost=True)
+    if run.backoff is not None:
+        return run.result()
     result = run.result(ended=True)
     stored = _store(retry, run.control, partial(run.end, result), dead=leases.dead_positions(result.failures))
     return result if stored else RangeOutcome(upto=run.low, lost=True)
 
 
-def _handle_one(consumer: Consumer, retry: RetryEntry, row: Row, control: RunControl) -> RetryOutcome:
+def _handle_one(consumer: Consumer, retry: RetryEntry, row: Row, control: RunControl) -> RetryOutcome | RangeOutcome:
     """Increment the entry's attempt count, call the handler with it, and store its success or failure."""
     if not retry_entries.begin(retry) or retry.is_lost:
         return RetryOutcome.LOST
@@ -128,6 +131,8 @@ def _handle_one(consumer: Consumer, retry: RetryEntry, row: Row, control: RunCon
         if committed.is_set():
             report_hook_failure(consumer, [row], error)
             return RetryOutcome.DONE
+        if request := request_in(consumer, [row], error):
+            return RangeOutcome(upto=retry.position - 1, backoff=request)
         if consumer.transactional and lost_transaction(error, session):
             connections[database()].close()
             return RetryOutcome.UNKNOWN

@@ -57,8 +57,7 @@ def _record_outcome(span: tracing.Running, held: Range | RetryEntry, outcome: An
         return
     # Ignore entries with no attempts. They did not fail, but wait for an earlier entry with the same key.
     failed = [failure for failure in outcome.failures if failure.attempts]
-    span.outcome = (
-        "superseded" if outcome.lost else "unknown" if outcome.unknown else "failed" if failed else "succeeded"
-    )
+    otherwise = "failed" if failed else "succeeded" if outcome.backoff is None else "snoozed"
+    span.outcome = "superseded" if outcome.lost else "unknown" if outcome.unknown else otherwise
     if failed:
         span.exception, span.traceback = failed[0].exception, failed[0].traceback

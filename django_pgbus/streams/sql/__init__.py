@@ -6,6 +6,7 @@ The SQL statements of consumer groups. Each statement declares the tables whose 
 - `keys`: keep entries with the same key in order.
 - `retry_entries`: retry single entries, and manage dead letters.
 - `groups`: declare, pause and rewind groups, and restart halted ones.
+- `backoff`: make a group wait after TryLater.
 - `routing`: route entries into queues.
 
 Claims and rewinds of one group wait for each other on the group's cursor row. A claim holds that lock for one statement,
@@ -15,6 +16,7 @@ expired range. Appends never wait for any of these statements.
 `= ANY (ARRAY[one])` and `OFFSET 0` only steer the planner. See `Statement` for the reason.
 """
 
+from django_pgbus.streams.sql.backoff import BEGIN_BACKOFF, END_BACKOFF, UNDO_RETRY
 from django_pgbus.streams.sql.claiming import CLAIM, IS_REPARTITIONED, NEXT_ENTRY_EXISTS, PROBE, SERVER, SESSION
 from django_pgbus.streams.sql.groups import (
     ADD_CURSOR,
@@ -81,6 +83,7 @@ from django_pgbus.streams.sql.routing import (
 __all__ = [
     "ADD_CURSOR",
     "ADVANCE_CURSOR",
+    "BEGIN_BACKOFF",
     "BEGIN_RETRY",
     "BLOCKED_KEYS",
     "CLAIM",
@@ -98,6 +101,7 @@ __all__ = [
     "DROP_RETRY_ENTRIES",
     "DROP_ROUTED",
     "END_BACKLOG",
+    "END_BACKOFF",
     "EXPIRE_LEASES",
     "FIND_LEASE",
     "GATHER_BACKLOG",
@@ -135,5 +139,6 @@ __all__ = [
     "SET_PAUSED",
     "SPLIT_RANGE",
     "STILL_HELD",
+    "UNDO_RETRY",
     "UNROUTED",
 ]

@@ -40,6 +40,7 @@ PROBE = Statement(
                || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0) AS server,
            pg_snapshot_xmin(pg_current_snapshot())::text::bigint AS xmin,
            groups.paused_at IS NOT NULL AS paused,
+           extract(epoch FROM groups.backoff_until - statement_timestamp())::float8 AS backoff_in,
            EXISTS (
                SELECT FROM pgbus_stream_leases AS lease
                WHERE lease.group_id = groups.id AND lease.until < statement_timestamp()
@@ -129,7 +130,8 @@ CLAIM = LogStatement(
         FROM cursor
         WHERE NOT EXISTS (
             SELECT FROM pgbus_stream_groups AS groups
-            WHERE groups.id = %(group)s::bigint AND groups.paused_at IS NOT NULL
+            WHERE groups.id = %(group)s::bigint
+              AND (groups.paused_at IS NOT NULL OR groups.backoff_until > statement_timestamp())
         )
     ), visible AS MATERIALIZED (
         SELECT position, appended_at, payload

@@ -48,7 +48,7 @@ RESUME_RANGE = Statement(
     """,
     locks=("stream_leases",),
 )
-# Takes over the earliest range of stream entries whose lease has expired.
+# Takes over the earliest range of stream entries whose lease has expired, unless the group is backing off.
 RECLAIM = Statement(
     sql="""
     WITH expired AS MATERIALIZED (
@@ -56,6 +56,9 @@ RECLAIM = Statement(
         FROM pgbus_stream_leases AS lease
         WHERE lease.group_id = %(group)s::bigint
           AND lease.until < statement_timestamp()
+          AND NOT EXISTS (
+              SELECT FROM pgbus_stream_groups WHERE id = %(group)s::bigint AND backoff_until > statement_timestamp()
+          )
         ORDER BY lease.low
         LIMIT 1
         FOR UPDATE SKIP LOCKED

@@ -41,6 +41,9 @@ CLAIM_RETRY_ENTRIES = Statement(
                        AND lease.low < exception.position
                  )
           )
+          AND NOT EXISTS (
+              SELECT FROM pgbus_stream_groups WHERE id = %(group)s::bigint AND backoff_until > statement_timestamp()
+          )
         ORDER BY exception.position
         LIMIT %(limit)s::int
         FOR UPDATE OF exception SKIP LOCKED
@@ -85,6 +88,9 @@ CLAIM_NEXT_OF_KEYS = Statement(
                 AND held.key = exception.key
                 AND lease.low < exception.position
               OFFSET 0
+          )
+          AND NOT EXISTS (
+              SELECT FROM pgbus_stream_groups WHERE id = %(group)s::bigint AND backoff_until > statement_timestamp()
           )
         ORDER BY exception.id
         FOR UPDATE OF exception SKIP LOCKED

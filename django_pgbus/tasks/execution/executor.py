@@ -335,8 +335,8 @@ class Executor:
             # The job was cancelled. Once it has been told so, treat any exception as the cancellation rather than as a
             # failure, because a library can wrap JobCancelled in another exception.
             return HandBack(delivery=run.delivery, ran_for=time.monotonic() - run.began)
-        if isinstance(error, Snooze):
-            return snoozed(type(self), run.call, error.seconds)
+        if (seconds := backoff.snooze_seconds(error, run.delivery.delivery)) is not None:
+            return snoozed(type(self), run.call, seconds)
         if isinstance(error, StepPending):
             return snoozed(type(self), run.call, error.seconds, error.wait)
         if isinstance(error, WorkerStopping):

@@ -83,6 +83,9 @@ class GroupRunner:
         self.claimed = 0  # the stream position up to which the group had claimed entries when last read
         self.refused: str | None = None
         self.paused = False
+        # The group's backoff after TryLater: the seconds left to wait when last read, or None if there is no backoff.
+        # After the wait, the value is 0 or less until a handler succeeds.
+        self.backoff_in: float | None = None
         self.log_faults: list[str] = []
         # Changes when the stream's table is recreated or repaired. The stream positions cached in `fence` are then
         # invalid.
@@ -118,6 +121,7 @@ class GroupRunner:
         self._lock = threading.Lock()
         self._items: SimpleQueue[WorkItem | None] = SimpleQueue()
         self._held: set[Range | RetryEntry] = set()
+        self._recalling = False  # some of the held leases are being handed back because of a backoff
         self._waiting = 0
         self._busy = False
         self._stopping = threading.Event()
@@ -148,6 +152,7 @@ class GroupRunner:
             thread.start()
             self._thread = thread
         with self._lock:
+            item.lease.recalled = self._recalling
             self._held.add(item.lease)
             self._waiting += 1
         proxy_renewals.report_ranges(self.consumer.name, [one for lease in self.held() for one in lease.holds])
@@ -161,6 +166,19 @@ class GroupRunner:
         """Stop tracking a lease on stream entries, because they were finished or given back, or the lease was lost."""
         with self._lock:
             self._held.discard(lease)
+            self._recalling = self._recalling and bool(self._held)
+
+    def recall(self) -> None:
+        """Hand back all claimed entries that have not been started, because the group is backing off. Thread-safe."""
+        with self._lock:
+            self._recalling = bool(self._held)
+            for lease in self._held:
+                lease.recalled = True
+
+    @property
+    def backs_off(self) -> bool:
+        """Return whether a backoff forbids claims. It does until all entries are handed back, to keep them in order."""
+        return self._recalling or (self.backoff_in or 0.0) > 0
 
     def forget_server(self) -> None:
         """Discard cached ids and positions after a failover. The new server may have reused them."""
@@ -202,7 +220,7 @@ class GroupRunner:
             self._blocked_since = now
 
     def suspend(self) -> None:
-        """Stop checking for uncommitted entries and due retries, because the consumer group is paused or has been halted."""
+        """Stop checking for uncommitted entries and due retries, because the group is paused, halted or backing off."""
         self._blocked_since = None
         self.due_at = float("inf")
         if self.refused:
@@ -366,6 +384,8 @@ class GroupRunner:
             try:
                 reset_thread(idle=False)
                 handled = self._handle(item)
+                if isinstance(handled, RangeOutcome) and handled.backoff is not None:
+                    self.recall()
             # Catch everything, because this thread must go on to handle the next entries.
             except BaseException as error:
                 report_error(f"stream {self.consumer.name}", error)
@@ -390,10 +410,10 @@ class GroupRunner:
         if isinstance(lease, Range):
             if lease.is_lost:
                 return RangeOutcome(upto=lease.low, lost=True)
-            if self.stopping():
+            if self.stopping() or lease.recalled:
                 return RangeOutcome(upto=lease.low)
             return handling.handle(self.consumer, lease, self, item.keys)
-        if self.stopping() and not lease.is_lost:
+        if (self.stopping() or lease.recalled) and not lease.is_lost:
             retry_entries.requeue(lease)
             return None
         return retries.handle_retry(self.consumer, lease, self)

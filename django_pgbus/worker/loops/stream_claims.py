@@ -10,7 +10,7 @@ from django.db import transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.streams import groups
-from django_pgbus.streams.consuming import handling, keys, leases, routing
+from django_pgbus.streams.consuming import keys, leases, routing
 from django_pgbus.streams.consuming.leases import Range
 from django_pgbus.worker.loops.group_runner import GroupRunner, WorkItem
 from django_pgbus.worker.loops.stream_state import StreamLoopState
@@ -35,7 +35,8 @@ class StreamClaimer:
         if runner.capacity and runner.has_expired_range:
             runner.has_expired_range = runner.claimed_retries_last = False
             found |= self._reclaim(runner)
-        if runner.capacity and runner.may_have_work:
+        # Ranges that were handed back come before new ones.
+        if runner.capacity and runner.may_have_work and not runner.has_expired_range:
             runner.claimed_retries_last = False
             found |= self._claim_range(runner)
         return found
@@ -62,7 +63,7 @@ class StreamClaimer:
             with transaction.atomic(using=database()):
                 claim = self._send_claim(runner, token, None, is_first=True)
                 if claim.range is not None:
-                    known = handling.keys_of(runner.consumer, claim.range.rows)
+                    known = keys.keys_of(runner.consumer, claim.range.rows)
                     keys.hold(runner.group, claim.range.lease, (key for key in known.values() if key is not None))
         runner.pending_token = None
         if done is not None:

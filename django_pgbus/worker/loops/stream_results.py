@@ -7,11 +7,17 @@ from functools import partial
 
 from django_pgbus import signals
 from django_pgbus.streams import retry_entries
-from django_pgbus.streams.consuming import handling, leases
+from django_pgbus.streams.consuming import backing_off, handling, leases
 from django_pgbus.streams.consuming.leases import EntryFailure
 from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
 from django_pgbus.worker.loops.group_runner import GroupRunner, WorkResult
 from django_pgbus.worker.loops.stream_state import StreamLoopState
+
+
+def _has_succeeded(handled: handling.RangeOutcome | RetryOutcome | None) -> bool:
+    if isinstance(handled, handling.RangeOutcome):
+        return handled.entries > 0 and handled.backoff is None
+    return handled == RetryOutcome.DONE
 
 
 class ResultWriter:
@@ -24,6 +30,11 @@ class ResultWriter:
         """Mark the stream entries that a handler finished as done, give back those it did not reach, and send signals."""
         lease, handled = ended.item.lease, ended.handled
         runner.on_result()
+        if runner.backoff_in is not None and _has_succeeded(handled):
+            self.end_backoff(runner)
+        if isinstance(handled, handling.RangeOutcome) and handled.backoff is not None:
+            self._back_off(runner, ended, handled, handled.backoff)
+            return
         if isinstance(lease, RetryEntry):
             self._write_retry(runner, lease, handled, ended.seconds)
             return
@@ -58,6 +69,32 @@ class ResultWriter:
         self._report_handled(
             runner, handled if stored else handling.RangeOutcome(upto=lease.low, lost=True), ended.seconds
         )
+
+    def _back_off(
+        self,
+        runner: GroupRunner,
+        ended: WorkResult,
+        handled: handling.RangeOutcome,
+        request: backing_off.BackoffRequest,
+    ) -> None:
+        """Make the group wait because its handler raised TryLater, and hand the unfinished entries back."""
+        lease = ended.item.lease
+        if runner.backoff_in is not None and handled.entries:  # The service worked in between, so a new backoff begins.
+            self.end_backoff(runner)
+        backing_off.begin(runner.consumer, lease, request)
+        hand_back = partial(backing_off.hand_back, lease, handled.upto, handled.failures)
+        stored = leases.settle(lease, hand_back, dead=leases.dead_positions(handled.failures))
+        self._shared.release(runner, lease, ended=stored)
+        if isinstance(lease, RetryEntry) and not stored:
+            retry_entries.release(lease)
+        if stored and (handled.entries or handled.failures):
+            self._report_handled(runner, handled, ended.seconds)
+
+    def end_backoff(self, runner: GroupRunner) -> None:
+        """End the group's backoff, unless a handler has asked for another wait meanwhile."""
+        if runner.group is not None:
+            backing_off.end(runner.consumer.stream, runner.consumer.group, runner.group.id)
+        runner.backoff_in, self._shared.next_probe = None, 0.0
 
     def _write_retry(
         self,

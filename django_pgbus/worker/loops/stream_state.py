@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from django_pgbus import signals
-from django_pgbus.streams.consuming import handling, leases
+from django_pgbus.streams.consuming import keys, leases
 from django_pgbus.streams.consuming.leases import SPLIT_AFTER_CLAIMS, Range, StreamLease
 from django_pgbus.streams.retry_entries import RetryEntry
 from django_pgbus.worker.config import ProcessPlan
@@ -45,7 +45,7 @@ class StreamLoopState:
     def resume(self, runner: GroupRunner, found: Range, confirmed_at: float) -> None:
         """Pass previously claimed stream entries to the handler. If they keep crashing workers, retry them one by one."""
         self.start_lease(found, confirmed_at)
-        known = handling.keys_of(runner.consumer, found.rows) if runner.consumer.key is not None else {}
+        known = keys.keys_of(runner.consumer, found.rows) if runner.consumer.key is not None else {}
         if found.reclaims >= SPLIT_AFTER_CLAIMS:
             held = {position: key for position, key in known.items() if key is not None}
             count = leases.split(found, held, "")
@@ -58,6 +58,8 @@ class StreamLoopState:
     def release(self, runner: GroupRunner, lease: Range | RetryEntry, *, ended: bool) -> None:
         """Stop tracking a lease on stream entries. Send `range_lost` if it was lost before they were marked as done."""
         runner.drop(lease)
+        if lease.recalled:
+            self.next_probe = 0.0
         if not ended:
             signals.range_lost.send_robust(sender=self.sender, **self.signal_args(runner, lease))
         self.schedule_progress_write(time.monotonic())

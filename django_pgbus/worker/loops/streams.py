@@ -249,6 +249,7 @@ class StreamLoop(ConnectedLoop):
         if runner.failures:
             self._results.commit_done(runner)
         claims = self.may_claim and runner.group is not None and not runner.refused and not runner.paused
+        claims = claims and not runner.backs_off
         was_notified, runner.notified = runner.notified, False
         claimed = claims and self._claimer.claim(runner)
         # More entries may follow without a notification, unless this claim answered a producer that announces each one.
@@ -266,6 +267,8 @@ class StreamLoop(ConnectedLoop):
         for runner in self._runners:
             if now < runner.backoff_until:
                 waits.append(runner.backoff_until - now)
+                continue
+            if runner.backs_off:  # The probe has set `next_probe` to the end of the wait.
                 continue
             # After a notification, keep checking for entries until one check has started after `fast_poll_until`.
             if runner.capacity and self._probed_at < runner.fast_poll_until:
@@ -325,6 +328,8 @@ class StreamLoop(ConnectedLoop):
             for runner in self._runners:
                 if runner.group is None or runner.group.stream != stream or runner.paused or runner.refused:
                     continue
+                if runner.backs_off:
+                    continue
                 if keep_polling:
                     runner.fast_poll_until = time.monotonic() + FAST_POLL_SECONDS
                 elif runner.consumer.route_to is None:  # A routing group needs a probe after each of its transactions.
@@ -371,11 +376,26 @@ class StreamLoop(ConnectedLoop):
         runner.due_at = now + min((d for d in (row.due_in, row.expires_in) if d is not None), default=float("inf"))
         if (reason := groups.halt_reason(runner.consumer.name, row)) or runner.refused not in runner.log_faults:
             self._set_halted(runner, reason)
-        if runner.refused or runner.paused:
+        self._apply_backoff(runner, row, now)
+        if runner.refused or runner.paused or runner.backs_off:
             runner.suspend()
             return False
         runner.observe(row, now)
         return runner.may_have_work
+
+    def _apply_backoff(self, runner: GroupRunner, row: Any, now: float) -> None:
+        """Follow a backoff that this or another worker began after TryLater."""
+        runner.backoff_in = row.backoff_in
+        if row.backoff_in is None:
+            return
+        runner.on_result()  # A claim that the backoff refused says nothing about ordering keys.
+        if row.backoff_in > 0:
+            runner.recall()
+            self._shared.next_probe = min(self._shared.next_probe, now + row.backoff_in)
+        elif runner.consumer.route_to is not None or (
+            row.committed >= row.head and row.due_in is None and row.expires_in is None
+        ):
+            self._results.end_backoff(runner)  # No handler call is left that could succeed.
 
     # --- progress and shutdown --------------------------------------------------------------------------
 

@@ -1,0 +1,93 @@
+"""
+Make a consumer group back off when its handler raises TryLater.
+
+The backoff is stored in the group's row, where every claim checks it. The worker stores it before it hands the entries
+back, so that no other worker can claim them in between.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from django_pgbus import signals
+from django_pgbus.postgres.encoding import storable
+from django_pgbus.streams import retry_entries, sql
+from django_pgbus.streams.consumers import Consumer
+from django_pgbus.streams.consuming import leases
+from django_pgbus.streams.consuming.calling import scrub_of
+from django_pgbus.streams.consuming.leases import EntryFailure, Range, Row
+from django_pgbus.streams.retry_entries import RetryEntry
+from django_pgbus.tasks.execution import backoff
+from django_pgbus.tasks.masking import MASK
+
+MAX_REASON_LENGTH: Final = 300
+# A reason often quotes a client's error, which may contain a URL with a user and password or a token.
+_URL_CREDENTIALS: Final = re.compile(r"(?<=://)[^\s/]+(?=@)")
+
+
+@dataclass(frozen=True, slots=True)
+class BackoffRequest:
+    """A handler's TryLater. `reason` is masked and shortened. `seconds` is None for the default backoff."""
+
+    reason: str
+    seconds: float | None
+
+
+def request_in(consumer: Consumer, rows: Iterable[Row], error: BaseException) -> BackoffRequest | None:
+    """Return the request if `error` is or contains a TryLater. `rows` hold the sensitive values to mask."""
+    if (found := backoff.try_later_in(error)) is None:
+        return None
+    reason = str(found.reason)
+    for row in rows:
+        if scrub := scrub_of(consumer, row):
+            reason = scrub(reason)
+    reason = _URL_CREDENTIALS.sub(MASK, reason)
+    if len(reason) > MAX_REASON_LENGTH:
+        reason = reason[: MAX_REASON_LENGTH - 3] + "..."
+    reason = "".join(character if character.isprintable() else " " for character in reason)
+    return BackoffRequest(" ".join(reason.split()), backoff.delay_of(found))
+
+
+def begin(consumer: Consumer, held: Range | RetryEntry, request: BackoffRequest) -> None:
+    """Make the group wait, unless the lease `held` was lost. Locks: stream_groups."""
+    found = sql.BEGIN_BACKOFF.tuples(
+        group=held.group.id,
+        token=held.token,
+        id=held.id if isinstance(held, RetryEntry) else None,
+        reason=storable(request.reason),
+        delay=request.seconds,
+        steps=[backoff.try_later_delay(tries) for tries in range(1, len(backoff.TRY_LATER_SECONDS) + 1)],
+    )
+    for is_new, seconds in found:
+        if is_new:
+            signals.group_backoff_started.send_robust(
+                sender=None, stream=consumer.stream, group=consumer.group, reason=request.reason, delay=seconds
+            )
+
+
+def end(stream: str, group: str, id: int, *, force: bool = False) -> bool:
+    """
+    End the backoff of the group with this id, and return whether there was one.
+
+    Without `force`, a backoff whose current wait has not passed is kept. Locks: stream_groups.
+    """
+    found = sql.END_BACKOFF.tuples(group=id, force=force)
+    for (seconds,) in found:
+        signals.group_backoff_ended.send_robust(sender=None, stream=stream, group=group, seconds=seconds)
+    return bool(found)
+
+
+def hand_back(held: Range | RetryEntry, upto: int, failures: Sequence[EntryFailure]) -> bool:
+    """
+    Store the outcome up to position `upto`, and release the later entries without counting an attempt or a reclaim.
+
+    Return False if the lease was lost. Locks: stream_leases, stream_keys, stream_exceptions.
+    """
+    if isinstance(held, Range):
+        return leases.requeue(held.token, upto, failures) if upto < held.high else leases.commit(held.token, failures)
+    if held.begun:
+        return bool(sql.UNDO_RETRY.count(id=held.id, token=held.token))
+    return retry_entries.end_backlog(held, upto, failures)
