@@ -21,6 +21,7 @@ class GroupStatus(Enum):
     PAUSED = auto()
     NO_WORKER = auto()  # Entries are waiting, and no worker consumes the group.
     CAUGHT_UP_NO_WORKER = auto()
+    BACKING_OFF = auto()  # The handler raised TryLater and has not succeeded since.
     WORKER_UNRESPONSIVE = auto()  # The lease of the worker that claimed the oldest entries has expired.
     WORKING = auto()
     BLOCKED_BY_ENTRY = auto()
@@ -65,6 +66,8 @@ def status_of(group: GroupState, *, followed: bool) -> GroupStatus:
     has_active_lease = bool(group.leases) and not group.has_expired_lease
     if not followed and not has_active_lease:
         return GroupStatus.NO_WORKER if group.lag else GroupStatus.CAUGHT_UP_NO_WORKER
+    if group.backoff is not None:
+        return GroupStatus.BACKING_OFF
     match group.holds:
         case (HeldByLease(expired=True), *_rest):
             return GroupStatus.WORKER_UNRESPONSIVE
@@ -81,7 +84,9 @@ def blockers(group: GroupState) -> list[tuple[Blocker, Hold]]:
     """Return what blocks the group, lowest position first. A halted or unstarted group has no blockers."""
     if group.refusal is not None or not group.begun:
         return []
-    return [(_blocker(hold), hold) for hold in group.holds]
+    found = [(_blocker(hold), hold) for hold in group.holds]
+    # Entries that were handed back after TryLater are stored as an expired lease, but no worker has failed.
+    return [(blocker, hold) for blocker, hold in found if group.backoff is None or blocker is not Blocker.EXPIRED_LEASE]
 
 
 def _blocker(hold: Hold) -> Blocker:

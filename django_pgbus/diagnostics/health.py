@@ -97,7 +97,7 @@ def health_report() -> HealthReport:
     if workers is not None and subscribed is not None:
         found += _subscription_reasons({one.queue for one in subscribed}, queues or (), workers)
     if alarms is not None:
-        found += _stream_reasons(alarms.refusing, alarms.paused, alarms.dead)
+        found += _stream_reasons(alarms.refusing, alarms.paused, alarms.backing_off, alarms.dead)
     if oldest is not None and oldest > problems.LONG_TRANSACTION_SECONDS:
         found.append(
             _degraded(f"A transaction has been open for {age(oldest)} and prevents vacuum from removing dead rows.")
@@ -211,13 +211,15 @@ def _subscription_reasons(
         yield _degraded(f"Handlers are subscribed, and no running worker serves their queue: {_listed(unserved)}.")
 
 
-def _stream_reasons(refusing: Sequence[str], paused: Sequence[str], dead: Count) -> Reasons:
+def _stream_reasons(refusing: Sequence[str], paused: Sequence[str], backing_off: Sequence[str], dead: Count) -> Reasons:
     if refusing:
         yield _degraded(
             f"A consumer group is halted because its cursor does not match the stream: {_listed(refusing)}."
         )
     if paused:
         yield _degraded(f"{count_with_noun(len(paused), 'consumer group')} paused: {_listed(paused)}.")
+    if backing_off:
+        yield _degraded(f"{count_with_noun(len(backing_off), 'consumer group')} backing off: {_listed(backing_off)}.")
     if dead:
         needs = "needs" if dead == Count(1) else "need"
         yield _degraded(f"{count_with_noun(dead, 'dead letter')} in streams {needs} attention.")

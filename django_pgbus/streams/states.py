@@ -78,6 +78,21 @@ Hold = HeldByLease | HeldByEntry | HeldByGap
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class GroupBackoff:
+    """
+    The backoff of a group whose handler has raised TryLater `tries` times in a row, for `seconds` so far.
+
+    Workers try again from `until` on. `reason` is the handler's latest, masked and shortened.
+    """
+
+    since: datetime
+    until: datetime
+    seconds: float
+    tries: int
+    reason: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class GroupState:
     """
     The state of one consumer group.
@@ -109,6 +124,7 @@ class GroupState:
     dead: Count
     refusal: HaltReason | None
     holds: tuple[Hold, ...]
+    backoff: GroupBackoff | None = None
 
     @property
     def lag(self) -> int:
@@ -254,8 +270,9 @@ class EntryContent:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Alarms:
-    """The stream problems that need attention: halted and paused groups (as "stream/group"), and the dead letter count."""
+    """The stream problems that need attention: groups, as "stream/group", and the dead letter count."""
 
     refusing: tuple[str, ...]
     paused: tuple[str, ...]
     dead: Count
+    backing_off: tuple[str, ...] = ()

@@ -22,6 +22,7 @@ from django_pgbus.streams.states import (
     EntryContent,
     FailedEntryDetail,
     FailedEntrySummary,
+    GroupBackoff,
     GroupState,
     HaltReason,
     HeldByEntry,
@@ -53,6 +54,7 @@ def alarms() -> Alarms:
         refusing=tuple(f"{row.stream}/{row.group}" for row in rows if row.refuses),
         paused=tuple(f"{row.stream}/{row.group}" for row in rows if row.is_paused),
         dead=sum((_count(row.dead, OVERVIEW_COUNT_LIMIT) for row in rows), Count(0)),
+        backing_off=tuple(f"{row.stream}/{row.group}" for row in rows if row.backs_off),
     )
 
 
@@ -281,8 +283,21 @@ def _group(row: Any, next_entries: dict[int, Any], limit: int, writer: Writer | 
         dead=_count(row.dead, limit),
         refusal=_refusal(row),
         holds=(),
+        backoff=_backoff(row),
     )
     return replace(state, holds=tuple(_holds(row, waiting, writer)))
+
+
+def _backoff(row: Any) -> GroupBackoff | None:
+    if row.backoff_since is None:
+        return None
+    return GroupBackoff(
+        since=row.backoff_since,
+        until=row.backoff_until,
+        seconds=max(0.0, row.backoff_seconds),
+        tries=row.backoff_tries,
+        reason=row.backoff_reason,
+    )
 
 
 def _holds(row: Any, waiting: Any, writer: Writer | None) -> list[Hold]:

@@ -143,7 +143,8 @@ NEWEST = LogStatement(
 GROUPS = Statement(
     sql="""
     SELECT groups.id, groups.stream_id, groups.name, groups.handler, groups.keyed, groups.routes, groups.paused_at,
-           groups.declared_at,
+           groups.declared_at, groups.backoff_since, groups.backoff_until, groups.backoff_tries, groups.backoff_reason,
+           extract(epoch FROM statement_timestamp() - groups.backoff_since)::float8 AS backoff_seconds,
            cursors.group_id IS NOT NULL AS has_cursor,
            coalesce(cursors.claimed, 0) AS claimed,
            greatest(
@@ -166,7 +167,7 @@ GROUPS = Statement(
     FROM unnest(%(streams)s::bigint[]) AS asked (stream_id)
     CROSS JOIN LATERAL (
         SELECT known.id, known.stream_id, known.name, known.handler, known.keyed, known.routes, known.paused_at,
-               known.declared_at
+               known.declared_at, known.backoff_since, known.backoff_until, known.backoff_tries, known.backoff_reason
         FROM pgbus_stream_groups AS known
         WHERE known.stream_id = asked.stream_id
           AND (%(name)s::text IS NULL OR known.name = %(name)s::text)
@@ -241,11 +242,12 @@ GROUPS = Statement(
     """
 )
 
-# Finds halted groups, paused groups and dead letters without reading the stream tables, so it is cheap enough for
+# Finds halted, paused and backing-off groups and dead letters without reading the stream tables, so it is cheap enough for
 # overview pages.
 ALARMS = Statement(
     sql="""
     SELECT stream.name AS stream, groups.name AS "group", groups.paused_at IS NOT NULL AS is_paused,
+           groups.backoff_since IS NOT NULL AND groups.paused_at IS NULL AS backs_off,
            cursors.group_id IS NOT NULL AND (
                cursors.fence <> %(fence)s::smallint
                OR NOT coalesce(
@@ -257,7 +259,7 @@ ALARMS = Statement(
            ) AS refuses,
            dead.number AS dead
     FROM (
-        SELECT known.id, known.stream_id, known.name, known.paused_at
+        SELECT known.id, known.stream_id, known.name, known.paused_at, known.backoff_since
         FROM pgbus_stream_groups AS known
         ORDER BY known.id
         LIMIT %(most)s::int

@@ -6,17 +6,25 @@ import asyncio
 import contextlib
 import threading
 from datetime import timedelta
+from unittest import mock
 
 import pytest
 from django.contrib.auth.models import Group
 
-from django_pgbus import TryLater, signals
-from django_pgbus.models import ConsumerGroup, EntryException, RangeLease
-from django_pgbus.streams import groups
+from django_pgbus import TryLater, signals, task
+from django_pgbus.diagnostics.doctor import streams as doctor
+from django_pgbus.diagnostics.doctor.findings import Grade
+from django_pgbus.diagnostics.group_status import GroupStatus, blockers, status_of
+from django_pgbus.diagnostics.job_status import read_snapshot
+from django_pgbus.models import ConsumerGroup, Delayed, EntryException, RangeLease
+from django_pgbus.observability.mcp.tools import streams as mcp_streams
+from django_pgbus.observability.sections import streams as metrics
+from django_pgbus.streams import groups, stats
 from django_pgbus.tasks.execution import backoff
 from django_pgbus.testing import consume_stream
 from django_pgbus.worker.loops.group_runner import GroupRunner
-from tests.running import a_worker
+from tests.admin.rows import a_worker as a_worker_row
+from tests.running import a_worker, run_burst
 from tests.sessions import TIMEOUT_SECONDS, execute, until
 from tests.streams.following import a_group, a_stream
 from tests.streams.test_following import (
@@ -271,6 +279,41 @@ def test_the_reason_is_masked_and_bounded():
     assert ("host refused" in reason, "s3cr3t" in reason, "hunter2" in reason) == (True, False, False)
     assert reason.isprintable()
     assert len(reason) <= 300
+
+
+@task(max_attempts=1)
+def calls_a_service():
+    raise TryLater(delay=HOUR)
+
+
+def test_a_job_is_snoozed():
+    calls_a_service.enqueue()
+    assert run_burst() == 0
+    assert list(Delayed.objects.values_list("attempts", "reason")) == [(0, "snoozed")]
+
+
+@pytest.mark.parametrize(("deliveries", "longest"), [(1, 1), (3, 4), (10**6, 30)])
+def test_the_wait_of_a_job_grows(deliveries, longest):
+    assert 0.75 * longest <= backoff.snooze_seconds(TryLater(), deliveries) <= longest
+
+
+def test_operators_see_the_backoff():
+    a_stream(entries=3)
+    Service(1)
+    consume_stream("ledger")
+    execute("UPDATE pgbus_stream_groups SET backoff_since = backoff_since - interval '1 minute'")
+    a_worker_row(streams="ledger/totals")
+    stream = stats.named("ledger")
+    (group,) = stream.groups
+    assert (status_of(group, followed=True), blockers(group)) == (GroupStatus.BACKING_OFF, [])
+    assert status_of(group, followed=False) is GroupStatus.NO_WORKER
+    assert stats.alarms().backing_off == ("ledger/totals",)
+    info = mcp_streams._group(stream, group, read_snapshot())
+    assert (info.backoff_reason, info.backoff_since) == ("The service is down.", stored().backoff_since)
+    readings = mock.Mock()
+    metrics._group(readings, group, "ledger", "totals")
+    assert {call.args[0].name: call.args[1] for call in readings.set.call_args_list}[metrics.BACKOFF.name] >= 60
+    assert [found.grade for found in doctor.check() if "The service is down." in repr(found)] == [Grade.WARN]
 
 
 @pytest.mark.parametrize("delay", [-1, "3", float("nan"), True, timedelta(days=2)])

@@ -171,7 +171,7 @@ def _schedule_alerts(pages: Pages, counts: Mapping[str, int]) -> Iterator[Alert]
 
 
 def _stream_alerts(pages: Pages, alarms: Alarms | None) -> Iterator[Alert]:
-    """Yield alerts for halted consumer groups, paused consumer groups and dead letters in streams."""
+    """Yield alerts for halted, paused and backing-off consumer groups, and for dead letters in streams."""
     if alarms is None:
         return
     url = pages[StreamLog]
@@ -185,6 +185,13 @@ def _stream_alerts(pages: Pages, alarms: Alarms | None) -> Iterator[Alert]:
     if paused := alarms.paused:
         text = ngettext("Paused consumer group: %(names)s.", "Paused consumer groups: %(names)s.", len(paused))
         yield _warning(url, text % {"names": _names(paused)})
+    if backing_off := alarms.backing_off:
+        text = ngettext(
+            "A consumer group is backing off: %(names)s.",
+            "Consumer groups are backing off: %(names)s.",
+            len(backing_off),
+        )
+        yield _warning(url, text % {"names": _names(backing_off)})
     if dead := alarms.dead:
         text = ngettext(
             "%(number)s dead letter in a stream needs attention.",

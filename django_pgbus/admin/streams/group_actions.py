@@ -95,7 +95,7 @@ class PauseGroup(GroupAction):
 
 
 class ResumeGroup(GroupAction):
-    """Let workers claim entries for a paused group again."""
+    """Let workers claim entries again for a group that is paused or backing off."""
 
     name = "resume"
     permissions = (VIEW, "pgbus.pause_group")
@@ -105,7 +105,9 @@ class ResumeGroup(GroupAction):
         """Return the context of the confirmation page."""
         return {
             "title": gettext("Resume group %(group)s of stream %(stream)s?") % found.names,
-            "warning": _("Workers continue immediately, from where the group was paused."),
+            "warning": _("Workers try again immediately. If the service is still down, the group backs off again.")
+            if found.state.backoff and not found.state.paused
+            else _("Workers continue immediately, from where the group was paused."),
             "stands": gettext("The group is behind by %(entries)s.") % {"entries": stream_labels.lag(found.state)},
             "button": _("Resume group"),
         }

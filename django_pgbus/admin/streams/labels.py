@@ -58,6 +58,7 @@ STATUS_LABELS: Final[dict[GroupStatus, tuple[StatusKind, Text, Text]]] = {
         _("caught up, no worker"),
         _("No running worker consumes this group. New entries will wait."),
     ),
+    GroupStatus.BACKING_OFF: (StatusKind.WAITING, _("backing off"), ""),
     GroupStatus.WORKER_UNRESPONSIVE: (StatusKind.WAITING, _("worker unresponsive"), ""),
     GroupStatus.WORKING: (StatusKind.RUNNING, _("working"), ""),
     GroupStatus.BLOCKED_BY_ENTRY: (StatusKind.WAITING, _("blocked by an entry"), ""),
@@ -111,7 +112,7 @@ def stream_warnings(stream: StreamState, situation: SystemSnapshot) -> Iterator[
     for group in stream.groups:
         status = standing(stream, group, situation)
         params = {"group": formatting.printable(group.name), "state": status.state}
-        if status.kind is StatusKind.LOST or group.paused or not group.begun:
+        if status.kind is StatusKind.LOST or group.paused or group.backoff or not group.begun:
             yield {"kind": status.kind.value, "text": gettext("Group %(group)s: %(state)s.") % params}
         elif any(isinstance(hold, HeldByGap) and not hold.proven for hold in group.holds) and (
             group.lag_seconds is None or group.lag_seconds > TRANSACTION_WARNING_SECONDS
@@ -152,9 +153,19 @@ def holds(group: GroupState, situation: SystemSnapshot) -> list[str]:
     """
     Return a sentence for each thing that keeps the consumer group from advancing, lowest position first.
 
-    That can be a worker's lease on some entries, a failed entry, or a gap in the stream's positions.
+    That can be a worker's lease on some entries, a failed entry, or a gap in the stream's positions. A backoff comes first.
     """
-    return [str(BLOCKER_TEXTS[blocker]) % _blocker_params(hold, situation) for blocker, hold in blockers(group)]
+    held = [str(BLOCKER_TEXTS[blocker]) % _blocker_params(hold, situation) for blocker, hold in blockers(group)]
+    return [*_backoff_sentences(group), *held]
+
+
+def _backoff_sentences(group: GroupState) -> Iterator[str]:
+    if (backoff := group.backoff) is None:
+        return
+    times = {"since": formatting.clock(backoff.since), "until": formatting.clock(backoff.until)}
+    yield gettext("The handler has been asking to try later since %(since)s. The next try is due at %(until)s.") % times
+    if backoff.reason:
+        yield gettext("Reason: %(reason)s") % {"reason": formatting.printable(backoff.reason)}
 
 
 def lag(group: GroupState | None) -> str:

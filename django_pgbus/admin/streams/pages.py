@@ -194,8 +194,8 @@ class StreamsAdmin(ObjectActionAdmin):
 
     def _group_buttons(self, request: HttpRequest, stream: StreamState, group: GroupState) -> Iterator[dict[str, Any]]:
         about = {"stream": stream.id, "group": group.name}
-        switch = RESUME if group.paused else PAUSE
-        offered: list[ObjectAction] = [switch, *([REWIND] if group.begun and group.claimed else [])]
+        switches = [RESUME] if group.paused else [RESUME, PAUSE] if group.backoff else [PAUSE]
+        offered: list[ObjectAction] = [*switches, *([REWIND] if group.begun and group.claimed else [])]
         if group.dead:
             offered += [REDRIVE_DEAD, DISCARD_DEAD]
         for action in offered:

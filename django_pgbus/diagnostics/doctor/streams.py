@@ -94,7 +94,7 @@ def _halted_groups(known: list[StreamState]) -> Iterator[Finding]:
 
 
 def _groups(known: list[StreamState]) -> Iterator[Finding]:
-    """Report consumer groups that are not declared in code, are paused, have no worker, or are far behind."""
+    """Report consumer groups that are not declared in code, are paused, have no worker, back off, or are far behind."""
     followed = _followed()
     for stream in known:
         if stream.more_groups:
@@ -129,6 +129,15 @@ def _groups(known: list[StreamState]) -> Iterator[Finding]:
                     "streams",
                     f"{name} is {group.lag:,} positions behind, and no running worker consumes it",
                     f"Start one: manage.py runworker --streams {name}",
+                    name,
+                )
+            elif group.refusal is None and group.backoff is not None:
+                yield Finding(
+                    Grade.WARN,
+                    "streams",
+                    f"{name} has been backing off for {group.backoff.seconds:.0f} s, {group.lag:,} positions behind: "
+                    f"{group.backoff.reason or 'its handler raised TryLater'}",
+                    "Restore the service that its handler needs. The group then continues by itself.",
                     name,
                 )
             elif group.refusal is None:

@@ -22,6 +22,7 @@ STATUS_LABELS: Final[dict[GroupStatus, str]] = {
     GroupStatus.PAUSED: "paused",
     GroupStatus.NO_WORKER: "no worker",
     GroupStatus.CAUGHT_UP_NO_WORKER: "caught up, no worker",
+    GroupStatus.BACKING_OFF: "backing off",
     GroupStatus.WORKER_UNRESPONSIVE: "worker unresponsive",
     GroupStatus.WORKING: "working",
     GroupStatus.BLOCKED_BY_ENTRY: "blocked by an entry",

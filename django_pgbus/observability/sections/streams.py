@@ -44,6 +44,11 @@ DEAD: Final = Metric(
     bounded=True,
 )
 PAUSED: Final = Metric("pgbus_stream_group_paused", "1 if the consumer group is paused, otherwise 0.", GROUP)
+BACKOFF: Final = Metric(
+    "pgbus_stream_group_backoff_seconds",
+    "Time for which the consumer group has been backing off because its handler raised TryLater; 0 if it is not.",
+    GROUP,
+)
 REFUSING: Final = Metric(
     "pgbus_stream_group_refusing",
     "1 if the consumer group is halted because its cursor does not match the stream, otherwise 0.",
@@ -76,12 +81,13 @@ def _group(readings: Readings, group: GroupState, *names: str) -> None:
     readings.set(EXCEPTIONS, group.ready + group.running, *names)
     readings.set(DEAD, group.dead, *names)
     readings.set(PAUSED, group.paused, *names)
+    readings.set(BACKOFF, group.backoff.seconds if group.backoff else 0.0, *names)
     readings.set(REFUSING, group.refusal is not None, *names)
 
 
 SECTION: Final = Section(
     name="streams",
     title="Streams",
-    metrics=(HEAD, ENTRIES, SIZE, OLDEST, LAG, LAG_SECONDS, LEASES, EXCEPTIONS, DEAD, PAUSED, REFUSING),
+    metrics=(HEAD, ENTRIES, SIZE, OLDEST, LAG, LAG_SECONDS, LEASES, EXCEPTIONS, DEAD, PAUSED, BACKOFF, REFUSING),
     read=read,
 )

@@ -28,7 +28,8 @@ class GroupInfo:
 
     `standing` is the group's status. `lag` is the number of positions between `committed` and the stream's head, and
     `lag_seconds` is the age of the oldest unfinished entry. `holds` lists what blocks the group, lowest position first.
-    `followed` is true if a running worker consumes for this group.
+    `followed` is true if a running worker consumes for this group. The `backoff_` fields are set while the group waits
+    because its handler raised TryLater: since when, the time of the next try, and the handler's reason.
     """
 
     name: str
@@ -39,6 +40,9 @@ class GroupInfo:
     claimed: int
     committed: int
     paused_at: datetime | None
+    backoff_since: datetime | None
+    backoff_until: datetime | None
+    backoff_reason: str | None
     followed: bool
     in_order_of_a_key: bool
     routes_into_queues: bool
@@ -190,6 +194,7 @@ def _stream(stream: StreamState, situation: SystemSnapshot) -> StreamInfo:
 def _group(stream: StreamState, group: GroupState, situation: SystemSnapshot) -> GroupInfo:
     """Convert the state of a consumer group to its MCP response."""
     followed = group_status.is_followed(stream, group, situation)
+    backoff = group.backoff
     return GroupInfo(
         name=formatting.name(group.name),
         handler=formatting.name(group.handler),
@@ -199,6 +204,9 @@ def _group(stream: StreamState, group: GroupState, situation: SystemSnapshot) ->
         claimed=group.claimed,
         committed=group.committed,
         paused_at=formatting.utc(group.paused_at),
+        backoff_since=formatting.utc(backoff.since) if backoff else None,
+        backoff_until=formatting.utc(backoff.until) if backoff else None,
+        backoff_reason=formatting.safe_text(backoff.reason) if backoff else None,
         followed=followed,
         in_order_of_a_key=group.keyed,
         routes_into_queues=group.routes,
