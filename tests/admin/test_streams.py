@@ -535,6 +535,18 @@ def test_a_group_is_paused_and_resumed(admin_client: Client) -> None:
     assert "Group totals was resumed." in text(admin_client, address(stream, "history"))
 
 
+def test_a_group_that_backs_off_shows_its_reason_and_can_be_resumed(admin_client: Client) -> None:
+    stream = a_stream(entries=2)
+    a_group(stream, backoff_since=rows.now(), backoff_until=rows.now() + timedelta(hours=1), backoff_reason="<b>down")
+    page = admin_client.get(address(stream))
+    (row,) = page.context["groups"]["rows"]
+    assert str(row["standing"].state) == "backing off"
+    assert (b"&lt;b&gt;down" in page.content, b"<b>down" in page.content) == (True, False)
+    assert [str(one["label"]) for one in row["decisions"]] == ["Resume", "Pause"]
+    confirm(admin_client, decision("resume", stream, group="totals"))
+    assert (ConsumerGroup.objects.get().backoff_since, len(logged())) == (None, 1)
+
+
 @pytest.mark.parametrize("name", ["pause", "resume"])
 def test_a_group_that_goes_while_it_is_decided_about_is_said_to_be_gone(
     name: str, admin_client: Client, monkeypatch: pytest.MonkeyPatch
