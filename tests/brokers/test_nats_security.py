@@ -1,0 +1,133 @@
+"""Authentication and TLS against real servers. No credential may appear in a log, an error or an error report."""
+
+from __future__ import annotations
+
+import gc
+import ipaddress
+import logging
+import secrets
+import sys
+import traceback
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from django.core.exceptions import ImproperlyConfigured
+from django.views.debug import ExceptionReporter
+
+from django_pgbus.brokers.config import get_config
+from django_pgbus.brokers.transports import BrokerUnavailable, get_transport, reset_transports
+from django_pgbus.conf import get_settings, problems
+from tools.brokers.cluster import HOST, NatsCluster
+
+# Random, because a debug page shows the source code around each frame.
+RIGHT, WRONG = f"s{secrets.token_hex(12)}", f"s{secrets.token_hex(12)}"
+
+
+def configure(settings, broker, **more):
+    settings.DEBUG = True  # Django then shows every local variable.
+    settings.PGBUS = {"ORIGIN": "shop", "BROKERS": {"default": {"TIMEOUT": 30} | broker}, **more}
+
+
+def report_of_failure(expected):
+    """Call the broker, and return everything that an error report could show about the failure."""
+    try:
+        get_transport().status()
+    except expected:
+        kind, error, frames = sys.exc_info()
+    else:
+        pytest.fail("The call succeeded.")
+    with_locals = traceback.TracebackException(kind, error, frames, capture_locals=True)
+    return "".join([*with_locals.format(), ExceptionReporter(None, kind, error, frames).get_traceback_html()])
+
+
+def assert_no_secret(*texts):
+    assert not [text for text in texts if RIGHT in text or WRONG in text]
+
+
+@pytest.mark.parametrize(
+    ("server_config", "key", "more"),
+    [("user: shop, password: {}", "PASSWORD", {"USER": "shop"}), ("token: {}", "TOKEN", {})],
+    ids=["password", "token"],
+)
+def test_credentials_are_used_and_never_shown(nats_installed, settings, caplog, server_config, key, more):
+    caplog.set_level(logging.DEBUG)
+    with NatsCluster(config=f"authorization {{ timeout: 30, {server_config.format(RIGHT)} }}") as server:
+        configure(settings, server.broker_settings(**more, **{key: WRONG}))
+        refused = report_of_failure(BrokerUnavailable)
+        assert "Authorization Violation" in refused
+        configure(settings, server.broker_settings(**more, **{key: RIGHT}))
+        assert get_transport().status().messages == 0
+        server.kill(0)
+        lost = report_of_failure(BrokerUnavailable)
+    shown = repr((get_settings(), get_config(), get_transport(), vars(get_transport())))
+    reset_transports()
+    gc.collect()
+    assert_no_secret(refused, lost, shown, caplog.text)
+    assert not [record for record in caplog.records if record.exc_info and record.name.startswith(("nats", "asyncio"))]
+
+
+@pytest.mark.parametrize(
+    ("broker", "more"),
+    [({"REPLICAS": 0}, {}), ({"TOKEN": WRONG.encode()}, {}), ({}, {"THREADS": 0}), ({}, {"INBOXES": [RIGHT]})],
+)
+def test_a_mistake_in_the_settings_shows_no_credential(settings, broker, more):
+    configure(settings, {"SERVERS": ["nats://broker.invalid"], "USER": "shop", "PASSWORD": RIGHT} | broker, **more)
+    if "INBOXES" in more:  # Django's own table of settings would show this value.
+        assert_no_secret(repr(list(problems(settings.PGBUS))))
+    else:
+        assert_no_secret(report_of_failure((ImproperlyConfigured, ValueError)))
+
+
+@pytest.mark.parametrize(
+    "url", ["nats://shop:{}@broker.invalid", "{}@broker.invalid", "nats://shop:{}", "nats://h?t={}"]
+)
+def test_credentials_in_a_url_are_refused_and_not_repeated(settings, url):
+    configure(settings, {"SERVERS": [url.format(RIGHT)]})
+    with pytest.raises(ImproperlyConfigured) as caught:
+        get_config()
+    assert_no_secret(*traceback.TracebackException.from_exception(caught.value, capture_locals=True).format())
+
+
+def write_certificate(folder, name):
+    """Write a self-signed certificate for the loopback address, and return its path and its key's path."""
+    key, now = ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC)
+    subject = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)])
+    certificate = (
+        x509.CertificateBuilder(subject, subject, key.public_key(), 1, now - timedelta(1), now + timedelta(1))
+        .add_extension(x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address(HOST))]), critical=False)
+        .sign(key, hashes.SHA256())
+    )
+    pem, paths = serialization.Encoding.PEM, (folder / f"{name}.crt", folder / f"{name}.key")
+    paths[0].write_bytes(certificate.public_bytes(pem))
+    paths[1].write_bytes(key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()))
+    return paths
+
+
+def test_tls_verifies_both_sides(nats_installed, settings, tmp_path):
+    (ours, our_key), (theirs, their_key) = write_certificate(tmp_path, "client"), write_certificate(tmp_path, "server")
+    tls = f'tls {{ cert_file: "{theirs}", key_file: "{their_key}", ca_file: "{ours}", verify: true, timeout: 30 }}'
+    valid = {"TLS_CA": theirs, "TLS_CERT": ours, "TLS_KEY": our_key}
+    with NatsCluster(config=tls) as server:
+        for mistake in (
+            {"TLS_CA": ours},
+            {"TLS_CERT": None, "TLS_KEY": None},
+            {"TLS_CA": tmp_path / "missing"},
+        ):
+            configure(settings, server.broker_settings(**valid | mistake))
+            with pytest.raises(BrokerUnavailable):
+                get_transport().status()
+        configure(settings, server.broker_settings(**valid))
+        assert get_transport().status().messages == 0
+
+
+def test_tls_never_falls_back_to_plain_text(settings, nats_broker, tmp_path):
+    for asks in (
+        {"SERVERS": nats_broker["SERVERS"][0].replace("nats:", "tls:")},
+        {"TLS_CA": write_certificate(tmp_path, "ca")[0]},
+    ):
+        configure(settings, nats_broker | asks)
+        with pytest.raises(BrokerUnavailable):
+            get_transport().status()
