@@ -17,6 +17,9 @@ System checks. docs/generate.py takes the titles in the reference from this list
     E014  tasks that share a concurrency limit handle conflicts differently
     E015  a module with tasks, handlers, streams or schedules cannot be imported
     E016  a class in MIDDLEWARE cannot be loaded
+    E017  invalid broker settings
+    E018  a broker's transport cannot be loaded
+    E019  a relay sends a stream back to itself
     W001  Channels overrides `runworker`
     W002  USE_TZ is off
     W003  transactional tasks do not cover models in other databases
@@ -33,6 +36,9 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W014  SCHEDULABLE_TASKS lists an unknown task
     W015  tasks that share a rate key have different limits
     W016  a transactional task uses workflow steps
+    W017  an inbox allows a task that cannot be imported
+    W018  broker credentials are sent without TLS
+    W019  a relay uses a broker that is not configured
     I001  pgbus overrides the `runworker` command of Channels
 """
 
@@ -135,6 +141,7 @@ def _handlers() -> Iterator[CheckMessage]:
 
 def _declared_tasks() -> Iterator[CheckMessage]:
     if django.VERSION >= (6, 0) or find_spec("django_tasks") is not None:
+        from django_pgbus.brokers.checks import check_brokers
         from django_pgbus.schedules.checks import check_recurring, check_schedulable_tasks
         from django_pgbus.tasks.checks import check_limits, check_rates, check_transactional, check_workflows
 
@@ -144,6 +151,7 @@ def _declared_tasks() -> Iterator[CheckMessage]:
         yield from check_workflows()
         yield from check_recurring()
         yield from check_schedulable_tasks()
+        yield from check_brokers()
 
 
 def _middleware() -> Iterator[CheckMessage]:

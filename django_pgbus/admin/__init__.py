@@ -10,7 +10,8 @@ Where each page is:
   wait for a concurrency slot or a uniqueness key (`parked.py`) and dead letters (`dead_letters.py`).
 - `errors/`: failed jobs grouped by task, exception class and failing line.
 - `locks/`: uniqueness keys and concurrency slots.
-- `batches/`, `events/`, `insights/`, `schedules/`, `streams/`, `queues.py`, `workers.py`: the page of that name.
+- `batches/`, `events/`, `insights/`, `schedules/`, `streams/`, `brokers.py`, `queues.py`, `workers.py`: the page of that
+  name.
 - `common/`: base classes, query limits and formatting. Templates are in `templates/admin/pgbus/`.
 
 Only schedules can be added and edited. Every other change is an admin action with a permission, a confirmation page and
@@ -33,6 +34,7 @@ from django.contrib import admin
 from django.contrib.admin.sites import AdminSite
 
 from django_pgbus.admin.batches.pages import BatchAdmin
+from django_pgbus.admin.brokers import BrokersAdmin
 from django_pgbus.admin.errors.entry import Error
 from django_pgbus.admin.errors.page import ErrorsAdmin
 from django_pgbus.admin.events.page import EventsAdmin
@@ -46,6 +48,7 @@ from django_pgbus.admin.schedules.page import ScheduleAdmin
 from django_pgbus.admin.streams.pages import StreamsAdmin
 from django_pgbus.admin.workers import WorkerAdmin
 from django_pgbus.batches.models import Batch
+from django_pgbus.brokers.models import InboxState
 from django_pgbus.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.events.models import Subscription
 from django_pgbus.insights.models import RunCount
@@ -67,6 +70,7 @@ PAGES = {
     Schedule: ScheduleAdmin,
     Subscription: EventsAdmin,  # Also shows the jobs that deliver events, and the idempotency records.
     StreamLog: StreamsAdmin,
+    InboxState: BrokersAdmin,  # Also shows relays.
     Semaphore: LocksAdmin,  # Also shows uniqueness keys.
     QueueState: QueueAdmin,
     Worker: WorkerAdmin,

@@ -17,6 +17,8 @@ from typing import Final, TypeVar
 
 from django.db import DatabaseError, transaction
 
+from django_pgbus.brokers import stats as broker_stats
+from django_pgbus.brokers.stats import InboxHealth, InboxStats, RelayStats
 from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.conf import database
 from django_pgbus.diagnostics import problems
@@ -71,6 +73,8 @@ class HealthReport:
     workers: Sequence[WorkerStats] | None
     parked: Count | None
     oldest_transaction: float | None
+    relays: Sequence[RelayStats] | None = ()
+    inboxes: Sequence[InboxStats] | None = ()
 
     @property
     def totals(self) -> QueueTotals | None:
@@ -90,6 +94,8 @@ def health_report() -> HealthReport:
     alarms = _try_query(found, "The streams", stream_stats.alarms)
     subscribed = _try_query(found, "The subscriptions", lambda: event_stats.subscriptions())
     oldest = _try_query(found, "The open transactions", lambda: database_stats.transactions().oldest)
+    relays = _try_query(found, "The relays", broker_stats.relays) if broker_stats.declared_relays() else []
+    inboxes = _try_query(found, "The inboxes", broker_stats.inboxes) if broker_stats.has_inboxes() else []
     if workers is not None:
         found += _worker_reasons(workers)
     if workers is not None and queues is not None:
@@ -98,6 +104,9 @@ def health_report() -> HealthReport:
         found += _subscription_reasons({one.queue for one in subscribed}, queues or (), workers)
     if alarms is not None:
         found += _stream_reasons(alarms.refusing, alarms.paused, alarms.backing_off, alarms.dead)
+    if workers is not None:
+        found += _relay_reasons(relays or (), workers)
+    found += _inbox_reasons(inboxes or ())
     if oldest is not None and oldest > problems.LONG_TRANSACTION_SECONDS:
         found.append(
             _degraded(f"A transaction has been open for {age(oldest)} and prevents vacuum from removing dead rows.")
@@ -111,6 +120,8 @@ def health_report() -> HealthReport:
         workers=workers,
         parked=None if parked is None else sum((of_kind.number for of_kind in parked), Count(0)),
         oldest_transaction=oldest,
+        relays=relays,
+        inboxes=inboxes,
     )
 
 
@@ -223,6 +234,24 @@ def _stream_reasons(refusing: Sequence[str], paused: Sequence[str], backing_off:
     if dead:
         needs = "needs" if dead == Count(1) else "need"
         yield _degraded(f"{count_with_noun(dead, 'dead letter')} in streams {needs} attention.")
+
+
+def _relay_reasons(relays: Sequence[RelayStats], workers: Sequence[WorkerStats]) -> Reasons:
+    """Yield the relays that have entries but no worker. Their other problems are those of any consumer group."""
+    consumed = {name for worker in workers if worker.takes_jobs for name in worker.streams.split(", ")}
+    if unserved := [relay.name for relay in relays if relay.lag and relay.name not in consumed]:
+        yield _degraded(f"Entries are waiting, and no running worker relays them: {_listed(unserved)}.")
+
+
+def _inbox_reasons(inboxes: Sequence[InboxStats]) -> Reasons:
+    for inbox in inboxes:
+        if inbox.health is InboxHealth.NO_WORKER:
+            yield _degraded(f"No running worker reads inbox {inbox.name}.")
+        elif inbox.health is InboxHealth.FAILING:
+            yield _degraded(f"Inbox {inbox.name} has failed for {age(inbox.failing_for or 0.0)}: {inbox.error}")
+        if inbox.dropped:
+            dropped = count_with_noun(inbox.dropped, "message")
+            yield _degraded(f"The broker has deleted up to {dropped} that inbox {inbox.name} had not read.")
 
 
 def _is_overdue(queue: QueueStats) -> bool:

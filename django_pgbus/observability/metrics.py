@@ -8,6 +8,7 @@ its metrics are omitted and `pgbus_scrape_section_up` is 0 for it. The other sec
 from __future__ import annotations
 
 import time
+from contextlib import nullcontext
 from typing import Final
 
 from django_pgbus import __version__, signals
@@ -67,7 +68,7 @@ def _read(section: Section, snapshot: ScrapeSnapshot, about: Readings) -> list[F
     began = time.perf_counter()
     readings = Readings(section.metrics)
     try:
-        with snapshot.part():
+        with snapshot.part() if section.runs_queries() else nullcontext():
             section.read(readings)
     except Exception as error:
         signals.scrape_failed.send_robust(scrape, section=section.name, exception=error)

@@ -15,6 +15,7 @@ VIEWS: Final = {
     "schedule": "view_schedule",
     "subscription": "view_subscription",
     "streamlog": "view_streamlog",
+    "inboxstate": "view_inboxstate",
     "semaphore": "view_semaphore",
     "queuestate": "view_queuestate",
     "worker": "view_worker",

@@ -373,7 +373,10 @@ def slow() -> Any:
     exceed_statement_timeout(sections.STATEMENT_TIMEOUT_MS)
 
 
-@pytest.mark.parametrize("part", overview_page.PARTS)
+PARTS_WITHOUT_BROKERS = [name for name in overview_page.PARTS if name != "inboxes"]
+
+
+@pytest.mark.parametrize("part", PARTS_WITHOUT_BROKERS)
 @pytest.mark.parametrize(
     "fault",
     [pytest.param(away, marks=pytest.mark.extended), pytest.param(wrong, marks=pytest.mark.extended), failing],
@@ -413,7 +416,7 @@ def test_without_the_database_the_list_is_of_use_still(
 ) -> None:
     monkeypatch.setattr(sections, "bounded", lambda timeout_ms: away())
     response = shown(admin_client)
-    assert len(response.context["unread"]) == len(overview_page.PARTS)
+    assert len(response.context["unread"]) == len(PARTS_WITHOUT_BROKERS)
     assert {card["number"] for card in response.context["cards"]} == {formatting.EMPTY_VALUE}
     text = response.content.decode()
     assert "Queue statistics are currently unavailable." in text

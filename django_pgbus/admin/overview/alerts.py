@@ -9,9 +9,12 @@ from urllib.parse import urlencode
 from django.db.models import Model
 from django.utils.translation import gettext, ngettext
 
+from django_pgbus.admin.brokers import dropped_text
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.sections import LoadedSections
 from django_pgbus.admin.errors.entry import Error
+from django_pgbus.brokers.models import InboxState
+from django_pgbus.brokers.stats import InboxHealth, InboxStats
 from django_pgbus.diagnostics import problems
 from django_pgbus.events.models import Subscription
 from django_pgbus.postgres.stats import TableStats
@@ -51,6 +54,7 @@ def warnings(pages: Pages, found: LoadedSections) -> Iterator[Alert]:
     yield from _limited(_unknown_task_alerts(pages, found.get("unknown") or ()))
     yield from _schedule_alerts(pages, found.get("schedules") or {})
     yield from _stream_alerts(pages, found.get("alarms"))
+    yield from _limited(_inbox_alerts(pages, found.get("inboxes") or ()))
     yield from _limited(_transaction_alerts(found))
     yield from _dead_row_alerts(found.get("tables") or ())
 
@@ -199,6 +203,17 @@ def _stream_alerts(pages: Pages, alarms: Alarms | None) -> Iterator[Alert]:
             dead.number,
         )
         yield _warning(url, text % {"number": formatting.count(dead)})
+
+
+def _inbox_alerts(pages: Pages, inboxes: Sequence[InboxStats]) -> Iterator[Alert]:
+    for inbox in inboxes:
+        url, params = f"{pages[InboxState]}#inboxes", {"name": inbox.name}
+        if inbox.health is InboxHealth.NO_WORKER:
+            yield _error(url, gettext("No running worker reads inbox %(name)s.") % params)
+        elif inbox.health is InboxHealth.FAILING:
+            yield _error(url, gettext("Inbox %(name)s cannot use its broker.") % params)
+        if inbox.dropped:
+            yield _error(url, dropped_text(inbox))
 
 
 def _names(names: Sequence[str]) -> str:

@@ -20,6 +20,8 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.sections import LoadedSections, read
 from django_pgbus.admin.overview import alerts, cards, tables
 from django_pgbus.admin.schedules.states import count_problems
+from django_pgbus.brokers import stats as broker_stats
+from django_pgbus.brokers.models import InboxState
 from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.diagnostics import job_status, problems
@@ -72,6 +74,7 @@ PARTS: Final[dict[str, OverviewQuery]] = {
         label=_("streams"), ask=lambda: stream_stats.overview(MAX_STREAMS + 1), pages=(StreamLog,)
     ),
     "alarms": OverviewQuery(label=_("stream alerts"), ask=lambda: stream_stats.alarms(), pages=(StreamLog,)),
+    "inboxes": OverviewQuery(label=_("inboxes"), ask=lambda: broker_stats.inboxes(), pages=(InboxState,)),
     "schedules": OverviewQuery(label=_("schedules"), ask=count_problems, pages=(Schedule,)),
     "unknown": OverviewQuery(label=_("tasks of waiting jobs"), ask=lambda: problems.unknown_tasks(), pages=(Message,)),
     "series": OverviewQuery(

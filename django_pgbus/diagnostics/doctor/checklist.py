@@ -14,6 +14,7 @@ from django.db import DatabaseError, connections
 
 from django_pgbus.conf import database
 from django_pgbus.diagnostics.doctor import (
+    brokers,
     permissions,
     project,
     schedules,
@@ -49,6 +50,7 @@ CHECKS: Final[dict[str, Check]] = {
     "workflows": workflows.check,
     "schedules": schedules.check,
     "streams": doctor_streams.check,
+    "brokers": brokers.check,
     "autovacuum": vacuum.tables,
     "transactions": vacuum.transactions,
 }

@@ -79,6 +79,11 @@ def _read() -> Document:
         "parked": report.parked,
         "dead": totals and totals.dead,
         "queues": [_queue(queue, workers) for queue in report.queues or ()],
+        "relays": [{"name": relay.name, "lag": relay.lag} for relay in report.relays or ()],
+        "inboxes": [
+            {"name": inbox.name, "health": inbox.health.value, "pending": inbox.pending}
+            for inbox in report.inboxes or ()
+        ],
     }
 
 
@@ -104,6 +109,10 @@ def _render(terminal: Terminal, status: Document) -> None:
     states = ("ready", "running", "delayed", "parked", "dead")
     terminal.line("Jobs: " + ", ".join(f"{status[state]} {state}" for state in states if status[state] is not None))
     terminal.line(f"Workers: {status['workers']} taking jobs, {status['unresponsive_workers']} unresponsive")
+    if relays := status["relays"]:
+        terminal.line("Relays: " + ", ".join(f"{relay['name']} ({relay['lag']} unsent)" for relay in relays))
+    if inboxes := status["inboxes"]:
+        terminal.line("Inboxes: " + ", ".join(map(_inbox_summary, inboxes)))
     if status["queues"]:
         terminal.line()
         terminal.table(
@@ -118,6 +127,11 @@ def _render(terminal: Terminal, status: Document) -> None:
                 for queue in status["queues"]
             ),
         )
+
+
+def _inbox_summary(inbox: Document) -> str:
+    pending = "" if inbox["pending"] is None else f", {inbox['pending']} at the broker"
+    return f"{inbox['name']} ({inbox['health'].replace('_', ' ')}{pending})"
 
 
 def _note(queue: Document) -> str:

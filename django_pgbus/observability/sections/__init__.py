@@ -8,6 +8,7 @@ from django_pgbus.observability.families import Section
 from django_pgbus.observability.sections import (
     archive,
     batches,
+    brokers,
     concurrency,
     database,
     events,
@@ -28,6 +29,7 @@ SECTIONS: Final[tuple[Section, ...]] = (
     events.SECTION,
     idempotency.SECTION,
     streams.SECTION,
+    brokers.SECTION,
     batches.SECTION,
     workflows.SECTION,
     schedules.SECTION,

@@ -16,7 +16,8 @@ class HealthInfo:
     """
     The overall status, the reasons if it is not OK, and the underlying numbers.
 
-    A number that could not be read is null.
+    A number that could not be read is null. `relay_lag` counts the entries that relays have not sent to a broker, and
+    `inbox_pending` the messages that waited at a broker when the inboxes last asked.
     """
 
     status: Status
@@ -33,6 +34,8 @@ class HealthInfo:
     workers: int | None
     silent_workers: int | None
     oldest_transaction_seconds: float | None
+    relay_lag: int | None
+    inbox_pending: int | None
 
 
 def pgbus_health() -> HealthInfo:
@@ -59,4 +62,6 @@ def pgbus_health() -> HealthInfo:
         workers=None if workers is None else sum(worker.takes_jobs for worker in workers),
         silent_workers=None if workers is None else sum(worker.health is WorkerHealth.SILENT for worker in workers),
         oldest_transaction_seconds=formatting.rounded(found.oldest_transaction),
+        relay_lag=None if found.relays is None else sum(relay.lag for relay in found.relays),
+        inbox_pending=None if found.inboxes is None else sum(inbox.pending or 0 for inbox in found.inboxes),
     )

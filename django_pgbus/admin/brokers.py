@@ -1,0 +1,161 @@
+"""The brokers page: relays, the shards of remote jobs, and inboxes. It reads only the database."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+from typing import Any, Final
+
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse
+from django.urls import URLPattern, path
+from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.common.markup import path_html
+from django_pgbus.admin.streams import labels as stream_labels
+from django_pgbus.brokers import stats
+from django_pgbus.brokers.config import RemoteConfig, get_config
+from django_pgbus.brokers.inbox import RECEIVE_AGAIN
+from django_pgbus.brokers.relays import Relay
+from django_pgbus.brokers.stats import InboxHealth, InboxStats, RelayStats
+from django_pgbus.conf import get_settings
+from django_pgbus.diagnostics import job_status
+from django_pgbus.diagnostics.group_status import GroupStatus
+from django_pgbus.diagnostics.job_status import DisplayStatus, SystemSnapshot, Text
+from django_pgbus.queues.models import DeadLetter
+from django_pgbus.streams.models import StreamLog
+
+MAX_ERROR_CHARACTERS: Final = 500
+HEALTH_LABELS: Final[dict[InboxHealth, tuple[str, Text]]] = {
+    InboxHealth.READING: ("ready", _("connected")),
+    InboxHealth.FAILING: ("lost", _("broker unavailable")),
+    InboxHealth.NO_WORKER: ("lost", _("no worker")),
+}
+
+
+class BrokersAdmin(PgbusAdmin):
+    """A single read-only page. The admin lists it only if a broker is configured."""
+
+    def get_model_perms(self, request: HttpRequest) -> dict[str, bool]:
+        """Return no permissions if there is no broker, which hides the page from the index and the sidebar."""
+        return super().get_model_perms(request) if get_settings().BROKERS else {}
+
+    def get_urls(self) -> list[URLPattern]:
+        """Return the URL of the page."""
+        view = self.admin_site.admin_view(self.changelist_view)
+        return [path("", view, name=f"pgbus_{self.opts.model_name}_changelist")]
+
+    @with_statement_timeout
+    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
+        """Render the page."""
+        if not self.has_view_permission(request):
+            raise PermissionDenied
+        context = self._context(request) if get_settings().BROKERS else {}
+        return self.page(request, "brokers.html", {"title": _("Brokers"), **context, **(extra_context or {})})
+
+    def _context(self, request: HttpRequest) -> dict[str, Any]:
+        config, relays, situation = get_config(), stats.relays(), job_status.read_snapshot()
+        dead_url = self.link(request, DeadLetter, q=RECEIVE_AGAIN)
+        return {
+            "origin": config.origin,
+            "relays": [self._relay(request, relay, situation) for relay in relays],
+            "most": formatting.number(len(relays)) if len(stats.declared_relays()) > len(relays) else "",
+            "remotes": [row for remote in config.remotes.values() for row in _shard_rows(remote)],
+            "inboxes": [_inbox(inbox, dead_url) for inbox in stats.inboxes()],
+        }
+
+    def _relay(self, request: HttpRequest, found: RelayStats, situation: SystemSnapshot) -> dict[str, Any]:
+        relay, stream, group = found.relay, found.stream, found.group
+        row = {
+            "name": found.name,
+            "broker": relay.broker,
+            "destination": _destination(relay),
+            "lag": formatting.number(found.lag),
+        }
+        if stream is None or group is None:
+            kind, state, reason = stream_labels.STATUS_LABELS[GroupStatus.NOT_STARTED]
+            return {**row, "standing": DisplayStatus(kind=kind, state=state, reason=reason)}
+        return {
+            **row,
+            "url": self.link(request, StreamLog, "change", stream.id, group=group.name),
+            "standing": stream_labels.standing(stream, group, situation),
+            "age": "" if group.lag_seconds is None else formatting.age(group.lag_seconds),
+            "dead": formatting.count(group.dead) if group.dead else "",
+            "many_dead": group.dead.number,
+        }
+
+
+def _destination(relay: Relay) -> str:
+    if relay.to:
+        return relay.to
+    if relay.subject is None:
+        return gettext("remote jobs, by shard")
+    return formatting.printable(relay.subject) if isinstance(relay.subject, str) else gettext("chosen for each entry")
+
+
+def _shard_rows(remote: RemoteConfig) -> Iterator[dict[str, str]]:
+    owned: dict[str, list[int]] = {}
+    for shard, database in enumerate(remote.owners):
+        owned.setdefault(database, []).append(shard)
+    for database, shards in owned.items():
+        yield {
+            "name": remote.alias,
+            "broker": remote.broker,
+            "database": database,
+            "shards": _ranges(shards),
+            "share": formatting.percent(len(shards) / remote.shards),
+        }
+
+
+def _ranges(numbers: Sequence[int]) -> str:
+    """Format ascending numbers, joining each run of consecutive ones into a range."""
+    runs = ([number for _index, number in run] for _key, run in groupby(enumerate(numbers), lambda at: at[1] - at[0]))
+    return ", ".join(str(run[0]) if len(run) == 1 else f"{run[0]}\N{EN DASH}{run[-1]}" for run in runs)
+
+
+def _inbox(inbox: InboxStats, dead_url: str) -> dict[str, Any]:
+    config = inbox.config
+    kind, state = HEALTH_LABELS[inbox.health]
+    return {
+        "name": inbox.name,
+        "broker": config.broker,
+        "subject": formatting.printable(config.subscription.subject),
+        "kind": kind,
+        "state": state,
+        "details": list(_inbox_details(inbox)),
+        "dropped": dropped_text(inbox) if inbox.dropped else "",
+        "pending": formatting.EMPTY_VALUE if inbox.pending is None else formatting.number(inbox.pending),
+        "accepted": formatting.number(inbox.accepted),
+        "duplicates": formatting.number(inbox.duplicates),
+        "rejected": formatting.number(inbox.rejected),
+        "dead": formatting.number(inbox.dead_lettered),
+        "dead_url": dead_url if inbox.dead_lettered else "",
+        "allowed": [
+            [path_html(task) for task in config.tasks],
+            [formatting.printable(topic) for topic in config.topics],
+            [formatting.printable(stream) for stream in config.streams],
+        ],
+    }
+
+
+def _inbox_details(inbox: InboxStats) -> Iterator[str]:
+    if inbox.error:
+        yield formatting.shortened(inbox.error, MAX_ERROR_CHARACTERS)
+    if inbox.contact_age is None:
+        yield gettext("No worker has reached the broker yet.")
+    else:
+        yield gettext("Last contact: %(age)s ago.") % {"age": formatting.age(inbox.contact_age)}
+    if inbox.message_age is not None:
+        yield gettext("Last message: %(age)s ago.") % {"age": formatting.age(inbox.message_age)}
+
+
+def dropped_text(inbox: InboxStats) -> str:
+    """Return the warning that the broker has deleted messages before the inbox read them."""
+    return ngettext(
+        "The broker may have deleted %(number)s message before inbox %(name)s read it.",
+        "The broker may have deleted %(number)s messages before inbox %(name)s read them.",
+        inbox.dropped,
+    ) % {"number": formatting.number(inbox.dropped), "name": inbox.name}

@@ -1,0 +1,67 @@
+"""Metrics for relays and inboxes. A relay is a consumer group, so its lag and dead letters are in the streams section."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from django_pgbus.brokers import stats
+from django_pgbus.brokers.stats import InboxHealth, InboxStats
+from django_pgbus.observability.families import Metric, MetricKind, Readings, Section
+
+INBOX: Final = ("inbox",)
+
+RELAY: Final = Metric(
+    "pgbus_relay_info",
+    "Always 1. Marks a consumer group as a relay; join it with the group's metrics on stream and group.",
+    ("stream", "group", "broker"),
+)
+UP: Final = Metric("pgbus_inbox_up", "1 if a worker reads the inbox and can use its broker, otherwise 0.", INBOX)
+CONTACT: Final = Metric(
+    "pgbus_inbox_last_contact_age_seconds",
+    "Time since the inbox's last recorded contact with its broker. An idle inbox records one every minute.",
+    INBOX,
+)
+PENDING: Final = Metric(
+    "pgbus_inbox_pending_messages", "Messages that waited at the broker for the inbox at its last contact.", INBOX
+)
+DROPPED: Final = Metric(
+    "pgbus_inbox_dropped_messages",
+    "Upper bound of the messages that the broker had deleted unread at the inbox's last contact.",
+    INBOX,
+)
+MESSAGES: Final = Metric(
+    "pgbus_inbox_messages_total",
+    "Messages that the inbox has received, by outcome: accepted, duplicate, rejected or dead.",
+    ("inbox", "outcome"),
+    MetricKind.COUNTER,
+)
+
+
+def read(readings: Readings) -> None:
+    """Read the declared relays and the last report of each inbox."""
+    for relay in readings.first(stats.declared_relays()):
+        readings.set(RELAY, 1, relay.stream, relay.group, relay.broker)
+    for inbox in readings.first(stats.inboxes()):
+        _inbox(readings, inbox)
+
+
+def _inbox(readings: Readings, inbox: InboxStats) -> None:
+    readings.set(UP, inbox.health is InboxHealth.READING, inbox.name)
+    readings.set(DROPPED, inbox.dropped, inbox.name)
+    if inbox.contact_age is not None:
+        readings.set(CONTACT, inbox.contact_age, inbox.name)
+    if inbox.pending is not None:
+        readings.set(PENDING, inbox.pending, inbox.name)
+    readings.set(MESSAGES, inbox.accepted, inbox.name, "accepted")
+    readings.set(MESSAGES, inbox.duplicates, inbox.name, "duplicate")
+    readings.set(MESSAGES, inbox.rejected, inbox.name, "rejected")
+    readings.set(MESSAGES, inbox.dead_lettered, inbox.name, "dead")
+
+
+SECTION: Final = Section(
+    name="brokers",
+    title="Relays and inboxes",
+    metrics=(RELAY, UP, CONTACT, PENDING, DROPPED, MESSAGES),
+    read=read,
+    runs_queries=stats.has_inboxes,
+)
