@@ -149,6 +149,8 @@ async def status(connection: NatsConnection, subscription: BrokerSubscription | 
         max_bytes=_limit(config["max_bytes"]),
         max_payload=min(filter(None, (connection.client.max_payload, _limit(config.get("max_msg_size", 0))))),
         duplicate_window=config.get("duplicate_window", 0) / NANOSECONDS,
+        discards_old=config["discard"] == "old",
+        needs_subscription=config["retention"] == "interest",
         replicas=config["num_replicas"],
         messages=state["messages"],
         bytes=state["bytes"],
@@ -168,6 +170,19 @@ async def status(connection: NatsConnection, subscription: BrokerSubscription | 
         acknowledged_floor=floor,
         dropped_unread=max(0, found.first_sequence - 1 - consumer["delivered"]["stream_seq"]),
     )
+
+
+async def subscriptions(connection: NatsConnection) -> list[BrokerSubscription] | None:
+    """List the stream's consumers, page by page. Return None if the stream does not exist."""
+    stream = connection.config.stream
+    if not await connection.api(f"STREAM.INFO.{stream}", missing=STREAM_NOT_FOUND):
+        return None
+    consumers: list[dict[str, Any]] = []
+    while True:
+        page = await connection.api(f"CONSUMER.LIST.{stream}", {"offset": len(consumers)})
+        consumers += page["consumers"] or ()
+        if not page["consumers"] or len(consumers) >= page["total"]:
+            return [BrokerSubscription(one["name"], one["config"].get("filter_subject") or ">") for one in consumers]
 
 
 def _limit(value: int) -> int | None:

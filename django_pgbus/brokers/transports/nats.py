@@ -61,6 +61,10 @@ class NatsTransport(Transport):
         """Ask the server for the state of the stream and the consumer. Create them if they are missing."""
         return self._call(jetstream.status, subscription)
 
+    def subscriptions(self) -> list[BrokerSubscription] | None:
+        """List the stream's consumers, or return None if the stream does not exist."""
+        return self._call(jetstream.subscriptions)
+
     def close(self) -> None:
         """Close the connection and end the thread. Calls in progress raise `BrokerUnavailable`."""
         with self._lock:
