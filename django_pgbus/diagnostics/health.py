@@ -251,7 +251,7 @@ def _inbox_reasons(inboxes: Sequence[InboxStats]) -> Reasons:
             yield _degraded(f"Inbox {inbox.name} has failed for {age(inbox.failing_for or 0.0)}: {inbox.error}")
         if inbox.dropped:
             dropped = count_with_noun(inbox.dropped, "message")
-            yield _degraded(f"The broker has deleted up to {dropped} that inbox {inbox.name} had not read.")
+            yield _degraded(f"The broker may have deleted up to {dropped} that inbox {inbox.name} had not read.")
 
 
 def _is_overdue(queue: QueueStats) -> bool:

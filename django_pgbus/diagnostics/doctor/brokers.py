@@ -195,7 +195,7 @@ def _backlog(subscription: BrokerSubscription, status: BrokerStatus) -> Findings
     name, waiting = subscription.name, (status.pending or 0) + (status.unacknowledged or 0)
     if status.dropped_unread:
         yield _fail(
-            f"the broker has deleted up to {status.dropped_unread:,} message(s) that inbox {name!r} had not read",
+            f"the broker may have deleted up to {status.dropped_unread:,} message(s) that inbox {name!r} had not read",
             "Rewind the sending relays to before the loss. The inbox skips the messages that it already has.",
             name,
         )
