@@ -17,6 +17,7 @@ from django.core.checks import Tags, run_checks
 from django.db import connection, connections
 
 from django_pgbus import Limit, Rate, checks, limits_rate, task, workflows
+from django_pgbus.brokers import checks as broker_checks
 from django_pgbus.schedules import checks as schedule_checks
 from django_pgbus.tasks import checks as task_checks
 from django_pgbus.tasks.compat import task_backends
@@ -365,7 +366,7 @@ def test_a_server_that_is_too_old(monkeypatch):
 def test_the_table_of_checks_is_complete():
     used = re.findall(
         r'id="pgbus\.([EWI]\d{3})"',
-        inspect.getsource(checks) + inspect.getsource(task_checks) + inspect.getsource(schedule_checks),
+        "".join(map(inspect.getsource, (checks, task_checks, schedule_checks, broker_checks))),
     )
     listed = re.findall(r"\b([EWI]\d{3})\b", checks.__doc__)
     assert sorted(set(used)) == sorted(listed)

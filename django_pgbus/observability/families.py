@@ -103,4 +103,4 @@ class Section:
     title: str
     metrics: tuple[Metric, ...]
     read: Callable[[Readings], None]
-    runs_queries: Callable[[], bool] = lambda: True  # If it returns False, the section needs no savepoint.
+    is_configured: Callable[[], bool] = lambda: True  # If it returns False, a scrape skips the section.

@@ -8,7 +8,6 @@ its metrics are omitted and `pgbus_scrape_section_up` is 0 for it. The other sec
 from __future__ import annotations
 
 import time
-from contextlib import nullcontext
 from typing import Final
 
 from django_pgbus import __version__, signals
@@ -45,14 +44,15 @@ def scrape() -> list[Family]:
     about = Readings(SCRAPE_METRICS)
     about.set(BUILD_INFO, 1, __version__)
     read: dict[str, list[Family]] = {}
+    sections = [section for section in SECTIONS if section.is_configured()]
     try:
         with open_snapshot() as snapshot:
-            for section in SECTIONS:
+            for section in sections:
                 read[section.name] = _read(section, snapshot, about)
     # The read-only transaction could not start, or the connection was lost. Keep the metrics that were already read.
     except Exception as error:
         signals.scrape_failed.send_robust(scrape, section="", exception=error)
-    for section in SECTIONS[len(read) :]:
+    for section in sections[len(read) :]:
         about.set(SECTION_UP, 0, section.name)
     return [*about.families(), *(family for families in read.values() for family in families)]
 
@@ -68,7 +68,7 @@ def _read(section: Section, snapshot: ScrapeSnapshot, about: Readings) -> list[F
     began = time.perf_counter()
     readings = Readings(section.metrics)
     try:
-        with snapshot.part() if section.runs_queries() else nullcontext():
+        with snapshot.part():
             section.read(readings)
     except Exception as error:
         signals.scrape_failed.send_robust(scrape, section=section.name, exception=error)

@@ -31,7 +31,7 @@ from tests.observability.reading import Scraped
 from tests.sessions import exceed_statement_timeout, sessions
 
 COUNTERS = ("pgbus_runs_total", "pgbus_events_skipped_total")
-NAMES = [section.name for section in SECTIONS]
+NAMES = [section.name for section in SECTIONS if section.name != "brokers"]  # It needs the BROKERS setting.
 
 
 def ago(**time: float) -> Any:

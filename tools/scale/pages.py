@@ -163,6 +163,7 @@ class Examples:
             },
             "pgbus_error_retry": {"": self.error_group},
             "pgbus_error_discard": {"": self.error_group},
+            "pgbus_inboxstate_changelist": {"": {}},
             "pgbus_worker_changelist": {"": {}},
             "pgbus_message_changelist": {
                 "of all jobs, further down": {"below": self.middle},

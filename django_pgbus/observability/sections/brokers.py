@@ -6,6 +6,7 @@ from typing import Final
 
 from django_pgbus.brokers import stats
 from django_pgbus.brokers.stats import InboxHealth, InboxStats
+from django_pgbus.conf import get_settings
 from django_pgbus.observability.families import Metric, MetricKind, Readings, Section
 
 INBOX: Final = ("inbox",)
@@ -63,5 +64,5 @@ SECTION: Final = Section(
     title="Relays and inboxes",
     metrics=(RELAY, UP, CONTACT, PENDING, DROPPED, MESSAGES),
     read=read,
-    runs_queries=stats.has_inboxes,
+    is_configured=lambda: bool(get_settings().BROKERS),
 )
