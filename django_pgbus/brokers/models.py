@@ -44,6 +44,9 @@ class InboxState(models.Model):
     duplicates = models.BigIntegerField(db_default=0)
     rejected = models.BigIntegerField(db_default=0)  # by a uniqueness key or a concurrency limit
     dead_lettered = models.BigIntegerField(db_default=0)
+    # The last loss of unread messages. It is kept here because the next fetch resets the broker's own number.
+    dropped = models.BigIntegerField(db_default=0)
+    dropped_at = models.DateTimeField(null=True)
     status = models.JSONField(default=dict)  # the last result of `Transport.status()`
 
     class Meta:

@@ -41,7 +41,7 @@ class InboxStats:
     rejected: int = 0
     dead_lettered: int = 0
     pending: int | None = None  # messages at the broker that the inbox has not acknowledged
-    dropped: int = 0  # at most this many messages were deleted by the broker before the inbox read them
+    dropped: int = 0  # The broker deleted at most this many unread messages, in a loss noticed within the last day.
     report_age: float | None = None
     contact_age: float | None = None
     message_age: float | None = None

@@ -41,6 +41,8 @@ class Migration(migrations.Migration):
                 ("duplicates", models.BigIntegerField(db_default=0)),
                 ("rejected", models.BigIntegerField(db_default=0)),
                 ("dead_lettered", models.BigIntegerField(db_default=0)),
+                ("dropped", models.BigIntegerField(db_default=0)),
+                ("dropped_at", models.DateTimeField(null=True)),
                 ("status", models.JSONField(default=dict)),
             ],
             options={

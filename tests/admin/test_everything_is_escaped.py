@@ -180,7 +180,8 @@ def assert_escaped(client: Client, visited: list[Page]) -> None:
         told[page.name] = ESCAPED in text
     may_be = ("searched", "history", "index")  # finds nothing, or nobody has done anything yet
     silent = [name for name, shown in told.items() if not shown and not any(part in name for part in may_be)]
-    assert [name for name in silent if name != "pgbus_schedule_add"] == []  # An empty form shows nothing stored.
+    # An empty form shows nothing stored. Nor does the Brokers page without BROKERS; tests/brokers checks its escaping.
+    assert [name for name in silent if name not in {"pgbus_schedule_add", "pgbus_inboxstate_changelist"}] == []
 
 
 @pytest.mark.slow

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections import Counter
 from dataclasses import replace
 from datetime import timedelta
 from io import StringIO
@@ -16,9 +17,10 @@ from django.utils import timezone
 
 from django_pgbus.brokers import checks
 from django_pgbus.brokers.config import BrokerSubscription, get_config
+from django_pgbus.brokers.inbox import state
 from django_pgbus.brokers.models import InboxState
 from django_pgbus.brokers.relays import relay
-from django_pgbus.brokers.transports import Outgoing, get_transport
+from django_pgbus.brokers.transports import BrokerStatus, Outgoing, get_transport
 from django_pgbus.checks import check_project
 from django_pgbus.diagnostics.doctor import brokers as doctor
 from django_pgbus.diagnostics.doctor.findings import Grade
@@ -124,9 +126,10 @@ def test_more_relays_take_no_more_queries(admin_client, configure):
         (None, 1),
         ({"error": "refused"}, 1),
         ({"updated_at": timezone.now() - timedelta(minutes=10)}, 1),
-        ({"status": {"dropped_unread": 2}}, 1),
+        ({"dropped": 2, "dropped_at": timezone.now()}, 1),
+        ({"dropped": 2, "dropped_at": timezone.now() - timedelta(days=2)}, 0),
     ],
-    ids=["healthy", "never read", "failing", "abandoned", "dropped"],
+    ids=["healthy", "never read", "failing", "abandoned", "dropped", "dropped long ago"],
 )
 def test_the_overview_and_the_health_report_agree_about_an_inbox(admin_client, configure, fields, alerts):
     before = len(health_report().reasons)
@@ -144,7 +147,7 @@ def test_the_overview_and_the_health_report_agree_about_an_inbox(admin_client, c
 def test_metrics_show_both_ends(configure):
     configure()
     a_relay()
-    report(accepted=7, duplicates=2, status={"pending": 3, "dropped_unread": 1})
+    report(accepted=7, duplicates=2, dropped=1, dropped_at=timezone.now(), status={"pending": 3})
     found = scraped()
     assert found["pgbus_relay_info"] == {("ledger", "relay", "default"): 1}
     assert found["pgbus_stream_group_lag_entries"]["ledger", "relay"] == 3
@@ -153,6 +156,14 @@ def test_metrics_show_both_ends(configure):
     assert found["pgbus_inbox_messages_total"]["default", "duplicate"] == 2
     InboxState.objects.update(error="refused")
     assert scraped()["pgbus_inbox_up"] == {("default",): 0}
+
+
+def test_a_loss_is_still_reported_after_the_broker_has_reset_its_number(configure):
+    configure()
+    for dropped in (0, 5, 0):
+        state.save("default", state.BrokerContact(status=BrokerStatus(dropped_unread=dropped)), Counter(), None)
+    assert scraped()["pgbus_inbox_dropped_messages"] == {("default",): 5}
+    assert problems() == [(Grade.WARN, "default")]
 
 
 def test_a_scrape_without_brokers_runs_no_statement_for_them(monkeypatch):

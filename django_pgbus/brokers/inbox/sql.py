@@ -36,13 +36,14 @@ DEAD_LETTER = Statement(
 SAVE_STATE = Statement(
     sql="""
     INSERT INTO pgbus_inboxes AS state (name, updated_at, contacted_at, received_at, error, failing_since, accepted,
-                                        duplicates, rejected, dead_lettered, status)
+                                        duplicates, rejected, dead_lettered, dropped, dropped_at, status)
     VALUES (%(name)s::text, statement_timestamp(),
             statement_timestamp() - make_interval(secs => %(contacted_ago)s::float8),
             statement_timestamp() - make_interval(secs => %(received_ago)s::float8),
             %(error)s::text,
             statement_timestamp() - make_interval(secs => %(failing_for)s::float8),
             %(accepted)s::bigint, %(duplicates)s::bigint, %(rejected)s::bigint, %(dead_lettered)s::bigint,
+            %(dropped)s::bigint, CASE WHEN %(dropped)s::bigint > 0 THEN statement_timestamp() END,
             coalesce(%(status)s::text::jsonb, '{}'))
     ON CONFLICT (name) DO UPDATE
     SET updated_at = excluded.updated_at,
@@ -54,6 +55,8 @@ SAVE_STATE = Statement(
         duplicates = state.duplicates + excluded.duplicates,
         rejected = state.rejected + excluded.rejected,
         dead_lettered = state.dead_lettered + excluded.dead_lettered,
+        dropped = coalesce(nullif(excluded.dropped, 0), state.dropped),
+        dropped_at = coalesce(excluded.dropped_at, state.dropped_at),
         status = coalesce(%(status)s::text::jsonb, state.status)
     """,
     locks=("inboxes",),

@@ -36,6 +36,7 @@ def save(inbox: str, contact: BrokerContact, totals: Counter[str], received_at: 
         received_ago=_ago(received_at),
         error=storable(contact.error),
         failing_for=_ago(contact.failing_since),
+        dropped=(contact.status and contact.status.dropped_unread) or 0,
         status=None if contact.status is None else json.dumps(asdict(contact.status), cls=DjangoJSONEncoder),
         **{name: totals[name] for name in TOTALS},
     )

@@ -27,6 +27,7 @@ MAX_TIMEOUT_SECONDS: Final = 5.0
 MIN_REPLICAS: Final = 3  # the smallest number that keeps a quorum when one server fails
 MAX_SUBSCRIPTIONS: Final = 100  # The doctor reads the backlog of at most this many subscriptions per broker.
 NEARLY_FULL: Final = 0.8  # the share of a retention limit at which a backlog is in danger
+REWIND: Final = "Rewind the sending relays to before the loss. The inbox skips the messages that it already has."
 RAISE_LIMITS: Final = "Start the inbox's workers, or raise the limit with `nats stream edit`."
 
 
@@ -196,7 +197,7 @@ def _backlog(subscription: BrokerSubscription, status: BrokerStatus) -> Findings
     if status.dropped_unread:
         yield _fail(
             f"the broker may have deleted up to {status.dropped_unread:,} message(s) that inbox {name!r} had not read",
-            "Rewind the sending relays to before the loss. The inbox skips the messages that it already has.",
+            REWIND,
             name,
         )
     elif waiting and _oldest_is_unread(status) and _is_nearly_expired(status):
@@ -221,6 +222,13 @@ def _is_nearly_expired(status: BrokerStatus) -> bool:
 
 def _inboxes() -> Findings:
     for inbox in stats.inboxes():
+        if inbox.dropped:
+            yield _warn(
+                f"inbox {inbox.name!r} noticed in the last day that the broker had deleted up to {inbox.dropped:,} unread "
+                "message(s)",
+                REWIND,
+                inbox.name,
+            )
         if inbox.health is InboxHealth.NO_WORKER:
             since = "" if inbox.report_age is None else f" for {age(inbox.report_age)}"
             yield _fail(

@@ -27,7 +27,7 @@ PENDING: Final = Metric(
 )
 DROPPED: Final = Metric(
     "pgbus_inbox_dropped_messages",
-    "Upper bound of the messages that the broker had deleted unread at the inbox's last contact.",
+    "Upper bound of the messages that the broker deleted unread, for a day after the inbox noticed the loss.",
     INBOX,
 )
 MESSAGES: Final = Metric(

@@ -105,7 +105,7 @@ class Fetcher(Loop):
             return False
         status = transport.status(self.inbox.subscription)
         self._status_at, self.contact = time.monotonic(), self.contact._replace(status=status)
-        # Fetching resets this number, so the log is the only lasting record of it.
+        # Fetching resets this number, so report it now.
         if status.dropped_unread and not (before and before.dropped_unread):
             signals.messages_dropped.send_robust(type(self), inbox=self.inbox.alias, count=status.dropped_unread)
         return True
