@@ -35,6 +35,7 @@ pool_mode = transaction
 max_client_conn = 1000
 default_pool_size = {pool}
 query_wait_timeout = 30
+server_login_retry = {login_retry}
 server_round_robin = {scatter:d}
 logfile = {folder}/log
 pidfile = {folder}/pid
@@ -51,7 +52,7 @@ def is_installed() -> bool:
 class Bouncer:
     """The pooler, and how to reach a database through it."""
 
-    def __init__(self, server: dict[str, Any], *, pool: int = 20, scatter: bool = True) -> None:
+    def __init__(self, server: dict[str, Any], *, pool: int = 20, scatter: bool = True, login_retry: int = 15) -> None:
         self.port = _free_port()
         self._folder = Path(tempfile.mkdtemp(prefix="pgbus-pooler-"))
         (self._folder / "users").write_text('"postgres" ""\n')
@@ -64,6 +65,7 @@ class Bouncer:
                 folder=self._folder,
                 pool=pool,
                 scatter=scatter,
+                login_retry=login_retry,
             )
         )
         user = []

@@ -63,7 +63,7 @@ class Records:
     orders: list[Order] = field(default_factory=list)
     effects: Counter[tuple[str, str]] = field(default_factory=Counter)  # by token and name
     results: dict[int, str | None] = field(default_factory=dict)  # of the jobs that succeeded, by id
-    retried: set[int] = field(default_factory=set)  # jobs that were delivered more than once
+    failed_once: set[int] = field(default_factory=set)  # finished jobs that have a failed attempt
     contested: set[int] = field(default_factory=set)  # ids under which a lost job and a new job ran at the same time
     leftovers: dict[str, int] = field(default_factory=dict)
     dead_letters: list[str] = field(default_factory=list)
@@ -122,8 +122,8 @@ def _wrong_job(records: Records) -> Iterator[str]:
         for id in order.jobs:
             if (result := records.results.get(id)) != order.token:
                 yield f"job {id} ({order.kind}) should have succeeded with {order.token}, but its result is {result}"
-    for id in sorted(records.contested & records.retried):
-        yield f"job {id} was delivered again after a lost job with the same id had ended"
+            elif id in records.contested and (id in records.failed_once or records.effects[result, AT_LEAST_ONCE] > 1):
+                yield f"job {id} failed or ran again after a lost job with the same id had ended"
 
 
 def _stranded(records: Records) -> Iterator[str]:

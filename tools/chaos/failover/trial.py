@@ -39,7 +39,11 @@ if TYPE_CHECKING:
 ROOT: Final = Path(__file__).resolve().parents[3]
 LEASE_SECONDS: Final = 10.0
 PGBUS: Final = {"VISIBILITY_TIMEOUT": LEASE_SECONDS, "BACKOFF_BASE": 0.5, "BACKOFF_CAP": 3.0}
-STRAGGLERS: Final = ("straggler", "transactional_straggler", "workflow_straggler") * 2
+STRAGGLERS: Final = (
+    "straggler",
+    "transactional_straggler",
+    "workflow_straggler",
+) * 2  # They and their successors block 12 threads.
 PATIENCE_SECONDS: Final = 90.0  # for conditions whose absence a check reports
 
 
@@ -74,7 +78,7 @@ def run_trial(plan: Plan, programs: Programs) -> Records:
         bouncer, listening = None, PGBUS
         if plan.route == "pgbouncer":
             primary = wait_for("a primary", cluster.primary)
-            bouncer = stack.enter_context(in_front_of({"HOST": HOST, "PORT": primary.port}, pool=50))
+            bouncer = stack.enter_context(in_front_of({"HOST": HOST, "PORT": primary.port}, pool=50, login_retry=1))
             databases = {"default": bouncer.database(), "direct": databases["default"]}
             listening = {**PGBUS, "LISTEN_DATABASE": "direct"}
         settings = {"DATABASES": databases, "PGBUS": PGBUS, "FAILOVER_FLAGS": str(folder)}
@@ -197,7 +201,7 @@ def _environment(settings: dict[str, Any]) -> dict[str, str]:
 def _worker(log_file: Path, settings: dict[str, Any]) -> Iterator[subprocess.Popen[bytes]]:
     with log_file.open("w") as log:
         process = subprocess.Popen(
-            [sys.executable, "-m", "django", "runworker", "--processes=1", "--threads=10"],
+            [sys.executable, "-m", "django", "runworker", "--processes=1", "--threads=16"],
             cwd=ROOT,
             env={**os.environ, **_environment(settings), "PYTHONUNBUFFERED": "1"},
             stdin=subprocess.DEVNULL,

@@ -135,7 +135,7 @@ class Workload:
         records.results = dict(
             execute("SELECT id, result::jsonb #>> '{}' FROM pgbus_archive WHERE outcome = 'succeeded'")
         )
-        records.retried = {id for (id,) in execute("SELECT id FROM pgbus_archive WHERE delivery > 1")}
+        records.failed_once = {id for (id,) in execute("SELECT id FROM pgbus_archive WHERE errors IS NOT NULL")}
         records.dead_letters = [text for (text,) in execute(DEAD_LETTERS)]
 
 
