@@ -26,6 +26,7 @@ from django_pgbus import (
     Stream,
     TryLater,
     Unique,
+    apps,
     relay,
     remote,
     task,
@@ -35,17 +36,17 @@ from django_pgbus.brokers import envelope, relays
 from django_pgbus.brokers.config import MEMORY_TRANSPORT
 from django_pgbus.brokers.remote import STREAM, declare
 from django_pgbus.brokers.shards import shard_of
-from django_pgbus.brokers.transports import get_transport, reset_transports
+from django_pgbus.brokers.transports import get_transport
 from django_pgbus.exceptions import BrokerUnavailable
 from django_pgbus.observability.mcp import payloads as mcp_payloads
 from django_pgbus.streams import groups, logs, retry_entries
-from django_pgbus.streams import stream as streams
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming.calling import entry_of
 from django_pgbus.tasks import tracing
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.testing import consume_stream
 from tests.processes.harness import execute
+from tests.streams.following import empty_registries
 
 SETTINGS = {
     "ORIGIN": "shop",
@@ -81,16 +82,12 @@ def reindex(order):
 def broker(db, settings):
     """Return the in-memory broker. The stream `out` and the internal stream exist, and declarations end with the test."""
     settings.PGBUS = SETTINGS
-    before = dict(consumers), dict(streams.streams)
-    declare()
-    Stream(STREAM).ensure()
-    Stream("out").ensure()
-    yield get_transport()
-    reset_transports()
+    with empty_registries():
+        declare()
+        Stream(STREAM).ensure()
+        Stream("out").ensure()
+        yield get_transport()
     logs.forget()
-    for registry, content in zip((consumers, streams.streams), before, strict=True):
-        registry.clear()
-        registry.update(content)
 
 
 @pytest.fixture
@@ -418,3 +415,16 @@ def test_a_rewound_relay_sends_the_same_ids_to_the_same_database(broker, sends, 
 
     assert sends[1] == sends[0]
     assert len(broker.messages) == 5
+
+
+@pytest.mark.parametrize(("remotes", "expected"), [({}, []), (SETTINGS["REMOTES"], [(STREAM, timedelta(days=7))])])
+def test_migrate_creates_the_internal_stream_only_with_remotes(db, settings, remotes, expected):
+    settings.PGBUS = {**SETTINGS, "REMOTES": remotes}
+    with empty_registries():
+        apps._declare_remote_relays()
+        apps._declare_streams(using="default", plan=[])
+
+        assert [one.stream for one in relays.declared()] == [name for name, _ in expected]
+    logs.forget()
+
+    assert execute("SELECT name, retention FROM pgbus_streams WHERE name = %s", STREAM) == expected
