@@ -197,7 +197,7 @@ def _enqueue(items: Sequence[_InboxItem]) -> list[tuple[str, str, Exception]]:
     for id, _, verdict in items:
         if isinstance(verdict, JobToEnqueue):
             groups[verdict.group].append((id, verdict))
-    rejected = []
+    rejected: list[tuple[str, str, Exception]] = []
     for jobs in groups.values():
         task, payloads = jobs[0][1].task, [job.payload for _, job in jobs]
         backend, path = task.get_backend(), task.module_path
