@@ -49,8 +49,8 @@ def test_a_worker_runs_all_inboxes_unless_told_otherwise(option, names):
 
 
 def test_an_unknown_inbox_is_an_error():
-    with pytest.raises(ValueError, match="defualt"):
-        make_plan(inboxes="defualt")
+    with pytest.raises(ValueError, match="unknown"):
+        make_plan(inboxes="unknown")
 
 
 @committed
