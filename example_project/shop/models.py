@@ -213,3 +213,18 @@ class Export(models.Model):
 
     def __str__(self) -> str:
         return f"Export of {self.created_at:%Y-%m-%d %H:%M:%S}"
+
+
+class Parcel(models.Model):
+    """A parcel in the warehouse's database. `order_number` is not unique, so the demo would notice a job that ran twice."""
+
+    id = models.BigAutoField(primary_key=True)
+    order_number = models.BigIntegerField(_("order number"))
+    quantity = models.IntegerField(_("quantity"))
+
+    class Meta:
+        verbose_name = _("parcel")
+        verbose_name_plural = _("parcels")
+
+    def __str__(self) -> str:
+        return f"Parcel for order {self.order_number}"

@@ -38,10 +38,10 @@ def record_run(task: str, key: str, *failing: type[Exception]) -> Iterator[None]
     Run.objects.create(task=task, key=key, began=began, ended=clock())
 
 
-def peak_concurrency(task: str) -> int:
+def peak_concurrency(task: str, *, using: str = "default") -> int:
     """Return the highest number of overlapping runs of this task that shared a key."""
     events: list[tuple[datetime, int, str]] = []
-    for key, began, ended in Run.objects.filter(task=task).values_list("key", "began", "ended"):
+    for key, began, ended in Run.objects.using(using).filter(task=task).values_list("key", "began", "ended"):
         events += [(began, 1, key), (ended, -1, key)]
     running: Counter[str] = Counter()
     most = 0

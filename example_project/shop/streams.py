@@ -15,13 +15,16 @@ from collections.abc import Iterable, Sequence
 from decimal import Decimal
 from typing import Final
 
-from django_pgbus import Entry, Stream, StreamDoesNotExist, consume
-from shop import bookkeeping
+from django_pgbus import Entry, Stream, StreamDoesNotExist, consume, relay
+from shop import bookkeeping, warehouse
 from shop.rows import OrderRow
 
 ledger: Final = Stream("shop-ledger")
 TOTALS: Final = "totals"
 RECOUNT: Final = "recount"
+
+if warehouse.is_connected():
+    relay(ledger, to="warehouse")
 
 
 def append_order(row: OrderRow) -> int:

@@ -19,7 +19,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from django_pgbus import ensures_uniqueness, limits_concurrency, limits_rate, task, workflows
-from shop import events, orders, payments, receipts, reports, rows, runs, streams
+from shop import events, orders, payments, receipts, reports, rows, runs, streams, warehouse
 from shop.models import Order
 
 MAX_GATEWAY_CALLS: Final = 4  # The gateway's limit on concurrent requests.
@@ -57,6 +57,8 @@ def write_order(row: dict[str, Any]) -> dict[str, Any]:
     if written:
         events.order_created(order, nth_of_customer=written)
         fulfil_order.enqueue(order.order_id)
+        if warehouse.is_connected():
+            warehouse.request_parcel(order)
         streams.append_order(order)  # Append last: consumers cannot pass this entry until the transaction ends.
     return {"order": order.order_id, "written": written > 0}
 

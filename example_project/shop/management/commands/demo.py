@@ -9,6 +9,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
+from shop.demo import two_databases
 from shop.demo.run import DemoError, Plan, run
 from shop.demo.site import SiteError
 from shop.demo.workers import WorkersError
@@ -42,6 +43,11 @@ class Command(BaseCommand):
         parser.add_argument(
             "--address", default="127.0.0.1:8000", help="Host and port for --serve (default: 127.0.0.1:8000)."
         )
+        parser.add_argument(
+            "--two-databases",
+            action="store_true",
+            help="Send the orders to a warehouse in a second database, through a NATS server. Needs nats-server.",
+        )
 
     def handle(self, **options: Any) -> None:
         """Run the demo."""
@@ -50,8 +56,10 @@ class Command(BaseCommand):
         )  # Exit normally, so that the workers are stopped.
         signal.signal(signal.SIGINT, _interrupt_once)
         plan = Plan(**{name: options[name] for name in ("file", "workers", "chunk", "kill_every", "serve", "address")})
+        if options["two_databases"] and (plan.serve or plan.kill_every or plan.workers != 2):
+            raise CommandError("--two-databases cannot be combined with --serve, --kill-every or --workers.")
         try:
-            adds_up = run(plan, self.stdout)
+            adds_up = (two_databases.run if options["two_databases"] else run)(plan, self.stdout)
         except (OSError, HeaderError, DemoError, SiteError, WorkersError) as error:
             raise CommandError(str(error)) from error
         except KeyboardInterrupt:
