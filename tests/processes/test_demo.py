@@ -163,3 +163,19 @@ def test_the_real_file_with_a_kill_every_second(tmp_path: Path) -> None:
     assert closing["peak parallel charges per customer"] == "1"
     assert 1 <= int(closing["peak parallel gateway calls"]) <= 4
     assert int(closing["worker processes killed"]) > 3
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(300)
+def test_the_shop_works_across_two_databases(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv("PGBUS_DATABASES_UNDER_TEST", raising=False)  # The demo starts its own broker and databases.
+    orders = tmp_path / "orders.csv"
+    rows = [f"{number},{number % 3 + 1},2024-06-1{number % 2},2,9.50" for number in range(1, 13)]
+    orders.write_text("\n".join(["order_id,customer_id,placed_on,quantity,amount", *rows]))
+
+    printed = demo(tmp_path, "--two-databases", "--file", str(orders), seconds=280)
+
+    assert re.search(r"parcels +12 ", printed)
+    assert re.search(r"ledger entries +12 ", printed)
+    (port,) = re.findall(r"nats://127\.0\.0\.1:(\d+)", printed)
+    socket.create_server(("127.0.0.1", int(port))).close()  # The broker has stopped, so its port is free.
