@@ -1,5 +1,5 @@
 """
-Helpers for testing code that uses tasks, events, streams and schedules.
+Helpers for testing code that uses tasks, events, streams, schedules and remote jobs.
 
     run_enqueued()                       run the enqueued jobs in the test's thread and transaction
     assert_enqueued(task, args=[42])     assert that a job is waiting (or assert_not_enqueued)
@@ -10,9 +10,15 @@ Helpers for testing code that uses tasks, events, streams and schedules.
     published("orders.#")                list the published events
     consume_stream("ledger")             run a stream's consumer groups on its new entries
     fire_schedules(at=monday)            enqueue the scheduled jobs that are due at that time
+    assert_enqueued_remotely(task)       assert that a remote job is waiting (or assert_not_enqueued_remotely)
+    enqueued_remotely(task)              list the waiting remote jobs
+    run_relays()                         run the relays, and return the messages that they sent
+    deliver_relayed()                    run the relays, and pass their messages to an inbox
+    receive_message({"task": path})      pass one message to an inbox
 
 PgbusTestMixin offers these functions as TestCase methods. The pytest fixtures are pgbus_run_enqueued, pgbus_enqueued,
-pgbus_run_workflow, pgbus_deliver_published, pgbus_consume_stream and pgbus_fire_schedules.
+pgbus_run_workflow, pgbus_deliver_published, pgbus_consume_stream, pgbus_fire_schedules, pgbus_enqueued_remotely and
+pgbus_deliver_relayed.
 
 The helpers work in a `TestCase`, in a `TransactionTestCase` and with pytest-django. They claim, run and finish jobs with the
 worker's code, but use the test's connections and never close or reset them. The test's transaction stays usable after a
@@ -36,6 +42,21 @@ if TYPE_CHECKING:
         assert_not_enqueued,
         enqueued,
     )
+    from django_pgbus.testing.brokers import (
+        aassert_enqueued_remotely,
+        aassert_not_enqueued_remotely,
+        adeliver_relayed,
+        aenqueued_remotely,
+        areceive_message,
+        arun_relays,
+        assert_enqueued_remotely,
+        assert_not_enqueued_remotely,
+        declare_remotes,
+        deliver_relayed,
+        enqueued_remotely,
+        receive_message,
+        run_relays,
+    )
     from django_pgbus.testing.events import (
         Delivered,
         aassert_not_published,
@@ -58,33 +79,48 @@ __all__ = [
     "Delivered",
     "PgbusTestMixin",
     "aassert_enqueued",
+    "aassert_enqueued_remotely",
     "aassert_not_enqueued",
+    "aassert_not_enqueued_remotely",
     "aassert_not_published",
     "aassert_published",
     "aconsume_stream",
     "adeliver_published",
+    "adeliver_relayed",
     "aenqueued",
+    "aenqueued_remotely",
     "afire_schedules",
     "apublished",
+    "areceive_message",
     "arun_enqueued",
+    "arun_relays",
     "arun_workflow",
     "assert_enqueued",
+    "assert_enqueued_remotely",
     "assert_not_enqueued",
+    "assert_not_enqueued_remotely",
     "assert_not_published",
     "assert_published",
     "consume_stream",
+    "declare_remotes",
     "declare_subscriptions",
     "deliver_published",
+    "deliver_relayed",
     "enqueued",
+    "enqueued_remotely",
     "fire_schedules",
     "published",
+    "receive_message",
     "run_enqueued",
+    "run_relays",
     "run_workflow",
     "subscribed",
 ]
 
 
 def _module_of(name: str) -> str:
+    if name.endswith(("remotely", "remotes", "run_relays", "deliver_relayed", "receive_message")):
+        return "brokers"
     if name.endswith("run_enqueued"):
         return "inline"
     if name.endswith("run_workflow"):

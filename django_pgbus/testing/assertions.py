@@ -11,7 +11,7 @@ from django_pgbus.tasks import results
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTask, AnyTaskResult, Task
 from django_pgbus.tasks.masking import masked
 from django_pgbus.tasks.payload import prepare
-from django_pgbus.testing import sql
+from django_pgbus.testing import brokers, sql
 from django_pgbus.testing.events import assert_not_published, assert_published, deliver_published, published
 from django_pgbus.testing.formatting import times_of
 from django_pgbus.testing.inline import run_enqueued
@@ -86,6 +86,12 @@ class PgbusTestMixin:
     assertNotPublished = staticmethod(assert_not_published)  # noqa: N815
     consume_stream = staticmethod(consume_stream)
     fire_schedules = staticmethod(fire_schedules)
+    enqueued_remotely = staticmethod(brokers.enqueued_remotely)
+    assertEnqueuedRemotely = staticmethod(brokers.assert_enqueued_remotely)  # noqa: N815
+    assertNotEnqueuedRemotely = staticmethod(brokers.assert_not_enqueued_remotely)  # noqa: N815
+    run_relays = staticmethod(brokers.run_relays)
+    deliver_relayed = staticmethod(brokers.deliver_relayed)
+    receive_message = staticmethod(brokers.receive_message)
 
 
 aenqueued = sync_to_async(enqueued, thread_sensitive=True)

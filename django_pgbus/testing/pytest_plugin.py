@@ -58,3 +58,19 @@ def pgbus_fire_schedules(db: None) -> Callable[..., Any]:
     from django_pgbus.testing import fire_schedules
 
     return fire_schedules
+
+
+@pytest.fixture
+def pgbus_enqueued_remotely(db: None) -> Callable[..., Any]:
+    """Return `enqueued_remotely`, which lists the remote jobs that are waiting to be sent."""
+    from django_pgbus.testing import enqueued_remotely
+
+    return enqueued_remotely
+
+
+@pytest.fixture
+def pgbus_deliver_relayed(db: None) -> Callable[..., Any]:
+    """Return `deliver_relayed`, which passes the relays' messages to an inbox in the test's transaction."""
+    from django_pgbus.testing import deliver_relayed
+
+    return deliver_relayed
