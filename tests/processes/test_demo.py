@@ -179,3 +179,5 @@ def test_the_shop_works_across_two_databases(tmp_path: Path, monkeypatch: pytest
     assert re.search(r"ledger entries +12 ", printed)
     (port,) = re.findall(r"nats://127\.0\.0\.1:(\d+)", printed)
     socket.create_server(("127.0.0.1", int(port))).close()  # The broker has stopped, so its port is free.
+    (store,) = re.findall(r'Store Directory: "(.*)"', (tmp_path / "var/log/nats.log").read_text())
+    assert not Path(store).exists()
