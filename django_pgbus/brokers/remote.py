@@ -1,7 +1,7 @@
 """
 Enqueue jobs for another database, in the caller's transaction.
 
-    remote(ship, to="fulfilment").enqueue(order.id)
+    remote(ship, to="warehouse").enqueue(order.id)
 
 Each job is an entry of an internal stream, one for each broker, which a relay publishes. The entry is a JSON object:
 

@@ -52,7 +52,7 @@ SETTINGS = {
     "ORIGIN": "shop",
     "BROKERS": {"default": {"TRANSPORT": MEMORY_TRANSPORT}},
     "REMOTES": {
-        "fulfilment": {"DATABASES": {"east": range(32), "west": range(32, 64)}},
+        "warehouse": {"DATABASES": {"east": range(32), "west": range(32, 64)}},
         "billing": {"DATABASES": ["billing"]},
     },
 }
@@ -243,7 +243,7 @@ def test_the_order_of_a_key_holds_across_a_failed_send(broker, monkeypatch):
 def test_an_entry_carries_the_relays_span_and_a_job_its_callers(broker, traced):
     relay("out", to="east")
     Stream("out").append(1)
-    remote(ship, to="fulfilment").enqueue(1)
+    remote(ship, to="warehouse").enqueue(1)
 
     consume_stream("out")
     consume_stream(STREAM)
@@ -284,9 +284,9 @@ def test_the_tasks_own_key_chooses_the_database(broker):
     shard = shard_of("order-1", 64)
     database = "east" if shard < 32 else "west"
 
-    jobs = [remote(one, to="fulfilment").enqueue(1) for one in (ship, reindex)]
-    jobs.append(remote(label, to="fulfilment", key=lambda order: f"order-{order}").enqueue(order=1))
-    jobs.append(async_to_sync(remote("other.tasks.pack", to="fulfilment", key="order-1").aenqueue)(1))
+    jobs = [remote(one, to="warehouse").enqueue(1) for one in (ship, reindex)]
+    jobs.append(remote(label, to="warehouse", key=lambda order: f"order-{order}").enqueue(order=1))
+    jobs.append(async_to_sync(remote("other.tasks.pack", to="warehouse", key="order-1").aenqueue)(1))
     consume_stream(STREAM)
 
     assert jobs == [(database, shard)] * 4
@@ -301,7 +301,7 @@ def test_a_remote_job_keeps_its_typed_values_options_and_context(broker, setting
     settings.PGBUS = {**SETTINGS, "MIDDLEWARE": ["django_pgbus.middleware.LanguageMiddleware"]}
     delayed = ship.using(priority=5, run_after=timedelta(hours=1), max_attempts=2)
     with translation.override("fr"):
-        remote(delayed, to="fulfilment").using(queue_name="far", expires=60, timeout=9).enqueue(
+        remote(delayed, to="warehouse").using(queue_name="far", expires=60, timeout=9).enqueue(
             UUID(int=1), price=Decimal("1.10")
         )
 
@@ -322,13 +322,13 @@ def test_a_remote_job_keeps_its_typed_values_options_and_context(broker, setting
 
 
 def test_a_job_without_overrides_leaves_the_options_to_the_receiver(broker):
-    remote(ship, to="fulfilment").enqueue(1)
+    remote(ship, to="warehouse").enqueue(1)
 
     assert sent_jobs(broker)[0].using(datetime.now(UTC)) == {}
 
 
 def test_remote_jobs_are_stored_by_one_insert_in_the_callers_transaction(broker):
-    shipping = remote(ship, to="fulfilment")
+    shipping = remote(ship, to="warehouse")
     shipping.enqueue(0)
     with transaction.atomic():
         shipping.enqueue(9)
@@ -347,16 +347,16 @@ def test_remote_jobs_are_stored_by_one_insert_in_the_callers_transaction(broker)
 @pytest.mark.parametrize(
     ("error", "call"),
     [
-        (InvalidPayload, lambda: remote(ship, to="fulfilment").enqueue()),
-        (InvalidPayload, lambda: remote(ship, to="fulfilment").enqueue(object())),
-        (InvalidPayload, lambda: remote(charge, to="fulfilment").enqueue(1, "x" * ((1 << 20) - 100))),
-        (InvalidPayload, lambda: remote(ship, to="fulfilment").enqueue_many([([1], {}), (["\x00"], {})])),
-        (InvalidPayload, lambda: remote(ship, to="fulfilment").enqueue_many([1])),
-        (InvalidKey, lambda: remote(label, to="fulfilment").enqueue(1)),
-        (InvalidKey, lambda: remote("other.tasks.pack", to="fulfilment").enqueue(1)),
-        (InvalidKey, lambda: remote(ship, to="fulfilment", key=lambda order: None).enqueue(1)),
-        (InvalidKey, lambda: remote(ship, to="fulfilment", key=lambda: "a").enqueue(1)),
-        (InvalidKey, lambda: remote(ship, to="fulfilment", key=1.5)),
+        (InvalidPayload, lambda: remote(ship, to="warehouse").enqueue()),
+        (InvalidPayload, lambda: remote(ship, to="warehouse").enqueue(object())),
+        (InvalidPayload, lambda: remote(charge, to="warehouse").enqueue(1, "x" * ((1 << 20) - 100))),
+        (InvalidPayload, lambda: remote(ship, to="warehouse").enqueue_many([([1], {}), (["\x00"], {})])),
+        (InvalidPayload, lambda: remote(ship, to="warehouse").enqueue_many([1])),
+        (InvalidKey, lambda: remote(label, to="warehouse").enqueue(1)),
+        (InvalidKey, lambda: remote("other.tasks.pack", to="warehouse").enqueue(1)),
+        (InvalidKey, lambda: remote(ship, to="warehouse", key=lambda order: None).enqueue(1)),
+        (InvalidKey, lambda: remote(ship, to="warehouse", key=lambda: "a").enqueue(1)),
+        (InvalidKey, lambda: remote(ship, to="warehouse", key=1.5)),
         (InvalidTask, lambda: remote("pack", to="billing")),
         (InvalidTask, lambda: remote(print, to="billing")),
         (InvalidTask, lambda: remote(ship, to="billing").using(priority=101)),
@@ -379,7 +379,7 @@ def test_the_largest_accepted_job_fits_the_broker(broker):
 
 def test_a_remote_job_cannot_join_a_batch(broker):
     with pytest.raises(BatchError), Batch():
-        remote(ship, to="fulfilment").enqueue(1)
+        remote(ship, to="warehouse").enqueue(1)
 
     assert Stream(STREAM).read() == []
 
@@ -406,9 +406,9 @@ def test_sensitive_arguments_are_masked_in_dead_letters_and_logs(broker, caplog)
 
 
 def test_a_rewound_relay_sends_the_same_ids_to_the_same_database(broker, sends, settings):
-    remote(ship, to="fulfilment").enqueue_many([([order], {}) for order in range(5)])
+    remote(ship, to="warehouse").enqueue_many([([order], {}) for order in range(5)])
     consume_stream(STREAM)
-    settings.PGBUS = {**SETTINGS, "REMOTES": {"fulfilment": {"DATABASES": ["north"]}}}
+    settings.PGBUS = {**SETTINGS, "REMOTES": {"warehouse": {"DATABASES": ["north"]}}}
 
     groups.rewind(STREAM, "relay", 0)
     consume_stream(STREAM)
