@@ -122,8 +122,6 @@ def _fail_over(
     first = wait_for("a commit on the new primary", lambda: workload.place("successor"))
     records.timings["seconds to first commit"] = first.at - killed_at
     _reissue_ids(workload, stragglers)
-    if poll(lambda: execute("SELECT 1 FROM failover_effects WHERE token = %s", first.token), PATIENCE_SECONDS):
-        records.timings["seconds to first job"] = time.monotonic() - killed_at
     records.contested = _end_stragglers(workload, stragglers)
 
     workload.join()
@@ -133,6 +131,8 @@ def _fail_over(
     wait_for("the last messages to be sent", workload.pay_one)
     poll(lambda: not workload.leftovers(), plan.settle)
     workload.read_into(records)
+    for (took,) in execute("SELECT finished_at - enqueued_at FROM pgbus_archive WHERE id = %s", first.jobs[0]):
+        records.timings["seconds to first job"] = first.at - killed_at + took.total_seconds()
     records.workers_after = _process_ids(workers)
     return records
 
