@@ -82,6 +82,7 @@ class BrokersAdmin(PgbusAdmin):
             **row,
             "url": self.link(request, StreamLog, "change", stream.id, group=group.name),
             "standing": stream_labels.standing(stream, group, situation),
+            "holds": stream_labels.holds(group, situation),
             "age": "" if group.lag_seconds is None else formatting.age(group.lag_seconds),
             "dead": formatting.count(group.dead) if group.dead else "",
             "many_dead": group.dead.number,

@@ -93,6 +93,9 @@ def test_the_page_shows_both_ends_while_the_broker_is_down(admin_client, configu
     configure(inbox={"TOPICS": ["orders.#"]}, REMOTES={"fulfilment": {"SHARDS": 8, "DATABASES": databases}})
     group = a_relay()
     a_dead(group, 1)
+    now = timezone.now()
+    backoff = {"backoff_since": now, "backoff_until": now, "backoff_tries": 1, "backoff_reason": "no quorum"}
+    type(group).objects.filter(pk=group.pk).update(**backoff)
     report(error="<b>refused</b>", accepted=7, dead_lettered=1, status={"pending": 3, "unacknowledged": 1})
     with get_transport().outage():
         response = admin_client.get(reverse(PAGE))
@@ -106,6 +109,7 @@ def test_the_page_shows_both_ends_while_the_broker_is_down(admin_client, configu
     assert (inbox["kind"], inbox["pending"], inbox["accepted"]) == ("lost", "4", "7")
     assert admin_client.get(inbox["dead_url"]).status_code == 200
     assert b"&lt;b&gt;refused" in response.content
+    assert b"no quorum" in response.content
     assert b"orders.#" in response.content
 
 
