@@ -37,6 +37,7 @@ TAKES: Final = {
     "workflows": Takes(45, 25, runs=SOME),
     "batch": Takes(5, 15, runs=SOME),
     "events": Takes(5, 40, runs=SOME),
+    "relay": Takes(10, 15),
     "storm": Takes(5, 75, runs=1),
     "budget": Takes(5, 60, runs=1),
 }

@@ -31,3 +31,10 @@ DATABASES = {
     }
 }
 TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}
+if _servers := os.environ.get("BENCH_NATS"):
+    PGBUS = {
+        "ORIGIN": "bench",
+        "BROKERS": {"default": {"SERVERS": _servers, "REPLICAS": len(_servers.split(","))}},
+        "REMOTES": {"bench": {"DATABASES": ["bench"]}},
+        "INBOXES": {"default": {"TASKS": ["tools.benchmarks.project.tasks.noop"]}},
+    }
