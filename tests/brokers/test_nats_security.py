@@ -91,6 +91,17 @@ def test_credentials_in_a_url_are_refused_and_not_repeated(settings, url):
     assert_no_secret(*traceback.TracebackException.from_exception(caught.value, capture_locals=True).format())
 
 
+def test_a_credentials_file_without_a_jwt_is_refused(settings, nats_broker, tmp_path, monkeypatch):
+    # nkeys need not be installed, because the file is checked first.
+    monkeypatch.setattr("django_pgbus.brokers.transports.nats.find_spec", lambda name: name)
+    path = tmp_path / "shop.creds"
+    path.write_text(f"-----BEGIN USER NKEY SEED-----\n{RIGHT}\n------END USER NKEY SEED------\n")
+    configure(settings, nats_broker | {"CREDENTIALS_FILE": path})
+    with pytest.raises(BrokerUnavailable, match="JWT") as caught:
+        get_transport().status()
+    assert_no_secret(str(caught.value))
+
+
 def write_certificate(folder, name):
     """Write a self-signed certificate for the loopback address, and return its path and its key's path."""
     key, now = ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC)

@@ -9,10 +9,10 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import contextvars
-import importlib.util
 import random
 import threading
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from importlib.util import find_spec
 from typing import Final, TypeVar
 
 from django.core.exceptions import ImproperlyConfigured
@@ -36,7 +36,7 @@ class NatsTransport(Transport):
 
     def __init__(self, config: BrokerConfig) -> None:
         super().__init__(config)
-        if config.credentials_file and importlib.util.find_spec("nkeys") is None:
+        if config.credentials_file and find_spec("nkeys") is None:
             raise ImproperlyConfigured('CREDENTIALS_FILE requires the nkeys package: pip install "nats-py[nkeys]".')
         self._lock = threading.Lock()
         self._thread: _LoopThread | None = None

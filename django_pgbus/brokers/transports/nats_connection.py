@@ -12,6 +12,7 @@ import contextlib
 import json
 import ssl
 from collections.abc import AsyncIterator, Callable
+from pathlib import Path
 from typing import Any, Final
 
 from django_pgbus.brokers.config import BrokerConfig
@@ -71,7 +72,7 @@ class NatsConnection:
                     user=config.user,
                     password=config.password,
                     token=config.token,
-                    user_credentials=config.credentials_file,
+                    user_credentials=_credentials_file(config),
                     tls=_tls_context(config),
                     allow_reconnect=False,
                     max_reconnect_attempts=1,  # With 0, nats-py would try forever.
@@ -169,6 +170,15 @@ def describe(error: BaseException) -> str:
     return str(error).removeprefix("nats: ") or (
         "timed out" if isinstance(error, TimeoutError) else type(error).__name__
     )
+
+
+def _credentials_file(config: BrokerConfig) -> str | None:
+    """Return the path after checking the file, because nats-py would search a file without a JWT forever."""
+    if path := config.credentials_file:
+        for part in ("NATS USER JWT", "USER NKEY SEED"):
+            if f"BEGIN {part}".encode() not in Path(path).read_bytes():
+                raise BrokerUnavailable(f"CREDENTIALS_FILE must be a NATS .creds file, but it has no {part}")
+    return path
 
 
 def _tls_context(config: BrokerConfig) -> ssl.SSLContext | None:
