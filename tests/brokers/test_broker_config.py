@@ -21,7 +21,7 @@ def broker(**options):
 
 
 def remote(**options):
-    return {"REMOTES": {"fulfilment": options}}
+    return {"REMOTES": {"warehouse": options}}
 
 
 def inbox(**options):
@@ -52,7 +52,7 @@ def test_values_are_converted(configure):
     config = get_config()
     found = config.brokers["default"]
     assert (len(found.servers), found.replicas, found.max_age, found.token) == (2, 1, 3600, None)
-    assert config.remotes["fulfilment"].owners == ("east", "east", "east", "west")
+    assert config.remotes["warehouse"].owners == ("east", "east", "east", "west")
     assert config.inboxes["default"].subscription.subject == "pgbus.shop.>"
     assert (config.inboxes["default"].tasks, config.inboxes["default"].topics) == (("shop.tasks.ship",), ())
 
