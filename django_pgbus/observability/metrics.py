@@ -54,7 +54,8 @@ def scrape() -> list[Family]:
         signals.scrape_failed.send_robust(scrape, section="", exception=error)
     for section in sections[len(read) :]:
         about.set(SECTION_UP, 0, section.name)
-    return [*about.families(), *(family for families in read.values() for family in families)]
+    unused = [Family(metric) for section in SECTIONS if section not in sections for metric in section.metrics]
+    return [*about.families(), *(family for families in read.values() for family in families), *unused]
 
 
 def declared() -> list[Family]:
