@@ -35,7 +35,7 @@ def lag():
 
 
 def enqueue():
-    remote("shop.tasks.ship", to="fulfilment").enqueue_many([([number], {}) for number in range(JOBS)])
+    remote("shop.tasks.ship", to="warehouse").enqueue_many([([number], {}) for number in range(JOBS)])
 
 
 def send_sizes(worker):
@@ -51,7 +51,7 @@ def test_a_relay_outlasts_a_killed_leader_and_a_lost_quorum(cluster, runworker, 
                 TIMEOUT=1, TRANSPORT="tests.processes.recording_transport.RecordingTransport"
             )
         },
-        "REMOTES": {"fulfilment": {"DATABASES": ["east"]}},
+        "REMOTES": {"warehouse": {"DATABASES": ["east"]}},
         "MAX_ATTEMPTS": MAX_ATTEMPTS,
         "BACKOFF_BASE": 0.05,
         "BACKOFF_CAP": 0.2,

@@ -9,6 +9,7 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import signal
 import tempfile
 from pathlib import Path
 
@@ -49,6 +50,7 @@ def main(arguments: list[str] | None = None) -> int:
 
     from tools.chaos.relay.scenario import run
 
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # Stop the workers on SIGTERM too, as on Ctrl-C.
     with tempfile.TemporaryDirectory(prefix="pgbus-chaos-") as temporary:
         logs = (options.logs or Path(temporary)).resolve()
         logs.mkdir(parents=True, exist_ok=True)

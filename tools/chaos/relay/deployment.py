@@ -25,7 +25,7 @@ from tools.chaos.relay.tasks import TASKS
 from tools.chaos.run import SERVER
 
 SENDER: Final = "shop"
-REMOTE: Final = "fulfilment"
+REMOTE: Final = "warehouse"
 SHARDS: Final = {"east": list(range(32)), "west": list(range(32, 64))}
 STREAM: Final = "pgbus"  # in the broker
 LEASE: Final = 5.0

@@ -158,7 +158,12 @@ class Scenario:
     def _drain(self) -> None:
         """Wait until nothing is left anywhere, or until the backlog has stopped shrinking. `lag` reports the rest."""
         lowest, deadline = sys.maxsize, 0.0
-        while left := sum(self.deployment.backlog().values()):
+        for poll in itertools.count():
+            backlog = self.deployment.backlog()
+            if not (left := sum(backlog.values())):
+                return
+            if poll % 30 == 0:
+                print(f"{time.strftime('%X')} backlog: {backlog}", file=sys.stderr)
             if left < lowest:
                 lowest, deadline = left, time.monotonic() + self.plan.patience
             elif time.monotonic() > deadline:
