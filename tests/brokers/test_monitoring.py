@@ -90,7 +90,7 @@ def test_the_page_is_listed_only_with_a_broker(admin_client, configure):
 
 def test_the_page_shows_both_ends_while_the_broker_is_down(admin_client, configure):
     databases = {"east": [0, 1, 2, 7], "west": range(3, 7)}
-    configure(inbox={"TOPICS": ["orders.#"]}, REMOTES={"fulfilment": {"SHARDS": 8, "DATABASES": databases}})
+    configure(inbox={"TOPICS": ["orders.#"]}, REMOTES={"shipping": {"SHARDS": 8, "DATABASES": databases}})
     group = a_relay()
     a_dead(group, 1)
     now = timezone.now()
@@ -235,7 +235,7 @@ def test_the_doctor_judges_the_options_of_the_stream(configure, monkeypatch, cha
 
 
 def test_the_doctor_follows_a_message_that_the_target_never_reads(configure):
-    configure(INBOXES={}, REMOTES={"fulfilment": {"DATABASES": ["east"]}})
+    configure(INBOXES={}, REMOTES={"shipping": {"DATABASES": ["east"]}})
     transport = get_transport()
     assert problems() == [(Grade.WARN, "east")]
     transport.status(EAST)
