@@ -61,7 +61,7 @@ RECLAIM = Statement(
           )
         ORDER BY lease.low
         LIMIT 1
-        FOR UPDATE SKIP LOCKED
+        FOR UPDATE OF lease SKIP LOCKED
     )
     UPDATE pgbus_stream_leases AS lease
     SET token = %(token)s::uuid,
