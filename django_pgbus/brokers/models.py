@@ -34,7 +34,9 @@ class InboxState(models.Model):
     """What the workers of an inbox last reported. The admin and the metrics read this instead of asking the broker."""
 
     name = models.TextField(primary_key=True)
-    updated_at = models.DateTimeField(db_default=ClockTimestamp())
+    # Random, and recorded on the broker's subscription, so that a second database with the same ORIGIN is noticed.
+    identity = models.UUIDField(null=True)
+    updated_at = models.DateTimeField(db_default=ClockTimestamp(), null=True)  # NULL until the first report
     contacted_at = models.DateTimeField(null=True)  # when the broker last answered
     received_at = models.DateTimeField(null=True)  # when the last message arrived
     error = models.TextField(db_default="")  # why the broker is unavailable; empty while it is available

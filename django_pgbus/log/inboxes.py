@@ -21,8 +21,9 @@ def _message_rejected(*, inbox: str, message_id: str, task: str, exception: Exce
 @logs_signal(signals.messages_dropped)
 def _messages_dropped(*, inbox: str, count: int, **kwargs: Any) -> None:
     logger.warning(
-        "Inbox %s may have missed up to %s messages, which its broker has deleted. Rewind the senders' relays to send "
-        "them again, and raise the broker's retention.",
+        "Inbox %s may have missed up to %s messages, which its broker deleted before the inbox reached them. The "
+        "number includes messages for other databases. If any are missing here, rewind the senders' relays and raise "
+        "the broker's retention.",
         inbox,
         count,
     )

@@ -32,7 +32,8 @@ class Migration(migrations.Migration):
             name="InboxState",
             fields=[
                 ("name", models.TextField(primary_key=True, serialize=False)),
-                ("updated_at", models.DateTimeField(db_default=ClockTimestamp())),
+                ("identity", models.UUIDField(null=True)),
+                ("updated_at", models.DateTimeField(db_default=ClockTimestamp(), null=True)),
                 ("contacted_at", models.DateTimeField(null=True)),
                 ("received_at", models.DateTimeField(null=True)),
                 ("error", models.TextField(db_default="")),

@@ -6,10 +6,12 @@ import threading
 from contextlib import contextmanager
 
 import pytest
+from django.core.exceptions import ImproperlyConfigured
 
 from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
 from django_pgbus.brokers.inbox import state
-from django_pgbus.brokers.transports import get_transport
+from django_pgbus.brokers.models import ReceivedMessage
+from django_pgbus.brokers.transports import Outgoing, get_transport
 from django_pgbus.models import InboxState, Message
 from django_pgbus.worker.config import make_plan
 from django_pgbus.worker.inboxes.loop import InboxLoop
@@ -100,10 +102,73 @@ def test_an_idle_inbox_saves_its_state_once(broker, monkeypatch):
 
 
 @committed
-def test_messages_that_expired_unread_are_reported(broker, caplog):
-    broker.status(get_config().inboxes["default"].subscription)
+@pytest.mark.parametrize("subscribed", [True, False])
+def test_messages_that_expired_unread_are_reported(broker, caplog, subscribed):
+    if subscribed:
+        broker.status(get_config().inboxes["default"].subscription)
     broker.inject(SUBJECT, job(tasks.ship), id="a")
     broker.advance(broker.config.max_age)
     with running():
-        until(InboxState.objects.exists)
+        until(InboxState.objects.filter(dropped=1).exists)
+    with running() as loop:
+        until(lambda: loop.is_empty_since(0))
     assert signals_logged(caplog) == ["messages_dropped"]
+
+
+def send(id):
+    subject = get_config().inboxes["default"].subscription.subject.replace(">", "jobs.0")
+    get_transport().send([Outgoing(id, subject, job(tasks.ship))])
+
+
+@committed
+def test_a_first_start_after_nats_has_deleted_messages_is_reported(settings, nats_broker, nats_server):
+    settings.PGBUS = inbox_settings(nats_broker)
+    send("a")
+    nats_server.request(f"$JS.API.STREAM.PURGE.{nats_broker['STREAM']}", timeout=30)
+    with running():
+        until(InboxState.objects.filter(dropped=1).exists)
+
+
+@committed
+def test_a_second_database_with_the_same_origin_reads_nothing_until_it_takes_over(settings, nats_broker, caplog):
+    settings.PGBUS = inbox_settings(nats_broker)
+    subscription = get_config().inboxes["default"].subscription
+    for id in "ab":  # A restart keeps the identity.
+        send(id)
+        with running():
+            until(ReceivedMessage.objects.filter(message_id=id).exists)
+    first, _ = state.identify("default")
+    InboxState.objects.all().delete()
+    ReceivedMessage.objects.all().delete()
+
+    send("c")
+    with running():
+        until(InboxState.objects.exclude(error="").exists)
+        assert get_transport().status(subscription).pending == 1
+        state.take_over()
+        until(lambda: ReceivedMessage.objects.exists() and InboxState.objects.filter(error=""))
+    assert list(ReceivedMessage.objects.values_list("message_id", flat=True)) == ["c"]
+    assert "broker_lost" in signals_logged(caplog)
+    assert not get_transport().claim(subscription, first)
+
+
+@committed
+def test_deleting_the_consumer_after_a_change_of_subject_delivers_skipped_messages(settings, nats_broker, nats_server):
+    settings.PGBUS = wide = inbox_settings(nats_broker)
+    subscription = get_config().inboxes["default"].subscription
+    narrow = subscription.subject.replace(">", "narrow")
+    send("skipped")
+    get_transport().send([Outgoing("read", narrow, job(tasks.ship))])
+    settings.PGBUS = wide | {"INBOXES": {"default": wide["INBOXES"]["default"] | {"SUBJECT": narrow}}}
+    with running():
+        until(Message.objects.exists)
+    settings.PGBUS = wide
+    nats_server.request(f"$JS.API.CONSUMER.DELETE.{nats_broker['STREAM']}.{subscription.name}", timeout=30)
+    with running():
+        until(InboxState.objects.filter(accepted=2, duplicates=1).exists)
+    assert Message.objects.count() == 2
+
+
+def test_taking_over_an_unknown_inbox_is_an_error():
+    with pytest.raises(ImproperlyConfigured):
+        state.take_over("unknown")

@@ -244,7 +244,8 @@ def test_the_doctor_follows_a_message_that_the_target_never_reads(configure):
     transport.advance(6 * DAY)
     assert problems() == [(Grade.WARN, EAST.name)]
     transport.advance(2 * DAY)
-    assert problems() == [(Grade.FAIL, EAST.name)]
+    assert problems() == [(Grade.WARN, EAST.name)]
+    assert doctor.REWIND in [found.remedy for found in doctor.check()]
 
 
 @pytest.mark.parametrize(("retention", "warns"), [(None, True), (31 * DAY, True), (7 * DAY, False)])
@@ -273,7 +274,7 @@ def test_the_doctor_reads_a_real_broker_and_creates_nothing(configure, nats_brok
     options = nats_server.request(f"$JS.API.STREAM.INFO.{name}", timeout=30)["config"]
     nats_server.request(f"$JS.API.STREAM.UPDATE.{name}", {**options, "max_msgs": 1, "discard": "old"}, timeout=30)
     transport.send([Outgoing(id, f"{name}.shop.jobs.0", b"{}") for id in "abc"])
-    assert problems() == [(Grade.WARN, "default"), (Grade.FAIL, subscription.name)]
+    assert problems() == [(Grade.WARN, "default"), (Grade.WARN, subscription.name)]
 
 
 # --- system checks --------------------------------------------------------------------------------------

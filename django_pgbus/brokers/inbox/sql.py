@@ -32,6 +32,18 @@ DEAD_LETTER = Statement(
     """
 )
 
+# The first caller's identity is kept. `is_new` holds until a worker has reported an answer from the broker.
+IDENTIFY = Statement(
+    sql="""
+    INSERT INTO pgbus_inboxes AS state (name, identity, updated_at, status)
+    VALUES (%(name)s::text, gen_random_uuid(), NULL, '{}')
+    ON CONFLICT (name) DO UPDATE
+    SET identity = coalesce(state.identity, excluded.identity)
+    RETURNING state.identity::text AS identity, state.contacted_at IS NULL AS is_new
+    """,
+    locks=("inboxes",),
+)
+
 # `status` is NULL if the broker has not answered since the last update. `failing_for` is NULL if it is available.
 SAVE_STATE = Statement(
     sql="""

@@ -1,4 +1,4 @@
-"""Record the state of an inbox for operators, and purge old message ids."""
+"""Keep the identity of an inbox, record its state for operators, and purge old message ids."""
 
 from __future__ import annotations
 
@@ -8,9 +8,12 @@ from collections import Counter
 from dataclasses import asdict
 from typing import Final, NamedTuple
 
+from django.core.exceptions import ImproperlyConfigured
 from django.core.serializers.json import DjangoJSONEncoder
 
+from django_pgbus.brokers.config import get_config
 from django_pgbus.brokers.inbox import sql
+from django_pgbus.brokers.transports import get_transport
 from django_pgbus.brokers.transports.base import BrokerStatus
 from django_pgbus.conf import get_settings
 from django_pgbus.postgres.encoding import storable
@@ -26,6 +29,23 @@ class BrokerContact(NamedTuple):
     status: BrokerStatus | None = None
     error: str = ""
     failing_since: float | None = None
+
+
+def identify(inbox: str) -> tuple[str, bool]:
+    """Return this database's identity for the inbox, and whether it has yet to reach the broker. Locks: inboxes."""
+    (row,) = sql.IDENTIFY.rows(name=inbox)
+    return row.identity, row.is_new
+
+
+def take_over(inbox: str = "default") -> None:
+    """Make this database the reader of the inbox's subscription, from where the previous database stopped."""
+    inboxes = get_config().inboxes
+    if inbox not in inboxes:
+        raise ImproperlyConfigured(
+            f"PGBUS['INBOXES'] has no inbox {inbox!r}. Configured: {', '.join(inboxes) or 'none'}."
+        )
+    identity, _ = identify(inbox)
+    get_transport(inboxes[inbox].broker).claim(inboxes[inbox].subscription, identity, force=True)
 
 
 def save(inbox: str, contact: BrokerContact, totals: Counter[str], received_at: float | None) -> None:

@@ -120,6 +120,14 @@ class Transport(ABC):
         """Return the existing subscriptions, or None if there is no stream yet. Create nothing. Only the doctor asks."""
         raise NotImplementedError
 
+    def claim(self, subscription: BrokerSubscription, identity: str, *, force: bool = False) -> bool:
+        """
+        Record a database's identity on the subscription, and keep the read position. Create a missing subscription.
+
+        Return False, and change nothing, if it has another identity and `force` is false. This default records nothing.
+        """
+        return True
+
     def close(self) -> None:  # noqa: B027
         """Release connections and threads. A later call opens them again."""
 

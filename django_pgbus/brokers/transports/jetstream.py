@@ -32,6 +32,7 @@ MAX_UNACKNOWLEDGED: Final = 50_000  # for all workers of an inbox together; the 
 MAX_WAITING_FETCHES: Final = 4096
 MAX_FETCH_BYTES: Final = 16 << 20  # The server disconnects a client that falls 64 MiB behind.
 MIN_FETCH_SECONDS: Final = 0.05  # A shorter request could expire before the server has looked for messages.
+OWNER_PREFIX: Final = "pgbus database "  # A consumer's description is this, followed by its database's identity.
 
 # JetStream's error codes
 CONSUMER_NOT_FOUND: Final = 10014
@@ -170,6 +171,22 @@ async def status(connection: NatsConnection, subscription: BrokerSubscription | 
         acknowledged_floor=floor,
         dropped_unread=max(0, found.first_sequence - 1 - consumer["delivered"]["stream_seq"]),
     )
+
+
+async def claim(connection: NatsConnection, subscription: BrokerSubscription, identity: str, *, force: bool) -> bool:
+    """
+    Write the identity to the consumer's description, and return whether the consumer now has it.
+
+    NATS 2.9 has no conditional update. If two databases claim at the same moment, the loser finds out at its next call.
+    """
+    await _stream_info(connection)
+    options = (await _consumer_info(connection, subscription))["config"]
+    found, wanted = options.get("description", ""), OWNER_PREFIX + identity
+    if found != wanted:
+        if found.startswith(OWNER_PREFIX) and not force:
+            return False
+        await _save_consumer(connection, options | {"description": wanted})
+    return True
 
 
 async def subscriptions(connection: NatsConnection) -> list[BrokerSubscription] | None:

@@ -12,6 +12,7 @@ import contextvars
 import random
 import threading
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from functools import partial
 from importlib.util import find_spec
 from typing import Final, TypeVar
 
@@ -60,6 +61,10 @@ class NatsTransport(Transport):
     def status(self, subscription: BrokerSubscription | None = None) -> BrokerStatus:
         """Ask the server for the state of the stream and the consumer. Create them if they are missing."""
         return self._call(jetstream.status, subscription)
+
+    def claim(self, subscription: BrokerSubscription, identity: str, *, force: bool = False) -> bool:
+        """Record the identity in the consumer's description, unless it names another database."""
+        return self._call(partial(jetstream.claim, force=force), subscription, identity)
 
     def subscriptions(self) -> list[BrokerSubscription] | None:
         """List the stream's consumers, or return None if the stream does not exist."""

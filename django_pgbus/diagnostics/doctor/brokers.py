@@ -27,7 +27,10 @@ MAX_TIMEOUT_SECONDS: Final = 5.0
 MIN_REPLICAS: Final = 3  # the smallest number that keeps a quorum when one server fails
 MAX_SUBSCRIPTIONS: Final = 100  # The doctor reads the backlog of at most this many subscriptions per broker.
 NEARLY_FULL: Final = 0.8  # the share of a retention limit at which a backlog is in danger
-REWIND: Final = "Rewind the sending relays to before the loss. The inbox skips the messages that it already has."
+REWIND: Final = (
+    "The number includes messages for other databases, so nothing may be missing. If something is, rewind the sending "
+    "relays. The inbox skips the messages that it already has."
+)
 RAISE_LIMITS: Final = "Start the inbox's workers, or raise the limit with `nats stream edit`."
 
 
@@ -195,7 +198,7 @@ def _id_retention(broker: BrokerConfig, status: BrokerStatus) -> Findings:
 def _backlog(subscription: BrokerSubscription, status: BrokerStatus) -> Findings:
     name, waiting = subscription.name, (status.pending or 0) + (status.unacknowledged or 0)
     if status.dropped_unread:
-        yield _fail(
+        yield _warn(
             f"the broker may have deleted up to {status.dropped_unread:,} message(s) that inbox {name!r} had not read",
             REWIND,
             name,
@@ -224,8 +227,8 @@ def _inboxes() -> Findings:
     for inbox in stats.inboxes():
         if inbox.dropped:
             yield _warn(
-                f"inbox {inbox.name!r} noticed in the last day that the broker had deleted up to {inbox.dropped:,} unread "
-                "message(s)",
+                f"inbox {inbox.name!r} may have missed up to {inbox.dropped:,} message(s) that the broker deleted "
+                "(noticed in the last day)",
                 REWIND,
                 inbox.name,
             )

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Final
 
 from django.core.exceptions import ImproperlyConfigured
@@ -41,6 +42,8 @@ class Fetcher(Loop):
         self.contact = BrokerContact()
         self.empty_at = float("-inf")  # when the last fetch that found nothing began
         self.draining = False
+        self._identity = ""
+        self._is_new = False
         self._is_done = False
         self._on_change = on_change
         self._burst = burst
@@ -57,6 +60,12 @@ class Fetcher(Loop):
         """Return whether a shutdown has nothing to wait for. It does not wait for a broker that is unavailable."""
         return self._is_done or (bool(self.contact.error) and not self.fetched)
 
+    def identify(self, identity: str, *, is_new: bool) -> None:
+        """Start fetching for the database with this identity. `is_new` says that it has never reached the broker."""
+        if identity != self._identity:
+            self._is_new, self._identity, self._status_at = is_new, identity, float("-inf")
+            self.wake()
+
     def step(self) -> float:
         """Acknowledge the stored batches and fetch the next."""
         is_last = self.draining and not self.fetched  # Read before acknowledging: a batch may be stored meanwhile.
@@ -65,7 +74,7 @@ class Fetcher(Loop):
             # If this fails, the broker delivers the messages again and they are recognised as duplicates.
             transport.acknowledge(self.stored.popleft())
         self._is_done = is_last
-        if self.draining or len(self.fetched) >= MAX_BATCHES_AHEAD:
+        if self.draining or not self._identity or len(self.fetched) >= MAX_BATCHES_AHEAD:
             return MAX_WAIT_SECONDS
         status_is_new = self._read_status(transport)
         began = time.monotonic()
@@ -98,12 +107,23 @@ class Fetcher(Loop):
         return backoff(self._failures, first=0.2, longest=MAX_BACKOFF_SECONDS)
 
     def _read_status(self, transport: Transport) -> bool:
-        """Read the broker's status if that is due, and return whether it was."""
+        """Check the subscription's owner and read the broker's status if that is due, and return whether it was."""
         before = self.contact.status
         is_busy = self._received_at > self._status_at or bool(before and (before.pending or before.unacknowledged))
         if time.monotonic() < self._status_at + (BUSY_STATUS_SECONDS if is_busy else IDLE_STATUS_SECONDS):
             return False
-        status = transport.status(self.inbox.subscription)
+        subscription = self.inbox.subscription
+        if not transport.claim(subscription, self._identity):
+            raise ImproperlyConfigured(
+                f"The subscription {subscription.name!r} belongs to another database with the same ORIGIN, so this "
+                "inbox reads nothing. Give each database its own ORIGIN. If this database replaces the other, call "
+                f"django_pgbus.brokers.inbox.state.take_over({self.inbox.alias!r})."
+            )
+        status = transport.status(subscription)
+        if self._is_new and (status.acknowledged_floor or 0) < status.first_sequence:
+            # A new subscription starts at the oldest stored message, so the broker counts no earlier one as dropped.
+            status = replace(status, dropped_unread=status.dropped_unread or status.first_sequence - 1)
+        self._is_new = False
         self._status_at, self.contact = time.monotonic(), self.contact._replace(status=status)
         # Fetching resets this number, so report it now.
         if status.dropped_unread and not (before and before.dropped_unread):

@@ -49,6 +49,7 @@ class InboxLoop(ConnectedLoop):
         ]
         self._fetchers = [inbox.fetcher for inbox in self._inboxes]
         self._dead_lettered = 0
+        self._is_identified = False
 
     @property
     def failed(self) -> int:
@@ -84,11 +85,17 @@ class InboxLoop(ConnectedLoop):
                 fetcher.stop()
 
     def connected(self) -> None:
-        """Make the planner use indexes regardless of table statistics."""
+        """Make the planner use indexes regardless of table statistics, and read the identities again."""
         BY_INDEX.hold()
+        self._is_identified = False  # The database may have been replaced.
 
     def work(self) -> float:
         """Store one batch of each inbox that has one, and save the states that are due."""
+        if not self._is_identified:
+            for fetcher in self._fetchers:
+                identity, is_new = state.identify(fetcher.inbox.alias)
+                fetcher.identify(identity, is_new=is_new)
+            self._is_identified = True
         for inbox in self._inboxes:
             if inbox.fetcher.fetched:
                 self._store(inbox)

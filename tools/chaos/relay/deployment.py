@@ -74,7 +74,7 @@ class Deployment:
             self.start(database, "jobs")
         until(lambda: self.sender.column("SELECT 1 FROM pgbus_stream_cursors"), START_SECONDS)
         for database in self.receivers:
-            until(lambda: database.column("SELECT 1 FROM pgbus_inboxes WHERE error = ''"), START_SECONDS)  # noqa: B023
+            until(lambda: database.column("SELECT 1 FROM pgbus_inboxes WHERE contacted_at IS NOT NULL"), START_SECONDS)  # noqa: B023
 
     def start(self, database: Database, role: str) -> None:
         self._workers[database, role] = self._start(
