@@ -153,6 +153,8 @@ class NatsCluster:
 
         def read() -> dict[str, Any] | None:
             info = self.request(f"$JS.API.STREAM.INFO.{stream}")
+            if len(self.names) > 1 and "state" in info and not info.get("cluster", {}).get("leader"):
+                return None  # A node that knows no leader answers from its own copy, which may be behind.
             return {"messages": 0} if info.get("error", {}).get("code") == 404 else info.get("state")
 
         return self._wait(read, f"the state of the stream {stream!r}")["messages"]
