@@ -63,6 +63,8 @@ def wait_for_the_window(broker):
 def receive_all(messages):
     """Check that this many messages wait for the inbox, and return the number of jobs that they become."""
     subscription = get_config().inboxes["default"].subscription
+    # The server acknowledges a send before it counts the message for an existing consumer.
+    until(lambda: get_transport().status(subscription).pending >= messages)
     assert get_transport().status(subscription).pending == messages
     until(lambda: receive(timeout=0.05) is not None and not get_transport().status(subscription).pending)
     assert count("pgbus_dead_letters") == 0
