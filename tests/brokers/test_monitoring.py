@@ -170,6 +170,7 @@ def test_a_loss_is_still_reported_after_the_broker_has_reset_its_number(configur
     assert problems() == [(Grade.WARN, "default")]
 
 
+@pytest.mark.usefixtures("configure")  # It hides the relays that other modules have declared.
 def test_a_scrape_without_brokers_runs_no_statement_for_them(monkeypatch):
     with_section = query_count(metrics.scrape)
     monkeypatch.setattr(metrics, "SECTIONS", [section for section in metrics.SECTIONS if section.name != "brokers"])

@@ -10,6 +10,7 @@ from django_pgbus import Stream, remote
 from django_pgbus.brokers.remote import GROUP, STREAM
 from django_pgbus.brokers.transports import reset_transports
 from tests.processes.harness import count, suspend, until
+from tests.streams.following import empty_registries
 from tools.brokers.cluster import NatsCluster, NatsServerMissing
 
 pytestmark = [pytest.mark.processes, pytest.mark.timeout(300)]
@@ -25,7 +26,7 @@ def cluster():
         cluster = NatsCluster(3)
     except NatsServerMissing as error:
         pytest.skip(str(error))
-    with cluster:
+    with cluster, empty_registries():
         yield cluster
         reset_transports()
 

@@ -11,7 +11,7 @@ from django.db import transaction
 from django.test import TestCase, override_settings
 
 from django_pgbus import Stream, relay, remote, task, testing
-from django_pgbus.brokers.transports import get_transport
+from django_pgbus.brokers.transports import get_transport, reset_transports
 from django_pgbus.brokers.transports.memory import MemoryTransport
 from django_pgbus.exceptions import MessageRefused
 from django_pgbus.models import DeadLetter
@@ -44,6 +44,7 @@ def brokers(db):
     with empty_registries(), override_settings(PGBUS=SETTINGS):
         testing.declare_remotes()
         yield
+    reset_transports()
 
 
 def test_remote_jobs_are_listed_until_they_are_sent(pgbus_enqueued_remotely):
