@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from itertools import combinations
 from os import PathLike, fspath
 from typing import Any, Final
 from urllib.parse import urlsplit
@@ -88,6 +89,16 @@ class BrokerSubscription:
             wanted[-1:] = ["*"] * max(1, len(names) - len(wanted) + 1)
         return len(wanted) == len(names) and all(want in ("*", name) for want, name in zip(wanted, names, strict=True))
 
+    def overlaps(self, other: BrokerSubscription) -> bool:
+        """Return whether any subject matches both patterns."""
+        ours, theirs = self.subject.split("."), other.subject.split(".")
+        for names in zip(ours, theirs, strict=False):
+            if ">" in names:
+                return True
+            if "*" not in names and names[0] != names[1]:
+                return False
+        return len(ours) == len(theirs)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InboxConfig:
@@ -166,11 +177,13 @@ def _read(settings: Settings) -> BrokerSettings | str:
         if origin:
             _name(origin, "PGBUS['ORIGIN']")
         brokers = {alias: _broker(alias, value) for alias, value in settings.BROKERS.items()}
+        inboxes = {alias: _inbox(alias, value, brokers, origin) for alias, value in settings.INBOXES.items()}
+        _require_separate_subjects(inboxes, brokers)
         return BrokerSettings(
             origin=origin,
             brokers=brokers,
             remotes={alias: _remote(alias, value, brokers) for alias, value in settings.REMOTES.items()},
-            inboxes={alias: _inbox(alias, value, brokers, origin) for alias, value in settings.INBOXES.items()},
+            inboxes=inboxes,
             inbox_retention=settings.INBOX_RETENTION,
         )
     except ImproperlyConfigured as error:
@@ -352,3 +365,16 @@ def _inbox(alias: str, values: object, brokers: Mapping[str, BrokerConfig], orig
         topics=section.strings("TOPICS"),
         streams=section.strings("STREAMS"),
     )
+
+
+def _require_separate_subjects(inboxes: Mapping[str, InboxConfig], brokers: Mapping[str, BrokerConfig]) -> None:
+    """Refuse inboxes that would both get a message. Each records its own ids, so neither would see a duplicate."""
+    for first, second in combinations(inboxes.values(), 2):
+        one, other = brokers[first.broker], brokers[second.broker]
+        same_stream = one is other or (one.stream == other.stream and not set(one.servers).isdisjoint(other.servers))
+        if same_stream and first.subscription.overlaps(second.subscription):
+            raise ImproperlyConfigured(
+                f"PGBUS['INBOXES'] has inboxes with overlapping subjects: {first.alias!r} reads "
+                f"{first.subscription.subject!r} and {second.alias!r} reads {second.subscription.subject!r}. Both would "
+                "receive the same message, so its job could run twice. Merge them, or give each a separate SUBJECT."
+            )

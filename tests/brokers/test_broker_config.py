@@ -94,6 +94,31 @@ def test_a_mistake_is_refused_and_named(configure, changes, names):
         get_transport()
 
 
+@pytest.mark.parametrize(
+    ("first", "second", "overlap"),
+    [
+        ({}, {}, True),
+        ({}, {"SUBJECT": "pgbus.shop.jobs.1"}, True),
+        ({"SUBJECT": "pgbus.*.a"}, {"SUBJECT": "pgbus.b.*"}, True),
+        ({"SUBJECT": "pgbus.*.a.b"}, {"SUBJECT": "pgbus.b.>"}, True),
+        ({}, {"BROKER": "same"}, True),
+        ({}, {"BROKER": "elsewhere"}, False),
+        ({}, {"SUBJECT": "pgbus.shop"}, False),
+        ({"SUBJECT": "pgbus.shop.jobs.>"}, {"SUBJECT": "pgbus.shop.streams.>"}, False),
+        ({"SUBJECT": "pgbus.*"}, {"SUBJECT": "pgbus.*.*"}, False),
+    ],
+)
+def test_two_inboxes_must_not_read_the_same_message(configure, first, second, overlap):
+    brokers = {"default": SERVERS, "same": SERVERS, "elsewhere": {"SERVERS": ["nats://other.invalid:4222"]}}
+    for inboxes in ({"a": first, "b": second}, {"b": second, "a": first}):
+        configure({"BROKERS": brokers, "INBOXES": inboxes})
+        if overlap:
+            with pytest.raises(ImproperlyConfigured, match="SUBJECT"):
+                get_config()
+        else:
+            assert len(get_config().inboxes) == 2
+
+
 def test_a_credentials_file_requires_nkeys(configure, monkeypatch):
     monkeypatch.setitem(sys.modules, "nkeys", None)
     configure(broker(CREDENTIALS_FILE="shop.creds", USE_IN_TESTS=True))
