@@ -34,6 +34,7 @@ from django_pgbus.tasks.encoding.restoring import TYPES, restore
 
 TRACE_HEADERS: Final = ("traceparent", "tracestate", "baggage")
 MAX_ID_LENGTH: Final = 400
+OWN_ID_PREFIX: Final = "(inbox) "  # starts the ids that an inbox makes up, so no sender may use it
 MAX_TASK_PATH_LENGTH: Final = 500
 # A body may exceed MAX_PAYLOAD_BYTES by this much, for its names, options and middleware context.
 MAX_OVERHEAD_BYTES: Final = 65_536
@@ -139,6 +140,8 @@ def checked_id(value: str | None) -> str:
         raise InvalidMessage(f"A message id may have {MAX_ID_LENGTH} characters, got {len(value):,}.")
     if not (value.isascii() and value.isprintable()):
         raise InvalidMessage("A message id must consist of printable ASCII characters.")
+    if value.startswith(OWN_ID_PREFIX):
+        raise InvalidMessage(f"A message id must not start with {OWN_ID_PREFIX!r}, which is reserved.")
     return value
 
 
@@ -258,10 +261,16 @@ def _container(document: dict[str, Any], name: str, kind: type) -> Any:
 def _restored(data: dict[str, Any], document: dict[str, Any]) -> dict[str, Any]:
     """Apply the document's "types" to `data`. The other members are left out, so that no path can lead to them."""
     if (types := document.get(TYPES)) is not None:
+        if not isinstance(types, list):
+            raise InvalidMessage(f'The member "{TYPES}" must be an array, got {type(types).__name__}.')
         try:
             restore(data, types)
         except InvalidPayload as error:
-            raise InvalidMessage(f'The member "{TYPES}" is invalid: {error}') from None
+            raise InvalidMessage(
+                f"The pair {error.path} cannot be applied. Expected a path and a type, such as "
+                '[["args", 0], "uuid"], where the path leads to a string that is valid for the type. Correct the '
+                "sender. If the sender is pgbus, upgrade django-pgbus and tzdata here and redrive the dead letter."
+            ) from None
     return data
 
 

@@ -70,10 +70,17 @@ def test_a_malformed_body_is_refused_without_being_quoted(body):
     assert "secret" not in f"{raised.value!r} {raised.value.__context__!r}"
 
 
-@pytest.mark.parametrize("id", [None, "", "a\x00", "é", "a" * 401])
+@pytest.mark.parametrize("id", [None, "", "a\x00", "é", "a" * 401, "(inbox) 1"])
 def test_an_id_that_cannot_be_stored_is_refused(id):
     with pytest.raises(InvalidMessage):
         envelope.checked_id(id)
+
+
+def test_an_invalid_typed_value_is_blamed_on_the_message():
+    with pytest.raises(InvalidMessage, match=r"types\[0\]") as raised:
+        parse(b'{"task": "a.b", "args": ["x"], "types": [[["args", 0], "uuid"]]}')
+
+    assert "stored" not in str(raised.value)
 
 
 def test_the_longest_id_of_a_relay_is_accepted():

@@ -205,6 +205,7 @@ def test_a_bad_message_is_one_dead_letter_and_its_neighbours_are_stored(name, co
     (error,) = tasks.ship.get_backend().get_result(str(letter.id)).errors
     assert error.exception_class is MessageRefused
     kwargs = json.loads(documents("pgbus_dead_letters")[0])["kwargs"]
+    assert kwargs["message_id"].isprintable()
     assert unescaped(kwargs.get("body", kwargs.get("masked_body"))) == BAD[name].body
 
 

@@ -17,6 +17,7 @@ from django.db import connections, transaction
 from django_pgbus import signals
 from django_pgbus.brokers import envelope
 from django_pgbus.brokers.config import InboxConfig, get_config
+from django_pgbus.brokers.envelope import OWN_ID_PREFIX
 from django_pgbus.brokers.inbox import dead_letters, sql
 from django_pgbus.brokers.inbox.examining import (
     EntryToAppend,
@@ -44,7 +45,6 @@ BATCH_SIZE: Final = 500
 # less, because finding the one blocked message among 500 takes nine more tries.
 LOCK_TIMEOUT: Final = "2s"
 SPLIT_LOCK_TIMEOUT: Final = "50ms"
-OWN_ID_PREFIX: Final = "\t"  # starts the ids that an inbox makes up; a sender's id cannot contain it
 
 
 @dataclass(slots=True)
