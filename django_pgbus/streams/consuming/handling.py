@@ -265,11 +265,12 @@ class HandlerRun:
         except BaseException as error:
             if self.backs_off(error):
                 self.stopped_at = entries[0].position
-            else:
-                self.one_by_one(self.decode_again(entries))
+                return None
         else:
             self.finished += entries
-        return None
+            return None
+        # Outside `except`, so that the batch's error does not become the context of another entry's error.
+        return self.one_by_one(self.decode_again(entries))
 
 
 @traced
