@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
+from django_pgbus.brokers.remote import GROUP, STREAM
 from django_pgbus.diagnostics.doctor import sql
 from django_pgbus.diagnostics.doctor.findings import Finding, Grade
 from django_pgbus.exceptions import StreamDoesNotExist
@@ -110,9 +111,7 @@ def _groups(known: list[StreamState]) -> Iterator[Finding]:
                     Grade.WARN,
                     "streams",
                     f"{name} exists in the database, but this code does not declare it",
-                    "If no other service declares the group, delete it, because entries it has not handled are "
-                    f"never removed: ConsumerGroup.objects.get(stream__name={stream.name!r}, "
-                    f"name={group.name!r}).delete()",
+                    _undeclared_remedy(stream.name, group),
                     name,
                 )
             elif group.paused:
@@ -142,6 +141,29 @@ def _groups(known: list[StreamState]) -> Iterator[Finding]:
                 )
             elif group.refusal is None:
                 yield from _late(name, group)
+
+
+def _undeclared_remedy(stream: str, group: GroupState) -> str:
+    delete = f"ConsumerGroup.objects.get(stream__name={stream!r}, name={group.name!r}).delete()"
+    if group.name == GROUP and f"{stream}.".startswith(f"{STREAM}."):
+        return (
+            "This group sends remote jobs. Restore PGBUS['REMOTES'] and its broker, and run a worker until all jobs are "
+            f"sent. Delete the group only if you no longer need it, which abandons {_unhandled(group)}: {delete}"
+        )
+    return (
+        "If no other service declares the group, restore its handler or delete it, because entries it has not handled "
+        f"are never removed. Deleting it abandons {_unhandled(group)}: {delete}"
+    )
+
+
+def _unhandled(group: GroupState) -> str:
+    """Describe what deleting a group abandons. The lag is an upper bound, because it includes rolled-back appends."""
+    entries = f"up to {group.lag:,} unhandled entries" if group.lag else "no unhandled entries"
+    return f"{entries}, and discards its dead and retrying entries" if _has_failures(group) else entries
+
+
+def _has_failures(group: GroupState) -> bool:
+    return any(count.number for count in (group.dead, group.ready, group.running))
 
 
 def _never_followed(known: list[StreamState]) -> Iterator[Finding]:
@@ -248,8 +270,8 @@ def _pinned(known: list[StreamState]) -> Iterator[Finding]:
                 Grade.WARN,
                 "streams",
                 f"{stream.name} keeps entries that are past its retention because {group.name} has not handled them",
-                "Start a worker for the group, delete the group, or let retention override it on the stream's "
-                "admin page.",
+                "Start a worker for the group, or let retention override it on the stream's admin page. Deleting the "
+                f"group instead abandons {_unhandled(group)}.",
                 f"{stream.name}/{group.name}",
             )
 
