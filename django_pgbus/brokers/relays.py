@@ -164,6 +164,7 @@ class _Sender(threading.local):
     def handle(self, entries: Sequence[Entry]) -> None:
         """Return once the broker has stored all entries. Raises TryLater, or GiveUp if an entry cannot be sent."""
         try:
+            get_broker(self.relay.broker)  # A missing broker must make the group wait, not fail each entry's message.
             origin, stream, group = get_config().origin, self.relay.stream, self.relay.group
             ids = [envelope.message_id(origin, stream, group, entry.position, entry._at) for entry in entries]
             if len(ids) == 1 and ids[0] in self.outcomes and time.monotonic() < self.outcomes_expire:

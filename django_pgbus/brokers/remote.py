@@ -5,7 +5,8 @@ Enqueue jobs for another database, in the caller's transaction.
 
 Each job is an entry of an internal stream, one for each broker, which a relay publishes. The entry is a JSON object:
 
-- "subject": fixed at enqueue, so that a rewound relay reaches the same database even after shards have moved.
+- "database", "shard": fixed at enqueue, so that a rewound relay reaches the same database even after shards have moved.
+  The relay adds the broker's PREFIX, so that correcting that setting also corrects the waiting jobs.
 - "job": the task's path and options, as they are sent.
 - "call": the arguments. It is named "masked_call" if any may be sensitive, so that the relay's `sensitive` keys cover it.
 - "due_in", "due_at", "expires": seconds. The relay turns them into times, counting from the append by the database's clock.
@@ -29,7 +30,7 @@ from django_pgbus.brokers import envelope, relays, shards
 from django_pgbus.brokers.config import RemoteConfig, get_broker, get_config
 from django_pgbus.brokers.transports.base import Outgoing
 from django_pgbus.conf import get_settings
-from django_pgbus.exceptions import BatchError, InvalidKey, InvalidPayload
+from django_pgbus.exceptions import BatchError, InvalidKey, InvalidPayload, StreamDoesNotExist
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams import appending
 from django_pgbus.streams.entry import Entry
@@ -125,7 +126,7 @@ class RemoteTask:
             )
         if not rows:
             return []
-        jobs, entries, prefix = [], [], get_broker(config.broker).prefix
+        jobs, entries = [], []
         span = tracing.Sending(operation="send", destination=self.to, task=self.path, count=len(rows))
         context = middleware.capture()
         with tracing.sending(span) if tracing.hooks else nullcontext():
@@ -136,8 +137,8 @@ class RemoteTask:
                     if self.task is not None:
                         check_arguments(self.task, call.args, call.kwargs)
                     shard = shards.choose(config, self.path, self.task, self.key, call)
-                    subject = _encode(f"{prefix}.{config.owners[shard]}.jobs.{shard}")
-                    entries.append(_checked_size(f'{{"subject":{subject},{shared}:{call.text}}}'))
+                    address = f'"database":"{config.owners[shard]}","shard":{shard}'
+                    entries.append(_checked_size(f"{{{address},{shared}:{call.text}}}"))
                 except InvalidPayload as error:
                     if not numbered:
                         raise
@@ -147,10 +148,7 @@ class RemoteTask:
                         raise
                     raise InvalidKey(f"rows[{index}]: {error}") from error.__cause__
                 jobs.append(RemoteJob(config.owners[shard], shard))
-            if len(entries) == 1:
-                appending.append(stream_of(config.broker), entries[0])
-            else:
-                appending.append_many(stream_of(config.broker), entries)
+            _append(stream_of(config.broker), entries)
         return jobs
 
     def _shared_members(self, context: str, trace: Mapping[str, str]) -> str:
@@ -233,7 +231,7 @@ class JobRelay(relays.Relay):
     __slots__ = ()
 
     def message(self, entry: Entry, id: str, subject: str, headers: Mapping[str, str]) -> Outgoing:
-        """Return the message for a remote job, with the subject and the trace that were stored at enqueue."""
+        """Return the message for a remote job, with the database, shard and trace that were stored at enqueue."""
         stored = entry.payload
         body = stored["job"] | (stored.get("call") or stored["masked_call"])
         appended = entry._at / 1e6
@@ -244,7 +242,20 @@ class JobRelay(relays.Relay):
             body["expires_at"] = _iso(max(appended, due or 0.0) + stored["expires"])
         if "masked_context" in stored:
             body["context"] = stored["masked_context"]
-        return Outgoing(id, stored["subject"], _encode(body).encode(), stored.get("trace") or headers)
+        subject = f"{get_broker(self.broker).prefix}.{stored['database']}.jobs.{stored['shard']}"
+        return Outgoing(id, subject, _encode(body).encode(), stored.get("trace") or headers)
+
+
+def _append(stream: str, entries: list[str]) -> None:
+    try:
+        if len(entries) == 1:
+            appending.append(stream, entries[0])
+        else:
+            appending.append_many(stream, entries)
+    except StreamDoesNotExist:
+        raise StreamDoesNotExist(
+            f"The stream {stream!r}, which holds remote jobs, does not exist yet. Run `manage.py migrate`."
+        ) from None
 
 
 def _iso(timestamp: float) -> str:

@@ -24,6 +24,7 @@ from django_pgbus import (
     InvalidPayload,
     Limit,
     Stream,
+    StreamDoesNotExist,
     TryLater,
     Unique,
     apps,
@@ -37,6 +38,7 @@ from django_pgbus.brokers.config import MEMORY_TRANSPORT
 from django_pgbus.brokers.remote import STREAM, declare
 from django_pgbus.brokers.shards import shard_of
 from django_pgbus.brokers.transports import get_transport
+from django_pgbus.diagnostics.doctor import streams as doctor
 from django_pgbus.exceptions import BrokerUnavailable
 from django_pgbus.observability.mcp import payloads as mcp_payloads
 from django_pgbus.streams import groups, logs, retry_entries
@@ -204,6 +206,16 @@ def test_an_entry_without_a_valid_subject_is_a_dead_letter_at_once(broker):
 
     assert [message.subject for message in broker.messages] == ["pgbus.east"]
     assert failures() == [(1, 1, True), (2, 1, True), (4, 1, True)]
+
+
+def test_a_dead_entry_does_not_show_the_error_of_another_entry(broker):
+    relay("out", subject=lambda entry: entry.payload["subject"])
+    Stream("out").append_many([{}, {"subject": "pgbus.a b"}])
+
+    consume_stream("out", raise_failures=False)
+
+    stored = execute("SELECT traceback FROM pgbus_stream_exceptions ORDER BY position")
+    assert ["KeyError" in traceback for (traceback,) in stored] == [True, False]
 
 
 def test_an_outage_or_a_broken_transport_is_no_fault_of_an_entry(broker, monkeypatch):
@@ -403,6 +415,49 @@ def test_sensitive_arguments_are_masked_in_dead_letters_and_logs(broker, caplog)
         assert "plain-order" in shown
         assert charge.module_path in shown
     assert "card-4242" not in caplog.text
+
+
+def test_a_corrected_prefix_applies_to_waiting_jobs(broker, settings):
+    settings.PGBUS = {**SETTINGS, "BROKERS": {"default": {"TRANSPORT": MEMORY_TRANSPORT, "PREFIX": "wrong"}}}
+    job = remote(ship, to="billing").enqueue(1)
+    settings.PGBUS = SETTINGS
+
+    consume_stream(STREAM)
+
+    assert [message.subject for message in get_transport().messages] == [f"pgbus.billing.jobs.{job.shard}"]
+
+
+def test_remote_jobs_wait_if_their_broker_is_removed(broker, settings):
+    remote(ship, to="billing").enqueue(1)
+    settings.PGBUS = {}
+
+    with pytest.raises(TryLater):
+        consumers[STREAM, "relay"].func(Stream(STREAM).read())
+
+
+def test_a_remote_job_before_migrate_does_not_advise_declaring_the_internal_stream(db, settings):
+    settings.PGBUS = SETTINGS
+
+    with pytest.raises(StreamDoesNotExist, match="migrate") as raised:
+        remote(ship, to="billing").enqueue(1)
+
+    assert "Stream(" not in str(raised.value)
+
+
+def test_the_doctor_counts_what_deleting_an_undeclared_group_abandons(broker):
+    relay("out", to="east")
+    consume_stream("out")
+    consume_stream(STREAM)
+    Stream("out").append_many(list(range(12)))
+    remote(ship, to="billing").enqueue_many([([order], {}) for order in range(13)])
+
+    with empty_registries():
+        advice = {found.where: found.remedy for found in doctor.check()}
+
+    assert "12" in advice["out/relay"]
+    assert "REMOTES" not in advice["out/relay"]
+    assert "13" in advice[f"{STREAM}/relay"]
+    assert "REMOTES" in advice[f"{STREAM}/relay"]
 
 
 def test_a_rewound_relay_sends_the_same_ids_to_the_same_database(broker, sends, settings):
