@@ -36,9 +36,10 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W014  SCHEDULABLE_TASKS lists an unknown task
     W015  tasks that share a rate key have different limits
     W016  a transactional task uses workflow steps
-    W017  an inbox allows a task that cannot be imported
+    W017  an inbox allows a task that cannot be imported or a stream that is not declared
     W018  broker credentials are sent without TLS
     W019  a relay uses a broker that is not configured
+    W020  a broker's TLS or credentials file cannot be read
     I001  pgbus overrides the `runworker` command of Channels
 """
 

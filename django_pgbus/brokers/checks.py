@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from importlib.util import find_spec
 from ipaddress import ip_address
@@ -13,6 +14,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django_pgbus.brokers.config import NATS_TRANSPORT, BrokerConfig, InboxConfig, get_config
 from django_pgbus.brokers.relays import declared
 from django_pgbus.brokers.transports import get_transport
+from django_pgbus.streams.stream import streams
 from django_pgbus.tasks.lookup import find_task
 
 
@@ -26,8 +28,10 @@ def check_brokers() -> Iterator[CheckMessage]:
     for broker in config.brokers.values():
         yield from _transport(broker)
         yield from _plaintext_credentials(broker)
+        yield from _files(broker)
     for inbox in config.inboxes.values():
         yield from _allowed_tasks(inbox)
+        yield from _allowed_streams(inbox)
         yield from _loops(inbox)
     for relay in declared():
         if relay.broker not in config.brokers:
@@ -65,6 +69,20 @@ def _plaintext_credentials(broker: BrokerConfig) -> Iterator[CheckMessage]:
         )
 
 
+def _files(broker: BrokerConfig) -> Iterator[CheckMessage]:
+    """Report unreadable files. This is a warning, because a web server never connects and need not have them."""
+    for key in ("TLS_CA", "TLS_CERT", "TLS_KEY", "CREDENTIALS_FILE"):
+        path = getattr(broker, key.lower())
+        if path and not (os.path.isfile(path) and os.access(path, os.R_OK)):
+            # A secret may have been given in place of its path.
+            shown = f" {path!r}" if key in {"TLS_CA", "TLS_CERT"} else ""
+            yield Warning(
+                f"The {key}{shown} of the broker {broker.alias!r} is not a readable file.",
+                hint="Correct the path or the file's permissions. Without the file, a worker cannot connect.",
+                id="pgbus.W020",
+            )
+
+
 def _is_local(host: str) -> bool:
     try:
         return ip_address(host).is_loopback
@@ -80,6 +98,17 @@ def _allowed_tasks(inbox: InboxConfig) -> Iterator[CheckMessage]:
             yield Warning(
                 f"The inbox {inbox.alias!r} allows {path!r}, which cannot be imported as a task: {error}",
                 hint="Correct the path in TASKS, or remove it. Messages for this task become dead letters.",
+                id="pgbus.W017",
+            )
+
+
+def _allowed_streams(inbox: InboxConfig) -> Iterator[CheckMessage]:
+    for name in inbox.streams:
+        if name not in streams:
+            yield Warning(
+                f"The inbox {inbox.alias!r} allows the stream {name!r}, which this code does not declare.",
+                hint="Correct the name in STREAMS, or declare the stream in an app's streams module and run migrate. "
+                "Messages for a stream that does not exist become dead letters.",
                 id="pgbus.W017",
             )
 

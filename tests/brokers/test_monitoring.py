@@ -15,6 +15,7 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 from django.utils import timezone
 
+from django_pgbus import Stream
 from django_pgbus.brokers import checks
 from django_pgbus.brokers.config import BrokerSubscription, get_config
 from django_pgbus.brokers.inbox import state
@@ -322,7 +323,7 @@ def test_a_relay_must_not_feed_its_own_stream(configure, options, expected):
     [
         ("nats://broker.invalid:4222", {"TOKEN": SECRET}, True),
         ("nats://broker.invalid:4222", {}, False),
-        ("nats://broker.invalid:4222", {"TOKEN": SECRET, "TLS_CA": "ca.pem"}, False),
+        ("nats://broker.invalid:4222", {"TOKEN": SECRET, "TLS_CA": __file__}, False),
         ("tls://broker.invalid:4222", {"TOKEN": SECRET}, False),
         ("nats://[::1]:1", {"TOKEN": SECRET}, False),
         ("nats://localhost:1", {"TOKEN": SECRET}, False),
@@ -331,3 +332,18 @@ def test_a_relay_must_not_feed_its_own_stream(configure, options, expected):
 def test_credentials_for_another_host_need_tls(configure, server, options, warns):
     configure({"SERVERS": [server], **options})
     assert check_ids() == (["pgbus.W018"] if warns else [])
+
+
+def test_an_allowed_stream_must_be_declared(configure):
+    configure(inbox={"STREAMS": ["arrivals"]})
+    assert check_ids() == ["pgbus.W017"]
+    Stream("arrivals")
+    assert check_ids() == []
+
+
+def test_a_missing_tls_file_is_named(configure, tmp_path):
+    path = tmp_path / "ca.pem"
+    configure({"SERVERS": ["tls://broker.invalid:4222"], "TLS_CA": path})
+    assert [(found.id, str(path) in found.msg) for found in checks.check_brokers()] == [("pgbus.W020", True)]
+    path.touch()
+    assert check_ids() == []
