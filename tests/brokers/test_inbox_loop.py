@@ -14,6 +14,7 @@ from django_pgbus.brokers.models import ReceivedMessage
 from django_pgbus.brokers.transports import Outgoing, get_transport
 from django_pgbus.models import InboxState, Message
 from django_pgbus.worker.config import make_plan
+from django_pgbus.worker.inboxes.fetcher import SHORT_FETCH_SECONDS, Fetcher
 from django_pgbus.worker.inboxes.loop import InboxLoop
 from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import SUBJECT, inbox_settings, job
@@ -65,6 +66,20 @@ def test_the_loop_stores_acknowledges_and_counts(broker):
     totals = InboxState.objects.values_list("accepted", "duplicates", "dead_lettered").get()
     assert (totals, Message.objects.count(), loop.failed) == ((1100, 100, 1), 1100, 1)
     assert broker.status(get_config().inboxes["default"].subscription).unacknowledged == 0
+
+
+def test_burst_does_not_mistake_a_slow_broker_for_an_empty_one(broker, monkeypatch):
+    fetch = broker.fetch
+
+    def slow_fetch(subscription, limit, timeout):
+        return fetch(subscription, limit, timeout) if timeout > SHORT_FETCH_SECONDS else []
+
+    monkeypatch.setattr(broker, "fetch", slow_fetch)
+    broker.inject(SUBJECT, job(tasks.ship), id="a")
+    fetcher = Fetcher(get_config().inboxes["default"], lambda: None, burst=True)
+    fetcher.identify("this database", is_new=True)
+    fetcher.step()
+    assert [message.id for batch in fetcher.fetched for message in batch] == ["a"]
 
 
 @committed

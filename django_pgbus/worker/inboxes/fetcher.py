@@ -23,6 +23,7 @@ MAX_BATCHES_AHEAD: Final = 2  # One batch is stored while the next is fetched.
 # How long a fetch waits for a message. A shutdown waits for the fetch to end.
 FETCH_SECONDS: Final = 0.5
 SHORT_FETCH_SECONDS: Final = 0.05  # under --burst, and while an acknowledgement is about to be due
+PENDING_FETCH_SECONDS: Final = 3.0  # under --burst, if the broker reports messages that a short fetch did not get
 BUSY_STATUS_SECONDS: Final = 5.0
 IDLE_STATUS_SECONDS: Final = 60.0
 MAX_BACKOFF_SECONDS: Final = 5.0
@@ -78,8 +79,7 @@ class Fetcher(Loop):
             return MAX_WAIT_SECONDS
         status_is_new = self._read_status(transport)
         began = time.monotonic()
-        timeout = SHORT_FETCH_SECONDS if self._burst or self.fetched or self.stored else FETCH_SECONDS
-        messages = transport.fetch(self.inbox.subscription, BATCH_SIZE, timeout)
+        messages = self._fetch(transport)
         before, self.contact = self.contact, BrokerContact(time.monotonic(), self.contact.status)
         if messages:
             self._received_at = time.monotonic()
@@ -105,6 +105,15 @@ class Fetcher(Loop):
             signals.broker_lost.send_robust(type(self), inbox=self.inbox.alias, reason=reason)
             self._on_change()
         return backoff(self._failures, first=0.2, longest=MAX_BACKOFF_SECONDS)
+
+    def _fetch(self, transport: Transport) -> list[Incoming]:
+        subscription = self.inbox.subscription
+        timeout = SHORT_FETCH_SECONDS if self._burst or self.fetched or self.stored else FETCH_SECONDS
+        messages = transport.fetch(subscription, BATCH_SIZE, timeout)
+        # An empty fetch ends a burst, but a busy broker may only have missed the short timeout.
+        if self._burst and not messages and transport.status(subscription).pending:
+            return transport.fetch(subscription, BATCH_SIZE, PENDING_FETCH_SECONDS)
+        return messages
 
     def _read_status(self, transport: Transport) -> bool:
         """Check the subscription's owner and read the broker's status if that is due, and return whether it was."""
