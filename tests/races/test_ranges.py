@@ -190,7 +190,7 @@ def test_a_range_under_its_lease_is_not_taken_over():
     assert leases.commit(held.token, [])
 
 
-@fails_if(without("streams.RECLAIM", "FOR UPDATE SKIP LOCKED"))
+@fails_if(without("streams.RECLAIM", "FOR UPDATE OF lease SKIP LOCKED"))
 def test_two_take_over_at_the_same_time():
     a_stream(entries=10)
     a_group()
