@@ -13,6 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
+from nats.aio.client import Client as NatsClient
 
 from django_pgbus.brokers.transports import BrokerUnavailable
 from tests.brokers.test_transport_contract import Client, ids, until
@@ -133,6 +134,20 @@ def test_calls_to_a_frozen_server_end(settings, own_server):
             call()
     server.send_signal(signal.SIGCONT)
     assert retried(broker.status).messages < len(large)
+
+
+def test_a_fetch_returns_its_messages_if_the_server_sends_no_final_status(broker, monkeypatch):
+    publish = NatsClient.publish
+
+    async def publish_without_expiry(self, subject, payload=b"", **options):
+        if ".CONSUMER.MSG.NEXT." in subject:
+            payload = b'{"batch": 10}'
+        await publish(self, subject, payload, **options)
+
+    monkeypatch.setattr(NatsClient, "publish", publish_without_expiry)
+    broker.configure(TIMEOUT=300)  # longer than the test may take
+    broker.send("a")
+    assert ids(broker.poll()) == ["a"]
 
 
 def test_a_server_that_is_down_is_skipped(broker, nats_server):

@@ -32,6 +32,7 @@ MAX_UNACKNOWLEDGED: Final = 50_000  # for all workers of an inbox together; the 
 MAX_WAITING_FETCHES: Final = 4096
 MAX_FETCH_BYTES: Final = 16 << 20  # The server disconnects a client that falls 64 MiB behind.
 MIN_FETCH_SECONDS: Final = 0.05  # A shorter request could expire before the server has looked for messages.
+QUIET_SECONDS: Final = 0.1  # A pause this long after a request has expired ends its batch.
 OWNER_PREFIX: Final = "pgbus database "  # A consumer's description is this, followed by its database's identity.
 
 # JetStream's error codes
@@ -111,8 +112,13 @@ async def fetch(
     }
     subject = f"$JS.API.CONSUMER.MSG.NEXT.{config.stream}.{subscription.name}"
     try:
-        async with asyncio.timeout(wait + config.timeout), connection.replies(inbox, receive):
-            await client.publish(subject, json.dumps(request).encode(), reply=inbox)
+        async with asyncio.timeout(wait + config.timeout) as deadline:
+            watcher = asyncio.create_task(_expire_when_quiet(deadline, fetched, wait))
+            try:
+                async with connection.replies(inbox, receive):
+                    await client.publish(subject, json.dumps(request).encode(), reply=inbox)
+            finally:
+                watcher.cancel()
     except (TimeoutError, BrokerUnavailable):
         if not fetched:  # Otherwise return them, or they would not be delivered again until ACK_WAIT has passed.
             raise
@@ -120,6 +126,22 @@ async def fetch(
         problem = f"The consumer {subscription.name!r} cannot be read: {ending.get('Description', 'it has no leader')}."
         raise NoResponders(problem) if status in {"409", "503"} else BrokerUnavailable(problem)
     return [_incoming(message) for message in fetched]
+
+
+async def _expire_when_quiet(deadline: asyncio.Timeout, fetched: Sequence[Msg], wait: float) -> None:
+    """
+    End a fetch once its request has expired and its messages have stopped arriving.
+
+    NATS 2.9 sends no final status if a request expires while it is delivering a batch. Waiting for TIMEOUT each time would
+    slow an inbox with a backlog to a few messages a second.
+    """
+    await asyncio.sleep(wait)
+    count = 0
+    while not count or count != len(fetched):
+        count = len(fetched)
+        await asyncio.sleep(QUIET_SECONDS)
+    if not deadline.expired():
+        deadline.reschedule(0)
 
 
 def _incoming(message: Msg) -> Incoming:

@@ -108,8 +108,10 @@ class Fetcher(Loop):
 
     def _fetch(self, transport: Transport) -> list[Incoming]:
         subscription = self.inbox.subscription
-        timeout = SHORT_FETCH_SECONDS if self._burst or self.fetched or self.stored else FETCH_SECONDS
-        messages = transport.fetch(subscription, BATCH_SIZE, timeout)
+        # A busy broker needs longer than the short timeout to deliver a full batch of a backlog.
+        has_backlog = self.contact.status is not None and (self.contact.status.pending or 0) >= BATCH_SIZE
+        is_short = (self._burst or self.fetched or self.stored) and not has_backlog
+        messages = transport.fetch(subscription, BATCH_SIZE, SHORT_FETCH_SECONDS if is_short else FETCH_SECONDS)
         # An empty fetch ends a burst, but a busy broker may only have missed the short timeout.
         if self._burst and not messages and transport.status(subscription).pending:
             return transport.fetch(subscription, BATCH_SIZE, PENDING_FETCH_SECONDS)
