@@ -1,5 +1,6 @@
 """Job statements that span several tables, such as finding a job, or inserting one with a uniqueness key or a limit."""
 
+from django_pgbus.concurrency.sql.parking import FIRST_PARKED_JOBS
 from django_pgbus.postgres import Statement
 
 # Finds a job by id in all job tables. One statement uses one snapshot, so a job that is moving between tables is found in
@@ -195,28 +196,8 @@ FREE_BATCH_KEYS = Statement(
 # Checks cheaply whether there are any delayed jobs, parked jobs that are due (`parked`), or
 # concurrency slots with an expired lease (`silent`).
 ANY_WAITING = Statement(
-    sql="""
-    WITH RECURSIVE scheduled AS ( -- the first scheduled parked job of each queue, by a loose index scan
-        (SELECT queue, due_at FROM pgbus_blocked_executions WHERE due_at IS NOT NULL ORDER BY queue, due_at LIMIT 1)
-        UNION ALL
-        SELECT following.queue, following.due_at
-        FROM scheduled
-        CROSS JOIN LATERAL (
-            SELECT blocked.queue, blocked.due_at
-            FROM pgbus_blocked_executions AS blocked
-            WHERE blocked.queue > scheduled.queue
-              AND blocked.due_at IS NOT NULL
-            ORDER BY blocked.queue, blocked.due_at
-            LIMIT 1
-        ) AS following
-    ), awaited AS ( -- the first entry of the index pgbus_blocked_awaited
-        SELECT key
-        FROM pgbus_blocked_executions
-        WHERE due_at IS NULL
-          AND length(key) > 0
-        ORDER BY waits_for, key COLLATE "C"
-        LIMIT 1
-    )
+    sql=f"""
+    WITH RECURSIVE {FIRST_PARKED_JOBS}
     SELECT EXISTS (SELECT 1 FROM pgbus_delayed) AS delayed,
            EXISTS (SELECT 1 FROM awaited)
                OR EXISTS (SELECT 1 FROM scheduled WHERE due_at <= statement_timestamp()) AS parked,
@@ -226,5 +207,5 @@ ANY_WAITING = Statement(
                WHERE slot.leased_until < statement_timestamp()
                  AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval
            ) AS silent
-    """
+    """  # noqa: S608
 )

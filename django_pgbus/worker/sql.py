@@ -1,5 +1,6 @@
 """SQL for worker heartbeats, the election of the dispatcher (the maintenance leader), and the dispatcher's checks."""
 
+from django_pgbus.concurrency.sql.parking import FIRST_PARKED_JOBS
 from django_pgbus.postgres import Statement
 
 # Record a heartbeat, and recreate the worker's row if it was deleted. If the worker is the dispatcher (the elected
@@ -90,7 +91,7 @@ DELETE_UNRESPONSIVE = Statement(
 # Find out in one statement which features have rows, so that maintenance can skip the unused features. Tables whose old
 # rows are purged regularly are not checked, because finding their first live row can mean reading many dead rows.
 IN_USE = Statement(
-    sql="""
+    sql=f"""
     WITH RECURSIVE soonest AS ( -- the first delayed job of each queue, by a loose index scan
         (SELECT queue, due_at FROM pgbus_delayed ORDER BY queue, due_at LIMIT 1)
         UNION ALL
@@ -103,27 +104,7 @@ IN_USE = Statement(
             ORDER BY delayed.queue, delayed.due_at
             LIMIT 1
         ) AS following
-    ), scheduled AS ( -- the first scheduled parked job of each queue, by a loose index scan
-        (SELECT queue, due_at FROM pgbus_blocked_executions WHERE due_at IS NOT NULL ORDER BY queue, due_at LIMIT 1)
-        UNION ALL
-        SELECT following.queue, following.due_at
-        FROM scheduled
-        CROSS JOIN LATERAL (
-            SELECT blocked.queue, blocked.due_at
-            FROM pgbus_blocked_executions AS blocked
-            WHERE blocked.queue > scheduled.queue
-              AND blocked.due_at IS NOT NULL
-            ORDER BY blocked.queue, blocked.due_at
-            LIMIT 1
-        ) AS following
-    ), awaited AS ( -- the first entry of the index pgbus_blocked_awaited
-        SELECT key
-        FROM pgbus_blocked_executions
-        WHERE due_at IS NULL
-          AND length(key) > 0
-        ORDER BY waits_for, key COLLATE "C"
-        LIMIT 1
-    )
+    ), {FIRST_PARKED_JOBS}
     SELECT EXISTS (SELECT FROM soonest WHERE due_at <= statement_timestamp())
                OR EXISTS (SELECT FROM scheduled WHERE due_at <= statement_timestamp())
                OR EXISTS (SELECT FROM awaited)
@@ -137,7 +118,7 @@ IN_USE = Statement(
            EXISTS (SELECT FROM pgbus_streams) AS streams,
            (SELECT min(received_at) FROM pgbus_inbox_messages) IS NOT NULL AS inbox_messages,
            EXISTS (SELECT FROM pgbus_schedule_versions) AS schedules_in_code
-    """
+    """  # noqa: S608
 )
 
 # The latest time at which any process stored its event subscriptions. If this time goes backwards, as it can after a

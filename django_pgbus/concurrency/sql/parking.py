@@ -377,3 +377,26 @@ DISCARD = Statement(
     """,
     locks=("blocked_executions",),
 )
+
+# Two queries for a WITH RECURSIVE clause. Together they tell whether any parked job is due, without reading the others.
+FIRST_PARKED_JOBS = """scheduled AS ( -- the first scheduled parked job of each queue, by a loose index scan
+        (SELECT queue, due_at FROM pgbus_blocked_executions WHERE due_at IS NOT NULL ORDER BY queue, due_at LIMIT 1)
+        UNION ALL
+        SELECT following.queue, following.due_at
+        FROM scheduled
+        CROSS JOIN LATERAL (
+            SELECT blocked.queue, blocked.due_at
+            FROM pgbus_blocked_executions AS blocked
+            WHERE blocked.queue > scheduled.queue
+              AND blocked.due_at IS NOT NULL
+            ORDER BY blocked.queue, blocked.due_at
+            LIMIT 1
+        ) AS following
+    ), awaited AS ( -- the first entry of the index pgbus_blocked_awaited
+        SELECT key
+        FROM pgbus_blocked_executions
+        WHERE due_at IS NULL
+          AND length(key) > 0
+        ORDER BY waits_for, key COLLATE "C"
+        LIMIT 1
+    )"""
