@@ -179,6 +179,9 @@ class Cluster:
                 "pgpass": str(self.folder / f"{name}.pgpass"),
                 "authentication": {"superuser": {"username": "postgres"}, "replication": {"username": "replicator"}},
                 "pg_hba": [f"host all all {HOST}/32 trust", f"host replication all {HOST}/32 trust"],
+                # The other standby can be ahead of the promoted one. In strict mode, commits wait until it follows again.
+                "use_pg_rewind": True,
+                "remove_data_directory_on_diverged_timelines": True,
                 "basebackup": [{"checkpoint": "fast"}, "no-sync"],
                 # With mmap, a killed server leaves no files in /dev/shm.
                 "parameters": {"unix_socket_directories": "", "dynamic_shared_memory_type": "mmap"},
