@@ -8,12 +8,11 @@ from typing import Any, Final
 
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
-from django.urls import URLPattern, path
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.common.base import SinglePageAdmin, with_statement_timeout
 from django_pgbus.admin.common.markup import path_html
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.brokers import stats
@@ -36,17 +35,12 @@ HEALTH_LABELS: Final[dict[InboxHealth, tuple[str, Text]]] = {
 }
 
 
-class BrokersAdmin(PgbusAdmin):
+class BrokersAdmin(SinglePageAdmin):
     """A single read-only page. The admin lists it only if a broker is configured."""
 
     def get_model_perms(self, request: HttpRequest) -> dict[str, bool]:
         """Return no permissions if there is no broker, which hides the page from the index and the sidebar."""
         return super().get_model_perms(request) if get_settings().BROKERS else {}
-
-    def get_urls(self) -> list[URLPattern]:
-        """Return the URL of the page."""
-        view = self.admin_site.admin_view(self.changelist_view)
-        return [path("", view, name=f"pgbus_{self.opts.model_name}_changelist")]
 
     @with_statement_timeout
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:

@@ -6,12 +6,11 @@ from typing import Any, Final
 
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
-from django.urls import URLPattern, path
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.common.base import SinglePageAdmin, with_statement_timeout
 from django_pgbus.admin.common.markup import path_html, status_html
 from django_pgbus.diagnostics import job_status
 from django_pgbus.diagnostics.job_status import SystemSnapshot, Text
@@ -33,13 +32,8 @@ NO_JOBS_DETAIL: Final[Text] = _("since %(time)s; it holds no jobs")
 MAX_QUEUES_CHARACTERS: Final = 200
 
 
-class WorkerAdmin(PgbusAdmin):
+class WorkerAdmin(SinglePageAdmin):
     """A single page that lists every worker process seen in the last hour."""
-
-    def get_urls(self) -> list[URLPattern]:
-        """Return the URL of the list. Workers have no detail page."""
-        view = self.admin_site.admin_view(self.changelist_view)
-        return [path("", view, name=f"pgbus_{self.opts.model_name}_changelist")]
 
     @with_statement_timeout
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:

@@ -19,7 +19,7 @@ from django.core.exceptions import PermissionDenied
 from django.db.models import Model, QuerySet
 from django.http import HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
-from django.urls import NoReverseMatch, reverse
+from django.urls import NoReverseMatch, URLPattern, path, reverse
 from django.utils.translation import gettext as _
 
 from django_pgbus.admin.common.limits import MAX_SCANNED_ROWS, BoundedPaginator, PageTimeoutError, bounded
@@ -175,3 +175,12 @@ class PgbusAdmin(ModelAdmin):
         except (NoReverseMatch, NotRegistered):
             return ""
         return f"{address}?{urlencode(query)}" if query else address
+
+
+class SinglePageAdmin(PgbusAdmin):
+    """An admin with one page, `changelist_view`, and no pages for single objects."""
+
+    def get_urls(self) -> list[URLPattern]:
+        """Return the URL of the page."""
+        view = self.admin_site.admin_view(self.changelist_view)
+        return [path("", view, name=f"pgbus_{self.opts.model_name}_changelist")]

@@ -10,14 +10,13 @@ from urllib.parse import urlencode
 
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
-from django.urls import URLPattern, path
 from django.utils.formats import date_format
 from django.utils.timezone import is_aware, localtime
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.common.base import SinglePageAdmin, with_statement_timeout
 from django_pgbus.admin.common.markup import path_html
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.errors.entry import Error
@@ -71,13 +70,8 @@ class InsightFilters:
         return f"?{urlencode({name: value for name, value in query.items() if value})}"
 
 
-class InsightsAdmin(PgbusAdmin):
+class InsightsAdmin(SinglePageAdmin):
     """The admin page with statistics about finished runs."""
-
-    def get_urls(self) -> list[URLPattern]:
-        """Return the URL of the single page."""
-        view = self.admin_site.admin_view(self.changelist_view)
-        return [path("", view, name=f"pgbus_{self.opts.model_name}_changelist")]
 
     @with_statement_timeout
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
