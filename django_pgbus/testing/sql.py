@@ -125,7 +125,7 @@ MAKE_STEPS_DUE = Statement(
     locks=("steps",),
 )
 
-# Those of these jobs and of their children, at any depth, that are delayed or parked.
+# Finds the delayed and parked jobs among the given jobs and their descendants.
 WAITING_FAMILY = Statement(
     sql="""
     WITH RECURSIVE waiting AS (

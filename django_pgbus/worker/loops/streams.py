@@ -388,7 +388,7 @@ class StreamLoop(ConnectedLoop):
         runner.backoff_in = row.backoff_in
         if row.backoff_in is None:
             return
-        runner.on_result()  # A claim that the backoff refused says nothing about ordering keys.
+        runner.on_result()  # The last claim may have been empty because of the backoff, not a busy ordering key.
         if row.backoff_in > 0:
             runner.recall()
             self._shared.next_probe = min(self._shared.next_probe, now + row.backoff_in)
