@@ -1,5 +1,6 @@
 """Migrate the loaded dump, and print the public surface of the installed package as JSON: {name: [facts]}."""
 
+import argparse
 import contextlib
 import dataclasses
 import io
@@ -15,6 +16,7 @@ import django
 import python_api
 from django.apps import apps
 from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
 from django.core.management import BaseCommand, call_command, get_commands, load_command_class
 from django.db import connection
 from django.dispatch import Signal
@@ -27,6 +29,18 @@ from django_pgbus import signals
 # Labels whose values the package chooses. The values of the others are names of the user's queues, tasks and streams.
 FIXED_LABELS = ("health", "outcome", "reason", "section", "state")
 TOKEN = "token-for-tests-0123456789abcdef"
+MEMORY = "django_pgbus.brokers.transports.memory.MemoryTransport"
+# The keys of the nested settings, in groups that are valid together.
+NESTED_SETTINGS = [
+    ("BROKERS", {"SERVERS": ["tls://broker.invalid:4222"], "STREAM": "jobs", "PREFIX": "jobs", "REPLICAS": 1}),
+    ("BROKERS", {"MAX_AGE": 60, "TIMEOUT": 1, "ACK_WAIT": 1, "USE_IN_TESTS": True, "TRANSPORT": MEMORY}),
+    ("BROKERS", {"USER": "user", "PASSWORD": "password"}),
+    ("BROKERS", {"TOKEN": TOKEN}),
+    ("BROKERS", {"TLS_CA": "ca.pem", "TLS_CERT": "cert.pem", "TLS_KEY": "key.pem"}),
+    ("BROKERS", {"CREDENTIALS_FILE": "user.creds"}),
+    ("REMOTES", {"BROKER": "default", "SHARDS": 2, "DATABASES": {"east": [0], "west": [1]}}),
+    ("INBOXES", {"BROKER": "default", "SUBJECT": "pgbus.>", "TASKS": ["a.b"], "TOPICS": ["a.#"], "STREAMS": ["a"]}),
+]
 
 
 def task_attributes():
@@ -36,10 +50,18 @@ def task_attributes():
 
 
 def stored_exception_paths():
-    from django_pgbus.exceptions import TaskTimeout, WorkerLost
+    from django_pgbus import exceptions
 
-    for exception in (TaskTimeout, WorkerLost):
-        yield f"stored-exception {exception.__module__}.{exception.__qualname__}", []
+    for value in vars(exceptions).values():
+        if isinstance(value, type) and issubclass(value, Exception) and python_api.is_ours(value):
+            yield f"stored-exception {value.__module__}.{value.__qualname__}", []
+
+
+def stored_middleware_names():
+    from django_pgbus.middleware import LanguageMiddleware, TimeZoneMiddleware
+
+    for cls in (LanguageMiddleware, TimeZoneMiddleware):
+        yield f"stored-middleware {cls.name or f'{cls.__module__}.{cls.__qualname__}'}", []
 
 
 def setting_keys():
@@ -48,16 +70,37 @@ def setting_keys():
     yield from ((f"setting {field.name}", []) for field in dataclasses.fields(get_settings()))
 
 
+def nested_setting_keys():
+    from django_pgbus.brokers.transports import get_transport
+
+    for section, keys in NESTED_SETTINGS:
+        pgbus = {"ORIGIN": "shop", "BROKERS": {"default": {"TRANSPORT": MEMORY}}}
+        pgbus.setdefault(section, {"default": {}})["default"].update(keys)
+        with override_settings(PGBUS=pgbus), contextlib.suppress(ImproperlyConfigured):
+            config = get_transport().config  # This validates all three settings, and does not connect.
+            yield from ((f"setting {section}.{key}", []) for key in keys)
+            yield from python_api.members("django_pgbus.brokers.transports.Transport().config", type(config))
+
+
 def commands():
     common = {action.dest for action in BaseCommand().create_parser("", "")._actions}
-    for name in (name for name, app in get_commands().items() if app == "django_pgbus"):
+
+    def arguments(name, parser):
         yield f"command {name}", []
-        for action in load_command_class("django_pgbus", name).create_parser("", name)._actions:
-            if action.dest not in common:
+        for action in parser._actions:
+            if isinstance(action, argparse._SubParsersAction):
+                for subcommand, subparser in action.choices.items():
+                    yield from arguments(f"{name} {subcommand}", subparser)
+            elif action.dest not in common:
                 # call_command() accepts the destination as a keyword argument.
                 facts = [f"dest={action.dest}", "switch" if action.nargs == 0 else "value"]
+                facts += [f"choice={choice}" for choice in action.choices or ()]
+                is_optional = not action.required or action.nargs == "*"  # Before Python 3.12, "*" counts as required.
                 for flag in action.option_strings or [action.dest]:
-                    yield f"command {name}({flag})", facts if action.required else [*facts, "optional"]
+                    yield f"command {name}({flag})", [*facts, "optional"] if is_optional else facts
+
+    for name in (name for name, app in get_commands().items() if app == "django_pgbus"):
+        yield from arguments(name, load_command_class("django_pgbus", name).create_parser("", name))
 
 
 def signals_and_log_fields():
@@ -200,7 +243,8 @@ def main():
     call_command("migrate", "pgbus", verbosity=0, skip_checks=True)
     surface = {}
     for describe in (
-        *(python_api.describe, task_attributes, stored_exception_paths, setting_keys, commands, signals_and_log_fields),
+        *(python_api.describe, task_attributes, stored_exception_paths, stored_middleware_names),
+        *(setting_keys, nested_setting_keys, commands, signals_and_log_fields),
         *(models, schema, urls, health, metrics, mcp_tools, doctor, entry_points),
     ):
         for name, facts in describe():

@@ -13,14 +13,18 @@ from asgiref.sync import iscoroutinefunction  # Unlike that of inspect, it recog
 import django_pgbus
 
 # The import paths that the documentation names, below `django_pgbus`. Add new ones here.
-MODULES_WITH_ALL = ("", ".testing")
+MODULES_WITH_ALL = ("", ".brokers.transports", ".middleware", ".testing", ".workflows")
 NAMES = {
     ".admin": "register",
+    ".brokers.inbox.state": "take_over",
+    ".brokers.transports": "MemoryTransport",
+    ".brokers.transports.memory": "MemoryTransport",
     ".concurrency": "discard_parked release",
     ".embedded": "EmbeddedPostgres",
     ".exceptions": "BatchDoesNotExist BatchError BatchFinished ConcurrencyLimitExceeded ConsumeRefused InvalidHandler "
     "InvalidKey InvalidPayload InvalidPayloadType InvalidQueue InvalidStream InvalidTopic JobNotUnique PgbusError Snooze "
-    "StreamDoesNotExist TaskSuperseded TaskTimeout WorkerLost",
+    "StreamDoesNotExist TaskSuperseded TaskTimeout WorkerLost BrokerUnavailable ChildFailed FailedChild GiveUp "
+    "InvalidSchedule JobCancelled JobExpired MessageRefused ReceiveTimeout ScheduleDoesNotExist TryLater WorkflowError",
     ".insights.stats": "Window by_queue by_task overall rates series totals",
     ".observability.appsignal": "register",
     ".observability.mcp.asgi": "with_mcp",
@@ -41,6 +45,12 @@ IMPORTED_BY_MIGRATIONS = {
     ".queues.models": "ClockTimestamp JsonDocument NextId NextPosition",
     ".streams.models": "TransactionId",
 }
+# Stored errors and workflow steps can name these classes, as well as those in `django_pgbus.exceptions`.
+STORED_EXCEPTIONS = {".management.cli.base": "UsageError"}  # raised in a task that calls the `pgbus` command
+# The package enqueues jobs of these tasks itself.
+STORED_TASKS = {".brokers.inbox.redrive": "receive_again", ".tasks.batching.hooks": "hooks_not_completed"}
+# Settings can name these, as well as the backend, router, middleware and transport above.
+NAMED_IN_SETTINGS = {".apps": "PgbusConfig", ".brokers.transports.nats": "NatsTransport"}
 PROTOCOL_METHODS = {"__enter__", "__exit__", "__aenter__", "__aexit__", "__iter__", "__len__", "__bool__", "__call__"}
 
 
@@ -57,8 +67,11 @@ def describe():
             yield from function(path, value)
     for path, value in resolve(RECEIVED):
         yield from members(path, value)
-    for path, _ in resolve(IMPORTED_BY_MIGRATIONS):
-        yield f"python {path}", ["class"]
+    for names in (IMPORTED_BY_MIGRATIONS, STORED_EXCEPTIONS, NAMED_IN_SETTINGS):
+        yield from ((f"python {path}", ["class"]) for path, value in resolve(names) if inspect.isclass(value))
+    for path, task in resolve(STORED_TASKS):
+        yield f"stored-task {path}", [f"stored-as={task.module_path}"]  # Workers of a release must find new jobs too.
+        yield from function(path, task.func)
 
 
 def resolve(names_by_module):
