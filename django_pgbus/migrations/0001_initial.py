@@ -3,6 +3,7 @@
 from django.db import migrations, models
 
 import django_pgbus.queues.models
+from django_pgbus.migrations._base import OnlineMigration
 
 # Ids and positions come from sequences of their own; a cache would hand out old positions late.
 SEQUENCES = migrations.RunSQL(
@@ -24,7 +25,7 @@ STORAGE = migrations.RunSQL(
 )
 
 
-class Migration(migrations.Migration):
+class Migration(OnlineMigration):
     initial = True
 
     dependencies = []

@@ -3,9 +3,10 @@
 from django.db import migrations, models
 
 import django_pgbus.queues.models
+from django_pgbus.migrations._base import OnlineMigration
 
 
-class Migration(migrations.Migration):
+class Migration(OnlineMigration):
     dependencies = [
         ("pgbus", "0001_initial"),
     ]

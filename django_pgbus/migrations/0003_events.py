@@ -3,6 +3,7 @@
 from django.db import migrations, models
 
 import django_pgbus.queues.models
+from django_pgbus.migrations._base import OnlineMigration
 
 # Every publish matches its topic against what stands there: one expression that PostgreSQL cannot read, written by hand,
 # would fail them all, and with each the transaction of its caller. So it is read when it is written. The comparison is
@@ -16,7 +17,7 @@ READABLE = migrations.RunSQL(
 )
 
 
-class Migration(migrations.Migration):
+class Migration(OnlineMigration):
     dependencies = [
         ("pgbus", "0002_batches"),
     ]

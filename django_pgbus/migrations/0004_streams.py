@@ -5,6 +5,7 @@ from django.db import migrations, models
 
 import django_pgbus.queues.models
 import django_pgbus.streams.models
+from django_pgbus.migrations._base import OnlineMigration
 
 # Every transaction that appends takes its id before its first position: without that 31 of 32 take the position first, and
 # groups could pass an entry. Each log, and each partition of it, has a trigger that calls this; docs/architecture/streams.md.
@@ -62,7 +63,7 @@ STORAGE = migrations.RunSQL(
 )
 
 
-class Migration(migrations.Migration):
+class Migration(OnlineMigration):
     dependencies = [
         ("pgbus", "0003_events"),
     ]

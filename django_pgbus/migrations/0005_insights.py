@@ -1,8 +1,10 @@
 import django.contrib.postgres.fields
 from django.db import migrations, models
 
+from django_pgbus.migrations._base import OnlineMigration
 
-class Migration(migrations.Migration):
+
+class Migration(OnlineMigration):
     dependencies = [
         ("pgbus", "0004_streams"),
     ]

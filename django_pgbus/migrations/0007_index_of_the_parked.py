@@ -1,7 +1,9 @@
 from django.db import migrations, models
 
+from django_pgbus.migrations._base import OnlineMigration
 
-class Migration(migrations.Migration):
+
+class Migration(OnlineMigration):
     dependencies = [
         ("pgbus", "0006_run_now_permission"),
     ]

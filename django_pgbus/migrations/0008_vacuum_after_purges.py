@@ -1,11 +1,13 @@
 from django.db import migrations
 
+from django_pgbus.migrations._base import OnlineMigration
+
 # Purges take from one end of these tables' indexes while rows come at the other, and a page is used again only after a
 # vacuum. As PostgreSQL comes, that waits until a fifth of the rows are dead.
 PURGED = ("pgbus_archive", "pgbus_processed_events")
 
 
-class Migration(migrations.Migration):
+class Migration(OnlineMigration):
     dependencies = [
         ("pgbus", "0007_index_of_the_parked"),
     ]

@@ -7,6 +7,8 @@ owner, and require the table privilege that the operation corresponds to.
 
 from django.db import migrations
 
+from django_pgbus.migrations._base import OnlineMigration
+
 # Inside SECURITY DEFINER current_user is the owner, but the setting `role` still names the caller's SET ROLE.
 DECLARE = """
     DECLARE
@@ -139,7 +141,7 @@ def function(signature: str, body: str) -> migrations.RunSQL:
     )
 
 
-class Migration(migrations.Migration):
+class Migration(OnlineMigration):
     dependencies = [
         ("pgbus", "0010_backlogs_of_keys"),
     ]

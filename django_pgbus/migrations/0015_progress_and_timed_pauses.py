@@ -2,8 +2,10 @@
 
 from django.db import migrations, models
 
+from django_pgbus.migrations._base import OnlineMigration
 
-class Migration(migrations.Migration):
+
+class Migration(OnlineMigration):
     dependencies = [("pgbus", "0014_interrupt_requested")]
 
     operations = [

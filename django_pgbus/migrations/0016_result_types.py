@@ -3,9 +3,10 @@
 from django.db import migrations
 
 import django_pgbus.queues.models
+from django_pgbus.migrations._base import OnlineMigration
 
 
-class Migration(migrations.Migration):
+class Migration(OnlineMigration):
     dependencies = [
         ("pgbus", "0015_progress_and_timed_pauses"),
     ]

@@ -1,7 +1,9 @@
 from django.db import migrations, models
 
+from django_pgbus.migrations._base import OnlineMigration
 
-class Migration(migrations.Migration):
+
+class Migration(OnlineMigration):
     # The index is built concurrently, so that jobs can be enqueued meanwhile. Each step can be repeated after a failure.
     atomic = False
 

@@ -2,8 +2,10 @@
 
 from django.db import migrations, models
 
+from django_pgbus.migrations._base import OnlineMigration
 
-class Migration(migrations.Migration):
+
+class Migration(OnlineMigration):
     # The index is built concurrently, so that jobs can be parked meanwhile. Each step can be repeated after a failure.
     atomic = False
 

@@ -4,8 +4,10 @@ from django.db import migrations, models
 from django.db.models.functions import Collate, Length
 from django.db.models.lookups import GreaterThan
 
+from django_pgbus.migrations._base import OnlineMigration
 
-class Migration(migrations.Migration):
+
+class Migration(OnlineMigration):
     # The index is built concurrently, so that jobs can be parked meanwhile. Each step can be repeated after a failure.
     atomic = False
 

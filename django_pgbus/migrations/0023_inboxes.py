@@ -2,10 +2,11 @@
 
 from django.db import migrations, models
 
+from django_pgbus.migrations._base import OnlineMigration
 from django_pgbus.queues.models import ClockTimestamp
 
 
-class Migration(migrations.Migration):
+class Migration(OnlineMigration):
     dependencies = [("pgbus", "0022_group_backoff")]
 
     operations = [

@@ -1,0 +1,190 @@
+"""
+Change the schema without making the application queue behind the change.
+
+A statement that waits for a table lock blocks every later statement on that table. A change therefore waits only briefly,
+releases all its locks, reports the sessions that are in its way, and tries again.
+
+The SQL here runs on the connection that is being migrated, which need not be the pgbus alias.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from typing import Any, Final, TypeVar
+
+from django.core.management import CommandError
+from django.db import OperationalError, transaction
+
+from django_pgbus.postgres.pooler import BACKEND_PID
+from django_pgbus.postgres.retrying import is_conflict
+
+T = TypeVar("T")
+
+# The time that one transaction may wait for all its locks together. It is below PostgreSQL's default `deadlock_timeout`,
+# so that in a deadlock the migration gives way before the application's transaction is cancelled.
+LOCK_MILLISECONDS: Final = 500
+# The first timeout for locks that block no reader or writer. It is above `deadlock_timeout`, after which PostgreSQL cancels
+# an autovacuum that is in the way.
+WEAK_LOCK_MILLISECONDS: Final = 2000
+PAUSE_SECONDS: Final = 2.0
+REPORT_SECONDS: Final = 15.0
+MAX_WAIT_SECONDS: Final = 600.0
+
+# The timeouts of the role or database are meant for the application. `transaction_timeout` exists from PostgreSQL 17.
+TIMEOUTS: Final = """
+    SELECT name, setting FROM pg_settings WHERE name IN ('lock_timeout', 'statement_timeout', 'transaction_timeout')
+"""
+SET_TIMEOUT: Final = "SELECT set_config(%s::text, %s::text, %s::boolean)"
+# List the oldest transactions that have locked one of the named tables, or the table of a named index. A concurrent index
+# build also waits for every older snapshot in the database. A prepared transaction has no pid.
+BLOCKERS: Final = """
+    WITH wanted AS (
+        SELECT DISTINCT coalesce(pg_index.indrelid, pg_class.oid) AS relation
+        FROM pg_class
+        LEFT JOIN pg_index ON pg_index.indexrelid = pg_class.oid
+        WHERE pg_class.relname = ANY (%(names)s::text[]) AND pg_table_is_visible(pg_class.oid)
+    ), held AS (
+        SELECT relation, pid, mode = 'ShareUpdateExclusiveLock' AS is_maintenance
+        FROM pg_locks
+        JOIN wanted USING (relation)
+        WHERE granted AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+        UNION ALL
+        SELECT relation, pid, false
+        FROM pg_stat_activity, wanted
+        WHERE %(snapshots)s::boolean AND datname = current_database() AND backend_xmin IS NOT NULL
+    )
+    SELECT relation::regclass::text, bool_or(is_maintenance),
+           coalesce('pid ' || pid, 'a prepared transaction') || coalesce(' (' || nullif(concat_ws(
+               ', ', usename, nullif(application_name, ''), state,
+               'open for ' || round(extract(epoch FROM clock_timestamp() - xact_start)) || ' s'
+           ), '') || ')', '')
+    FROM held
+    LEFT JOIN pg_stat_activity USING (pid)
+    WHERE pid IS DISTINCT FROM pg_backend_pid()
+    GROUP BY relation, pid, usename, application_name, state, xact_start
+    ORDER BY xact_start NULLS FIRST, pid
+    LIMIT 5
+"""
+
+
+def run_with_retries(
+    connection: Any,
+    title: str,
+    change: Callable[[], T],
+    *,
+    concurrently: bool = False,
+    pause: Callable[[float], None] = time.sleep,
+) -> T:
+    """
+    Call `change` in a transaction until it gets its locks, and return its result. Raise CommandError after ten minutes.
+
+    title: the subject of the messages, such as "Migration pgbus.0014_interrupt_requested".
+    concurrently: `change` builds or drops indexes concurrently. It runs outside a transaction and must be repeatable.
+    """
+    started = time.monotonic()
+    report_at, patience = started, WEAK_LOCK_MILLISECONDS
+    maintained: set[str] = set()
+    while True:
+        names: list[str] = []
+        try:
+            with ExitStack() as stack:
+                if concurrently:
+                    stack.enter_context(_session_timeouts(connection, patience))
+                else:
+                    stack.enter_context(_short_transaction(connection, maintained))
+                stack.enter_context(_tracking_names(connection, names))
+                return change()
+        except OperationalError as error:
+            if not is_conflict(error):
+                raise
+            names += maintained if not names else ()
+            blockers = _query(connection, BLOCKERS, {"names": names, "snapshots": concurrently})
+            maintained = {table for table, is_maintenance, _ in blockers if is_maintenance}
+            obstacle = _describe(names, blockers)
+            now = time.monotonic()
+            left = started + MAX_WAIT_SECONDS - now
+            if left <= 0:
+                raise CommandError(
+                    f"{title} gave up after waiting {now - started:.0f} seconds for {obstacle}. End those transactions, "
+                    "or stop the processes that keep the table busy, and run migrate again."
+                ) from error
+        if now >= report_at:
+            report_at = now + REPORT_SECONDS
+            sys.stderr.write(f"\n{title} is waiting for {obstacle}. Retrying for up to {left:.0f} seconds.\n")
+        # Each try builds the index from the start, so keep the tries few.
+        patience = max(1, min(patience * 2, int(left * 1000)))
+        pause(PAUSE_SECONDS)
+
+
+def _describe(names: list[str], blockers: list[Any]) -> str:
+    if not blockers:
+        return f"a lock on {', '.join(names) or 'a table'}, held by transactions that have since ended"
+    tables = ", ".join(sorted({table for table, _, _ in blockers}))
+    return f"a lock on {tables}, blocked by {', '.join(dict.fromkeys(session for _, _, session in blockers))}"
+
+
+@contextmanager
+def _short_transaction(connection: Any, maintained: set[str]) -> Iterator[None]:
+    """Run the block in a transaction whose statements share one lock timeout. First stop any autovacuum of `maintained`."""
+
+    def limit(execute: Any, sql: str, *arguments: Any) -> Any:
+        if sql != SET_TIMEOUT and "SAVEPOINT" not in sql:
+            # The floor lets the last statements of a long migration wait for a lock that is about to be released.
+            left = max(int((deadline - time.monotonic()) * 1000), LOCK_MILLISECONDS // 10)
+            _set(connection, {"lock_timeout": str(left)}, local=True)
+        return execute(sql, *arguments)
+
+    with transaction.atomic(using=connection.alias):
+        before = dict(_query(connection, TIMEOUTS))
+        _set(connection, dict.fromkeys(before, "0") | {"lock_timeout": str(WEAK_LOCK_MILLISECONDS)}, local=True)
+        for table in sorted(maintained):
+            _query(connection, f"LOCK TABLE {table} IN SHARE UPDATE EXCLUSIVE MODE")
+        deadline = time.monotonic() + LOCK_MILLISECONDS / 1000
+        with connection.execute_wrapper(limit):
+            yield
+        _set(connection, before, local=True)  # This transaction may be a savepoint in the caller's.
+
+
+@contextmanager
+def _session_timeouts(connection: Any, lock_milliseconds: int) -> Iterator[None]:
+    """Replace the session's timeouts inside the block, unless a pooler shares the session with other clients."""
+    if _query(connection, BACKEND_PID.sql)[0][0] != connection.connection.info.backend_pid:
+        yield
+        return
+    before = dict(_query(connection, TIMEOUTS))
+    _set(connection, dict.fromkeys(before, "0") | {"lock_timeout": str(lock_milliseconds)}, local=False)
+    try:
+        yield
+    finally:
+        if connection.is_usable():
+            _set(connection, before, local=False)
+
+
+@contextmanager
+def _tracking_names(connection: Any, names: list[str]) -> Iterator[None]:
+    """Store the pgbus tables and indexes of a failing statement in `names`, since a lock timeout does not name its table."""
+
+    def track(execute: Any, sql: str, *arguments: Any) -> Any:
+        try:
+            return execute(sql, *arguments)
+        except OperationalError:
+            names[:] = dict.fromkeys(re.findall(r"\bpgbus_\w+", sql))
+            raise
+
+    with connection.execute_wrapper(track):
+        yield
+
+
+def _set(connection: Any, settings: dict[str, str], *, local: bool) -> None:
+    for name, value in settings.items():
+        _query(connection, SET_TIMEOUT, [name, value, local])
+
+
+def _query(connection: Any, sql: str, params: Any = None) -> list[Any]:
+    with connection.cursor() as cursor:
+        cursor.execute(sql, params)
+        return list(cursor.fetchall()) if cursor.description else []
