@@ -10,7 +10,7 @@ from asgiref.sync import sync_to_async
 from django_pgbus.tasks import lifecycle, results
 from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.tasks.compat import AnyTaskResult, TaskResult
-from django_pgbus.tasks.execution import scope
+from django_pgbus.tasks.execution import threads
 
 # Called with the id of each running job that this process cancels. The test helpers use it, because they have no worker
 # that could read the request from the database.
@@ -51,10 +51,12 @@ def is_cancelled() -> bool:
     """
     Return whether the running job was cancelled, without querying the database. Outside a job, return False.
 
-    Once this has returned True, the job ends as cancelled even if its function returns normally.
+    Once this has returned True, the job ends as cancelled even if its function returns normally. In a thread that
+    the task started, it also returns True once the attempt is interrupted for another reason, such as its timeout.
     """
-    job = scope.running_job()
-    if job is None or not job.discard:
+    if (job := threads.calling_job()) is None:
         return False
+    if not job.discard:
+        return threads.is_abandoned(job)
     job.cancel_seen = True
     return True

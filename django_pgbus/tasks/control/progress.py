@@ -20,7 +20,7 @@ from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.tasks.compat import AnyTaskResult, TaskResult
-from django_pgbus.tasks.execution import scope
+from django_pgbus.tasks.execution import threads
 from django_pgbus.tasks.execution.runnable import Call, known
 from django_pgbus.tasks.masking import MASK
 
@@ -45,7 +45,7 @@ def report_progress(done: int, total: int, message: str = "") -> None:
         total = _checked_count("total", total)
     if type(message) is not str:
         message = _checked_message(message)
-    if (job := scope.running_job()) is not None:
+    if (job := threads.calling_job()) is not None:
         job.progress = ProgressReport(done, total, message)
 
 

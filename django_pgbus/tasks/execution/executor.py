@@ -30,7 +30,7 @@ from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_s
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import constraints, tracing
 from django_pgbus.tasks.batching import batch
-from django_pgbus.tasks.execution import backoff, expiry, scope, sentry, sync_calls, wrapping
+from django_pgbus.tasks.execution import backoff, expiry, scope, sentry, sync_calls, threads, wrapping
 from django_pgbus.tasks.execution.awaiting import (
     await_uncancelled,
     await_while_leased,
@@ -94,6 +94,7 @@ class Executor:
         self._worker = worker
         self._watch = watch
         self._on_armed = armed  # called when a run with a timeout begins
+        threads.install()
 
     # --- running ---------------------------------------------------------------------------------------
 

@@ -25,7 +25,7 @@ from django.db.backends.signals import connection_created
 
 from django_pgbus.postgres import cancelling
 from django_pgbus.postgres.session_state import SessionState, driver_options, mark_changed, settings_of, state_of
-from django_pgbus.tasks.execution import programs
+from django_pgbus.tasks.execution import programs, threads
 from django_pgbus.tasks.execution.scope import Scope, current, for_process, of_process, outside_job, thread_state
 from django_pgbus.worker.isolation import helper_threads, kept_sessions
 
@@ -39,6 +39,7 @@ def install() -> None:
         if _installed.is_set():
             return
         _installed.set()
+        threads.install()
         _wrap(subprocess.Popen, "__init__", _start_program)
         _wrap(BaseProcess, "start", _start_process)
         _wrap(ProcessPoolExecutor, "__init__", _create_process_pool)
@@ -93,19 +94,9 @@ def _start_process(scope: Scope, original: Any, process: Any, /) -> None:
     scope.add_program(process.pid)
 
 
-def _is_importing() -> bool:
-    """Return whether the caller runs as part of an import. A job may be the first to import a module that all jobs use."""
-    frame = inspect.currentframe()
-    while frame is not None:
-        if frame.f_code.co_name == "<module>" and frame.f_globals.get("__name__") not in {"__main__", "__mp_main__"}:
-            return True
-        frame = frame.f_back
-    return False
-
-
 def _create_process_pool(scope: Scope, original: Any, executor: Any, /, *args: Any, **kwargs: Any) -> None:
     original(executor, *args, **kwargs)
-    executor.pgbus_scope = None if _is_importing() else scope
+    executor.pgbus_scope = None if threads.is_importing() else scope
 
 
 def _submit_to_process_pool(scope: Scope, original: Any, executor: Any, /, *args: Any, **kwargs: Any) -> Any:
@@ -117,7 +108,7 @@ def _create_thread(scope: Scope, original: Any, thread: Any, /, *args: Any, **kw
     original(thread, *args, **kwargs)
     # A thread belongs to the job unless it is created with `daemon=True` or during an import. `thread.daemon` cannot be
     # used for this, because it is inherited from the worker's thread.
-    thread.pgbus_of_job = not kwargs.get("daemon") and not _is_importing()
+    thread.pgbus_of_job = not kwargs.get("daemon") and not threads.is_importing()
 
 
 def _watch_daemon_flag() -> None:
@@ -126,7 +117,7 @@ def _watch_daemon_flag() -> None:
     def set_flag(thread: Any, daemon: object) -> None:
         flag.fset(thread, daemon)
         if hasattr(thread, "pgbus_of_job"):
-            thread.pgbus_of_job = not daemon and not _is_importing()
+            thread.pgbus_of_job = not daemon and not threads.is_importing()
 
     setattr(threading.Thread, "daemon", flag.setter(set_flag))  # noqa: B010 - The type stubs declare a bool.
 
@@ -137,13 +128,8 @@ def _start_thread(scope: Scope, original: Any, thread: Any, /, *args: Any, **kwa
     # this job.
     if not getattr(thread, "pgbus_of_job", False):
         scope = of_process()
-    run, was_replaced = thread.run, "run" in vars(thread)
 
-    def run_in_scope() -> None:
-        if was_replaced:
-            thread.run = run
-        else:
-            vars(thread).pop("run", None)
+    def run_in_scope(run: Callable[[], None]) -> None:
         thread_state.scope = scope
         scope.threads[thread] = time.monotonic()
         try:
@@ -151,7 +137,7 @@ def _start_thread(scope: Scope, original: Any, thread: Any, /, *args: Any, **kwa
         finally:
             scope.threads.pop(thread, None)
 
-    thread.run = run_in_scope
+    threads.run_through(thread, run_in_scope)
     return original(thread, *args, **kwargs)
 
 
@@ -177,7 +163,7 @@ def _submit(scope: Scope, original: Any, executor: Any, function: Any, /, *args:
         )
     # Hide the current job while submitting the call. An executor thread that starts now will also serve other jobs, so it
     # must not be recorded as this job's thread.
-    return outside_job(partial(original, executor, call))
+    return outside_job(partial(original, executor, threads.bound(call)))
 
 
 # --- statements -----------------------------------------------------------------------------------------

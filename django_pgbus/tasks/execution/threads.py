@@ -1,0 +1,203 @@
+"""
+Tell each thread which job it works for, so that `is_cancelled()` and `report_progress()` work in it.
+
+A thread works for the job that started it. A pool's threads work for no job, except during a call or callback that a
+job has submitted. Python passes no context to either, so its functions are wrapped in processes that run jobs.
+
+The job's `Scope` is a different matter: it leaves out daemon threads, and closes when the job ends.
+"""
+
+from __future__ import annotations
+
+import inspect
+import queue
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Future, ProcessPoolExecutor, ThreadPoolExecutor
+from contextvars import ContextVar
+from functools import partial, wraps
+from multiprocessing.pool import ApplyResult, Pool, ThreadPool
+from typing import Any, Final, NamedTuple
+
+from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks.execution import scope
+from django_pgbus.tasks.execution.current import current_job
+
+
+class _Origin(NamedTuple):
+    """The job that handed work to a thread."""
+
+    job: Delivery
+    started: scope.Scope | None  # None if the job had already been interrupted, so that the work is its cleanup
+    since: float
+
+
+class _ThisThread(threading.local):
+    origin: _Origin | None = None
+    in_pool_code = False  # threads that start now belong to a pool
+
+
+_this_thread: Final = _ThisThread()
+# A context variable, because one thread can run an event loop for several jobs.
+_inherited_job: Final[ContextVar[Delivery | None]] = ContextVar("pgbus_inherited_job", default=None)
+_installed: Final = threading.Lock()
+
+
+def calling_job() -> Delivery | None:
+    """Return the job that the caller works for, even if that job has ended, or None."""
+    return current_job.get() or _inherited_job.get() or scope.running_job()
+
+
+def is_abandoned(job: Delivery) -> bool:
+    """Return whether `job` was interrupted, for example by its timeout, after it handed work to this thread."""
+    origin = _this_thread.origin
+    return origin is not None and origin.job is job and origin.started is not None and origin.started.stopped
+
+
+def is_importing() -> bool:
+    """Return whether the caller runs as part of an import. A job may be the first to import a module that all jobs use."""
+    frame = inspect.currentframe()
+    while frame is not None:
+        if frame.f_code.co_name == "<module>" and frame.f_globals.get("__name__") not in {"__main__", "__mp_main__"}:
+            return True
+        frame = frame.f_back
+    return False
+
+
+def run_through(thread: Any, around: Callable[[Callable[[], None]], object]) -> None:
+    """Make a thread that has not started call `around` with its `run` method."""
+    run, was_replaced = thread.run, "run" in vars(thread)
+
+    def replacement() -> None:
+        if was_replaced:
+            thread.run = run
+        else:
+            vars(thread).pop("run", None)
+        around(run)
+
+    thread.run = replacement
+
+
+def bound(call: Callable[[], Any]) -> Callable[[], Any]:
+    """Return a function that runs `call` for the calling job, in any thread."""
+    return partial(_run_for, _origin(), call)
+
+
+def install() -> None:
+    """Install the wrappers, once per process."""
+    if not _installed.acquire(blocking=False):
+        return
+    _wrap(threading.Thread, "start", _start_thread)
+    _wrap(ThreadPoolExecutor, "submit", _submit)
+    _wrap(ProcessPoolExecutor, "submit", _call_pool)
+    _wrap(Future, "add_done_callback", _add_callback)
+    _wrap(Pool, "__init__", _call_pool)
+    _wrap(ApplyResult, "__init__", _create_result)
+    for name in ("apply_async", "map", "map_async", "starmap", "starmap_async"):
+        _wrap(ThreadPool, name, _apply)
+    for name in ("imap", "imap_unordered"):
+        _wrap(Pool, name, _imap)
+    _watch_queues()
+
+
+def _wrap(owner: type, name: str, in_job: Callable[..., Any]) -> None:
+    original = getattr(owner, name)
+
+    @wraps(original)
+    def wrapper(*args: Any, **kwargs: Any) -> Any:
+        origin = _origin()
+        return original(*args, **kwargs) if origin is None else in_job(origin, original, *args, **kwargs)
+
+    setattr(owner, name, wrapper)
+
+
+def _origin() -> _Origin | None:
+    if (job := calling_job()) is None:
+        return None
+    if (origin := _this_thread.origin) is not None and origin.job is job:
+        return origin
+    started = scope.current()
+    return _Origin(job, None if started is None or started.stopped else started, time.monotonic())
+
+
+def _run_for(origin: _Origin | None, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    job = origin and origin.job
+    # The context may be another job's: a callback can run in any thread, and from Python 3.14 threads can inherit one.
+    own = current_job.set(job if current_job.get() is job else None)
+    before, inherited = _this_thread.origin, _inherited_job.set(job)
+    _this_thread.origin = origin
+    try:
+        return function(*args, **kwargs)
+    finally:
+        _this_thread.origin = before
+        _inherited_job.reset(inherited)
+        current_job.reset(own)
+
+
+def _start_thread(origin: _Origin, original: Any, thread: Any, /, *args: Any, **kwargs: Any) -> Any:
+    run_through(thread, partial(_run_for, None if _this_thread.in_pool_code or is_importing() else origin))
+    return original(thread, *args, **kwargs)
+
+
+def _call_pool(origin: _Origin, original: Any, /, *args: Any, **kwargs: Any) -> Any:
+    """Call a method that may start a pool's threads, which can go on to serve other jobs."""
+    before, _this_thread.in_pool_code = _this_thread.in_pool_code, True
+    try:
+        return original(*args, **kwargs)
+    finally:
+        _this_thread.in_pool_code = before
+
+
+def _submit(origin: _Origin, original: Any, executor: Any, function: Any, /, *args: Any, **kwargs: Any) -> Any:
+    if type(executor).__name__ != "InterpreterPoolExecutor":  # That executor pickles the call.
+        function = partial(_run_for, origin, function)
+    return _call_pool(origin, original, executor, function, *args, **kwargs)
+
+
+def _add_callback(origin: _Origin, original: Any, future: Any, fn: Any) -> Any:
+    return original(future, partial(_run_for, origin, fn))
+
+
+def _create_result(origin: _Origin, original: Any, result: Any, pool: Any, callback: Any, error_callback: Any) -> None:
+    original(result, pool, *(each and partial(_run_for, origin, each) for each in (callback, error_callback)))
+
+
+def _apply(origin: _Origin, original: Any, pool: Any, func: Any, *args: Any, **kwargs: Any) -> Any:
+    return original(pool, partial(_run_for, origin, func), *args, **kwargs)
+
+
+def _imap(origin: _Origin, original: Any, pool: Any, func: Any, iterable: Iterable[Any], chunksize: int = 1) -> Any:
+    def items() -> Iterator[Any]:  # One of the pool's threads reads the iterable.
+        iterator, end = iter(iterable), object()
+        while (item := _run_for(origin, next, iterator, end)) is not end:
+            yield item
+
+    return original(pool, partial(_run_for, origin, func) if isinstance(pool, ThreadPool) else func, items(), chunksize)
+
+
+def _watch_queues() -> None:
+    """
+    Detach a thread from its job once it reads from a queue that another job has written to since the thread started.
+
+    Such a thread is a shared background worker, and must not drop other jobs' work because its first job was cancelled.
+    A LifoQueue is left out, because libraries such as urllib3 use it as a pool of connections.
+    """
+    put, get = queue.Queue.put, queue.Queue.get
+
+    @wraps(put)
+    def noting_put(self: Any, *args: Any, **kwargs: Any) -> None:
+        if (job := calling_job()) is not None and not isinstance(self, queue.LifoQueue):
+            with self.mutex:  # Of the last two writers, at least one differs from the reader's job.
+                others = [each for each in vars(self).get("pgbus_writers", ()) if each[0] != job.id]
+                self.pgbus_writers = [*others[-1:], (job.id, time.monotonic())]
+        put(self, *args, **kwargs)
+
+    @wraps(get)
+    def checking_get(self: Any, *args: Any, **kwargs: Any) -> Any:
+        item, origin = get(self, *args, **kwargs), _this_thread.origin
+        if origin and any(id != origin.job.id and at > origin.since for id, at in vars(self).get("pgbus_writers", ())):
+            _inherited_job.set(None)
+        return item
+
+    queue.Queue.put, queue.Queue.get = noting_put, checking_get  # type: ignore[method-assign]
