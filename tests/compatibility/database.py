@@ -1,4 +1,4 @@
-"""Load the dump of version 0.1.0 into a scratch database, and run programs of the project in `project/` against it."""
+"""Load the dump of a release into a scratch database, and run programs of the project in `project/` against it."""
 
 import json
 import os
@@ -13,7 +13,8 @@ from psycopg import sql
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
-DUMP = HERE / "dump_0_1_0.sql"
+RELEASES = {"0.1.0": "ec30a51", "0.2.0": "b34ccae0"}  # version: commit
+LATEST = list(RELEASES)[-1]
 
 TIMESTAMP_COLUMNS = """
     SELECT relname, attname
@@ -30,6 +31,10 @@ ADOPT_CURSORS = """
     FROM pgbus_stream_groups AS groups
     WHERE groups.id = group_id
 """
+
+
+def dump_of(release):
+    return HERE / f"dump_{release.replace('.', '_')}.sql"
 
 
 def configured_server():
@@ -57,11 +62,11 @@ def empty_database(server):
 
 
 @contextmanager
-def released_database(server):
-    """Yield a database as version 0.1.0 left it ten minutes ago: leases have expired, no retention period has."""
+def released_database(server, release):
+    """Yield a database as a release left it ten minutes ago: leases have expired, no retention period has."""
     with empty_database(server) as database:
         with connect(database) as connection:
-            connection.execute(DUMP.read_text(encoding="utf-8"))
+            connection.execute(dump_of(release).read_text(encoding="utf-8"))
             connection.execute("RESET ALL")
             [shift] = connection.execute("SELECT now() - interval '10 minutes' - written_at FROM app_dump").fetchone()
             for table, column in connection.execute(TIMESTAMP_COLUMNS).fetchall():
@@ -73,13 +78,14 @@ def released_database(server):
         yield database
 
 
-def run_program(name, database, *, source=ROOT, lease=30):
+def run_program(name, database, release, *, source=ROOT, lease=30):
     """Run `project/<name>.py` with the django_pgbus package of the checkout `source`, and return its JSON output."""
     environment = {
         **os.environ,
         "DJANGO_SETTINGS_MODULE": "upgrade_app.settings",
         "PYTHONPATH": os.pathsep.join([str(Path(source).resolve()), str(HERE / "project")]),
         "UPGRADE_APP_DATABASE": json.dumps(database),
+        "UPGRADE_APP_RELEASE": release,
         "UPGRADE_APP_LEASE": str(lease),
     }
     command = [sys.executable, str(HERE / "project" / f"{name}.py")]

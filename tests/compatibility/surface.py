@@ -10,7 +10,7 @@ import os
 import re
 import sys
 
-from tests.compatibility.database import HERE, ROOT, configured_server, released_database, run_program
+from tests.compatibility.database import HERE, LATEST, ROOT, configured_server, released_database, run_program
 
 RELEASED = HERE / "released_surface.txt"
 HEADER = """\
@@ -21,8 +21,8 @@ HEADER = """\
 
 
 def current_surface(source=ROOT):
-    with released_database(configured_server()) as database:
-        return {name: set(facts) for name, facts in run_program("describe", database, source=source).items()}
+    with released_database(configured_server(), LATEST) as database:
+        return {name: set(facts) for name, facts in run_program("describe", database, LATEST, source=source).items()}
 
 
 def released_surface():

@@ -16,42 +16,47 @@ def longest_usable_lease(database):
     return min(30, uptime.total_seconds())
 
 
-def test_data_written_by_0_1_0_is_migrated_and_drained():
-    with released_database(configured_server()) as database:
-        outcomes = run_program("drain", database, lease=longest_usable_lease(database))
+JOBS = {
+    "archived": job("SUCCESSFUL", {"total": 12.5}),
+    "dead": job("FAILED", errors=[VALUE_ERROR]),
+    "redriven": job("SUCCESSFUL", errors=[VALUE_ERROR]),
+    "retrying": job("SUCCESSFUL", errors=[VALUE_ERROR]),
+    "snoozed": job("SUCCESSFUL"),
+    "member succeeded": job("SUCCESSFUL"),
+    "member dead": job("FAILED", errors=[VALUE_ERROR]),
+    "member delayed": job("SUCCESSFUL"),
+    "running": job("SUCCESSFUL", errors=[WORKER_LOST]),
+    "slot holder": job("SUCCESSFUL", errors=[WORKER_LOST]),
+    "ready": job("SUCCESSFUL", ["Zoë", 1, None]),
+    "ready with priority": job("SUCCESSFUL"),
+    "delayed": job("SUCCESSFUL"),
+    "not due": job("READY"),
+    "unique": job("SUCCESSFUL"),
+    "parked 1": job("SUCCESSFUL"),
+    "parked 2": job("SUCCESSFUL"),
+}
+CALLS = [
+    *("ready", "ready with priority", "delayed", "retrying", "snoozed", "running", "redriven", "unique"),
+    *("slot holder", "parked 1", "parked 2", "enqueued after the upgrade"),
+    *("member delayed", "callback import {'file': 7} total=3 succeeded=2 failed=1"),
+    *("event orders.interrupted {'order': 2} web", "event orders.ready {'order': 3} web"),
+    *("entry 2", "entry 5", "entry 6", "entry 7", "entry 8"),
+]
 
-    assert outcomes["jobs"] == {
-        "archived": job("SUCCESSFUL", {"total": 12.5}),
-        "dead": job("FAILED", errors=[VALUE_ERROR]),
-        "redriven": job("SUCCESSFUL", errors=[VALUE_ERROR]),
-        "retrying": job("SUCCESSFUL", errors=[VALUE_ERROR]),
-        "snoozed": job("SUCCESSFUL"),
-        "member succeeded": job("SUCCESSFUL"),
-        "member dead": job("FAILED", errors=[VALUE_ERROR]),
-        "member delayed": job("SUCCESSFUL"),
-        "running": job("SUCCESSFUL", errors=[WORKER_LOST]),
-        "slot holder": job("SUCCESSFUL", errors=[WORKER_LOST]),
-        "ready": job("SUCCESSFUL", ["Zoë", 1, None]),
-        "ready with priority": job("SUCCESSFUL"),
-        "delayed": job("SUCCESSFUL"),
-        "not due": job("READY"),
-        "unique": job("SUCCESSFUL"),
-        "parked 1": job("SUCCESSFUL"),
-        "parked 2": job("SUCCESSFUL"),
-    }
+
+def drained(release):
+    with released_database(configured_server(), release) as database:
+        return run_program("drain", database, release, lease=longest_usable_lease(database))
+
+
+def assert_outcomes(outcomes, *, jobs, calls, rows):
+    """Check the work that every dump holds, together with the `jobs` and `calls` that only this one has."""
+    assert outcomes["jobs"] == JOBS | jobs
 
     # Everything unfinished ran exactly once, and nothing that had finished ran again.
-    calls = outcomes["calls"]
-    assert sorted(calls) == sorted(
-        [
-            *("ready", "ready with priority", "delayed", "retrying", "snoozed", "running", "redriven", "unique"),
-            *("slot holder", "parked 1", "parked 2", "enqueued after the upgrade"),
-            *("member delayed", "callback import {'file': 7} total=3 succeeded=2 failed=1"),
-            *("event orders.interrupted {'order': 2} web", "event orders.ready {'order': 3} web"),
-            *("entry 2", "entry 5", "entry 6", "entry 7", "entry 8"),
-        ]
-    )
-    assert calls.index("slot holder") < calls.index("parked 1") < calls.index("parked 2")
+    assert sorted(outcomes["calls"]) == sorted(CALLS + calls)
+    order = outcomes["calls"].index
+    assert order("slot holder") < order("parked 1") < order("parked 2")
     assert outcomes["unique_key_held"] == {"before": True, "after": False}
     assert outcomes["open_batches"] == 0
 
@@ -67,10 +72,59 @@ def test_data_written_by_0_1_0_is_migrated_and_drained():
     assert outcomes["failed_entries"] == [[3, "dead"]]
     assert outcomes["lag"] == 0
 
-    remaining = {
-        **dict.fromkeys(["Message", "BlockedExecution", "Slot", "UniquenessKey", "RangeLease"], 0),
-        "Delayed": 1,
-        "DeadLetter": 2,
-        "Archived": 20,
-    }
+    remaining = dict.fromkeys(["Message", "BlockedExecution", "Slot", "UniquenessKey", "RangeLease"], 0) | rows
     assert {model: outcomes["rows"][model] for model in remaining} == remaining
+
+
+def test_data_written_by_0_1_0_is_migrated_and_drained():
+    outcomes = drained("0.1.0")
+
+    assert_outcomes(outcomes, jobs={}, calls=[], rows={"Delayed": 1, "DeadLetter": 2, "Archived": 20})
+    assert outcomes["exit_code"] == 0
+
+
+def test_data_written_by_0_2_0_is_migrated_and_drained():
+    outcomes = drained("0.2.0")
+
+    assert_outcomes(
+        outcomes,
+        jobs={
+            "sleeping": job("SUCCESSFUL", [True, "no funds"]),
+            "receiving": job("SUCCESSFUL", {"cents": 1999}),
+            "sent early": job("SUCCESSFUL", "stored message"),
+            "gathering": job("SUCCESSFUL", [1, None]),
+            "chain": job("SUCCESSFUL", 2),  # the first link
+            "rate 1": job("SUCCESSFUL"),
+            "rate 2": job("SUCCESSFUL"),
+            "rate 3": job("READY"),  # The stored limit allows one start in five minutes.
+            "debounced": job("SUCCESSFUL", 2),
+            "debounced again": job("READY"),  # A call after the upgrade postponed it.
+            "secret": job("SUCCESSFUL"),
+            "one attempt": job("FAILED", errors=[VALUE_ERROR]),
+            "expired": job("FAILED", errors=["django_pgbus.exceptions.JobExpired"]),
+            "typed": job("SUCCESSFUL", True),
+            "in context": job("SUCCESSFUL", ["de", "Asia/Tokyo", "acme"]),
+            "member retrying": job("SUCCESSFUL", errors=[VALUE_ERROR]),
+            "placeholder": job("FAILED", errors=["django_pgbus.exceptions.BatchError"]),
+            "refused": job("SUCCESSFUL", "accepted", errors=["django_pgbus.exceptions.MessageRefused"]),
+        },
+        calls=[
+            *("after sleep", "before sent early", "child snoozed", "second link", "last link"),
+            *("rate 2", "debounced 2", "secret", "one attempt", "typed", "in context", "scheduled"),
+            *("member retrying", "on_success export {'file': 8}", "on_failure hooks {'file': 9}"),
+            *("message ready", "message refused"),
+        ],
+        rows={"Delayed": 2, "BlockedExecution": 1, "DeadLetter": 4, "Archived": 45, "WorkflowWait": 0},
+    )
+    assert outcomes["exit_code"] == 1  # Two jobs are meant to fail.
+    assert outcomes["scenarios"] == {
+        "chain": ["SUCCESSFUL", "20 kg"],
+        "debounce_merged": True,
+        "secret_key_held": True,
+        "typed_result": True,
+        "schedules": ["app_0_2_0.tasks.leap_day", "due", "paused"],
+        "refusal": "MessageRefused",
+        "relay_handler": "django_pgbus.brokers.remote.relay()",
+        "unsent_before": [["remote"]],
+        "unsent_after": [],
+    }

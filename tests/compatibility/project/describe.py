@@ -17,7 +17,7 @@ import python_api
 from django.apps import apps
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
-from django.core.management import BaseCommand, call_command, get_commands, load_command_class
+from django.core.management import BaseCommand, CommandError, call_command, get_commands, load_command_class
 from django.db import connection
 from django.dispatch import Signal
 from django.test import RequestFactory, override_settings
@@ -101,6 +101,35 @@ def commands():
 
     for name in (name for name, app in get_commands().items() if app == "django_pgbus"):
         yield from arguments(name, load_command_class("django_pgbus", name).create_parser("", name))
+
+
+def command_output():
+    """Yield the keys that `pgbus --json` prints, by their path. Run this last, because it changes jobs and queues."""
+
+    def keys(path, value):
+        if isinstance(value, list):
+            for item in value:
+                yield from keys(path, item)
+        elif isinstance(value, dict):
+            yield path, value
+            for key in value.keys() - {"arguments", "result", "value"}:  # These hold the user's data.
+                yield from keys(f"{path}.{key}", value[key])
+
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT jobs FROM app_dump")
+        [jobs] = cursor.fetchone()
+    for subcommand, *arguments in (
+        *([name] for name in ("status", "jobs", "errors", "locks", "workers", "schedules")),
+        *(["show", jobs[name]] for name in ("dead", "receiving", "gathering")),
+        *([name, jobs["archived"]] for name in ("retry", "cancel")),
+        *([name, "mail"] for name in ("pause", "resume")),
+        ["purge", "mail", "--yes"],
+        ["enqueue", "app_0_2_0.tasks.leap_day"],
+    ):
+        output = io.StringIO()
+        with contextlib.suppress(CommandError):  # `retry` and `cancel` list the finished job as a problem, and fail.
+            call_command("pgbus", subcommand, *arguments, "--json", stdout=output, stderr=io.StringIO())
+        yield from keys(f"json pgbus {subcommand}", json.loads(output.getvalue() or "null"))
 
 
 def signals_and_log_fields():
@@ -245,7 +274,7 @@ def main():
     for describe in (
         *(python_api.describe, task_attributes, stored_exception_paths, stored_middleware_names),
         *(setting_keys, nested_setting_keys, commands, signals_and_log_fields),
-        *(models, schema, urls, health, metrics, mcp_tools, doctor, entry_points),
+        *(models, schema, urls, health, metrics, mcp_tools, doctor, entry_points, command_output),
     ):
         for name, facts in describe():
             surface.setdefault(name, set()).update(facts)

@@ -15,6 +15,7 @@ def query(statement):
 
 def main():
     from upgrade_app import tasks
+    from upgrade_app.later import scenarios
     from upgrade_app.streams import ledger
 
     from django_pgbus import JobNotUnique, models
@@ -44,10 +45,21 @@ def main():
     redrive([int(jobs["redriven"])])
     tasks.echo.enqueue("enqueued after the upgrade")
     ledger.append({"number": 8})
+    seen = {}
+    for scenario in scenarios():
+        seen |= scenario.after_upgrade(jobs)
 
-    call_command("runworker", "--burst")
+    exit_code = 0
+    try:
+        call_command("runworker", "--burst")
+    except SystemExit as error:
+        exit_code = error.code
 
+    for scenario in scenarios():
+        seen |= scenario.after_drain(jobs)
     outcomes = {
+        "exit_code": exit_code,
+        "scenarios": seen,
         "jobs": {name: outcome(job_id) for name, job_id in jobs.items()},
         "calls": [name for (name,) in query("SELECT name FROM app_calls WHERE NOT before_upgrade ORDER BY id")],
         "unique_key_held": {"before": held_before, "after": unique_key_is_held()},

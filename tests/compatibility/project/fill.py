@@ -42,6 +42,7 @@ def kill_worker_during(calls):
 
 def main():
     from upgrade_app import tasks
+    from upgrade_app.later import scenarios
     from upgrade_app.streams import ledger
 
     from django_pgbus import Batch, publish
@@ -68,6 +69,8 @@ def main():
         enqueue(tasks.echo.using(run_after=timezone.now() + timedelta(minutes=5)), "member delayed")
     publish_order("orders.handled", 1)
     ledger.append_many([{"number": number} for number in (1, 2, 3, 4)])
+    for scenario in scenarios():
+        scenario.before_workers(enqueue, jobs)
     subprocess.run([*WORKER, "--burst"], stdout=sys.stderr, timeout=45, check=False)  # Failed jobs make it exit with 1.
 
     enqueue(tasks.interrupted, "running")
@@ -86,6 +89,8 @@ def main():
     publish_order("orders.handled", 1)  # A duplicate: the completed claim must suppress it.
     publish_order("orders.ready", 3)
     ledger.append_many([{"number": number} for number in (6, 7)])
+    for scenario in scenarios():
+        scenario.after_workers(enqueue, jobs)
 
     query("CREATE TABLE app_dump (written_at timestamptz NOT NULL, jobs json NOT NULL)")
     with connection.cursor() as cursor:

@@ -9,3 +9,19 @@ SECRET_KEY = "only for tests"
 USE_TZ = True
 TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}
 PGBUS = {"POLL_INTERVAL": 0.05, "VISIBILITY_TIMEOUT": float(os.environ["UPGRADE_APP_LEASE"])}
+
+# The release that wrote the database. An older release cannot load the app and settings of a later one.
+if os.environ["UPGRADE_APP_RELEASE"] != "0.1.0":
+    INSTALLED_APPS += ["app_0_2_0"]
+    allowed = ["echo"] if "UPGRADE_APP_BEFORE" in os.environ else ["echo", "tried_once"]
+    PGBUS |= {
+        "MIDDLEWARE": [
+            "django_pgbus.middleware.LanguageMiddleware",
+            "django_pgbus.middleware.TimeZoneMiddleware",
+            "app_0_2_0.middleware.TenantMiddleware",
+        ],
+        "ORIGIN": "shop",
+        "BROKERS": {"default": {"TRANSPORT": "django_pgbus.brokers.transports.memory.MemoryTransport"}},
+        "REMOTES": {"other": {"DATABASES": ["east"]}},
+        "INBOXES": {"default": {"TASKS": [f"upgrade_app.tasks.{name}" for name in allowed]}},
+    }
