@@ -15,7 +15,7 @@ from functools import lru_cache
 from operator import attrgetter
 from typing import Any, Final
 
-from django_pgbus.postgres.cancelling import is_running
+from django_pgbus.postgres.cancelling import is_direct, is_running
 
 # The result of analysing a statement is cached only if its SQL is at most this long.
 MAX_CACHED_CHARACTERS: Final = 8192
@@ -113,11 +113,16 @@ def mark_changed(session: Any) -> None:
 
 
 def discard(session: Any) -> None:
-    """Reset the session to release its locks now. Closing the connection would release them only after a delay."""
+    """
+    Reset the session to release its locks now. Closing the connection would release them only after a delay.
+
+    Behind a pooler the reset would reach a server session that other clients use, so only roll back there.
+    """
     with contextlib.suppress(Exception):
         if not is_running(session):
             session.rollback()
-            session.pgconn.exec_(b"DISCARD ALL")
+            if is_direct(session):
+                session.pgconn.exec_(b"DISCARD ALL")
 
 
 def changes_session(sql: str) -> bool:

@@ -129,16 +129,13 @@ class Scope:
             self._stoppers.append(stopper)
 
     def _cancel(self, statements: dict[Any, object]) -> None:
-        deadline, again = time.monotonic() + cancelling.MAX_CANCEL_SECONDS, 0.0
-        while statements and (now := time.monotonic()) < deadline:
-            for session, token in list(statements.items()):
+        pending = {session: cancelling.Cancellation(session) for session in statements}
+        while pending:
+            for session, cancellation in list(pending.items()):
                 with self.cancelling:
-                    if self.statements.get(session) is not token or not cancelling.is_running(session):
-                        del statements[session]
-                    elif now >= again:
-                        cancelling.cancel(session)
-            if now >= again:
-                again = time.monotonic() + cancelling.CANCEL_RETRY_SECONDS
+                    is_running = self.statements.get(session) is statements[session] and cancelling.is_running(session)
+                    if not (is_running and cancellation.advance()):
+                        del pending[session]
             time.sleep(POLL_SECONDS)
 
 
