@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final, TypeVar
 
+from django.db.backends.postgresql.base import ServerBindingCursor
+
 T = TypeVar("T")
 
 # The most cursors cached per session. A limit is needed because each stream has its own table, and so its own SQL.
@@ -29,7 +31,7 @@ class CursorCache:
 
     def run(self, text: str, params: dict[str, Any] | None, read: Callable[[Any], T]) -> T:
         """Execute the statement and return `read(cursor)`. If the statement fails, its cursor is not cached."""
-        cursor = self._cursors.pop(text, None) or self._connection.cursor()
+        cursor = self._cursors.pop(text, None) or self._new_cursor()
         cursor.execute(text, params)
         answer = read(cursor)
         if cursor.rowcount <= MAX_CACHED_ROWS and len(self._cursors) < MAX_CURSORS:
@@ -37,3 +39,15 @@ class CursorCache:
         else:
             cursor.close()
         return answer
+
+    def _new_cursor(self) -> Any:
+        """
+        Return a cursor that binds parameters on the server, as prepared statements require.
+
+        The project's receivers use this connection too, so other cursors keep the binding that the project has chosen.
+        """
+        usual, self.session.cursor_factory = self.session.cursor_factory, ServerBindingCursor
+        try:
+            return self._connection.cursor()
+        finally:
+            self.session.cursor_factory = usual

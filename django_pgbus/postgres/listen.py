@@ -18,9 +18,8 @@ from typing import Any, Final
 import psycopg
 from django.db import connections
 
-from django_pgbus.conf import database, get_settings
-from django_pgbus.postgres.own_connection import BASE_SETTINGS, TCP_OPTIONS
-from django_pgbus.postgres.stall_detection import StallDetector
+from django_pgbus.conf import database
+from django_pgbus.postgres.own_connection import BASE_SETTINGS, close, own_connection
 
 CHANNEL: Final = "pgbus"
 SELF_TEST_SECONDS: Final = 2.0
@@ -77,13 +76,18 @@ class Listener:
             self._listen()
 
     def _connect(self) -> psycopg.Connection[Any]:
-        wrapper = connections[get_settings().LISTEN_DATABASE or database()]
-        params = {**wrapper.get_connection_params(), "connect_timeout": 5, "application_name": "pgbus listen"}
-        params |= {**TCP_OPTIONS, "prepare_threshold": None}
-        for ours in ("context", "cursor_factory", "pool", "server_side_binding"):
-            params.pop(ours, None)
-        session = psycopg.connect(**params, autocommit=True)
-        StallDetector(session, params)
+        alias = database()
+        # Start from a new connection, because this thread's may predate a change to `connections.settings`.
+        before, connections[alias] = connections[alias], connections.create_connection(alias)
+        connection = own_connection("listen")
+        try:
+            connection.connect()
+        except BaseException:
+            close(connection)
+            raise
+        finally:
+            connections[alias] = before
+        session: psycopg.Connection[Any] = connection.connection
         return session
 
     def _listen(self) -> None:

@@ -4,6 +4,8 @@ Dedicated database connections for a worker's background threads.
 These connections bypass Django's pool and are never used by task code. Their session settings are applied once per
 connection. Behind a transaction pooler the server session is shared with other clients, so the settings are sent with
 each statement instead, and statements are not prepared.
+
+Each connection is opened by the project's database backend with the current settings, and sends `connection_created`.
 """
 
 from __future__ import annotations
@@ -11,7 +13,6 @@ from __future__ import annotations
 import contextlib
 import re
 from collections import deque
-from copy import deepcopy
 from typing import Any, Final
 
 from django.db import connections
@@ -20,9 +21,10 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres.cursors import CursorCache
 from django_pgbus.postgres.pooler import pooler_wrapper
-from django_pgbus.postgres.stall_detection import STALL_SECONDS, detect_stalls
+from django_pgbus.postgres.stall_detection import STALL_SECONDS, StallDetector
 from django_pgbus.postgres.statement import Statement
 
+CONNECT_TIMEOUT_SECONDS: Final = 5
 # TCP options that detect an unreachable server: after 25 seconds without traffic, or when sent data is not acknowledged
 # for 10 seconds. With the system's defaults, the client would retry for 15 minutes and the server would keep the session
 # for two hours.
@@ -92,36 +94,52 @@ STATEMENT_TIMEOUT = SessionSettings(
 )
 
 
-def own_connection(
-    purpose: str, *, connect_timeout: int = 5, stall_seconds: float = STALL_SECONDS, **options: Any
-) -> BaseDatabaseWrapper:
+def own_connection(purpose: str, *, stall_seconds: float = STALL_SECONDS, **options: Any) -> BaseDatabaseWrapper:
     """
     Create an unopened, dedicated connection and make it this thread's connection for the pgbus alias.
 
     The connection bypasses Django's pool because it has different session settings. It uses LISTEN_DATABASE if that is
     set. If a statement gets no response for `stall_seconds`, `stall_detection.py` checks whether the connection is
-    dead.
+    dead. To reconnect, call this again, because the project may have changed its settings, such as the password.
     """
     alias = database()
-    template = connections[get_settings().LISTEN_DATABASE or alias]
-    settings = deepcopy(template.settings_dict)
-    settings["OPTIONS"] = {
-        **{key: value for key, value in settings["OPTIONS"].items() if key not in {"pool", "isolation_level"}},
-        "server_side_binding": True,
-        "prepare_threshold": None,
-        "connect_timeout": connect_timeout,
-        **TCP_OPTIONS,
-        "application_name": f"pgbus {purpose}",
-        **options,
-    }
-    settings["CONN_MAX_AGE"] = None
-    settings["CONN_HEALTH_CHECKS"] = False
-    settings["ATOMIC_REQUESTS"] = False
-    settings["AUTOCOMMIT"] = True
-    connection = template.__class__(settings, alias)
-    connection.queries_log = deque(maxlen=0)  # Keep no query log, even with DEBUG: it would only use memory.
-    detect_stalls(connection, stall_seconds)
+    source, template = get_settings().LISTEN_DATABASE or alias, connections[alias]
+    if source != alias or hasattr(template, "pgbus_answers"):  # An earlier dedicated connection has outdated settings.
+        template = connections.create_connection(source)
+    options = {"application_name": f"pgbus {purpose}", **options}
+    connection = _copy(template, options)
+    open_session = connection.get_new_connection
+
+    def open_probe(**overrides: Any) -> Any:
+        # Skip Django's set-up. After `assume_role` or a receiver's SET ROLE, the probe could not see the stalled session.
+        probe = _copy(template, options | overrides)
+        return probe.get_new_connection(probe.get_connection_params())
+
+    def open_watched_session(params: dict[str, Any]) -> Any:
+        session = open_session(params)
+        connection.pgbus_answers = StallDetector(session, open_probe, stall_seconds)
+        return session
+
+    connection.get_new_connection, connection.pgbus_answers = open_watched_session, None
     connections[alias] = connection
+    return connection  # type: ignore[no-any-return]
+
+
+def _copy(template: BaseDatabaseWrapper, options: dict[str, Any]) -> Any:
+    """Return an unopened connection with the template's backend and current settings, adapted for a background thread."""
+    settings: dict[str, Any] = {
+        **template.settings_dict,
+        "CONN_MAX_AGE": None,
+        "CONN_HEALTH_CHECKS": False,
+        "ATOMIC_REQUESTS": False,
+        "AUTOCOMMIT": True,
+    }
+    ours = {"prepare_threshold": None, "connect_timeout": CONNECT_TIMEOUT_SECONDS, **TCP_OPTIONS}
+    settings["OPTIONS"] = {**settings["OPTIONS"], **ours, **options}
+    for name in ("pool", "isolation_level"):
+        settings["OPTIONS"].pop(name, None)
+    connection = template.__class__(settings, database())
+    connection.queries_log = deque(maxlen=0)  # Keep no query log, even with DEBUG: it would only use memory.
     return connection
 
 

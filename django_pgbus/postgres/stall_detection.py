@@ -18,7 +18,7 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from enum import Enum, auto
 from typing import Any, Final
 
@@ -69,12 +69,15 @@ class StallDetector:
     """Applies stall detection to every statement of one database session, including COMMIT."""
 
     def __init__(
-        self, session: psycopg.Connection[Any], params: dict[str, Any] | None, stall_seconds: float = STALL_SECONDS
+        self,
+        session: psycopg.Connection[Any],
+        open_probe: Callable[..., psycopg.Connection[Any]] | None,
+        stall_seconds: float = STALL_SECONDS,
     ) -> None:
-        """`params` are the arguments for opening the second connection. Without them, `stall_seconds` is a plain timeout."""
+        """`open_probe(**options)` opens the second connection. Without it, `stall_seconds` is a plain timeout."""
         self.silent_for = 0.0  # seconds that the current statement has waited for a response; other threads read it
         self._pgconn = session.pgconn
-        self._params = params
+        self._open_probe = open_probe
         self._stall_seconds = stall_seconds
         self._pid = session.info.backend_pid
         self._opened_at = time.monotonic()
@@ -136,14 +139,14 @@ class StallDetector:
 
         If it is not and `terminate` is true, end the stalled server session to release its locks.
         """
-        if self._params is None:
+        if self._open_probe is None:
             return _SessionActivity.NOT_WORKING
-        params = dict(self._params)
-        params.update(connect_timeout=CONNECT_TIMEOUT_SECONDS, prepare_threshold=None, autocommit=True)
-        for django_only in ("context", "cursor_factory"):
-            params.pop(django_only, None)
         try:
-            with contextlib.closing(psycopg.connect(**params)) as probe:
+            # Use the session's current name, which a `connection_created` receiver may have changed.
+            name = (self._pgconn.parameter_status(b"application_name") or b"").decode()
+            probe = self._open_probe(connect_timeout=CONNECT_TIMEOUT_SECONDS, application_name=name)
+            with contextlib.closing(probe):
+                probe.autocommit = True
                 StallDetector(probe, None, min(self._stall_seconds, CONNECT_TIMEOUT_SECONDS))
                 session_filter = {
                     "probe_pid": probe.info.backend_pid,
@@ -159,15 +162,3 @@ class StallDetector:
         except psycopg.Error:
             return _SessionActivity.UNKNOWN
         return _SessionActivity.NOT_WORKING
-
-
-def detect_stalls(connection: Any, stall_seconds: float = STALL_SECONDS) -> None:
-    """Add a `StallDetector` to each session that a Django connection opens, and store it as `pgbus_answers`."""
-    open_session = connection.get_new_connection
-
-    def open_watched_session(params: dict[str, Any]) -> Any:
-        session = open_session(params)
-        connection.pgbus_answers = StallDetector(session, params, stall_seconds)
-        return session
-
-    connection.get_new_connection = open_watched_session

@@ -47,8 +47,8 @@ def proxy(monkeypatch):
             found |= {"host": "127.0.0.1", "port": proxy.port, "sslmode": "disable", "gssencmode": "disable"}
         return found
 
-    def init(self, session, params, stall_seconds=None):
-        real_init(self, session, params, 0.3 if params else 30.0)
+    def init(self, session, open_probe, stall_seconds=None):
+        real_init(self, session, open_probe, 0.3 if open_probe else 30.0)
 
     monkeypatch.setattr(type(connections["default"]), "get_connection_params", params)
     monkeypatch.setattr(stall_detection.StallDetector, "__init__", init)

@@ -230,9 +230,10 @@ class DatabaseRepairs:
         sweeps.PromotionSweep().sweep()
 
     def rest(self) -> None:
-        """Close the connection."""
+        """Close the connection. The next one is made from the settings that are current then."""
         if self._connection is not None:
             close(self._connection)
+            self._connection = None
 
     def _connect(self) -> None:
         # Use a dedicated connection, which bypasses Django's pool and has a short connect timeout.
