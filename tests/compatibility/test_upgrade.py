@@ -119,6 +119,7 @@ def test_data_written_by_0_2_0_is_migrated_and_drained():
     assert outcomes["exit_code"] == 1  # Two jobs are meant to fail.
     assert outcomes["scenarios"] == {
         "chain": ["SUCCESSFUL", "20 kg"],
+        "progress": [1, 2, "half"],
         "debounce_merged": True,
         "secret_key_held": True,
         "typed_result": True,

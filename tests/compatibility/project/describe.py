@@ -120,7 +120,7 @@ def command_output():
         [jobs] = cursor.fetchone()
     for subcommand, *arguments in (
         *([name] for name in ("status", "jobs", "errors", "locks", "workers", "schedules")),
-        *(["show", jobs[name]] for name in ("dead", "receiving", "gathering")),
+        *(["show", jobs[name]] for name in ("dead", "receiving", "gathering", "chain")),
         *([name, jobs["archived"]] for name in ("retry", "cancel")),
         *([name, "mail"] for name in ("pause", "resume")),
         ["purge", "mail", "--yes"],

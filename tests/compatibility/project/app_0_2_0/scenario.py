@@ -7,7 +7,7 @@ from django.db import transaction
 from django.utils import timezone, translation
 from upgrade_app.tasks import echo, retried, tried_once
 
-from django_pgbus import Batch, JobNotUnique, models, pause_schedule, remote, schedule, workflows
+from django_pgbus import Batch, JobNotUnique, get_progress, models, pause_schedule, remote, schedule, workflows
 from django_pgbus.tasks.lifecycle import redrive
 from django_pgbus.testing import enqueued_remotely, receive_message
 
@@ -85,7 +85,9 @@ def after_upgrade(jobs):
 def after_drain(jobs):
     chain = workflows.get_chain(jobs["chain"])
     typed = echo.get_result(jobs.pop("typed result"))  # JSON cannot carry its value to the test.
+    progress = get_progress(jobs["chain"])
     return {
+        "progress": [progress.done, progress.total, progress.message],
         "chain": [chain.status, chain.return_value],
         "typed_result": typed.return_value == tasks.TYPED,
         "schedules": sorted(models.Schedule.objects.values_list("name", flat=True)),

@@ -44,7 +44,6 @@ def decline():
 @task
 def receiving(name):
     step(f"before {name}")
-    report_progress(1, 2, message="waiting for the payment")
     return workflows.receive("paid", key=name)
 
 
@@ -56,6 +55,7 @@ def gathering(name):
 @task
 def first_link(number):
     record("first link")
+    report_progress(1, 2, message="half")
     return number + 1
 
 
