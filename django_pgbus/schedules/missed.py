@@ -59,16 +59,19 @@ def _most_recent(timing: Timing, first: datetime, now: datetime, limit: int) -> 
         total = (now - first) // timing.every + 1
         return [first + number * timing.every for number in range(max(0, total - limit), total)], total
 
-    def between(start: datetime) -> list[datetime]:
-        return list(takewhile(lambda slot: slot <= now, timing.slots_after(start)))
+    def after(start: datetime) -> list[datetime]:
+        return list(islice(takewhile(lambda slot: slot <= now, timing.slots_after(start)), MAX_COUNTED_SLOTS + limit))
 
-    slots = [first, *islice(takewhile(lambda slot: slot <= now, timing.slots_after(first)), MAX_COUNTED_SLOTS)]
+    slots = [first, *after(first)]
     if len(slots) <= MAX_COUNTED_SLOTS:
         return slots[-limit:], len(slots)
-    # There are too many run times to list, as after a long outage. Find the latest ones by searching forward through a
-    # growing window that ends at `now`. Searching backward is not an option: the cronsim library then returns wrong
-    # times in the hour that repeats when daylight saving time ends.
-    window = timedelta(hours=1)
-    while len(slots := between(max(first, now - window))) < limit and now - window > first:
-        window *= 2
+    # There are too many run times to list, as after a long outage. Bisect for a start from which there are enough of
+    # them, but not too many.
+    early, late = first, now
+    while len(slots) >= MAX_COUNTED_SLOTS + limit:
+        middle = early + (late - early) / 2
+        if len(found := after(middle)) < limit:
+            late = middle
+        else:
+            early, slots = middle, found
     return slots[-limit:], None

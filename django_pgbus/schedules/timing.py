@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
+from collections import deque
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta, tzinfo
 from functools import lru_cache
-from itertools import count, islice
+from itertools import count, islice, takewhile
 from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
@@ -22,6 +23,7 @@ EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 MIN_INTERVAL: Final = timedelta(seconds=1)
 MAX_INTERVAL: Final = timedelta(days=3660)
 MAX_CRON_CHARS: Final = 500
+MAX_SEARCH: Final = timedelta(days=50 * 366)  # A fifth Monday in February can be 40 years away.
 ALIASES: Final = {
     "@hourly": "0 * * * *",
     "@daily": "0 0 * * *",
@@ -39,6 +41,15 @@ FIELD_VALUES: Final = {
     "month": "1 to 12 or JAN to DEC",
     "day-of-week": "0 to 7 or SUN to SAT",
 }
+# How to write a range that passes the end of its field.
+SPLIT_RANGES: Final = {
+    "minute": "50-59,0-10 instead of 50-10",
+    "hour": "22-23,0-2 instead of 22-2",
+    "day-of-month": "28-31,1-3 instead of 28-3",
+    "month": "NOV-DEC,JAN-FEB instead of NOV-FEB",
+    "day-of-week": "FRI-SUN,MON instead of FRI-MON",
+}
+RANGE_TO_SUNDAY: Final = re.compile(r"\b([1-7]|MON|TUE|WED|THU|FRI|SAT)-(?:SUN|0)\b(?=\S*$)", re.IGNORECASE)
 FIELD_SIZES: Final = {"minute": 60, "hour": 24, "day of month": 31, "month": 12, "day of week": 7}
 
 
@@ -66,20 +77,80 @@ class Timing:
             yield from (EPOCH + number * self.every for number in count((start - EPOCH) // self.every + 1))
             return
         assert self.cron is not None
-        for local in CronSim(self.cron, start.astimezone(self.zone)):
-            # In the hour that repeats when daylight saving time ends, cronsim can return a time in the past. Compare in
-            # UTC, because Python considers both occurrences of a local time equal.
-            if (slot := local.astimezone(UTC)) > start:
+        for slot in _cron_slots(self.cron, start.astimezone(self.zone)):
+            if slot > start:
                 start = slot
                 yield slot
 
     def next_slot(self, after: datetime) -> datetime:
-        """Return the first run time that is later than `after`."""
-        return next(self.slots_after(after))
+        """Return the first run time that is later than `after`. Raises InvalidSchedule if there is none."""
+        if (slot := next(self.slots_after(after), None)) is None:
+            raise InvalidSchedule(
+                f"The cron expression {self.cron!r} matches no time that exists in {self.timezone}. Choose a time that "
+                "the clock does not skip when daylight saving time starts.",
+                field="cron",
+            )
+        return slot
 
     def upcoming(self, after: datetime, limit: int) -> list[datetime]:
         """Return the first `limit` run times that are later than `after`."""
         return list(islice(self.slots_after(after), limit))
+
+    def means_the_same(self, other: Timing) -> bool:
+        """Return whether both timings have the same run times, apart from those in an hour that is skipped or repeated."""
+        if self == other or _same_slots(self, other):
+            return True
+        noons = (Timing(cron="0 12 * * *", every=None, timezone=one.timezone) for one in (self, other))
+        in_utc = (replace(one, timezone="UTC") for one in (self, other))
+        return bool(self.cron and other.cron) and _same_slots(*in_utc) and _same_slots(*noons)
+
+
+def _cron_slots(cron: str, start: datetime) -> Iterator[datetime]:
+    """
+    Yield the run times of a cron expression in ascending order, from `start` or a little earlier. A time may repeat.
+
+    cronsim only sees naive times, because its own handling of clock changes can return wrong times or never return.
+    """
+    zone = start.tzinfo
+    is_fixed_time = not any(field.startswith("*") for field in cron.split()[:2])
+
+    def in_utc(local: datetime) -> tuple[datetime, datetime]:
+        """Return both readings of a local time. They ascend if the clock repeats it, and descend if it skips it."""
+        return local.replace(tzinfo=zone, fold=0).astimezone(UTC), local.replace(tzinfo=zone, fold=1).astimezone(UTC)
+
+    # In the first pass through a repeated hour, local times before `start` are still to come.
+    found = start.replace(tzinfo=None) - (in_utc(start)[1] - start.astimezone(UTC))
+    repeats: deque[datetime] = deque()
+    for match in CronSim(cron, found):
+        local = match
+        first, second = in_utc(local)
+        while is_fixed_time and first > second:
+            local += timedelta(minutes=1)
+            first, second = in_utc(local)
+        if first > second:
+            if local - found > MAX_SEARCH:
+                break
+            continue
+        while repeats and repeats[0] < first:
+            yield repeats.popleft()
+        yield first
+        found = local
+        if second > first and not is_fixed_time:
+            repeats.append(second)
+    yield from repeats
+
+
+def _same_slots(one: Timing, other: Timing) -> bool:
+    """Compare enough consecutive run times to cover a day, and then the first run time of each day for four years."""
+    now = datetime.now(UTC)
+    ones, others = (
+        list(takewhile(lambda slot: slot < now + MAX_SEARCH, islice(timing.slots_after(now), 2 * 24 * 60)))
+        for timing in (one, other)
+    )
+    if ones != others:
+        return False
+    days = (now + timedelta(days=number) for number in range(4 * 366))
+    return all(one.next_slot(day) == other.next_slot(day) for day in days if ones and day > ones[-1])
 
 
 def parse_timing(cron: object = None, every: object = None, timezone: object = None) -> Timing:
@@ -95,7 +166,7 @@ def parse_timing(cron: object = None, every: object = None, timezone: object = N
             f"cron must be a string such as '30 2 * * *', got {type(cron).__name__}. For an interval, use every=.",
             field="cron",
         )
-    return Timing(cron=_cron(cron), every=None, timezone=zone)
+    return _cron_timing(cron, zone)
 
 
 def _zone_name(timezone: object) -> str:
@@ -128,13 +199,18 @@ def _interval(every: object) -> timedelta:
 
 
 @lru_cache(maxsize=1024)
-def _cron(text: str) -> str:
-    """Return the cron expression with single spaces, and with an alias such as @daily expanded."""
+def _cron_timing(text: str, zone: str) -> Timing:
+    """Return the timing of a cron expression, written with single spaces and with an alias such as @daily expanded."""
     expression = " ".join(text.split())
     expression = ALIASES.get(expression.lower(), expression)
+    # cronsim reads SUN as 0, so it would refuse SAT-SUN. Workers of every release can read the stored SAT-7.
+    if len(expression) <= MAX_CRON_CHARS:
+        expression = RANGE_TO_SUNDAY.sub(r"\1-7", expression)
     if problem := _cron_problem(expression):
         raise InvalidSchedule(f"Invalid cron expression {short_repr(text)}: {problem}", field="cron")
-    return expression
+    timing = Timing(cron=expression, every=None, timezone=zone)
+    timing.next_slot(datetime.now(UTC))
+    return timing
 
 
 def _cron_problem(expression: str) -> str | None:
@@ -156,8 +232,9 @@ def _cron_problem(expression: str) -> str | None:
     try:
         next(CronSim(expression, datetime.now(UTC)))
     except CronSimError as error:
-        expected = FIELD_VALUES.get(str(error).removeprefix("Bad "), "valid values")
-        return f"{str(error).lower()}. Expected {expected}. A range must ascend: write 22-23,0-2 instead of 22-2."
+        name = str(error).removeprefix("Bad ")
+        expected, split = FIELD_VALUES.get(name, "valid values"), SPLIT_RANGES.get(name, SPLIT_RANGES["hour"])
+        return f"{str(error).lower()}. Expected {expected}. A range must ascend: write {split}."
     except StopIteration:
         return "no date matches it."
     return None

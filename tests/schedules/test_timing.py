@@ -114,6 +114,44 @@ def test_random_expressions_are_refused_or_have_a_next_slot():
     assert accepted > 50
 
 
+@pytest.mark.parametrize(
+    ("written", "days"),
+    [
+        ("SAT-SUN", {6, 7}),
+        ("mon-sun", {1, 2, 3, 4, 5, 6, 7}),
+        ("6-0,TUE", {2, 6, 7}),
+        ("WED-SUN/2", {3, 5, 7}),
+        ("SUN-SUN", {7}),
+        ("SUN-MON", {1, 7}),
+    ],
+)
+def test_a_weekday_range_can_end_on_sunday(written, days):
+    timing = parse_timing(f"0 9 * * {written}", timezone="UTC")
+    assert {slot.isoweekday() for slot in timing.upcoming(utc("01-01"), 7)} == days
+
+
+@pytest.mark.parametrize("cron", ["0 6-0 * * *", "0 0 * * FRI-MON", "* 2 * 3 0L"])
+def test_descending_ranges_and_times_that_never_exist_are_refused(cron):
+    with pytest.raises(InvalidSchedule):
+        parse_timing(cron, timezone=BERLIN)
+
+
+@pytest.mark.parametrize(
+    ("one", "other", "same"),
+    [
+        (("0 8 * * SAT-SUN", None, "UTC"), ("0 8 * * 0,6", None, "Etc/UTC"), True),
+        (("0 0-23 * * *", None, BERLIN), ("@hourly", None, "Europe/Paris"), True),
+        (("*/5 * * * *", None, BERLIN), (None, 300, "UTC"), True),
+        (("@daily", None, BERLIN), (None, 86400, BERLIN), False),
+        (("0 8 * * *", None, "Europe/London"), ("0 8 * * *", None, "UTC"), False),
+        (("* * * * *", None, "UTC"), ("* * 1-30 * *", None, "UTC"), False),
+        (("0 0 28 2 *", None, "UTC"), ("0 0 L 2 *", None, "UTC"), False),
+    ],
+)
+def test_timings_are_compared_by_their_slots(one, other, same):
+    assert parse_timing(*one).means_the_same(parse_timing(*other)) is same
+
+
 @pytest.mark.parametrize("every", [0, 0.99, -5, True, "5", float("nan"), float("inf"), 10**400, timedelta(days=4000)])
 def test_invalid_intervals_are_refused(every):
     with pytest.raises(InvalidSchedule) as caught:
