@@ -64,12 +64,13 @@ class Slot(models.Model):
 
 
 class BlockedExecution(Work):
-    """A parked job: a job that waits outside its queue for a concurrency slot, a uniqueness key or a rate limit."""
+    """A parked job: a job that waits outside its queue for a slot, a uniqueness key, a rate limit or a newer worker."""
 
     class WaitsFor(models.TextChoices):
         SEMAPHORE = "semaphore", _("a slot")
         KEY = "key", _("a uniqueness key")
         RATE = "rate", _("a rate limit")
+        FEATURE = "feature", _("a newer worker")
 
     waits_for = models.CharField(_("waits for"), max_length=20, choices=WaitsFor)
     key = models.TextField(_("key"))

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from django_pgbus.concurrency import stats_sql
 from django_pgbus.concurrency.policy import MAX_LIMIT
@@ -130,16 +130,24 @@ class SlotStats:
     leased_until: datetime | None
 
 
-def parked(limit: int = MAX_SCAN_ROWS) -> tuple[Parked, Parked, Parked]:
-    """Return the counts of jobs waiting for a slot, a uniqueness key and a rate limit, each capped at `limit`."""
+class ParkedByKind(NamedTuple):
+    """The parked jobs, by what they wait for."""
+
+    semaphore: Parked
+    key: Parked
+    rate: Parked
+    feature: Parked
+
+
+def parked(limit: int = MAX_SCAN_ROWS) -> ParkedByKind:
+    """Return the counts of parked jobs, each capped at `limit`."""
     rows = stats_sql.PARKED.rows(limit=limit, reach=MAX_SCAN_ROWS)
-    found = {row.waits_for: Parked(number=_count(row.number, limit), oldest=row.oldest) for row in rows}
-    return found["semaphore"], found["key"], found["rate"]
+    return ParkedByKind(**{row.waits_for: Parked(number=_count(row.number, limit), oldest=row.oldest) for row in rows})
 
 
 def totals() -> ConcurrencyTotals:
     """Return the totals over all concurrency keys."""
-    for_slots, for_keys, for_rates = parked(MAX_COUNT)
+    for_slots, for_keys, for_rates, _ = parked(MAX_COUNT)
     row = stats_sql.SLOTS.row(limit=MAX_COUNT)
     return ConcurrencyTotals(
         parked=for_slots,

@@ -7,7 +7,7 @@ required columns. Details are read only for the few keys that are displayed.
 
 from django_pgbus.postgres import Statement
 
-# Count the jobs that wait for a slot, for a uniqueness key and for a rate limit, and find the longest wait of each
+# Count the jobs that wait for a slot, a uniqueness key, a rate limit and a newer worker, and the longest wait of each
 # kind. Jobs that are not due yet are ignored for the longest wait. `kind.first` skips that search if no job of that kind
 # is waiting, which is the usual case for uniqueness keys.
 PARKED = Statement(
@@ -46,7 +46,7 @@ PARKED = Statement(
                    ORDER BY blocked.key, blocked.due_at, blocked.priority DESC, blocked.id
                    LIMIT 1
                ) AS first
-        FROM (VALUES ('semaphore'), ('key'), ('rate')) AS named (waits_for)
+        FROM (VALUES ('semaphore'), ('key'), ('rate'), ('feature')) AS named (waits_for)
     ) AS kind
     """
 )

@@ -102,6 +102,10 @@ def health_report() -> HealthReport:
         found += _backlog_reasons(queues, workers)
     if workers is not None and subscribed is not None:
         found += _subscription_reasons({one.queue for one in subscribed}, queues or (), workers)
+    if parked is not None and parked.feature.number:
+        found.append(
+            _degraded(f"{parked.feature.number} job(s) require a feature that a worker lacks. Upgrade the workers.")
+        )
     if alarms is not None:
         found += _stream_reasons(alarms.refusing, alarms.paused, alarms.backing_off, alarms.dead)
     if workers is not None:

@@ -208,6 +208,9 @@ PARKED_FOR_SLOT: Final = _(
 PARKED_FOR_KEY: Final = _(
     "A running job or a batch holds this job's uniqueness key. The job will run after the key is released."
 )
+PARKED_FOR_FEATURE: Final = _(
+    "The job requires a feature that a worker of its queue lacks. It will run on a newer worker, and has used no attempt."
+)
 
 TASK_NOT_FOUND: Final = _(
     "The task cannot be imported. It was renamed or removed, or is not deployed on this server yet. If the "
@@ -329,6 +332,8 @@ def describe_parked(job: ParkedJobRow, now: SystemSnapshot) -> DisplayStatus:
         return DisplayStatus(
             kind=StatusKind.WAITING, state=_("queue paused"), reason=PARKED_IN_PAUSED_QUEUE % {"queue": job.queue}
         )
+    if job.waits_for == "feature":
+        return DisplayStatus(kind=StatusKind.WAITING, state=_("waiting for a newer worker"), reason=PARKED_FOR_FEATURE)
     if job.waits_for == "rate":
         return DisplayStatus(kind=StatusKind.WAITING, state=_("waiting for its rate limit"), reason=PARKED_FOR_RATE)
     if job.waits_for == "key":

@@ -92,6 +92,7 @@ class PollResult:
     # True after a database failover or restart. The scan positions were then reset, and the other fields are empty.
     new_server: bool = False
     release_in: float = float("inf")  # seconds until jobs that wait for a rate limit must be moved back to their queues
+    features_awaited: bool = False  # some parked job waits for a worker that supports its features
 
 
 class Claimer:
@@ -270,6 +271,8 @@ class Claimer:
                     polled.due_in[queue] = min(number, polled.due_in.get(queue, number))
                 case "rate":
                     polled.release_in = number
+                case "feature":
+                    polled.features_awaited = True
                 case "below":
                     below[Level(queue, priority, suspect)].append((position, id, int(number)))
                 case "above":

@@ -2,7 +2,8 @@
 The constraints of one job: its uniqueness key, its limits, and whether it runs an idempotent event handler.
 
 They are computed once, at enqueue, from the task's decorators and from the arguments as the worker will receive them.
-They are stored as JSON in the job's `constraints` column, which is NULL for a job without constraints.
+They are stored as JSON in the job's `constraints` column, which is NULL for a job without constraints. The column also
+lists the features that the job requires of its worker (see `queues/features.py`).
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from django_pgbus.concurrency.policy import ON_CONFLICT as ON_LIMIT_CONFLICT
 from django_pgbus.concurrency.slots import DeclaredLimit
 from django_pgbus.exceptions import InvalidKey
 from django_pgbus.postgres.keys import key_problem, shown, stored
+from django_pgbus.queues import features
 from django_pgbus.rates.policy import Rate
 from django_pgbus.tasks import rate_limits
 from django_pgbus.tasks.compat import AnyTask
@@ -63,6 +65,7 @@ class Constraints:
     limit: BoundLimit | None = None
     rate: BoundRate | None = None
     idempotent: bool = False  # True if the job runs an event handler that was declared with idempotent=True
+    requires: frozenset[str] = frozenset()
 
     @property
     def needs_admission(self) -> bool:
@@ -94,17 +97,24 @@ class Constraints:
         }
         if self.idempotent:
             parts["idempotent"] = True  # type: ignore[assignment]
+        if self.requires:
+            return json.dumps([sorted(self.requires), parts])
         return json.dumps(parts) if parts else None
 
 
 @lru_cache(maxsize=4096)
 def read(text: str) -> Constraints:
     """
-    Parse a job's stored constraints. Raise ValueError if they are invalid.
+    Parse a job's stored constraints. Raise ValueError if they are invalid, or require a feature that this release lacks.
 
-    Unknown fields are ignored, because a newer pgbus release may write additional ones during a rolling deploy.
+    Unknown fields are ignored: a newer release that writes one also requires a feature, unless ignoring it is safe.
     """
-    parts = json.loads(text)
+    parts, requires = json.loads(text), frozenset[str]()
+    match parts:
+        case [list(names), dict(parts)]:
+            requires = frozenset(map(str, names))
+            if missing := requires - features.SUPPORTED:
+                raise ValueError(f"The job requires {', '.join(sorted(missing))}, which this pgbus lacks. Upgrade it.")
     if not isinstance(parts, dict):
         raise ValueError(f"The job's stored constraints must be a JSON object, got {type(parts).__name__}.")
     unique, limit = parts.get("unique"), parts.get("limit")
@@ -113,6 +123,7 @@ def read(text: str) -> Constraints:
         limit=_parse_limit(limit) if limit is not None else None,
         rate=rate_limits.parse(parts["rate"]) if parts.get("rate") is not None else None,
         idempotent=parts.get("idempotent") is True,
+        requires=requires,
     )
 
 

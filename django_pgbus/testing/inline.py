@@ -18,6 +18,7 @@ from django_pgbus.batches import counts
 from django_pgbus.checkpoints import children
 from django_pgbus.concurrency import sql as limits_sql
 from django_pgbus.conf import ANY_QUEUE, EVENT_QUEUE, database, get_settings
+from django_pgbus.queues import features
 from django_pgbus.queues import sql as queues_sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level
@@ -195,7 +196,7 @@ class _InlineExecutor(Executor):
     """The worker's executor, adapted so that the test's open transaction survives each job."""
 
     def __init__(self) -> None:
-        self.worker = uuid.uuid4()
+        self.worker = features.UNREGISTERED_WORKER
         super().__init__(worker=str(self.worker), watch=TimeoutWatch())
         self._raised: BaseException | None = None
 

@@ -10,10 +10,10 @@ HEARTBEAT = Statement(
     sql="""
     WITH beaten AS (
         INSERT INTO pgbus_workers AS worker (id, supervisor, name, host, pid, version, queues, streams, capacity,
-                                             running, superseded, state, listening, lease)
+                                             running, superseded, state, listening, lease, features)
         VALUES (%(id)s::uuid, %(supervisor)s::uuid, %(name)s::text, %(host)s::text, %(pid)s::int, %(version)s::text,
                 %(queues)s::text, %(streams)s::text, %(capacity)s::int, %(running)s::int, %(superseded)s::int,
-                %(state)s::text, %(listening)s::boolean, %(lease)s::interval)
+                %(state)s::text, %(listening)s::boolean, %(lease)s::interval, %(features)s::text)
         ON CONFLICT (id) DO UPDATE
         SET running = excluded.running,
             superseded = excluded.superseded,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
@@ -47,6 +47,7 @@ class WorkerStats:
     beat_at: datetime
     silent_for: float
     dispatcher: bool
+    features: Sequence[str] = ()
 
     @property
     def health(self) -> Health:

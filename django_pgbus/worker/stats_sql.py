@@ -8,6 +8,7 @@ WORKERS = Statement(
     sql="""
     SELECT worker.id, worker.supervisor, worker.name, worker.host, worker.pid, worker.version, worker.queues,
            worker.streams, worker.capacity, worker.running, worker.superseded, worker.state, worker.listening,
+           string_to_array(worker.features, ',') AS features,
            extract(epoch FROM worker.lease)::float8 AS lease,
            worker.started_at,
            worker.beat_at,

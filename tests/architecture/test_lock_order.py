@@ -281,6 +281,8 @@ CALLS: dict[str, Callable[[World], Any]] = {
     "finish_batches": lambda w: lifecycle.finish_batches([w.ended]),
     "repair_batches": lambda w: lifecycle.repair_batches([w.deserted]),
     "pick_up": lambda w: lifecycle.pick_up(claim()),
+    "supported_keys": lambda w: lifecycle.supported_keys(),
+    "promote_supported": lambda w: lifecycle.promote_supported("default: teleport", 10),
     "presume_dead": lambda w: lifecycle.presume_dead(10),
     "release": lambda w: lifecycle.release("limit-runs", even_running=True),
     "settled": lambda w: lifecycle.settled([w.limited_running.id], claimed=pairs(w.event_running)),

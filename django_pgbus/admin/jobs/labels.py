@@ -71,6 +71,8 @@ def why(job: ListedJob, status: DisplayStatus, code: Any) -> str:
     if waits and job.reason == Delayed.Reason.SCHEDULED:
         return gettext("Waits until %(time)s.") % {"time": formatting.clock(job.due_at)}
     if job.place == stats.PARKED and status.kind is StatusKind.WAITING and job.due_at is None:
+        if job.waits_for == "feature":
+            return gettext("Waiting for a newer worker with the queue and features")
         if job.waits_for == "rate":
             return gettext("Waiting for the rate limit of the key")
         return (

@@ -15,6 +15,7 @@ from django_pgbus.admin.common.sections import LoadedSections
 from django_pgbus.admin.errors.entry import Error
 from django_pgbus.brokers.models import InboxState
 from django_pgbus.brokers.stats import InboxHealth, InboxStats
+from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.diagnostics import problems
 from django_pgbus.events.models import Subscription
 from django_pgbus.postgres.stats import TableStats
@@ -52,6 +53,13 @@ def warnings(pages: Pages, found: LoadedSections) -> Iterator[Alert]:
         url = f"{pages[Error]}?since=1h" if Error in pages else pages[DeadLetter]
         yield _error(url, text % {"number": formatting.count(died)})
     yield from _limited(_unknown_task_alerts(pages, found.get("unknown") or ()))
+    if (parked := found.get("parked")) and (waiting := parked.feature.number):
+        text = ngettext(
+            "%(number)s job requires a feature that a worker lacks, and is waiting for a newer worker.",
+            "%(number)s jobs require a feature that a worker lacks, and are waiting for a newer worker.",
+            waiting.number,
+        )
+        yield _warning(f"{pages[BlockedExecution]}?waits_for=feature", text % {"number": formatting.count(waiting)})
     yield from _schedule_alerts(pages, found.get("schedules") or {})
     yield from _stream_alerts(pages, found.get("alarms"))
     yield from _limited(_inbox_alerts(pages, found.get("inboxes") or ()))

@@ -44,6 +44,7 @@ CHECKS: Final[dict[str, Check]] = {
     "workers": workload.workers,
     "heartbeats": workload.heartbeats,
     "queues": workload.queues,
+    "features": workload.required_features,
     "dead letters": workload.dead_letters,
     "tasks": workload.tasks,
     "events": workload.events,

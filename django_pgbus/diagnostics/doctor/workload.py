@@ -7,9 +7,11 @@ from collections.abc import Iterable
 from typing import Final
 
 import django_pgbus
+from django_pgbus.concurrency import parked
 from django_pgbus.diagnostics.doctor import sql
 from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
 from django_pgbus.events import subscriptions
+from django_pgbus.queues import features
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.tasks.execution.runnable import kind_of, load_path
 from django_pgbus.worker import stats as worker_stats
@@ -118,6 +120,24 @@ def queues() -> Findings:
             )
     if running or not backlogs:
         yield Finding(Grade.OK, "queues", f"{len(running)} running worker(s), serving {served} queue(s) with jobs")
+
+
+def required_features() -> Findings:
+    """Check that a running worker can take the jobs that were parked because another worker lacks their features."""
+    keys = parked.awaited_keys(features.WAITS_FOR, "", MAX_FINDINGS)
+    if not keys:
+        yield Finding(Grade.OK, "features", "no job waits for a newer worker")
+    running = worker_stats.workers() if keys else []
+    for key in keys:
+        queue, required = features.parse_key(key)
+        able = sum(required.issubset(worker.features) for worker in worker_stats.serving(queue, running))
+        yield Finding(
+            Grade.WARN if able else Grade.FAIL,
+            "features",
+            f"jobs in {queue!r} require {', '.join(sorted(required))}, which {able or 'none'} of its workers support",
+            "Upgrade django-pgbus on every worker of this queue. The jobs wait without using attempts.",
+            queue,
+        )
 
 
 def dead_letters() -> Findings:

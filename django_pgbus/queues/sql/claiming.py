@@ -55,6 +55,7 @@ CLAIM = Statement(
 # 'paused': a paused queue.
 # 'due': `number` is the seconds until the queue's next delayed or parked job is due.
 # 'rate': `number` is the seconds until jobs that wait for a rate limit must be released.
+# 'feature': a job is parked because it requires a feature that a worker lacked.
 # 'below', 'above': jobs below or above the position at which claims start to scan (the floor). 'below' covers only
 # positions above the base, at or below which no new job can appear (see claimer.py). Both kinds are returned only by a
 # rescan.
@@ -109,6 +110,9 @@ POLL = Statement(
         ORDER BY wake_at
         LIMIT 1
     ) AS soonest
+    UNION ALL
+    SELECT 'feature', NULL, NULL, NULL, NULL, NULL, NULL
+    FROM (SELECT key FROM pgbus_blocked_executions WHERE waits_for = 'feature' ORDER BY key LIMIT 1) AS parked
     UNION ALL
     SELECT 'below', level.queue, level.priority, level.suspect, live.id, live.position,
            CASE

@@ -23,7 +23,7 @@ A delivery is one claim of a job, which the worker identifies by a `Token`. If t
 since then, the function leaves that job unchanged and omits it from its result.
 """
 
-from django_pgbus.tasks.lifecycle.acquiring import claim, pick_up
+from django_pgbus.tasks.lifecycle.acquiring import claim, pick_up, promote_supported, supported_keys
 from django_pgbus.tasks.lifecycle.completing import fail_timed_out, give_up, put_off, settled_before, succeed
 from django_pgbus.tasks.lifecycle.debouncing import enqueue_debounced
 from django_pgbus.tasks.lifecycle.enqueueing import enqueue, enqueue_many, enter, redrive
@@ -99,6 +99,7 @@ __all__ = [
     "pause_queue",
     "pick_up",
     "presume_dead",
+    "promote_supported",
     "put_off",
     "reap",
     "redrive",
@@ -114,4 +115,5 @@ __all__ = [
     "settled",
     "settled_before",
     "succeed",
+    "supported_keys",
 ]

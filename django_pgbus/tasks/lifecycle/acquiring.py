@@ -7,18 +7,23 @@ from collections.abc import Sequence
 from typing import Literal, NamedTuple
 from uuid import UUID
 
+from django.db import transaction
+
 from django_pgbus import signals
 from django_pgbus.batches import counts
 from django_pgbus.concurrency import parked, slots
 from django_pgbus.concurrency.parked import ParkRequest
+from django_pgbus.conf import database
+from django_pgbus.postgres import retrying
 from django_pgbus.postgres.lock_timeout import all_or_each, set_lock_timeout
-from django_pgbus.queues import sql
+from django_pgbus.queues import features, sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level, token_arrays
 from django_pgbus.tasks import constraints
 from django_pgbus.tasks.constraints import Constraints
 from django_pgbus.tasks.lifecycle import event_claims, pacing
 from django_pgbus.tasks.lifecycle.releasing import _free_expired_keys, _requeue_expired, let_in_after_commit
+from django_pgbus.tasks.lifecycle.rows import ReadyRow
 from django_pgbus.tasks.outcomes import PickedUp
 from django_pgbus.uniqueness import keys
 from django_pgbus.uniqueness.keys import KeyRequest
@@ -43,6 +48,28 @@ def claim(line: Claimer, levels: Sequence[Level], limit: int, worker: UUID, leas
     Locks: messages (skipping).
     """
     return line.claim(levels, limit, worker, lease)
+
+
+def supported_keys() -> list[tuple[str, str]]:
+    """Return (queue, key) for the jobs that are parked for a newer worker and whose features this process supports."""
+    parsed = {key: features.parse_key(key) for key in parked.awaited_keys(features.WAITS_FOR, "", parked.MAX_ROWS)}
+    return [(queue, key) for key, (queue, required) in parsed.items() if required <= features.SUPPORTED]
+
+
+def promote_supported(key: str, limit: int) -> list[ReadyRow]:
+    """
+    Move up to `limit` jobs that are parked under one of `supported_keys()` to their queue, for the caller to claim at once.
+
+    Other workers are not notified, because one that lacks the features would park the jobs again.
+
+    Locks: blocked_executions (skipping).
+    """
+
+    def transition() -> list[ReadyRow]:
+        with transaction.atomic(using=database()):
+            return parked.promote(parked.of_key(features.WAITS_FOR, key, 2**63 - 1, limit))
+
+    return retrying(transition)
 
 
 def pick_up(deliveries: Sequence[Delivery]) -> PickedUp:

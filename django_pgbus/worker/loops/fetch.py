@@ -21,8 +21,8 @@ from django_pgbus.idempotency import claims
 from django_pgbus.postgres.listen import Calm
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import is_connection_loss
-from django_pgbus.queues import delayed, heartbeat, sweeps, wake
-from django_pgbus.queues.claimer import Claimer, PollResult
+from django_pgbus.queues import delayed, features, heartbeat, sweeps, wake
+from django_pgbus.queues.claimer import Claimer, Floor, PollResult
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle
@@ -88,6 +88,9 @@ class FetchLoop(ConnectedLoop):
         self._suspects = SuspectGate(held, plan.lease)
         self._may_have_work = True  # False only if the queues are known to be empty
         self._contended = ContendedJobs()
+        # The keys of the jobs that an older worker could not run and that each queue group can (see queues/features.py).
+        self._parked_keys: dict[QueueGroup, list[str]] = {}
+        self._is_turn_of_parked = False
         self._paced = PacedJobs(self.on_capacity)
         self.may_claim = True  # False while heartbeats are failing
         self.drained = False
@@ -249,6 +252,7 @@ class FetchLoop(ConnectedLoop):
             self._may_have_work = False  # Reset first, so that a concurrent on_capacity() call is not overwritten.
         self._fast_poll.start_claim()
         full = suspects_wait = False
+        self._is_turn_of_parked = not self._is_turn_of_parked  # Alternate, so that neither kind of job starves.
         for group in groups:
             capacity = max(0, group.capacity() - self._reserved(group))
             if capacity and group.suspects and self._suspects.may_claim():
@@ -267,6 +271,11 @@ class FetchLoop(ConnectedLoop):
             else:
                 suspects_wait |= bool(group.suspects)
             limit = min(capacity, MAX_JOBS_PER_CLAIM)
+            if limit > 0 and self._parked_keys.get(group):
+                full = True
+                if self._is_turn_of_parked:
+                    self._take_parked(group, limit)
+                    continue
             claimed = self._take(group, levels, limit)[0] if limit > 0 and (levels := group.levels()) else 0
             if claimed == limit:
                 full |= claimed > 0 and group.capacity() > self._reserved(group)
@@ -281,11 +290,29 @@ class FetchLoop(ConnectedLoop):
         """Return the number of jobs that were claimed for `group` and have not been passed to it yet."""
         return self._contended.count(group) + self._paced.count(group)
 
-    def _take(self, group: QueueGroup, levels: list[Level], limit: int) -> tuple[int, list[Delivery]]:
+    def _take_parked(self, group: QueueGroup, limit: int) -> None:
+        """Claim jobs that an older worker could not run. They skip their queue, where that worker would find them again."""
+        key = self._parked_keys[group].pop(0)
+        if features.parse_key(key)[0] in self._paused:
+            return
+        rows = lifecycle.promote_supported(key, limit)
+        claimer = Claimer()
+        for row in rows:
+            level = Level(row.queue, row.priority, row.suspect)
+            if not row.suspect:  # A suspect must be claimed alone, which the notification below arranges.
+                claimer.floors.setdefault(level, Floor(floor=row.position - 1))
+            self._notifications.append(["ready", *level, row.position])
+        # The claim parks the jobs again if this worker's first heartbeat is not stored yet. The next poll then finds them.
+        if claimer.floors and self._take(group, list(claimer.floors), limit, claimer)[0] == limit:
+            self._parked_keys[group].append(key)
+
+    def _take(
+        self, group: QueueGroup, levels: list[Level], limit: int, claimer: Claimer | None = None
+    ) -> tuple[int, list[Delivery]]:
         """Claim up to `limit` jobs. Return the number claimed, and the jobs that were passed to the queue group."""
         self._claim_in_progress = True
         try:
-            deliveries = lifecycle.claim(self._claimer, levels, limit, self._worker, self._plan.lease)
+            deliveries = lifecycle.claim(claimer or self._claimer, levels, limit, self._worker, self._plan.lease)
         except BaseException:
             self._in_doubt_until = time.monotonic() + self._plan.lease
             raise
@@ -394,7 +421,13 @@ class FetchLoop(ConnectedLoop):
             signals.leases_released.send_robust(sender=type(self), count=len(released))
             self._suspects.waiting = True
         self._suspects.waiting |= any(level.suspect for level in polled.free)
-        nothing = not changed and self._nothing_in(polled) and self._next_due > now
+        if polled.looked:
+            keys = lifecycle.supported_keys() if polled.features_awaited else []
+            self._parked_keys = {
+                group: [key for queue, key in keys if group.spec.serves(queue) and queue not in polled.paused]
+                for group in self._groups
+            }
+        nothing = not (changed or any(self._parked_keys.values())) and self._nothing_in(polled) and self._next_due > now
         # Two more conditions apply before concluding that no work is left. This poll must have searched the queue
         # positions that claims no longer scan (`looked`), since nothing else finds jobs there. And if the database's
         # reply to a claim was lost, any leases that the claim took must have expired.

@@ -14,7 +14,7 @@ from django_pgbus import signals
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.own_connection import PIN_PLANS, STATEMENT_TIMEOUT
 from django_pgbus.postgres.stall_detection import STALL_SECONDS
-from django_pgbus.queues import heartbeat, proxy_renewals
+from django_pgbus.queues import features, heartbeat, proxy_renewals
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.worker import sql
@@ -169,6 +169,7 @@ class HeartbeatLoop(ConnectedLoop):
             host=socket.gethostname()[:255],
             pid=os.getpid(),
             version=django_pgbus.__version__,
+            features=",".join(sorted(features.SUPPORTED)),
             queues=self._plan.queues_text,
             streams=self._streams,
             capacity=self._plan.threads,

@@ -17,6 +17,7 @@ from django_pgbus.observability.mcp.job_status import describe_status
 from django_pgbus.observability.mcp.payloads import JobCode
 from django_pgbus.observability.mcp.tools.jobs import found, worker_name
 from django_pgbus.observability.mcp.tools.locks import LimitedKey, Lock, limited_key, lock_of, locked_by
+from django_pgbus.queues import features
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import constraints
@@ -220,6 +221,8 @@ def _parked(context: JobFacts) -> Iterator[str]:
     yield "" if context.now.waits_without_timeout(job) else _due(job)
     if job.waits_for == "key":
         yield from _behind_lock(context)
+    elif job.waits_for == "feature":
+        yield f"It needs a worker that supports {formatting.name(', '.join(sorted(features.parse_key(job.key)[1])))}."
     elif job.waits_for == "rate":
         rate = context.bound.rate
         limit = f" ({rate.to:,} per {rate.per:,.10g} s when it was enqueued)" if rate else ""

@@ -1,0 +1,29 @@
+"""
+Keep a job away from workers that would run it wrongly.
+
+A job that older code would misread lists the features that it requires. Its `constraints` column is then an array,
+`[["feature", ...], {...}]`, instead of an object. Each worker lists the features that it supports in `pgbus_workers`.
+
+A trigger on the claim compares the two (migration 0024), so the check also covers the workers of 0.2.0 and earlier, which
+list nothing. If the worker lacks a feature, the trigger parks the job under the key "queue: feature,feature" and the claim
+does not return it. Workers that support those features take it from there.
+
+Code that lacks a feature finds the job's constraints invalid. It therefore copies them unchanged when it moves the job.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+from uuid import UUID
+
+# Add a name here when a release stores jobs that earlier releases must not run. Never remove one.
+SUPPORTED: frozenset[str] = frozenset()
+WAITS_FOR: Final = "feature"
+# The trigger lets this worker id claim any job. The test helpers use it, because they have no row in `pgbus_workers`.
+UNREGISTERED_WORKER: Final = UUID(int=0)
+
+
+def parse_key(key: str) -> tuple[str, frozenset[str]]:
+    """Return the queue and the required features of the jobs that are parked under `key`."""
+    queue, _, names = key.rpartition(": ")
+    return queue, frozenset(names.split(","))
