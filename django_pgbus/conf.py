@@ -128,7 +128,7 @@ class Settings:
     IDLE_CONNECTION_TIMEOUT: float = _setting(
         3.0,
         "How long an idle job thread keeps its PostgreSQL and cache connections for the next job, "
-        "if CONN_MAX_AGE is 0. 0 closes them as soon as the thread is idle.",
+        "if CONN_MAX_AGE is 0. With 0, no two jobs share a database session.",
         unit="s",
         kind="duration",
         low=0,

@@ -111,6 +111,8 @@ STEPS = {
     "leave a cursor": lambda: kept.append(connection.chunked_cursor()) or kept[-1].execute("SELECT 1"),
     "close": lambda: connection.close(),
     "backend": lambda: seen.append(execute("SELECT pg_backend_pid(), current_setting('lock_timeout')")[0]),
+    "backend in a loop": lambda: asyncio.run(sync_to_async(do)("backend")),
+    "repoint": lambda: connection.settings_dict["OPTIONS"].update(options="-c lock_timeout=7s"),
     "run a loop": lambda: asyncio._set_running_loop(kept[0]),
     "set a closed loop": lambda: asyncio.set_event_loop(kept[0]),
     "get the loop": finds_no_loop,
@@ -194,6 +196,60 @@ def test_jobs_that_change_nothing_share_a_session_with_the_projects_settings(con
         connection_created.disconnect(prepare)
     assert seen[0] == seen[1] != seen[2]
     assert {timeout for _, timeout in seen} == {"7s"}
+
+
+@pytest.fixture
+def _no_sharing(settings, configure):
+    settings.PGBUS = {**getattr(settings, "PGBUS", {}), "IDLE_CONNECTION_TIMEOUT": 0}
+    configure(CONN_MAX_AGE=0, OPTIONS={**connection.settings_dict["OPTIONS"], "pool": False})
+
+
+@pytest.mark.usefixtures("_no_sharing")
+@pytest.mark.parametrize(
+    ("function", "step"),
+    [(does, "backend"), (delegates, "backend"), (does, "backend in a loop")],
+    ids=["own thread", "executor", "own event loop"],
+)
+def test_with_an_idle_timeout_of_zero_each_job_has_one_session_of_its_own(function, step):
+    run_in_order(function, *[[step, step]] * 3)
+    assert seen[0::2] == seen[1::2]
+    assert len(set(seen)) == 3
+    until(lambda: not execute("SELECT 1 FROM pg_stat_activity WHERE pid = ANY (%s)", [[pid for pid, _ in seen]]))
+
+
+@pytest.mark.usefixtures("_no_sharing")
+def test_with_an_idle_timeout_of_zero_overlapping_async_jobs_have_their_own_sessions():
+    run_overlapping("backend", "backend")
+    assert seen[0] == seen[2] != seen[1]
+    until(lambda: not execute("SELECT 1 FROM pg_stat_activity WHERE pid = ANY (%s)", [[pid for pid, _ in seen]]))
+
+
+@pytest.mark.usefixtures("_no_sharing")
+def test_an_idle_timeout_of_zero_leaves_persistent_connections_alone(configure):
+    configure(CONN_MAX_AGE=600)
+    run_in_order(does, ["backend"], ["backend"])
+    assert seen[0] == seen[1]
+
+
+def notes_backend(entry):
+    do("backend")
+
+
+@pytest.mark.usefixtures("_no_sharing")
+def test_with_an_idle_timeout_of_zero_each_entry_of_a_stream_has_its_own_session():
+    with empty_registries():
+        logs.forget()
+        a_stream(entries=2)
+        a_group(notes_backend)
+        assert run_burst(streams=("*",), poll=0.05) == 0
+        logs.forget()
+    assert len(set(seen)) == 2
+
+
+def test_an_executor_thread_follows_changed_settings(configure):
+    configure(CONN_MAX_AGE=0, OPTIONS={**connection.settings_dict["OPTIONS"], "pool": False})
+    run_in_order(delegates, ["backend", "repoint"], ["backend"])
+    assert [timeout for _, timeout in seen] == ["0", "7s"]
 
 
 @task(max_attempts=1)

@@ -264,6 +264,54 @@ def test_a_session_that_was_opened_with_other_settings_is_not_reused(run):
     assert run(elsewhere) != run(pid)
 
 
+@pytest.mark.parametrize("repointed", ["before the job", "by the job"])
+def test_a_busy_thread_follows_changed_settings(threads, repointed):
+    def repoint():
+        connection.settings_dict["OPTIONS"]["application_name"] = "acme"
+
+    def read():
+        return execute("SHOW application_name")
+
+    steps = [lambda: (pid(), repoint()), read] if repointed == "before the job" else [pid, lambda: repoint() or read()]
+    with kept_sessions.keeping(LONG):
+        threads.put(jobs := [Job(step) for step in steps], short_jobs=True)
+        assert jobs[1].result() == [("acme",)]
+        until(lambda: not threads.busy)
+
+
+@pytest.mark.parametrize("max_age", [0, LONG])
+def test_the_event_loop_of_a_sync_job_leaves_no_session_that_fails_a_later_job(configure, run_sync, max_age):
+    def run_loop():
+        backend = run_sync(lambda: asyncio.run(sync_to_async(pid)()))
+        SyncToAsync.single_thread_executor.submit(int).result(TIMEOUT_SECONDS)
+        return backend
+
+    configure(CONN_MAX_AGE=max_age)
+    with kept_sessions.keeping(LONG):
+        kill(first := run_loop())
+        second = run_loop()
+        assert first != second == run_loop()
+    until(lambda: not is_open(second))
+
+
+def test_a_job_that_ends_leaves_the_cursor_of_another_jobs_event_loop_open(threads):
+    is_open, has_ended = threading.Event(), threading.Event()
+
+    async def read():
+        cursor = await sync_to_async(lambda: connection.cursor())()
+        is_open.set()
+        has_ended.wait(TIMEOUT_SECONDS)
+        return await sync_to_async(lambda: cursor.execute("SELECT 1").fetchone())()
+
+    threads.put([reader := Job(lambda: asyncio.run(read()))])
+    assert is_open.wait(TIMEOUT_SECONDS)
+    threads.put([other := Job(lambda: asyncio.run(sync_to_async(pid)()))])
+    until(lambda: other.ended.is_set() and threads.busy == 1)
+    has_ended.set()
+    assert reader.result() == (1,)
+    until(lambda: not threads.busy)
+
+
 def test_a_pooled_connection_goes_back_to_the_pool_at_once(configure, run):
     pytest.importorskip("psycopg_pool")
     configure(OPTIONS={**connection.settings_dict["OPTIONS"], "pool": {"min_size": 1, "max_size": 1}})

@@ -2,8 +2,8 @@
 Clean up after every job, so that the next job in the thread starts in the same state as a new request.
 
 A connection is closed if the job left a transaction open or changed its session. A pooled connection is returned to the
-pool after each job. With CONN_MAX_AGE = 0, connections stay open between jobs. When the thread goes idle, `kept_sessions`
-takes over its clean PostgreSQL sessions, and the other connections are closed.
+pool after each job. With CONN_MAX_AGE = 0, `kept_sessions` takes over the clean PostgreSQL sessions, and connections to
+other databases stay open until the thread goes idle. If IDLE_CONNECTION_TIMEOUT is 0 as well, all are closed after each job.
 """
 
 from __future__ import annotations
@@ -11,16 +11,19 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import threading
+from collections.abc import Callable
 from contextvars import Context
+from functools import partial
 from typing import Any, Final
 
+from asgiref.sync import SyncToAsync
 from django.core.cache import caches
 from django.db import connections
 from django.db.backends.signals import connection_created
 
 from django_pgbus.postgres.cleanup import abandon, is_changed, is_left_open
 from django_pgbus.postgres.session_state import state_of
-from django_pgbus.tasks.execution.scope import register_job_thread, thread_state
+from django_pgbus.tasks.execution.scope import outside_job, register_job_thread, thread_state
 from django_pgbus.worker.isolation import helper_threads, interception, kept_sessions, liveness
 
 
@@ -101,7 +104,7 @@ def reset_thread(*, idle: bool, in_use: bool = False) -> None:
     Reset this thread and its database connections to the state in which a new request would find them.
 
     idle: the thread has no further job to run right now.
-    in_use: async jobs that share the connections are still running and may be reading from a cursor, so connections are
+    in_use: jobs that share the connections are still running and may be reading from a cursor, so connections are
     not closed merely because of their age.
     """
     _end_job(idle=idle)
@@ -119,10 +122,24 @@ def reset_thread(*, idle: bool, in_use: bool = False) -> None:
             _thread_connections.find()
         elif in_use:
             _close_if_broken(connection)
-        elif connection.connection is not None and not (idle and kept_sessions.keep(connection)):
+        elif connection.connection is not None and not _put_away(connection, idle=idle):
             _refresh(connection, idle=idle)
     if idle and helper_threads.drop_unpooled_connections():
         _thread_connections.find()
+
+
+def reset_sync_thread() -> None:
+    """Reset asgiref's thread, in which this must run. It serves async jobs and the event loops that sync jobs start."""
+    users = helper_threads.sync_thread_users
+    users.difference_update([scope for scope in users.copy() if scope.closed])
+    in_use = bool(users)
+    reset_thread(idle=not in_use, in_use=in_use)
+
+
+def call_in_sync_thread(function: Callable[[], None]) -> None:
+    """Queue a call in asgiref's thread, ahead of the calls of later jobs, without waiting for it."""
+    with contextlib.suppress(RuntimeError):  # The thread cannot be started, or the interpreter is exiting.
+        outside_job(partial(SyncToAsync.single_thread_executor.submit, function))
 
 
 def reset_between_calls() -> None:
@@ -131,9 +148,13 @@ def reset_between_calls() -> None:
     for connection in list(_thread_connections.found.values()):
         if hasattr(connection, "set_schema_to_public"):
             _reset_tenant(connection)
-        if not connection.in_atomic_block and not _reset_session(connection):
+        if connection.in_atomic_block or connection.connection is None:
+            continue
+        if not _reset_session(connection):
             abandon(connection)
             _thread_connections.find()
+        elif not is_left_open(connection):
+            _put_away(connection, idle=False)
 
 
 def thread_connections() -> list[Any]:
@@ -153,6 +174,8 @@ def _end_job(*, idle: bool) -> None:
         thread_state.scope = None
         scope.finish()
         helper_threads.release(scope)
+        if scope in helper_threads.sync_thread_users:
+            call_in_sync_thread(reset_sync_thread)
     if helper_threads.helpers or helper_threads.retired:
         helper_threads.sweep(idle=idle)
 
@@ -189,6 +212,15 @@ def _reset_session(connection: Any) -> bool:
     if (state := state_of(connection.connection)) is not None and state.cursors:
         state.close_cursors()
     return True
+
+
+def _put_away(connection: Any, *, idle: bool) -> bool:
+    """Close or detach a clean session after a job. Return False if Django's own rules apply to it instead."""
+    if kept_sessions.is_for_one_job(connection):
+        connection.close()
+        return True
+    # A busy thread detaches its session too, because the next job may point the alias elsewhere before its first query.
+    return (idle or connection.settings_dict["CONN_MAX_AGE"] == 0) and kept_sessions.keep(connection)
 
 
 def _closed_by_server(connection: Any) -> bool:

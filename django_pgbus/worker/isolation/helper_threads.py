@@ -3,7 +3,7 @@ Manage the database connections of helper threads: threads that a job starts, an
 
 An executor thread serves many jobs in turn, and asgiref's thread serves all async jobs of the process. When a call
 changes a session or leaves a transaction open, that connection is reserved for the same job's later calls and closed
-when the job ends. Other jobs get a new connection.
+when the job ends. Other jobs get a new connection. With IDLE_CONNECTION_TIMEOUT = 0, every connection is reserved.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from django.db import connections
 from django_pgbus.postgres import cleanup
 from django_pgbus.postgres.session_state import state_of
 from django_pgbus.tasks.execution.scope import Scope, thread_state
+from django_pgbus.worker.isolation import kept_sessions
 
 T = TypeVar("T")
 
@@ -47,6 +48,7 @@ class _Executing(threading.local):
 
 helpers: Final[dict[threading.Thread, HelperThread]] = {}
 retired: Final[deque[Any]] = deque()  # connections that no thread can reach any more, to be closed
+sync_thread_users: Final[set[Scope]] = set()  # jobs that have used asgiref's thread; see `cleanup.reset_sync_thread()`
 
 _executing: Final = _Executing()
 _lock: Final = threading.Lock()  # guards `helpers` and `Scope.set_aside`
@@ -85,6 +87,9 @@ def run_for(scope: Scope, call: Callable[[], T], *, before_stop: bool, cleans_it
         _executing.in_call, _executing.cleans_itself = True, cleans_itself
         if helper := helpers.get(thread):
             helper.scope = scope
+        if cleans_itself:
+            sync_thread_users.add(scope)
+        kept_sessions.close_outdated()
         with _lock:
             own = scope.set_aside.pop(thread, {})
         displaced = {alias: connections[alias] for alias in own}
@@ -144,7 +149,8 @@ def _set_aside(scope: Scope, thread: threading.Thread, displaced: dict[str, Any]
         alias = connection.alias
         if _has_tenants(connection):
             _leave_tenant(scope, connection, tenants.get(alias))
-        if alias in displaced or cleanup.is_changed(connection) or cleanup.is_left_open(connection):
+        is_private = alias in displaced or kept_sessions.is_for_one_job(connection)
+        if is_private or cleanup.is_changed(connection) or cleanup.is_left_open(connection):
             own[alias] = connection
             connections[alias] = displaced.get(alias) or _unpooled_connection(alias)
     if own:

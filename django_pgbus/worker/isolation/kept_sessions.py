@@ -1,5 +1,5 @@
 """
-Keep the PostgreSQL sessions of idle threads for a short time, so that jobs that arrive one by one do not each connect.
+Keep a thread's PostgreSQL sessions for a short time after a job, so that its next job does not have to connect.
 
 `keep()` detaches the session from its Django connection, which then looks closed. When a job next uses that connection,
 `connect()` checks the session and attaches it again, or opens a new one. The check is made at first use and not when the
@@ -18,8 +18,11 @@ from collections.abc import Callable, Iterator
 from functools import wraps
 from typing import Any, Final, NamedTuple
 
+from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
+from django_pgbus.conf import get_settings
+from django_pgbus.postgres import cleanup
 from django_pgbus.postgres.session_state import settings_of, state_of
 from django_pgbus.worker.isolation import liveness
 
@@ -57,7 +60,7 @@ def keeping(seconds: float) -> Iterator[None]:
 
 def keep(connection: Any) -> bool:
     """
-    Detach and keep the session of an idle thread's connection. Return False if Django's own rules apply to it instead.
+    Detach and keep a connection's session between two jobs. Return False if Django's own rules apply to it instead.
 
     The caller must have checked that the session is unchanged and outside a transaction.
     """
@@ -77,6 +80,24 @@ def keep(connection: Any) -> bool:
     if not _timeouts:  # The worker has stopped meanwhile, and would not close this session.
         _close(connection)
     return True
+
+
+def is_for_one_job(connection: Any) -> bool:
+    """Return whether a job has opened this connection, and the project's settings forbid passing it to another job."""
+    if get_settings().IDLE_CONNECTION_TIMEOUT or connection.settings_dict["CONN_MAX_AGE"] != 0:
+        return False
+    session = connection.connection
+    return session is not None and (connection.vendor != "postgresql" or state_of(session) is not None)
+
+
+def close_outdated() -> None:
+    """Close this thread's shared sessions if their settings have changed and a request would get a new session."""
+    for connection in connections.all(initialized_only=True):
+        state, settings = state_of(connection.connection), connection.settings_dict
+        if state is None or state.cursors or settings["CONN_MAX_AGE"] != 0 or settings["OPTIONS"].get("pool"):
+            continue
+        if state.settings != settings_of(connection) and not cleanup.is_left_open(connection):
+            cleanup.close(connection)
 
 
 def close_expired() -> None:
@@ -113,17 +134,19 @@ def _reuse(connection: Any) -> bool:
         return False
     session, state, now = kept.session, kept.session.pgbus_state, time.monotonic()
     needs_ping = connection.health_check_enabled or now - state.taken_at > PING_AFTER_SECONDS
-    if (
-        now >= kept.until
-        or state.settings != settings_of(connection)  # A job has pointed the alias at another database or role.
-        or liveness.is_closed(session)
-        or (needs_ping and not liveness.ping(session, PING_TIMEOUT_SECONDS))
-    ):
-        session.close()
-        return False
-    state.taken_at = now
-    connection.connection, connection.health_check_done = session, True
-    return True
+    try:
+        if (
+            now < kept.until
+            and state.settings == settings_of(connection)  # The alias may now point at another database or role.
+            and not liveness.is_closed(session)
+            and (not needs_ping or liveness.ping(session, PING_TIMEOUT_SECONDS))
+        ):
+            state.taken_at = now
+            connection.connection, connection.health_check_done = session, True
+    finally:  # The job's timeout may interrupt the ping.
+        if connection.connection is not session:
+            session.close()
+    return connection.connection is session
 
 
 def _close(connection: Any) -> None:

@@ -9,9 +9,6 @@ import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final
-from weakref import WeakSet
-
-from asgiref.sync import SyncToAsync
 
 from django_pgbus.postgres.cleanup import is_left_open
 from django_pgbus.queues.message import Delivery
@@ -19,13 +16,15 @@ from django_pgbus.tasks.execution import sync_calls
 from django_pgbus.tasks.execution.reporting import report_error
 from django_pgbus.tasks.execution.scope import Scope, of_async_job, outside_job
 from django_pgbus.worker.isolation import helper_threads, interception, kept_sessions
-from django_pgbus.worker.isolation.cleanup import JobContext, reset_thread, thread_connections
+from django_pgbus.worker.isolation.cleanup import (
+    JobContext,
+    call_in_sync_thread,
+    reset_sync_thread,
+    reset_thread,
+    thread_connections,
+)
 
 CLEANUP_INTERVAL_SECONDS: Final = 1.0  # seconds between cleanups of database connections while jobs keep running
-
-# All coroutine pools of this process. They share asgiref's sync thread, so a pool that cleans up that thread's database
-# connections must know whether another pool is using them.
-_pools: Final[WeakSet[CoroutinePool]] = WeakSet()
 
 
 class CoroutinePool:
@@ -65,7 +64,6 @@ class CoroutinePool:
         self._cleaned_at = 0.0
         # The database connections of asgiref's thread, which runs the sync calls of async code.
         self._connections: Sequence[Any] = ()
-        _pools.add(self)
 
     def put(self, delivery: Delivery, prepared: Any) -> None:
         """Start a job. Thread-safe. If the event loop or its thread cannot be created, raise without changing anything."""
@@ -141,6 +139,7 @@ class CoroutinePool:
     def stop(self) -> None:
         """Stop the event loop's thread without cancelling the running jobs. Thread-safe."""
         self._stopped = True
+        helper_threads.sync_thread_users.difference_update(self._scopes.copy().values())
         if self._loop is not None:
             self._loop.call_soon_threadsafe(self._loop.stop)
 
@@ -169,7 +168,7 @@ class CoroutinePool:
         self._cache_timer = None
         if self._open_contexts:
             self._cache_timer = asyncio.get_running_loop().call_later(CLEANUP_INTERVAL_SECONDS, self._on_cache_timer)
-            _call_in_sync_thread(self._close_caches)
+            call_in_sync_thread(self._close_caches)
 
     async def _wrapped(self, delivery: Delivery, prepared: Any, cell: int | None, job_context: JobContext) -> None:
         scope = self._scopes[delivery]
@@ -193,11 +192,10 @@ class CoroutinePool:
             if is_due or any(map(is_left_open, self._connections)):
                 self._cleaned_at = now
                 # Async code makes its sync ORM calls in asgiref's thread, so the cleanup must run there too.
-                _call_in_sync_thread(self._clean_up)
+                call_in_sync_thread(self._clean_up)
 
     def _clean_up(self) -> None:
-        in_use = any(pool._tasks and not pool._stopped for pool in list(_pools))
-        reset_thread(idle=not in_use, in_use=in_use)
+        reset_sync_thread()
         self._connections = thread_connections()
         if not self._tasks:
             self._close_caches()
@@ -208,9 +206,3 @@ class CoroutinePool:
                 _, job_context = self._open_contexts.popleft()
                 job_context.close_caches()
                 self._contexts.append(job_context)
-
-
-def _call_in_sync_thread(function: Callable[[], None]) -> None:
-    """Queue a call in asgiref's thread, ahead of the calls of later jobs. Awaiting it would wake the event loop again."""
-    with contextlib.suppress(RuntimeError):  # The thread cannot be started, or the interpreter is exiting.
-        SyncToAsync.single_thread_executor.submit(function)
