@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import partial
 from importlib.util import find_spec
 from typing import Any
 
 import django
 from django.apps import AppConfig
-from django.apps import apps as installed
 from django.core.exceptions import ImproperlyConfigured
+from django.db import connections
 from django.db.models.signals import post_migrate, pre_migrate
 from django.utils.translation import gettext_lazy as _
 
@@ -35,6 +36,7 @@ class PgbusConfig(AppConfig):
         fixtures.connect()
         _declare_remote_relays()
         pre_migrate.connect(_before_syncdb, sender=self, dispatch_uid="pgbus.syncdb")
+        pre_migrate.connect(_prepare_rollback, sender=self, dispatch_uid="pgbus.rollback")
         post_migrate.connect(_after_syncdb, sender=self, dispatch_uid="pgbus.syncdb")
         post_migrate.connect(_advance_sequences, sender=self, dispatch_uid="pgbus.sequences")
         post_migrate.connect(_forget_registered_levels, sender=self, dispatch_uid="pgbus.levels")
@@ -73,18 +75,10 @@ def _after_syncdb(*, using: str, **kwargs: Any) -> None:
     _syncdb.after_tables(using)
 
 
-def _advance_sequences(*, using: str, apps: Any = installed, **kwargs: Any) -> None:
-    """Advance sequences that are behind the values in their tables, before other post_migrate receivers insert rows."""
-    from django_pgbus.conf import database
-    from django_pgbus.worker import sequences
+def _prepare_rollback(*, plan: Any = None, **kwargs: Any) -> None:
+    from django_pgbus.migrations._base import prepare_rollback
 
-    try:
-        apps.get_model("pgbus", "Schedule")
-    except LookupError:  # The app was migrated backwards, so some tables with sequences do not exist.
-        return
-    # `flush` also sends post_migrate, but without a migration plan. It leaves no rows for a sequence to be behind.
-    if using == database() and "plan" in kwargs:
-        sequences.advance_all()
+    prepare_rollback(plan or ())
 
 
 def _forget_registered_levels(**kwargs: Any) -> None:
@@ -94,31 +88,46 @@ def _forget_registered_levels(**kwargs: Any) -> None:
     wake.clear_level_cache()
 
 
-def _declare_subscriptions(*, using: str, apps: Any = installed, **kwargs: Any) -> None:
+def _has_tables(using: str, plan: Any) -> bool:
+    """Return whether this is the pgbus database, and `migrate` has not left it at an earlier migration."""
+    from django_pgbus.conf import database
+    from django_pgbus.worker.migration_wait import has_current_schema
+
+    return using == database() and (plan is None or has_current_schema())
+
+
+def _advance_sequences(*, using: str, plan: Any = None, **kwargs: Any) -> None:
+    """Advance sequences that are behind the values in their tables, before other post_migrate receivers insert rows."""
+    from django_pgbus.worker import sequences
+
+    # `flush` also sends post_migrate, but without a migration plan. It leaves no rows for a sequence to be behind.
+    if plan is not None and _has_tables(using, plan):
+        sequences.advance_all()
+
+
+def _declare_subscriptions(*, using: str, plan: Any = None, **kwargs: Any) -> None:
     """Store the declared event subscriptions after `migrate`, so that publishing works before any worker has started."""
-    from django_pgbus.conf import database
     from django_pgbus.events import handlers, subscriptions
+    from django_pgbus.migrations._locks import run_with_retries
 
-    try:
-        apps.get_model("pgbus", "Subscription")
-    except LookupError:  # The app was migrated backwards, so the event tables do not exist.
+    if not _has_tables(using, plan):
         return
-    if using == database():
-        handlers.autodiscover()
+    handlers.autodiscover()
+    if plan is None:
         subscriptions.declare()
+    else:
+        run_with_retries(connections[using], "Storing the subscriptions", subscriptions.declare)
 
 
-def _declare_streams(*, using: str, apps: Any = installed, **kwargs: Any) -> None:
+def _declare_streams(*, using: str, plan: Any = None, **kwargs: Any) -> None:
     """Create the declared streams. `_declare_subscriptions` runs first and has already imported their modules."""
-    from django_pgbus.conf import database
+    from django_pgbus.migrations._locks import run_with_retries
     from django_pgbus.streams import stream
 
-    try:
-        apps.get_model("pgbus", "StreamLog")
-    except LookupError:  # The app was migrated backwards, so the stream tables do not exist.
+    if not _has_tables(using, plan):
         return
-    if using == database():
-        if "plan" in kwargs:
-            stream.declare()
-        else:  # `flush` also sends post_migrate, but without a migration plan.
-            stream.declare_after_flush()
+    if plan is None:
+        stream.declare_after_flush()
+    else:
+        for name in sorted(stream.streams):
+            run_with_retries(connections[using], f"Declaring the stream {name!r}", partial(stream.declare, [name]))

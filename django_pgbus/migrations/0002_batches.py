@@ -3,12 +3,18 @@
 from django.db import migrations, models
 
 import django_pgbus.queues.models
-from django_pgbus.migrations._base import OnlineMigration
+from django_pgbus.migrations._base import OnlineMigration, RollbackGuard
 
 
 class Migration(OnlineMigration):
     dependencies = [
         ("pgbus", "0001_initial"),
+    ]
+
+    rollback_guards = [
+        RollbackGuard(
+            "pgbus_batches", "finished_at IS NULL", "unfinished batches", "Let them finish or discard their jobs."
+        ),
     ]
 
     operations = [

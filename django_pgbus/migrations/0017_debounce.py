@@ -60,4 +60,9 @@ class Migration(OnlineMigration):
                 verbose_name="reason",
             ),
         ),
+        # After a rollback, each debounced job runs once at its due time. This is reversed first, before any table lock.
+        migrations.RunSQL(
+            sql=migrations.RunSQL.noop,
+            reverse_sql=["UPDATE pgbus_delayed SET reason = 'scheduled' WHERE reason = 'debounced'"],
+        ),
     ]

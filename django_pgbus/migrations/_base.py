@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from django.core.management import CommandError
 from django.db import migrations, router
@@ -13,14 +13,55 @@ from django.db.migrations.state import ProjectState
 
 from django_pgbus.migrations._locks import LOCK_MILLISECONDS, run_with_retries
 
+# Every job that can still run, including the dead letters, which an operator may retry. One snapshot covers all tables, so
+# a job that moves between them is found.
+JOBS: Final = """(
+    SELECT id, payload, constraints, event_id, false AS is_dead FROM pgbus_messages
+    UNION ALL SELECT id, payload, constraints, event_id, false FROM pgbus_delayed
+    UNION ALL SELECT id, payload, constraints, event_id, false FROM pgbus_blocked_executions
+    UNION ALL SELECT id, payload, constraints, event_id, true FROM pgbus_dead_letters
+) AS job"""
+FINISH_JOBS: Final = "Let them finish or discard them."
+
 
 class RollbackGuard(NamedTuple):
     """Rows that the code from before a migration would strand, lose or run wrongly."""
 
-    table: str
+    table: str  # A table, which is locked against writes until the migration is reversed, or a subquery such as JOBS.
     where: str
-    found: str  # A plural noun, such as "jobs that wait for a rate limit".
+    found: str  # A plural noun, such as "jobs with a rate limit".
     remedy: str
+    label: str = "id"  # The column that identifies a row in the error.
+    lock: str = ""  # A table to lock in place of `table`.
+
+    def objection(self, cursor: Any, *, lock: bool) -> str | None:
+        """Return a message that names the rows, or None if there are none."""
+        if lock and (table := self.lock or self.table).isidentifier():
+            cursor.execute(f"LOCK TABLE {table} IN EXCLUSIVE MODE")
+        cursor.execute(
+            f"SELECT DISTINCT {self.label}, count(*) OVER () FROM {self.table} WHERE {self.where} ORDER BY 1 LIMIT 5"  # noqa: S608
+        )
+        if not (rows := cursor.fetchall()):
+            return None
+        examples = ", ".join(repr(label) for label, _ in rows)
+        return f"expected no {self.found}, found {rows[0][1]} (such as {examples}). {self.remedy}"
+
+
+def has_member(column: str, *names: str) -> str:
+    """Return the SQL condition that the JSON object in `column` has one of these members."""
+    # The text search spares parsing most rows. PostgreSQL cannot parse every \u escape that it stores, so they are replaced.
+    document = f"replace({column}::text, chr(92) || 'u', chr(92) || 'n')::json"
+    return " OR ".join(
+        f"""CASE WHEN strpos({column}::text, '"{name}"') > 0 THEN {document} -> '{name}' IS NOT NULL END"""
+        for name in names
+    )
+
+
+def prepare_rollback(plan: Sequence[tuple[migrations.Migration, bool]]) -> None:
+    """Tell the migrations that `migrate` is about to reverse which others it will reverse."""
+    ours = [migration for migration, backwards in plan if backwards and isinstance(migration, OnlineMigration)]
+    for migration in ours:
+        migration.rollback_plan = ours
 
 
 class OnlineMigration(migrations.Migration):
@@ -33,6 +74,7 @@ class OnlineMigration(migrations.Migration):
 
     # The migration is not reversed while any of these rows exist.
     rollback_guards: Sequence[RollbackGuard] = ()
+    rollback_plan: Sequence[OnlineMigration] = ()  # Set by prepare_rollback().
 
     def apply(self, project_state: ProjectState, schema_editor: Any, collect_sql: bool = False) -> ProjectState:  # noqa: FBT001, FBT002
         for step in self._steps(backwards=False):
@@ -88,15 +130,21 @@ class OnlineMigration(migrations.Migration):
         return changed
 
     def _refuse_unsafe_rollback(self, connection: Any, *, lock: bool) -> None:
+        """Raise CommandError if a guard finds rows. The first migration of a rollback checks for all of them."""
+        plan = self.rollback_plan or [self]
+        if plan[-1].initial:
+            return  # `migrate pgbus zero` removes the app with all its data.
+        # The later migrations take their locks when their turn comes. They are checked first, while nothing is locked.
+        checked = [*plan[1:], self] if self is plan[0] else [self]
         with connection.cursor() as cursor:
-            for guard in self.rollback_guards:
-                if lock:
-                    cursor.execute(f"LOCK TABLE {guard.table} IN SHARE MODE")
-                cursor.execute(f"SELECT count(*) FROM {guard.table} WHERE {guard.where}")  # noqa: S608
-                if count := cursor.fetchone()[0]:
-                    raise CommandError(
-                        f"Cannot reverse {self}: expected no {guard.found}, found {count}. {guard.remedy}"
-                    )
+            objections = [
+                f"Cannot reverse {migration}: {objection}"
+                for migration in checked
+                for guard in migration.rollback_guards
+                if (objection := guard.objection(cursor, lock=lock and migration is self))
+            ]
+        if objections:
+            raise CommandError("\n".join(objections))
 
 
 def _is_concurrent(operation: Any, *, backwards: bool) -> bool:

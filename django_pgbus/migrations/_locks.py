@@ -18,9 +18,10 @@ from typing import Any, Final, TypeVar
 
 from django.core.management import CommandError
 from django.db import OperationalError, transaction
+from psycopg.errors import LockNotAvailable, QueryCanceled
 
 from django_pgbus.postgres.pooler import BACKEND_PID
-from django_pgbus.postgres.retrying import is_conflict
+from django_pgbus.postgres.retrying import is_conflict, sqlstate
 
 T = TypeVar("T")
 
@@ -56,8 +57,10 @@ BLOCKERS: Final = """
         SELECT relation, pid, false
         FROM pg_stat_activity, wanted
         WHERE %(snapshots)s::boolean AND datname = current_database() AND backend_xmin IS NOT NULL
+          AND usename IS NOT NULL  -- The build does not wait for autovacuum's snapshot.
     )
     SELECT relation::regclass::text, bool_or(is_maintenance),
+           coalesce(extract(epoch FROM clock_timestamp() - xact_start) * 1000, 0),
            coalesce('pid ' || pid, 'a prepared transaction') || coalesce(' (' || nullif(concat_ws(
                ', ', usename, nullif(application_name, ''), state,
                'open for ' || round(extract(epoch FROM clock_timestamp() - xact_start)) || ' s'
@@ -92,18 +95,19 @@ def run_with_retries(
         names: list[str] = []
         try:
             with ExitStack() as stack:
-                if concurrently:
-                    stack.enter_context(_session_timeouts(connection, patience))
-                else:
-                    stack.enter_context(_short_transaction(connection, maintained))
                 stack.enter_context(_tracking_names(connection, names))
+                if not concurrently:
+                    stack.enter_context(_short_transaction(connection, maintained))
+                elif _is_pooled(connection):
+                    stack.enter_context(_checking_first(connection, patience))
+                else:
+                    stack.enter_context(_session_timeouts(connection, patience))
                 return change()
         except OperationalError as error:
             if not is_conflict(error):
                 raise
-            names += maintained if not names else ()
             blockers = _query(connection, BLOCKERS, {"names": names, "snapshots": concurrently})
-            maintained = {table for table, is_maintenance, _ in blockers if is_maintenance}
+            maintained = {table for table, is_maintenance, *_ in blockers if is_maintenance}
             obstacle = _describe(names, blockers)
             now = time.monotonic()
             left = started + MAX_WAIT_SECONDS - now
@@ -123,19 +127,29 @@ def run_with_retries(
 def _describe(names: list[str], blockers: list[Any]) -> str:
     if not blockers:
         return f"a lock on {', '.join(names) or 'a table'}, held by transactions that have since ended"
-    tables = ", ".join(sorted({table for table, _, _ in blockers}))
-    return f"a lock on {tables}, blocked by {', '.join(dict.fromkeys(session for _, _, session in blockers))}"
+    tables = ", ".join(sorted({table for table, *_ in blockers}))
+    return f"a lock on {tables}, blocked by {', '.join(dict.fromkeys(session for *_, session in blockers))}"
 
 
 @contextmanager
 def _short_transaction(connection: Any, maintained: set[str]) -> Iterator[None]:
     """Run the block in a transaction whose statements share one lock timeout. First stop any autovacuum of `maintained`."""
 
+    deadline: float | None = None
+
     def limit(execute: Any, sql: str, *arguments: Any) -> Any:
+        nonlocal deadline
         if sql != SET_TIMEOUT and "SAVEPOINT" not in sql:
+            now = time.monotonic()
+            ends = deadline or now + LOCK_MILLISECONDS / 1000
+            if not sql.lstrip().startswith(
+                ("SELECT", "UPDATE")
+            ):  # A slow check before the first table lock blocks nobody.
+                deadline = ends
             # The floor lets the last statements of a long migration wait for a lock that is about to be released.
-            left = max(int((deadline - time.monotonic()) * 1000), LOCK_MILLISECONDS // 10)
-            _set(connection, {"lock_timeout": str(left)}, local=True)
+            _set(
+                connection, {"lock_timeout": str(max(round((ends - now) * 1000), LOCK_MILLISECONDS // 10))}, local=True
+            )
         return execute(sql, *arguments)
 
     with transaction.atomic(using=connection.alias):
@@ -143,18 +157,41 @@ def _short_transaction(connection: Any, maintained: set[str]) -> Iterator[None]:
         _set(connection, dict.fromkeys(before, "0") | {"lock_timeout": str(WEAK_LOCK_MILLISECONDS)}, local=True)
         for table in sorted(maintained):
             _query(connection, f"LOCK TABLE {table} IN SHARE UPDATE EXCLUSIVE MODE")
-        deadline = time.monotonic() + LOCK_MILLISECONDS / 1000
         with connection.execute_wrapper(limit):
             yield
         _set(connection, before, local=True)  # This transaction may be a savepoint in the caller's.
 
 
+def _is_pooled(connection: Any) -> bool:
+    return bool(_query(connection, BACKEND_PID.sql)[0][0] != connection.connection.info.backend_pid)
+
+
+@contextmanager
+def _checking_first(connection: Any, lock_milliseconds: int) -> Iterator[None]:
+    """Stand in for `lock_timeout` behind a pooler, where a session setting would reach other clients."""
+
+    def check(execute: Any, sql: str, *arguments: Any) -> Any:
+        if "CONCURRENTLY" in sql.upper():
+            blockers = _query(connection, BLOCKERS, {"names": _names_in(sql), "snapshots": True})
+            if any(milliseconds > lock_milliseconds for _, _, milliseconds, _ in blockers):
+                raise OperationalError("An old transaction is open.") from LockNotAvailable()
+        return execute(sql, *arguments)
+
+    try:
+        with connection.execute_wrapper(check):
+            yield
+    except OperationalError as error:
+        if sqlstate(error) != QueryCanceled.sqlstate:
+            raise
+        raise CommandError(
+            "PostgreSQL cancelled a concurrent index build. Behind a pooler, migrate cannot lift the statement_timeout of the "
+            "role or database. Run migrate again on a direct connection."
+        ) from error
+
+
 @contextmanager
 def _session_timeouts(connection: Any, lock_milliseconds: int) -> Iterator[None]:
-    """Replace the session's timeouts inside the block, unless a pooler shares the session with other clients."""
-    if _query(connection, BACKEND_PID.sql)[0][0] != connection.connection.info.backend_pid:
-        yield
-        return
+    """Replace the session's timeouts inside the block."""
     before = dict(_query(connection, TIMEOUTS))
     _set(connection, dict.fromkeys(before, "0") | {"lock_timeout": str(lock_milliseconds)}, local=False)
     try:
@@ -172,11 +209,15 @@ def _tracking_names(connection: Any, names: list[str]) -> Iterator[None]:
         try:
             return execute(sql, *arguments)
         except OperationalError:
-            names[:] = dict.fromkeys(re.findall(r"\bpgbus_\w+", sql))
+            names[:] = _names_in(sql)
             raise
 
     with connection.execute_wrapper(track):
         yield
+
+
+def _names_in(sql: str) -> list[str]:
+    return list(dict.fromkeys(re.findall(r"\bpgbus_\w+", sql)))
 
 
 def _set(connection: Any, settings: dict[str, str], *, local: bool) -> None:

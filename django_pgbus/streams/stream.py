@@ -214,13 +214,14 @@ def ensure(name: str) -> bool:
     return _ensure(streams.get(name) or Declared(name=name))
 
 
-def declare() -> int:
+def declare(names: Iterable[str] | None = None) -> int:
     """
     Create the streams declared in this process, store their declared retention, and return how many were created.
 
-    Other streams in the database are not changed, because they may belong to another application. Locks: streams.
+    `names` selects some of them. Other streams in the database are not changed, because they may belong to another
+    application. Locks: streams.
     """
-    return sum(_ensure(declared) for _, declared in sorted(streams.items()))
+    return sum(_ensure(streams[name]) for name in sorted(streams if names is None else names))
 
 
 def declare_after_flush() -> int:

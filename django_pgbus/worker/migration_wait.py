@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from importlib import import_module
 from typing import Any, Final
 
+from django.apps import apps
 from django.db import DatabaseError, OperationalError, connections
 from django.db.migrations.executor import MigrationExecutor
 from django.db.migrations.loader import MigrationLoader
@@ -39,6 +40,21 @@ MISSING_PRIVILEGES = Statement(
     ORDER BY name
     """
 )
+HAS_COLUMNS = Statement(
+    sql="""
+    SELECT count(attname) = count(*) AS has_all
+    FROM unnest(%(tables)s::text[], %(columns)s::text[]) AS wanted (table_name, column_name)
+    LEFT JOIN pg_attribute ON attrelid = to_regclass(table_name) AND attname = column_name::name
+    """
+)
+
+
+def has_current_schema() -> bool:
+    """Return whether every column of the pgbus models exists. The migration records cannot tell, because of `--fake`."""
+    models = [model._meta for model in apps.get_app_config(LABEL).get_models() if model._meta.managed]
+    tables = [meta.db_table for meta in models for _ in meta.concrete_fields]
+    columns = [field.column for meta in models for field in meta.concrete_fields]
+    return bool(HAS_COLUMNS.row(tables=tables, columns=columns).has_all)
 
 
 @contextlib.contextmanager

@@ -225,15 +225,14 @@ def test_migrate_writes_them():
 
 @pytest.mark.usefixtures("only_the_examples")
 def test_migrate_of_another_database_or_back_to_before_events_writes_nothing():
-    class Before:
-        @staticmethod
-        def get_model(label, name):
-            raise LookupError
-
     with CaptureQueriesContext(connection) as queries:
         _declare_subscriptions(using="other", apps=apps)
-        _declare_subscriptions(using="default", apps=Before)
     assert not queries.captured_queries
+    with transaction.atomic(), connection.cursor() as cursor:
+        cursor.execute("DROP TABLE pgbus_inboxes")
+        _declare_subscriptions(using="default", plan=[])
+        assert not table()
+        transaction.set_rollback(True)
     _declare_subscriptions(using="default", apps=apps)
     assert table()
 

@@ -272,16 +272,15 @@ def test_a_log_of_other_partitions_does_not():
 
 
 def test_another_database_or_a_state_before_streams_makes_nothing():
-    class Before:
-        @staticmethod
-        def get_model(label, name):
-            raise LookupError
-
     Stream("ledger")
     with CaptureQueriesContext(connection) as queries:
         _declare_streams(using="other", apps=apps)
-        _declare_streams(using="default", apps=Before)
     assert not queries.captured_queries
+    with transaction.atomic(), connection.cursor() as cursor:
+        cursor.execute("DROP TABLE pgbus_inboxes")
+        _declare_streams(using="default", plan=[])
+        assert not StreamLog.objects.filter(name="ledger").exists()
+        transaction.set_rollback(True)
 
 
 def test_without_streams_a_flush_costs_one_statement():
