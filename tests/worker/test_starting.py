@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 import resource
@@ -112,10 +113,10 @@ def ledger(*, started=False, error=None, away=False):
     return books
 
 
-def ends_until_given_up(*ledgers):
+def ends_until_given_up(*ledgers, code=1):
     watch = start_failures.StartFailures(lambda: None)
     for count, books in enumerate(ledgers, 1):
-        watch.ended("w", books, 1, [])
+        watch.ended("w", books, code, [])
         if watch.failure:
             return count
     return None
@@ -126,9 +127,22 @@ def test_when_failed_starts_end_the_worker():
     assert ends_until_given_up(broken) == 1
     assert ends_until_given_up(*[ledger()] * most) == most
     assert ends_until_given_up(healthy, *[broken] * most) == most + 1
-    assert ends_until_given_up(healthy, *[ledger()] * most) is None
+    assert ends_until_given_up(healthy, *[ledger()] * most, code=-9) is None
+    assert ends_until_given_up(healthy, *[ledger()] * most, code=255) == most + 1
     assert ends_until_given_up(*[healthy, broken] * most * 2) is None
     assert ends_until_given_up(*[ledger(error="OperationalError", away=True)] * most * 2) is None
+
+
+@pytest.mark.parametrize(
+    ("number", "one_runs", "gives_up"),
+    [(errno.ENOENT, False, True), (errno.ENOENT, True, True), (errno.EAGAIN, False, True), (errno.EAGAIN, True, False)],
+)
+def test_when_processes_that_cannot_be_created_end_the_worker(number, one_runs, gives_up):
+    watch = start_failures.StartFailures(lambda: None)
+    for _ in range(start_failures.MAX_FAILED_STARTS):
+        assert watch.failure is None
+        watch.not_created("w", OSError(number, "the reason"), [ledger(started=one_runs)])
+    assert ("the reason" in (watch.failure or "")) is gives_up
 
 
 # --- started by a test --------------------------------------------------------------------------------

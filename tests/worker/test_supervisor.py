@@ -9,9 +9,11 @@ import sys
 import textwrap
 import threading
 import time
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
+from multiprocessing import heap
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from django.db import OperationalError
@@ -22,6 +24,7 @@ from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 from django_pgbus.worker.supervisor import supervisor as supervisor_module
 from django_pgbus.worker.supervisor import watchdog
 from django_pgbus.worker.supervisor.child_state import HeldJob, TimedOut
+from django_pgbus.worker.supervisor.start_failures import StartFailures
 from django_pgbus.worker.supervisor.supervisor import Supervisor
 from tests.processes.harness import alive
 
@@ -143,6 +146,24 @@ def running(main, **given):
             hook.disconnect(receiver)
         run.wishes.close()
     assert not run.thread.is_alive()
+
+
+def test_a_process_starts_without_dev_shm(monkeypatch, tmp_path):
+    monkeypatch.setattr(heap.Arena, "_dir_candidates", [str(tmp_path / "missing")], raising=False)
+    monkeypatch.setattr(heap.BufferWrapper, "_heap", heap.Heap())
+    with running("idle") as run:
+        run.child()
+        assert run.stop() == 0
+
+
+def test_the_supervisor_gives_up_if_it_cannot_create_a_process(monkeypatch):
+    monkeypatch.setattr(supervisor_module, "Child", mock.Mock(side_effect=PermissionError("the reason")))
+    monkeypatch.setattr(supervisor_module, "FIRST_BACKOFF_SECONDS", 0.001)
+    starts, wishes = StartFailures(lambda: wishes.ask(ShutdownStage.DRAIN)), ShutdownRequests()
+    plan = WorkerPlan(process=process_plan(), name="w", processes=2)
+    with closing(wishes):
+        Supervisor(plan, wishes=wishes, repairer=Recorder(), starts=starts).run()
+    assert "the reason" in starts.failure
 
 
 def test_a_stop_drains_every_process_and_starts_none():

@@ -12,9 +12,10 @@ import threading
 import time
 import uuid
 from collections.abc import Container
+from multiprocessing import heap
 from multiprocessing.connection import Connection
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from django.utils.module_loading import import_string
 
@@ -46,6 +47,12 @@ MAX_STACKS_BYTES: Final = 1 << 16
 _spawn = multiprocessing.get_context("spawn")
 
 
+def _skip_unusable_shared_memory() -> None:
+    """Make `multiprocessing` use a temporary file if /dev/shm is missing or read-only, as it does if /dev/shm is full."""
+    arena: Any = heap.Arena
+    arena._dir_candidates = [path for path in getattr(arena, "_dir_candidates", ()) if os.access(path, os.W_OK)]
+
+
 class Child:
     """The supervisor's handle on one worker process. A replacement process gets a new `Child`."""
 
@@ -69,6 +76,7 @@ class Child:
         os.set_blocking(self._echoes.fileno(), False)
         self.reader = ReportReader(reader)
         self.pacing = ReadPacing(plan.beat, self.began)
+        _skip_unusable_shared_memory()
         self._scoreboard = Scoreboard.shared(_spawn, [group.threads for group in plan.queue_groups])
         self.vitals = Vitals(_spawn, sum(cells_for(group.threads) for group in plan.queue_groups))
         start_method = inheritance.chosen_start_method()

@@ -194,6 +194,11 @@ class Supervisor:
         try:
             child = Child(self._main, self._process_plan(), self.id, slot.name)
         except OSError as error:
+            if self._starts is not None:
+                self._starts.not_created(slot.name, error, [other.reported for other in self._children()])
+                if self._starts.failure:
+                    slot.start_at = None
+                    return
             delay = slot.failed(reset=False)
             slot.start_at = now + delay
             signals.process_not_started.send_robust(type(self), name=slot.name, exception=error, restart=delay)
