@@ -2,7 +2,8 @@
 The signals that pgbus sends. docs/generate.py builds the reference from the comments in this module.
 
 pgbus sends a signal for each event worth reporting, and builds its log lines from those signals. If a receiver raises an
-exception, Django logs it and pgbus continues. Workers send the signals unless a description names another sender.
+exception, pgbus logs it and calls the other receivers. Workers send the signals unless a description names another
+sender.
 
 `delivery` is a `queues.message.Delivery`, and `by` names the user who acted. `traceback` is the stored traceback, and
 `exc_info` is the exception to pass to a logger or error tracker. Sensitive values are masked in both, but not in
@@ -11,37 +12,112 @@ exception, Django logs it and pgbus continues. Workers send the signals unless a
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import logging
+import sys
+import traceback
+from collections.abc import Callable
 from typing import Any, Final
 
+from asgiref.sync import async_to_sync, sync_to_async
 from django import dispatch
 
 RECEIVER: Final = "receiver of a signal"  # the `part` argument of `loop_failed` when a receiver raises SystemExit
 
+Responses = list[tuple[Any, Any]]
+
+# Called with the name and the exception of each receiver that fails, after the error is logged to `django.dispatch`.
+on_receiver_error: Final[list[Callable[[str, BaseException], None]]] = []
+
 
 class Signal(dispatch.Signal):
-    """A Django signal that also catches SystemExit from a receiver, so that a receiver cannot stop the sender."""
+    """A Django signal whose receivers can stop neither the sender nor each other, even with SystemExit."""
 
-    def send_robust(self, sender: Any, **named: Any) -> list[tuple[Any, Any]]:
-        """Return the receivers' responses. If a receiver raises SystemExit, skip the others and return an empty list."""
-        try:
-            return super().send_robust(sender, **named)
-        except SystemExit as error:
-            return self._exited(error)
+    def send_robust(self, sender: Any, **named: Any) -> Responses:
+        """Return each receiver with its response or exception."""
+        return send_to_each(self, sender, **named)
 
-    async def asend_robust(self, sender: Any, **named: Any) -> list[tuple[Any, Any]]:
+    async def asend_robust(self, sender: Any, **named: Any) -> Responses:
         """See send_robust()."""
-        try:
-            return await super().asend_robust(sender, **named)
-        except SystemExit as error:
-            return self._exited(error)
+        return await asend_to_each(self, sender, **named)
 
-    def _exited(self, error: SystemExit) -> list[tuple[Any, Any]]:
-        if self is loop_failed:  # Sending loop_failed again would recurse, so log the error as Django would.
-            logging.getLogger("django.dispatch").error("A signal receiver raised SystemExit: %r", error, exc_info=error)
-        else:
-            loop_failed.send_robust(sender=None, part=RECEIVER, exception=error)
+
+def send_to_each(signal: Any, /, sender: Any, **named: Any) -> Responses:
+    """
+    Send any Django signal to all its receivers, and report each one that fails.
+
+    Django's send_robust() skips the remaining receivers after a SystemExit, after an error in a receiver without a
+    `__qualname__`, and if logging the error fails.
+    """
+    if not signal.receivers:
         return []
+    plain, awaited = signal._live_receivers(sender)
+    named |= {"signal": signal, "sender": sender}
+    responses = _call_each(plain, named)
+    if awaited:
+        try:
+            responses += async_to_sync(_await_each)(awaited, named)
+        except RuntimeError as error:  # This thread runs an event loop, or no thread can be started.
+            responses += [(receiver, _failed(receiver, signal, error, error.__context__)) for receiver in awaited]
+    return responses
+
+
+async def asend_to_each(signal: Any, /, sender: Any, **named: Any) -> Responses:
+    """See send_to_each()."""
+    plain, awaited = signal._live_receivers(sender)
+    named |= {"signal": signal, "sender": sender}
+    responses = await sync_to_async(_call_each)(plain, named) if plain else []
+    return responses + await _await_each(awaited, named)
+
+
+def write_to_stderr(event: str, error: BaseException) -> None:
+    """Report an error that cannot be logged. Its causes are omitted, because they may hold a job's secrets."""
+    with contextlib.suppress(Exception):  # Standard error is closed, so there is nowhere left to report to.
+        sys.stderr.write(f"{event}\n{''.join(traceback.format_exception(error, chain=False))}")
+
+
+def _call_each(receivers: list[Any], named: dict[str, Any]) -> Responses:
+    responses, handled = [], sys.exception()
+    for receiver in receivers:
+        try:
+            responses.append((receiver, receiver(**named)))
+        except (Exception, SystemExit) as error:
+            responses.append((receiver, _failed(receiver, named["signal"], error, handled)))
+    return responses
+
+
+async def _await_each(receivers: list[Any], named: dict[str, Any]) -> Responses:
+    async def call(receiver: Any) -> tuple[Any, Any]:
+        handled = sys.exception()
+        try:
+            return receiver, await receiver(**named)
+        except (Exception, SystemExit) as error:
+            # Use a thread, because log handlers may block or query the database.
+            return receiver, await sync_to_async(_failed)(receiver, named["signal"], error, handled)
+
+    return list(await asyncio.gather(*map(call, receivers)))
+
+
+def _failed(receiver: Any, signal: Any, error: BaseException, handled: BaseException | None) -> BaseException:
+    """Report a receiver's error and return it. `handled` is the exception that the sender was handling."""
+    name = getattr(receiver, "__qualname__", type(receiver).__qualname__)
+    link = error
+    while link.__context__ is not None and link.__context__ is not handled:
+        link = link.__context__
+    BaseException.__setattr__(link, "__context__", None)  # `handled` may be a job's exception, with its secrets.
+    try:
+        if isinstance(error, SystemExit) and signal is not loop_failed:
+            loop_failed.send_robust(sender=None, part=RECEIVER, exception=error)
+        else:
+            log = logging.getLogger("django.dispatch")
+            log.error("Error calling %s in Signal.send_robust() (%s)", name, error, exc_info=error)
+            for report in on_receiver_error:
+                report(name, error)
+    except (Exception, SystemExit) as second_error:
+        write_to_stderr(f"The signal receiver {name} failed.", error)
+        write_to_stderr("That error could not be logged.", second_error)
+    return error
 
 
 # --- Jobs -----------------------------------------------------------------------------------------------

@@ -61,7 +61,7 @@ def test_a_receiver_that_exits_ends_nobody_who_announces(caplog):
 
     signals.sweep_done.connect(exits)
     try:
-        assert signals.sweep_done.send_robust(None, name="a", count=1) == []
+        assert type(dict(signals.sweep_done.send_robust(None, name="a", count=1))[exits]) is SystemExit
     finally:
         signals.sweep_done.disconnect(exits)
     assert [message for level, message in said(caplog) if level == logging.ERROR] == [

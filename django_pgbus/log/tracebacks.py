@@ -8,6 +8,8 @@ from typing import Any
 
 from django.conf import settings
 
+from django_pgbus import signals
+from django_pgbus.log.isolation import handlers_of, isolate
 from django_pgbus.tasks.compat import task_signals
 from django_pgbus.tasks.listeners import asks_for_debug
 
@@ -17,9 +19,9 @@ def with_traceback(traceback: str = "", exc_info: BaseException | None = None, *
     return {"exc_info": exc_info, "extra": {"pgbus_traceback": traceback}}
 
 
-def django_reaches_our_handlers() -> bool:
-    """Return whether Django's log line about a failed task reaches every destination of the pgbus logger."""
-    ours, djangos = _destinations(logging.getLogger("django_pgbus")), _destinations(task_signals.logger)
+def django_reaches_our_handlers(django_logger: logging.Logger = task_signals.logger) -> bool:
+    """Return whether an error that Django logs, by default about a task, reaches every destination of the pgbus logger."""
+    ours, djangos = _destinations(logging.getLogger("django_pgbus")), _destinations(django_logger)
     return bool(ours) and ours <= djangos
 
 
@@ -27,12 +29,7 @@ def _destinations(logger: logging.Logger) -> set[int]:
     """Return the id() of each output stream that receives this logger's errors, or of the handler if it has no stream."""
     if not logger.isEnabledFor(logging.ERROR):
         return set()
-    handlers: list[logging.Handler] = []
-    current: logging.Logger | None = logger
-    while current is not None:
-        handlers += current.handlers
-        current = current.parent if current.propagate else None
-    if not handlers:
+    if not (handlers := handlers_of(logger)):
         return {id(sys.stderr)} if logging.lastResort else set()
     return {
         id(getattr(handler, "stream", None) or handler)
@@ -50,4 +47,13 @@ def _use_stored_traceback(record: logging.LogRecord) -> bool:
     return True
 
 
+def _receiver_failed(name: str, error: BaseException) -> None:
+    """Repeat a receiver's error in the pgbus log. Without DEBUG, Django's default logging only mails it to ADMINS."""
+    if not django_reaches_our_handlers(logging.getLogger("django.dispatch")):
+        logging.getLogger("django_pgbus").error("The signal receiver %s failed; continuing.", name, exc_info=error)
+
+
 logging.getLogger("django_pgbus").addFilter(_use_stored_traceback)
+signals.on_receiver_error.append(_receiver_failed)
+for _name in ("django_pgbus", "django.dispatch", task_signals.logger.name):
+    isolate(logging.getLogger(_name))

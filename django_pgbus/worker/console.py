@@ -113,4 +113,8 @@ def _flush_logging() -> None:
         queue = handler.queue if isinstance(handler, QueueHandler) else None
         while getattr(queue, "unfinished_tasks", 0) and time.monotonic() < deadline:
             time.sleep(0.01)
-    logging.shutdown()
+    for reference in logging._handlerList[::-1]:  # type: ignore[attr-defined]
+        try:
+            logging.shutdown([reference])  # One at a time, because an error would skip the remaining handlers.
+        except Exception as error:
+            signals.write_to_stderr("A log handler could not be flushed.", error)

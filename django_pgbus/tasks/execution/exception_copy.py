@@ -70,17 +70,19 @@ def _class_named(module: str, qualname: str, *, is_group: bool) -> type:
 def _without_variables(frames: TracebackType | None) -> TracebackType | None:
     copied = None
     for frame, line in reversed(list(traceback.walk_tb(frames))):
-        copied = TracebackType(copied, _empty_frame(frame), -1, line or 0)
+        copied = TracebackType(copied, _empty_frame(frame, line or 0), 0, line or 0)
     return copied
 
 
-def _empty_frame(like: FrameType) -> FrameType:
+def _empty_frame(like: FrameType, line: int) -> FrameType:
     """
     Return a frame with the file and function name of `like`, but without local variables or a caller.
 
-    Frames cannot be created directly, so this takes the frame of a generator that has not started.
+    Frames cannot be created directly, so this takes the frame of a generator that has not started. Its first
+    instruction is at `line`, because Django's error reports and Python look up the position of a frame's instruction.
     """
-    code = _template.__code__.replace(co_filename=like.f_code.co_filename, co_name=like.f_code.co_name)
+    original = like.f_code
+    code = _template.__code__.replace(co_filename=original.co_filename, co_name=original.co_name, co_firstlineno=line)
     frame: FrameType = FunctionType(code, {"__name__": like.f_globals.get("__name__")})().gi_frame
     return frame
 

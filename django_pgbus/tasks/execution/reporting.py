@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from collections.abc import Awaitable, Callable
 from typing import Any
 
@@ -16,16 +15,20 @@ from django_pgbus.tasks.execution.runnable import Call
 
 
 def report_error(part: str, error: BaseException) -> None:
-    """Send `loop_failed` for an unexpected error in the worker step named `part`. Ignore errors from its receivers."""
-    with contextlib.suppress(BaseException):
+    """Send `loop_failed` for an unexpected error in the worker step named `part`. This never raises."""
+    try:
         signals.loop_failed.send_robust(sender=None, part=part, exception=error)
+    except BaseException as second_error:
+        signals.write_to_stderr(
+            f"A receiver of loop_failed failed on a {type(error).__name__} in the {part}.", second_error
+        )
 
 
 def send_safely(send: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-    """Call a function that sends a signal. If a receiver raises SystemExit, report that and return None."""
+    """Call a function that sends a signal. If it raises, report that and return None."""
     try:
         return send(*args, **kwargs)
-    except BaseException as error:  # send_robust() catches only Exception, not SystemExit.
+    except BaseException as error:  # send_robust() catches only Exception and SystemExit.
         report_error(signals.RECEIVER, error)
         return None
 

@@ -24,6 +24,7 @@ from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
 from django_pgbus.postgres.encoding import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery
+from django_pgbus.signals import asend_to_each, send_to_each
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.compat import (
     AnyTask,
@@ -180,7 +181,7 @@ class RunnableTask(Runnable):
     def send_started(self, call: Call) -> None:
         """Send Django's `task_started` signal."""
         if has_effect(task_started, logging.INFO):
-            task_started.send_robust(self._sender, task_result=self.subject_of(call))
+            send_to_each(task_started, self._sender, task_result=self.subject_of(call))
 
     async def asend_started(self, call: Call) -> None:
         """Send Django's `task_started` signal."""
@@ -204,7 +205,7 @@ class RunnableTask(Runnable):
     def send_succeeded(self, call: Call, value: Any) -> None:
         """Send Django's `task_finished` signal."""
         if call.subject is not None or has_effect(task_finished, logging.INFO):
-            task_finished.send_robust(self._sender, task_result=self._finished(call, value))
+            send_to_each(task_finished, self._sender, task_result=self._finished(call, value))
 
     async def asend_succeeded(self, call: Call, value: Any) -> None:
         """Send Django's `task_finished` signal."""
@@ -221,7 +222,7 @@ class RunnableTask(Runnable):
         if (result := self.subject_of(call)) is None:
             return False
         _set_finished(result, TaskResultStatus.FAILED, None)
-        task_finished.send_robust(self._sender, task_result=result)
+        send_to_each(task_finished, self._sender, task_result=result)
         return True
 
     def scrubbed(self, text: str, call: Call) -> str:
@@ -262,9 +263,9 @@ def _set_finished(result: Any, status: Any, value: Any) -> None:
 async def _asend(signal: Signal, sender: type, result: Any) -> None:
     """Send a signal from the event loop. Project receivers may use the database, so they run in a thread."""
     if only_django_listens(signal):
-        signal.send_robust(sender, task_result=result)
+        send_to_each(signal, sender, task_result=result)
     else:
-        await signal.asend_robust(sender, task_result=result)
+        await asend_to_each(signal, sender, task_result=result)
 
 
 # --- loading by path ------------------------------------------------------------------------------

@@ -9,6 +9,7 @@ from datetime import datetime, timedelta
 
 from django_pgbus.batches import counts
 from django_pgbus.postgres.arrays import texts
+from django_pgbus.signals import send_to_each
 from django_pgbus.tasks import results
 from django_pgbus.tasks.chaining.sql import STOP_CANCELLED
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, task_enqueued
@@ -72,4 +73,4 @@ def _stop_cancelled(links: Mapping[int, NewJob]) -> set[int]:
 def _send_enqueued(work: NewJob, row: Enqueued) -> None:
     task = results.stored_task(work, DEFAULT_TASK_BACKEND_ALIAS)
     result = results.fresh(task, row, Payload(work.payload, *decode_leniently(work.payload)), work.backend)
-    task_enqueued.send_robust(type(task.get_backend()), task_result=result)
+    send_to_each(task_enqueued, type(task.get_backend()), task_result=result)

@@ -1,0 +1,66 @@
+"""
+Keep a broken log handler or filter from losing a record.
+
+Python lets an error in a filter, or in a handler such as Django's AdminEmailHandler, escape from the log call. The
+remaining handlers then never get the record.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import logging
+from functools import partial
+from types import SimpleNamespace
+from typing import Any
+
+from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
+from django_pgbus.signals import write_to_stderr
+
+
+def isolate(logger: logging.Logger) -> None:
+    """Make `logger` write the errors of its filters and handlers to standard error, and carry on with the others."""
+    vars(logger).update(filter=partial(_filter, logger), callHandlers=partial(_call_handlers, logger))
+
+
+def handlers_of(logger: logging.Logger) -> list[logging.Handler]:
+    """Return the handlers that receive the logger's records, including those of its ancestors."""
+    return logger.handlers + (handlers_of(logger.parent) if logger.propagate and logger.parent else [])
+
+
+def _filter(logger: logging.Logger, record: logging.LogRecord) -> Any:
+    one = logging.Filterer()
+    for each in logger.filters:
+        one.filters = [each]
+        try:
+            if not (result := one.filter(record)):
+                return False
+            record = result if isinstance(result, logging.LogRecord) else record
+        except (Exception, SystemExit) as error:
+            _report("filter", each, record, error)
+    return record
+
+
+def _call_handlers(logger: logging.Logger, record: logging.LogRecord) -> None:
+    # Error trackers patch Logger.callHandlers(), so it must still be called. It gets a copy of the logger.
+    guarded = [SimpleNamespace(level=each.level, handle=partial(_handle, each)) for each in handlers_of(logger)]
+    stand_in = object.__new__(type(logger))
+    vars(stand_in).update(vars(logger), handlers=guarded, propagate=False)
+    type(logger).callHandlers(stand_in, record)
+
+
+def _handle(handler: logging.Handler, record: logging.LogRecord) -> None:
+    try:
+        handler.handle(record)
+    except (Exception, SystemExit) as error:
+        _report("handler", handler, record, error)
+
+
+def _report(kind: str, culprit: object, record: logging.LogRecord, error: BaseException) -> None:
+    if isinstance(error, (TaskTimeout, JobCancelled, TaskSuperseded)):  # The worker has interrupted a job that logs.
+        raise error
+    text = "(It cannot be formatted.)"
+    with contextlib.suppress(Exception):
+        text = logging.Formatter().format(copy.copy(record))
+    name = getattr(culprit, "__qualname__", type(culprit).__qualname__)
+    write_to_stderr(f"The log {kind} {name} failed on this record of {record.name}:\n{text}", error)
