@@ -11,7 +11,7 @@ from django_pgbus.insights.models import RunCount
 from django_pgbus.progress.models import StoredProgress
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Level, Message, QueueState
 from django_pgbus.rates.models import RateLimit
-from django_pgbus.schedules.models import Schedule, ScheduleVersion
+from django_pgbus.schedules.models import Schedule, ScheduleJob, ScheduleVersion
 from django_pgbus.streams.models import (
     ConsumerGroup,
     Cursor,
@@ -48,6 +48,7 @@ __all__ = [
     "RoutedEntry",
     "RunCount",
     "Schedule",
+    "ScheduleJob",
     "ScheduleVersion",
     "Semaphore",
     "Slot",

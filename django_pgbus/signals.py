@@ -332,6 +332,9 @@ slots_skipped = Signal()  # name, task, reason, slot, count
 # A schedule could not enqueue its job, and will retry that run. `count` is the number of schedules with this error.
 schedule_failed = Signal()  # name, task, count, traceback, exc_info
 
+# `count` schedules were due too late because the clock had been ahead. The one called `name` now continues at `slot`.
+schedule_rewound = Signal()  # name, count, was_due_at, slot
+
 # A schedule was paused, or resumed if `paused` is False. Sent by the process that did it.
 schedule_paused = Signal()  # name, paused, by
 

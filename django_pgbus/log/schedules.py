@@ -12,7 +12,7 @@ from django_pgbus.log.tracebacks import with_traceback
 
 SKIP_REASONS = {
     "missed": "no worker fired the schedule in time",
-    "overlap": "its previous job is unfinished",
+    "overlap": "one of its jobs is unfinished",
     "not_unique": "another job holds the task's uniqueness key",
     "concurrency_limit": "the task's concurrency limit is reached",
 }
@@ -31,6 +31,17 @@ def _schedule_failed(*, name: str, task: str, count: int, **kwargs: Any) -> None
     others = f" (and {count - 1} more)" if count > 1 else ""
     logger.error(
         "Schedule %s%s could not enqueue %s; it will be tried again.", name, others, task, **with_traceback(**kwargs)
+    )
+
+
+@logs_signal(signals.schedule_rewound)
+def _schedule_rewound(*, name: str, count: int, was_due_at: datetime, slot: datetime, **kwargs: Any) -> None:
+    logger.warning(
+        "Moved schedule %s%s back from %s to %s. The database's clock or the time zone data has changed.",
+        name,
+        f" (and {count - 1} more)" if count > 1 else "",
+        was_due_at.isoformat(),
+        slot.isoformat(),
     )
 
 

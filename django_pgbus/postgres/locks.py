@@ -10,6 +10,7 @@ from typing import Final
 LOCK_ORDER: Final = {
     "inbox_messages": "An inbox inserts the ids of its messages in ascending order, before it stores what they ask for.",
     "schedules": "The scheduler locks a schedule and then enqueues its job. It waits only briefly for the later locks.",
+    "schedule_jobs": "The scheduler deletes the rows of finished jobs after it has locked their schedule.",
     "messages": "Only the transaction that locks a job's row may settle the job, so this lock precedes the job's others.",
     "delayed": "A job is in this table or in `messages`, never both, so its row here serves the same purpose.",
     "dead_letters": "A redrive locks the dead letter and moves the job back to `messages`.",

@@ -13,6 +13,9 @@ slot is enqueued exactly once, however many workers run and whenever they crash.
     operations.py    schedule(), unschedule(), pause, resume and run now
     firing.py        the transaction that enqueues due slots
     jobs.py          enqueues the job of a slot; current_slot()
+    overlap.py       the unfinished jobs of schedules with overlap="skip"
+    history.py       the record of fired slots
+    clock.py         rewinds schedules after the clock was ahead
     skips.py         the record of skipped slots
     store.py         reads and writes single rows
 """

@@ -13,7 +13,7 @@ from __future__ import annotations
 import time
 from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -26,9 +26,10 @@ from django_pgbus.postgres import arrays, is_conflict, is_connection_loss
 from django_pgbus.postgres.after_commit import isolate_commit_hooks
 from django_pgbus.postgres.lock_timeout import BATCH_LOCK_TIMEOUT, ITEM_LOCK_TIMEOUT, set_lock_timeout
 from django_pgbus.postgres.timestamps import from_microseconds, microseconds
-from django_pgbus.schedules import jobs, sql, store
+from django_pgbus.schedules import jobs, overlap, sql, store
 from django_pgbus.schedules.definition import Target
-from django_pgbus.schedules.missed import DueSlots, due_slots
+from django_pgbus.schedules.history import TICK, History
+from django_pgbus.schedules.missed import DueSlots, SlotRange, due_slots
 from django_pgbus.schedules.skips import Reason, Skip, encode_skips, merge_skips, read_skips
 from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.tasks import payload
@@ -65,7 +66,8 @@ class _Due:
 
     stored: StoredSchedule
     slots: DueSlots
-    overlaps: bool  # True if the schedule has overlap="skip" and its previous job is unfinished.
+    history: History  # including `slots`
+    unfinished_job_id: int | None  # Only set if the schedule has overlap="skip".
     outcomes: list[Outcome] = field(default_factory=list)  # one per run time in `to_enqueue`
 
     @property
@@ -73,7 +75,7 @@ class _Due:
         if self.stored.definition.overlap != "skip":
             return self.slots.to_enqueue
         # Only the first run time gets a job, because the jobs of later ones would overlap with it.
-        return () if self.overlaps else self.slots.to_enqueue[:1]
+        return () if self.unfinished_job_id else self.slots.to_enqueue[:1]
 
 
 class Firer:
@@ -144,20 +146,18 @@ class _Batch:
 
     def _plan(self, schedules: Sequence[StoredSchedule]) -> dict[Target, list[_Due]]:
         """Work out the due run times and group the schedules by task. Stop at MAX_JOBS or MAX_PLANNING_SECONDS."""
-        previous = [one.last_job_id for one in schedules if one.definition.overlap == "skip" and one.last_job_id]
-        unfinished = {id for (id,) in sql.UNFINISHED_JOBS.tuples(ids=previous)} if previous else set()
+        unfinished = overlap.unfinished_jobs(schedules)
         groups: dict[Target, list[_Due]] = defaultdict(list)
         planned, deadline = 0, time.monotonic() + MAX_PLANNING_SECONDS
         for stored in schedules:
             definition = stored.definition
             try:
-                slots = due_slots(
-                    definition.timing, stored.next_slot, self._now, definition.missed, definition.max_missed
-                )
+                slots = _unfired_slots(stored, self._now)
+                history = stored.history.with_slots(definition.timing, slots.to_enqueue)
             except Exception as error:  # The row was edited by hand, or this host lacks its time zone.
                 self._record_error([stored], error, retry_at=self._now + RETRY_AFTER_ERROR)
                 continue
-            groups[definition.target].append(_Due(stored, slots, overlaps=stored.last_job_id in unfinished))
+            groups[definition.target].append(_Due(stored, slots, history, unfinished.get(stored.id)))
             planned += len(slots.to_enqueue)
             if planned >= MAX_JOBS or time.monotonic() >= deadline:
                 break
@@ -218,14 +218,18 @@ class _Batch:
         slots: list[str | None] = []
         job_ids: list[str | None] = []
         records: list[str | None] = []
+        histories: list[str] = []
+        new_jobs: list[tuple[StoredSchedule, int]] = []
         for due in done:
             last_slot = last_job_id = None
             for slot, outcome in zip(due.to_enqueue, due.outcomes, strict=True):
                 if not isinstance(outcome, Exception):
                     self.fired.results.append(outcome)
+                    new_jobs.append((due.stored, int(outcome.id)))
                     last_slot, last_job_id = str(microseconds(slot)), outcome.id
             slots.append(last_slot)
             job_ids.append(last_job_id)
+            histories.append(due.history.encode(int(last_job_id) if last_job_id else due.stored.last_job_id))
             skips = merge_skips([], _skips_of(due))[::-1]
             records.append(encode_skips(merge_skips(read_skips(due.stored.skips), skips)) if skips else None)
             for skip in skips:
@@ -237,7 +241,9 @@ class _Batch:
             slots=arrays.texts(slots),
             job_ids=arrays.texts(job_ids),
             skips=arrays.texts(records),
+            histories=arrays.texts(histories),
         )
+        overlap.track(new_jobs)
 
     def _record_error(
         self,
@@ -256,6 +262,21 @@ class _Batch:
             self._signals.append(
                 (signals.schedule_failed, {**named, "traceback": failure.traceback, "exc_info": failure.exc_info})
             )
+
+
+def _unfired_slots(stored: StoredSchedule, now: datetime) -> DueSlots:
+    """Return the due slots of a schedule, without those that it fired while the clock was wrong."""
+    definition, first, missed = stored.definition, stored.next_slot, None
+    timing = definition.timing
+    if passed := stored.history.last_passed(first, now):
+        # Catch up only from the end of that period. The slots before it may be those of a clock that was behind.
+        if first < passed[0]:
+            missed = SlotRange(first=first, last=passed[0] - TICK, count=None)
+        first = timing.next_slot(passed[1])
+    if first > now:
+        return DueSlots(to_enqueue=(), missed=missed, next_slot=stored.history.next_slot(timing, first))
+    slots = due_slots(timing, first, now, definition.missed, definition.max_missed)
+    return replace(slots, missed=slots.missed or missed, next_slot=stored.history.next_slot(timing, slots.next_slot))
 
 
 def _skips_of(due: _Due) -> list[Skip]:
@@ -277,7 +298,7 @@ def _skips_of(due: _Due) -> list[Skip]:
         else:
             last_job_id = int(outcome.id)
     for slot in due.slots.to_enqueue[len(due.to_enqueue) :]:
-        skip(slot, "overlap", last_job_id)
+        skip(slot, "overlap", due.unfinished_job_id or last_job_id)
     return skips
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime
-from typing import Final
 
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.schedules.definition import Definition
@@ -13,10 +12,7 @@ from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.enqueueing.bulk import Outcome
 from django_pgbus.tasks.execution import scope
-
-# How the JSON payload of a scheduled job begins. The run time is stored as the payload's first key, so the job tables need
-# no column for it. Workers of older releases ignore that key.
-SLOT_PREFIX: Final = '{"slot":"'
+from django_pgbus.tasks.payload import SLOT_PREFIX
 
 
 def current_slot() -> datetime | None:

@@ -42,6 +42,7 @@ class Schedule(models.Model):
     last_slot = models.DateTimeField(_("last run"), null=True)  # the scheduled run time of the last enqueued job
     last_job_id = models.BigIntegerField(_("last job"), null=True)
     last_enqueued_at = models.DateTimeField(null=True)
+    history = models.JSONField(null=True, editable=False)  # the periods in which slots were fired; see history.py
     skips = models.JSONField(null=True)  # the most recently skipped runs; see skips.py
     error = models.TextField(_("error"), db_default="")  # the traceback, while the schedule cannot be fired
     error_at = models.DateTimeField(null=True)
@@ -73,6 +74,24 @@ class Schedule(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+
+class ScheduleJob(models.Model):
+    """A job of a schedule with overlap="skip", or a chain or gather that such a job has started. See overlap.py."""
+
+    pk = models.CompositePrimaryKey("schedule_id", "job_id")
+    # Not foreign keys: a job moves between tables, and a key's lock on the schedule would keep workers from firing it.
+    schedule_id = models.BigIntegerField()
+    job_id = models.BigIntegerField()
+    started_ids = models.TextField(null=True)  # noqa: DJ001  (all jobs of a chain or gather, as a bigint[] literal)
+
+    class Meta:
+        db_table = "pgbus_schedule_jobs"
+        default_permissions = ()
+        indexes = [models.Index(fields=["job_id"], name="pgbus_schedule_jobs_job")]
+
+    def __str__(self) -> str:
+        return f"#{self.job_id}"
 
 
 class ScheduleVersion(models.Model):

@@ -26,6 +26,7 @@ from django_pgbus.schedules.definition import (
     encode_arguments,
 )
 from django_pgbus.schedules.missed import Missed
+from django_pgbus.schedules.overlap import track, unfinished_jobs
 from django_pgbus.schedules.registry import registry
 from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.schedules.timing import parse_timing
@@ -64,7 +65,7 @@ def schedule(
     timezone: the zone of the cron expression; TIME_ZONE by default.
     missed: what happens to slots that passed while no worker ran. "latest" enqueues the most recent one, "skip" none, and
         "all" the most recent `max_missed`.
-    overlap: with "skip", a slot is skipped while the schedule's previous job is unfinished.
+    overlap: with "skip", a slot is skipped while any job of the schedule is unfinished.
 
     Raises InvalidSchedule, InvalidTask or InvalidPayload before any SQL, and InvalidSchedule if @recurring declares the
     name. Locks: schedules, unless nothing changes.
@@ -156,10 +157,13 @@ def run_schedule(name: str) -> AnyTaskResult:
     with transaction.atomic(using=database()):
         stored = _lock_existing(name)
         now = store.database_now()
+        unfinished_jobs([stored])
         (outcome,) = jobs.enqueue_slots(stored.definition.target.load(), [(stored.definition, now)])
         if isinstance(outcome, Exception):
             raise outcome
-        sql.RECORD_MANUAL_RUN.count(id=stored.id, slot=now, job_id=int(outcome.id))
+        job_id = int(outcome.id)
+        sql.RECORD_MANUAL_RUN.count(id=stored.id, slot=now, job_id=job_id, history=stored.history.encode(job_id))
+        track([(stored, job_id)])
     return outcome
 
 

@@ -14,7 +14,9 @@ _ROW = """
            schedule.declared_by::text, schedule.paused_at IS NOT NULL AS paused,
            (extract(epoch FROM schedule.removed_at) * 1000000)::bigint AS removed_at,
            (extract(epoch FROM schedule.next_slot) * 1000000)::bigint AS next_slot,
-           schedule.last_job_id, schedule.skips::text, schedule.error"""
+           (extract(epoch FROM schedule.last_slot) * 1000000)::bigint AS last_slot,
+           (extract(epoch FROM schedule.created_at) * 1000000)::bigint AS created_at,
+           schedule.last_job_id, schedule.history::text, schedule.skips::text, schedule.error"""
 
 NOW = Statement(sql="SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint AS now")
 
@@ -61,18 +63,6 @@ LOCK_DUE = Statement(
     locks=("schedules",),
 )
 
-# Find which of these jobs have not finished. One statement reads all three tables, so a job that moves between them is seen
-# in one of them.
-UNFINISHED_JOBS = Statement(
-    sql="""
-    SELECT id FROM pgbus_messages WHERE id = ANY (%(ids)s::bigint[])
-    UNION ALL
-    SELECT id FROM pgbus_delayed WHERE id = ANY (%(ids)s::bigint[])
-    UNION ALL
-    SELECT id FROM pgbus_blocked_executions WHERE id = ANY (%(ids)s::bigint[])
-    """
-)
-
 # Store the next run time of schedules that the caller has locked. NULL in `slot`, `job_id` and `skips` keeps the stored
 # value.
 ADVANCE = Statement(
@@ -83,11 +73,13 @@ ADVANCE = Statement(
         last_slot = coalesce(to_timestamp(fired.slot / 1e6), schedule.last_slot),
         last_job_id = coalesce(fired.job_id, schedule.last_job_id),
         last_enqueued_at = CASE WHEN fired.job_id IS NULL THEN schedule.last_enqueued_at ELSE statement_timestamp() END,
+        history = fired.history::jsonb,
         skips = coalesce(fired.skips::jsonb, schedule.skips),
         error = '',
         error_at = NULL
-    FROM unnest(%(ids)s::bigint[], %(next_slots)s::float8[], %(slots)s::float8[], %(job_ids)s::bigint[], %(skips)s::text[])
-         AS fired (id, next_slot, slot, job_id, skips)
+    FROM unnest(%(ids)s::bigint[], %(next_slots)s::float8[], %(slots)s::float8[], %(job_ids)s::bigint[], %(skips)s::text[],
+                %(histories)s::text[])
+         AS fired (id, next_slot, slot, job_id, skips, history)
     WHERE schedule.id = ANY (%(ids)s::bigint[])
       AND schedule.id = fired.id
     """,
@@ -107,6 +99,157 @@ POSTPONE = Statement(
     """,
     locks=("schedules",),
     again=("schedules",),
+)
+
+# --- overlap --------------------------------------------------------------------------------------------
+
+_JOBS_BEFORE_LAST = """
+            (SELECT id, task, payload FROM {} WHERE id < untracked.last_job_id ORDER BY id DESC LIMIT %(limit)s::int)"""
+_EARLIER_JOBS = " UNION ALL".join(
+    map(_JOBS_BEFORE_LAST.format, ("pgbus_messages", "pgbus_delayed", "pgbus_blocked_executions", "pgbus_dead_letters"))
+)
+
+# Start to track a last job that has no row, because a worker of 0.2.0 enqueued it or the schedule allowed overlaps then.
+# Such a schedule may have earlier jobs too. They are recognised by their task, and by a payload that has a slot and the
+# schedule's arguments.
+ADOPT_JOBS = Statement(
+    sql=f"""
+    WITH untracked AS MATERIALIZED (
+        SELECT schedule.id, schedule.task, schedule.last_job_id, left(substr(ltrim(schedule.payload), 2), -1) AS arguments
+        FROM pgbus_schedules AS schedule
+        WHERE schedule.id = ANY (%(ids)s::bigint[])
+          AND (SELECT true FROM pgbus_schedule_jobs
+               WHERE job_id = schedule.last_job_id AND schedule_id = schedule.id) IS NULL
+    )
+    INSERT INTO pgbus_schedule_jobs (schedule_id, job_id)
+    SELECT untracked.id, found.id
+    FROM untracked
+    CROSS JOIN LATERAL (
+        SELECT untracked.last_job_id
+        UNION ALL
+        SELECT job.id
+        FROM ({_EARLIER_JOBS}
+        ) AS job
+        WHERE job.task = untracked.task
+          AND starts_with(job.payload::text, '{{"slot":"')
+          AND strpos(job.payload::text, untracked.arguments) > 0
+          AND (SELECT true FROM pgbus_schedule_jobs WHERE job_id = job.id ORDER BY schedule_id LIMIT 1) IS NULL
+    ) AS found (id)
+    ON CONFLICT DO NOTHING
+    """  # noqa: S608
+)
+
+# Return one unfinished job of each schedule, and delete the rows that are no longer needed. One statement reads all job
+# tables, so a job that moves between them is seen in one of them. The row of the last job stays, for ADOPT_JOBS.
+UNFINISHED_JOBS = Statement(
+    sql="""
+    WITH checked AS MATERIALIZED (
+        SELECT schedule.id AS schedule_id, tracked.job_id, tracked.job_id = schedule.last_job_id AS is_last,
+               job.id, job.is_dead,
+               count(*) FILTER (WHERE job.is_dead) OVER (PARTITION BY schedule.id ORDER BY tracked.job_id DESC) AS failed
+        FROM pgbus_schedules AS schedule
+        CROSS JOIN LATERAL (
+            SELECT job_id, coalesce(started_ids::bigint[], ARRAY[job_id]) AS ids
+            FROM pgbus_schedule_jobs
+            WHERE schedule_id = schedule.id
+            ORDER BY job_id DESC
+            LIMIT %(limit)s::int
+        ) AS tracked
+        LEFT JOIN LATERAL (
+            SELECT id, false FROM pgbus_messages WHERE id = ANY (tracked.ids)
+            UNION ALL
+            SELECT id, false FROM pgbus_delayed WHERE id = ANY (tracked.ids)
+            UNION ALL
+            SELECT id, false FROM pgbus_blocked_executions WHERE id = ANY (tracked.ids)
+            UNION ALL
+            SELECT id, true FROM pgbus_dead_letters WHERE id = ANY (tracked.ids)
+            ORDER BY 2, 1
+            LIMIT 1
+        ) AS job (id, is_dead) ON true
+        WHERE schedule.id = ANY (%(ids)s::bigint[])
+    ), forgotten AS (
+        DELETE FROM pgbus_schedule_jobs
+        WHERE ctid = ANY (ARRAY(
+            SELECT (SELECT ctid FROM pgbus_schedule_jobs WHERE schedule_id = checked.schedule_id AND job_id = checked.job_id)
+            FROM checked
+            WHERE NOT is_last AND (id IS NULL OR (is_dead AND failed > %(max_failed)s::int))
+        ))
+    )
+    SELECT schedule_id, min(id) FROM checked WHERE NOT is_dead GROUP BY schedule_id
+    """,
+    locks=("schedule_jobs",),
+)
+
+TRACK_JOBS = Statement(
+    sql="""
+    INSERT INTO pgbus_schedule_jobs (schedule_id, job_id)
+    SELECT * FROM unnest(%(schedule_ids)s::bigint[], %(job_ids)s::bigint[])
+    ON CONFLICT DO NOTHING
+    """
+)
+
+# --- wrong clocks ---------------------------------------------------------------------------------------
+
+# List the schedules that are not due yet, one row for all that have the same timing and due time.
+WAITING = Statement(
+    sql="""
+    SELECT cron, every, timezone, due_at > next_slot AS is_retry, array_agg(id) AS ids, min(name) AS name,
+           (extract(epoch FROM due_at) * 1000000)::bigint AS due_at,
+           (extract(epoch FROM coalesce(%(now)s::timestamptz, statement_timestamp())) * 1000000)::bigint AS now
+    FROM (
+        SELECT id, name, cron, every, timezone, next_slot, due_at
+        FROM pgbus_schedules
+        WHERE paused_at IS NULL AND removed_at IS NULL
+          AND due_at > coalesce(%(now)s::timestamptz, statement_timestamp())
+        ORDER BY due_at DESC
+        LIMIT %(limit)s::int
+    ) AS waiting
+    GROUP BY cron, every, timezone, is_retry, waiting.due_at
+    ORDER BY waiting.due_at DESC
+    """
+)
+
+LOCK_WAITING = Statement(
+    sql=f"""
+    SELECT {_ROW},
+           (extract(epoch FROM schedule.due_at) * 1000000)::bigint AS due_at,
+           (extract(epoch FROM coalesce(%(now)s::timestamptz, statement_timestamp())) * 1000000)::bigint AS now
+    FROM pgbus_schedules AS schedule
+    WHERE schedule.id = ANY (%(ids)s::bigint[])
+    ORDER BY schedule.id
+    FOR UPDATE SKIP LOCKED
+    """,  # noqa: S608
+    locks=("schedules",),
+)
+
+REWIND = Statement(
+    sql="""
+    UPDATE pgbus_schedules AS schedule
+    SET next_slot = to_timestamp(moved.next_slot / 1e6),
+        due_at = to_timestamp(moved.next_slot / 1e6),
+        history = moved.history::jsonb
+    FROM unnest(%(ids)s::bigint[], %(next_slots)s::float8[], %(histories)s::text[]) AS moved (id, next_slot, history)
+    WHERE schedule.id = ANY (%(ids)s::bigint[])
+      AND schedule.id = moved.id
+    """,
+    locks=("schedules",),
+    again=("schedules",),
+)
+
+SHORTEN_VERSIONS = Statement(
+    sql="""
+    UPDATE pgbus_schedule_versions
+    SET expires_at = statement_timestamp() + %(lease)s::interval
+    WHERE fingerprint = ANY (ARRAY(
+        SELECT fingerprint
+        FROM pgbus_schedule_versions
+        WHERE expires_at > statement_timestamp() + %(lease)s::interval + %(margin)s::interval
+        ORDER BY fingerprint
+        LIMIT %(limit)s::int
+        FOR UPDATE SKIP LOCKED
+    ))
+    """,
+    locks=("schedule_versions",),
 )
 
 # --- single schedules -----------------------------------------------------------------------------------
@@ -207,6 +350,7 @@ RECORD_MANUAL_RUN = Statement(
     UPDATE pgbus_schedules
     SET last_slot = %(slot)s::timestamptz,
         last_job_id = %(job_id)s::bigint,
+        history = %(history)s::text::jsonb,
         last_enqueued_at = statement_timestamp()
     WHERE id = %(id)s::bigint
     """,
@@ -291,6 +435,22 @@ PURGE_REMOVED = Statement(
     ))
     """,
     locks=("schedules",),
+)
+
+# Delete the tracked jobs of schedules that were deleted or now allow overlaps.
+PURGE_JOBS = Statement(
+    sql="""
+    DELETE FROM pgbus_schedule_jobs
+    WHERE ctid = ANY (ARRAY(
+        SELECT tracked.ctid
+        FROM pgbus_schedule_jobs AS tracked
+        WHERE NOT EXISTS (SELECT FROM pgbus_schedules WHERE id = tracked.schedule_id AND overlap = 'skip')
+        ORDER BY tracked.schedule_id, tracked.job_id
+        LIMIT %(limit)s::int
+        FOR UPDATE OF tracked SKIP LOCKED
+    ))
+    """,
+    locks=("schedule_jobs",),
 )
 
 PURGE_VERSIONS = Statement(

@@ -16,6 +16,7 @@ from django_pgbus.postgres.timestamps import from_microseconds
 from django_pgbus.queues import wake
 from django_pgbus.schedules import sql
 from django_pgbus.schedules.definition import Definition, Target
+from django_pgbus.schedules.history import History
 from django_pgbus.schedules.timing import Timing
 
 NOTIFICATION = "schedules"
@@ -31,7 +32,9 @@ class StoredSchedule:
     removed_at: datetime | None
     paused: bool
     next_slot: datetime
+    last_slot: datetime | None
     last_job_id: int | None
+    history: History = field(repr=False)
     skips: str | None = field(repr=False)
     error: str = field(repr=False)
 
@@ -55,7 +58,9 @@ def read_row(row: Any) -> StoredSchedule:
         removed_at=None if row.removed_at is None else from_microseconds(row.removed_at),
         paused=row.paused,
         next_slot=from_microseconds(row.next_slot),
+        last_slot=None if row.last_slot is None else from_microseconds(row.last_slot),
         last_job_id=row.last_job_id,
+        history=History.of(row),
         skips=row.skips,
         error=row.error,
     )

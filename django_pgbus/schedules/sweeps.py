@@ -28,6 +28,11 @@ def purge_removed() -> int:
     return sql.PURGE_REMOVED.count(retention=REMOVED_RETENTION, limit=MAX_ROWS)
 
 
+def purge_jobs() -> int:
+    """Stop tracking the jobs of deleted schedules, and return how many. Locks: schedule_jobs (skipping)."""
+    return sql.PURGE_JOBS.count(limit=MAX_ROWS)
+
+
 def purge_versions() -> int:
     """
     Delete the records of code versions that no worker has run for a long time, and return how many.

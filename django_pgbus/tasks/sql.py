@@ -209,3 +209,14 @@ ANY_WAITING = Statement(
            ) AS silent
     """  # noqa: S608
 )
+
+# Counts the jobs that a scheduled job has started as jobs of its schedule, if that has overlap="skip".
+TRACK_STARTED_JOBS = Statement(
+    sql="""
+    INSERT INTO pgbus_schedule_jobs (schedule_id, job_id, started_ids)
+    SELECT schedule_id, (%(ids)s::bigint[])[1], %(ids)s::bigint[]::text
+    FROM pgbus_schedule_jobs
+    WHERE job_id = %(job)s::bigint
+    ON CONFLICT DO NOTHING
+    """
+)

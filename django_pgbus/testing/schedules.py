@@ -15,7 +15,7 @@ from asgiref.sync import sync_to_async
 from django.utils import timezone
 
 from django_pgbus.postgres.timestamps import microseconds
-from django_pgbus.schedules import registry, stats
+from django_pgbus.schedules import clock, registry, stats
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.firing import Firer
 from django_pgbus.schedules.stats import ScheduleStats
@@ -37,6 +37,7 @@ def fire_schedules(at: datetime | None = None) -> list[AnyTaskResult]:
     version = CodeVersion(registry.registry.definitions(), lease_seconds=0)
     version.sync(lock_timeout=None)
     _start_counting(now)
+    clock.rewind(now)
     firer = Firer(version.fingerprint)
     results: list[AnyTaskResult] = []
     errors: list[BaseException] = []

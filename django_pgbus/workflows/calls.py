@@ -9,8 +9,10 @@ from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task, TaskResult
 from django_pgbus.tasks.enqueueing.calls import check_arguments
+from django_pgbus.tasks.execution import scope
 from django_pgbus.tasks.lookup import checked_path
-from django_pgbus.tasks.payload import Payload, prepare
+from django_pgbus.tasks.payload import SLOT_PREFIX, Payload, prepare
+from django_pgbus.tasks.sql import TRACK_STARTED_JOBS
 
 CallLike: TypeAlias = AnyTask | tuple[AnyTask, Sequence[Any]] | tuple[AnyTask, Sequence[Any], Mapping[str, Any]]
 
@@ -91,3 +93,9 @@ def _hint(value: Any) -> str:
     if isinstance(value, TaskResult):
         return " Pass the task and its arguments without calling enqueue()."
     return " Decorate the function with @task." if callable(value) else ""
+
+
+def count_for_schedule(ids: Sequence[int]) -> None:
+    """If a schedule enqueued the running job, let its overlap="skip" also wait for these jobs. Locks: none."""
+    if (job := scope.running_job()) is not None and job.payload.startswith(SLOT_PREFIX):
+        TRACK_STARTED_JOBS.count(job=job.id, ids=list(ids))

@@ -18,7 +18,7 @@ from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, InvalidTask
 from django_pgbus.tasks.constraints import declares_any
 from django_pgbus.tasks.enqueueing import storing
 from django_pgbus.tasks.sql import ALLOCATE_IDS
-from django_pgbus.workflows.calls import Call, CallLike, checked_call
+from django_pgbus.workflows.calls import Call, CallLike, checked_call, count_for_schedule
 from django_pgbus.workflows.chain_results import ChainResult, result_of_enqueue
 
 MAX_LINKS: Final = 1000
@@ -68,6 +68,7 @@ class Chain:
         with tracing.sending(trace), transaction.atomic(using=database()):
             ids = tuple(id for id, _, _ in ALLOCATE_IDS.tuples(count=len(self._links)))
             result = _store_first(first, links.StoredChain(ids, remaining), context, trace.headers)
+            count_for_schedule(ids)
             trace.id = result.id
             return result_of_enqueue(result, ids)
 

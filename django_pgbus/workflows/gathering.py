@@ -25,7 +25,7 @@ from django_pgbus.tasks.batching.batch import Batch
 from django_pgbus.tasks.batching.context import open_block
 from django_pgbus.tasks.execution.failures import path_of
 from django_pgbus.tasks.payload import decode_result
-from django_pgbus.workflows.calls import Call, CallLike, checked_call
+from django_pgbus.workflows.calls import Call, CallLike, checked_call, count_for_schedule
 from django_pgbus.workflows.chains import Chain
 from django_pgbus.workflows.run import WorkflowRun, current_run, decode, in_thread
 
@@ -129,6 +129,7 @@ def _enqueue(run: WorkflowRun, name: str, calls: Sequence[Call]) -> int:
                     if isinstance(result, Exception):
                         raise result
                     ids[index] = int(result.id)
+        count_for_schedule(ids)
         if children.lock_parent(run.delivery.id):
             run.delivery.discard = True
         run.check()

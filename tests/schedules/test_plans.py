@@ -32,7 +32,10 @@ def test_statements_use_indexes(due_in, statistics):
     statements = [
         (sql.NEXT_DUE, {**mine, "after": None}),
         (sql.LOCK_DUE, {**mine, "now": None, "limit": 5}),
-        (sql.ADVANCE, {"ids": ids, "next_slots": ids, "slots": nulls, "job_ids": nulls, "skips": nulls}),
+        (
+            sql.ADVANCE,
+            {"ids": ids, "next_slots": ids, "slots": nulls, "job_ids": nulls, "skips": nulls, "histories": nulls},
+        ),
     ]
     with sessions() as scheduler:
         scheduler.open()

@@ -39,16 +39,17 @@ ODD_ZONES = [
 
 def read_clock(zone, start, end):
     """Return (instant, local time, kind) by minute of the hour. The kind is "new", "repeated" or "skipped"."""
-    readings = {minute: [] for minute in range(60)}
+    readings = {minute: [] for minutes, _, _ in CRONS.values() for minute in minutes}
     latest, at = start.astimezone(zone).replace(tzinfo=None), start
     while (at := at + MINUTE) <= end:
         local = at.astimezone(zone).replace(tzinfo=None)
         kind = "new" if local > latest else "repeated"
         while latest < local:
             latest += MINUTE
-            if latest < local:
+            if latest < local and latest.minute in readings:
                 readings[latest.minute].append((at, latest, "skipped"))
-        readings[local.minute].append((at, local, kind))
+        if local.minute in readings:
+            readings[local.minute].append((at, local, kind))
     return readings
 
 
@@ -67,13 +68,16 @@ def expected_slots(cron, readings):
     )
 
 
-def clock_changes(name, step):
-    """Return the first instant on a grid of `step` after each change, with the new offset."""
+def clock_changes(name):
+    """Return the first full quarter of an hour with each new UTC offset, and that offset."""
     zone = ZoneInfo(name)
-    offsets = [
-        (at := START + number * step, at.astimezone(zone).utcoffset()) for number in range((END - START) // step)
-    ]
-    return tuple(after for before, after in pairwise(offsets) if before[1] != after[1])
+
+    def changes(start, end, step):
+        times = [start + number * step for number in range((end - start) // step + 1)]
+        offsets = [(at, at.astimezone(zone).utcoffset()) for at in times]
+        return [after for before, after in pairwise(offsets) if before[1] != after[1]]
+
+    return tuple(change for day, _ in changes(START, END, DAY) for change in changes(day - DAY, day, 15 * MINUTE))
 
 
 def check(name, start, end, searches):
@@ -89,10 +93,8 @@ def check(name, start, end, searches):
 
 @pytest.mark.parametrize("name", [*ODD_ZONES, *random.Random(1).sample(sorted(available_timezones()), 4)])
 def test_the_nights_of_clock_changes(name):
-    zone, chance = ZoneInfo(name), random.Random(name)
-    for day, offset in clock_changes(name, DAY)[:2] or [(START, START.astimezone(zone).utcoffset())]:
-        hours = (day - back * HOUR for back in range(24, -1, -1))
-        change = next(at for at in hours if at.astimezone(zone).utcoffset() == offset)
+    chance = random.Random(name)
+    for change, _ in clock_changes(name)[:2] or [(START, None)]:
         searches = [change + timedelta(seconds=chance.uniform(-3, 2) * 3600) for _ in range(20)]
         check(name, change - DAY, change + DAY, searches)
 
@@ -103,20 +105,11 @@ def test_a_day_that_a_zone_skipped():
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(1800)
 def test_all_zones_for_two_years():
-    # Zones whose offsets agree at every half hour are checked once. Every change in these years is on that grid.
-    kinds = {}
-    for name in sorted(available_timezones()):
-        zone = ZoneInfo(name)
-        changes = tuple(
-            next(
-                (at, offset)
-                for at in (day - n * HOUR / 2 for n in range(48, -1, -1))
-                if at.astimezone(zone).utcoffset() == offset
-            )
-            for day, offset in clock_changes(name, DAY)
-        )
-        kinds.setdefault((START.astimezone(zone).utcoffset(), changes), name)
+    # Zones with the same offsets and changes are checked once.
+    names = sorted(available_timezones())
+    kinds = {(START.astimezone(ZoneInfo(name)).utcoffset(), clock_changes(name)): name for name in names}
     assert len(kinds) > 40
     for (_, changes), name in kinds.items():
         check(name, START, END, [at + minutes * MINUTE for at, _ in changes for minutes in range(-180, 180, 5)])

@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import Final
 
 from django_pgbus.diagnostics.doctor.findings import Finding, Findings, Grade
-from django_pgbus.schedules import registry, stats, store
+from django_pgbus.schedules import clock, registry, stats, store
 from django_pgbus.tasks.lookup import find_task
 
 SUBJECT: Final = "schedules"
@@ -15,9 +15,9 @@ MAX_FINDINGS: Final = 20  # The most schedules reported for each kind of problem
 
 
 def check() -> Findings:
-    """Check for schedules that are late, fail, name a missing task, are not stored yet or were removed from the code."""
+    """Check for schedules that are late or ahead, fail, name a missing task, are not stored yet or were removed."""
     counts = stats.counts()
-    problems = [*_broken_modules(), *_not_stored(), *_late(), *_failing(), *_missing_tasks()]
+    problems = [*_broken_modules(), *_not_stored(), *_late(), *_ahead(), *_failing(), *_missing_tasks()]
     yield from problems
     if counts["failing"].number > MAX_FINDINGS:
         text = f"{counts['failing']} schedules are failing in total"
@@ -68,6 +68,19 @@ def _late() -> Findings:
             "Start `manage.py runworker` with the code that declares the schedule. If a worker is running, end the open "
             "transaction that changed the schedule or that holds its job's key.",
             late.name,
+        )
+
+
+def _ahead() -> Findings:
+    if ahead := clock.find_ahead():
+        yield Finding(
+            Grade.WARN,
+            SUBJECT,
+            f"{sum(len(one.ids) for one in ahead):,} will pass over their next slot; {ahead[0].name!r} is not due until "
+            f"{ahead[0].due_at:%Y-%m-%d %H:%M:%S} UTC",
+            "Check the clock of the database server. If it was ahead and is right now, a running worker moves each schedule "
+            "back within a minute. Slots that have already run do not run again.",
+            ahead[0].name,
         )
 
 

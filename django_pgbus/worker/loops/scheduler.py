@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Final
 
 from django.db import connections
 
 from django_pgbus.conf import database
 from django_pgbus.postgres.own_connection import IN_INDEX_ORDER
+from django_pgbus.schedules import clock
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.firing import Firer
@@ -20,6 +22,7 @@ from django_pgbus.worker.loops.connected import ConnectedLoop
 
 MIN_WAIT_WHEN_LOCKED_SECONDS: Final = 0.02
 SYNC_RETRY_SECONDS: Final = 0.5
+CLOCK_CHECK_SECONDS: Final = 60.0
 
 
 class Scheduler(ConnectedLoop):
@@ -40,6 +43,8 @@ class Scheduler(ConnectedLoop):
         self._table_has_rows: bool | None = None  # whether any schedule exists; None until the first heartbeat
         self._notified = False  # whether a notification of a schedule change has arrived since the last heartbeat
         self._next_sync = 0.0
+        self._next_clock_check = math.inf  # The first check follows the first connection.
+        self._last_now: datetime | None = None
         self._has_connected = False
         self._may_roll_back_at = 0.0
         self._burst_began: datetime | None = None
@@ -82,12 +87,14 @@ class Scheduler(ConnectedLoop):
         # workers that run the newer code may still be reconnecting.
         if self._has_connected:
             self._may_roll_back_at = time.monotonic() + self._plan.lease
-        self._has_connected, self._next_sync = True, 0.0
+        self._has_connected, self._next_sync, self._next_clock_check = True, 0.0, 0.0
 
     def work(self) -> float:
         """Enqueue the jobs of one batch of due schedules, if any. Return the seconds until the next step."""
         self._sync_if_due()
         now, due_at = self._firer.next_due()
+        if self._check_clock(now):
+            now, due_at = self._firer.next_due()
         if self._plan.burst:
             return self._work_in_burst(now, due_at)
         wait = self._plan.poll
@@ -107,6 +114,16 @@ class Scheduler(ConnectedLoop):
         if (now := time.monotonic()) >= self._next_sync:
             complete = self._version.sync(may_roll_back=now >= self._may_roll_back_at)
             self._next_sync = time.monotonic() + (self._plan.beat if complete else SYNC_RETRY_SECONDS)
+
+    def _check_clock(self, now: datetime) -> bool:
+        """Undo the effects of a wrong clock once a minute, and when the clock steps back. Return whether it did."""
+        before, self._last_now = self._last_now or now, now
+        if now >= before and time.monotonic() < self._next_clock_check:
+            return False
+        self._next_clock_check = time.monotonic() + CLOCK_CHECK_SECONDS
+        clock.shorten_leases(timedelta(seconds=self._plan.lease))
+        clock.rewind()
+        return True
 
     def _work_in_burst(self, now: datetime, due_at: datetime | None) -> float:
         self._burst_began = self._burst_began or now

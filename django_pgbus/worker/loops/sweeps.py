@@ -77,6 +77,7 @@ SWEEPS: Final = (
     Sweep("purge inbox message ids", 60, inboxes.purge_ids, inboxes.MAX_ROWS, needs="inbox_messages"),
     Sweep("mark removed schedules", 10, schedules.mark_removed, schedules.MAX_ROWS, needs="schedules_in_code"),
     Sweep("purge removed schedules", 3600, schedules.purge_removed, schedules.MAX_ROWS),
+    Sweep("purge jobs of deleted schedules", 3600, schedules.purge_jobs, schedules.MAX_ROWS),
     Sweep("purge schedule versions", 3600, schedules.purge_versions, schedules.MAX_ROWS, needs="schedules_in_code"),
     Sweep("purge dead letters", 300, checkpoints.purge_dead_letters, sweeps.MAX_ROWS_PER_SWEEP),
     Sweep("purge unresponsive workers", 300, purge_unresponsive_workers, sweeps.MAX_ROWS_PER_SWEEP),
