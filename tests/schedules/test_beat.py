@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from datetime import UTC, datetime, timedelta
 from io import StringIO
 from types import SimpleNamespace
@@ -260,6 +261,92 @@ def test_printed_code_declares_the_same_schedules(db, settings):
     assert sorted(registry.registry.declarations) == ['a "b"', "c"]
     assert "Not needed: 2." in run("--from", "settings", "--apply")
     assert not Schedule.objects.exists()
+
+
+@pytest.mark.parametrize("in_code", [True, False])
+@pytest.mark.parametrize(
+    ("existing", "is_same"),
+    [
+        ({"cron": "0 8 * * FRI-SUN", "kwargs": {"full": False, "user": 7}}, True),
+        ({"cron": "00 08 * JAN-DEC 5,6,7", "args": [7], "timezone": "Etc/UTC"}, True),
+        ({"cron": "0 8 * * FRI-SUN", "args": [8]}, False),
+        ({"cron": "0 8 * * FRI-SAT", "args": [7]}, False),
+        ({"cron": "0 8 * * FRI-SUN", "args": [7], "timezone": "Europe/London"}, False),
+    ],
+)
+def test_a_schedule_with_the_same_meaning_is_not_doubled(db, settings, in_code, existing, is_same):
+    settings.CELERY_BEAT_SCHEDULE = {"a": {"task": DIGEST, "schedule": crontab("0 8 * * fri-sun"), "args": [7]}}
+    options = {"timezone": "UTC", **existing}
+    if in_code:
+        recurring(**options)(digest)
+    else:
+        schedule("existing", digest, **options)
+    run("--from", "settings", "--apply", "--timezone", "UTC")
+    assert Schedule.objects.filter(name="a").exists() is not is_same
+
+
+def test_a_schedule_that_is_only_written_differently_is_unchanged(tables):
+    periodic(args="[7]")
+    schedule("a", digest, cron="*/5 * * * *", kwargs={"user": 7})
+    before = Schedule.objects.values().get()
+    run("--apply")
+    assert Schedule.objects.values().get() == before
+
+
+def test_the_keys_of_a_dict_entry(db, settings):
+    keys = {
+        "plain": {"description": "text", "start_time": PAST, "options": {"countdown": 0}},
+        "disabled": {"enabled": False},
+        "later": {"start_time": FUTURE},
+        "once": {"one_off": True},
+        "ends": {"expires": FUTURE},
+        "bad time": {"start_time": "tomorrow"},
+        "bad options": {"options": ["queue"]},
+        "unknown": {"jitter": 5, "relative": True},
+    }
+    settings.CELERY_BEAT_SCHEDULE = {name: {"task": DIGEST, "schedule": 60, **more} for name, more in keys.items()}
+    out = run("--from", "settings", "--apply")
+    paused = {row.name: row.paused_at is not None for row in Schedule.objects.all()}
+    assert paused == {"plain": False, "disabled": True, "later": True, "unknown": False}
+    assert ("jitter" in out, "relative" in out, "description" in out) == (True, True, False)
+
+
+@pytest.mark.parametrize(("deadline", "missed"), [(0, "skip"), (60, "skip"), (3600, "latest")])
+def test_the_starting_deadline_applies_to_crontabs(tables, settings, deadline, missed):
+    settings.CELERY_BEAT_CRON_STARTING_DEADLINE = deadline
+    periodic("cron", interval_id=None, crontab_id=1)
+    periodic("interval")
+    assert ('missed="skip")' in run("--print-code")) is (missed == "skip")
+    assert "beat_cron_starting_deadline" in run("--apply")
+    assert dict(Schedule.objects.values_list("name", "missed")) == {"cron": missed, "interval": "latest"}
+
+
+def test_the_zone_of_a_row_is_ignored_where_celery_ignores_it(tables, settings):
+    settings.DJANGO_CELERY_BEAT_TZ_AWARE, settings.CELERY_TIMEZONE = False, "America/Lima"
+    periodic(interval_id=None, crontab_id=1)
+    run("--apply")
+    assert Schedule.objects.get().timezone == "America/Lima"
+
+
+@pytest.mark.parametrize(
+    ("setting", "value", "reported"),
+    [
+        ("CELERY_TASK_ROUTES", {"tests.*": "wrong", DIGEST: {"queue": "exact"}}, "'exact'"),
+        ("CELERY_ROUTES", ([("other.*", "wrong"), (re.compile("tests"), "pattern")],), "'pattern'"),
+        ("CELERY_TASK_ROUTES", ["proj.routers.route"], "task_routes"),
+        ("CELERY_TASK_DEFAULT_QUEUE", "general", "'general'"),
+        ("CELERYD_TASK_TIME_LIMIT", 30, "task_time_limit"),
+        ("CELERY_TASK_DEFAULT_PRIORITY", 0, "task_default_priority"),
+        ("CELERY_BEAT_SCHEDULER", "redbeat.RedBeatScheduler", "RedBeatScheduler"),
+        ("CELERYBEAT_SCHEDULE", conf.beat_schedule, "--from settings"),
+    ],
+)
+def test_a_setting_that_is_not_imported_is_reported(tables, settings, setting, value, reported):
+    periodic()
+    assert reported not in run()
+    setattr(settings, setting, value)
+    assert reported in run()
+    assert reported in run("--print-code")
 
 
 def test_sensitive_arguments_are_not_printed(db, settings):

@@ -9,8 +9,9 @@ from django.db import DEFAULT_DB_ALIAS
 
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.schedules.beat import plan, report
+from django_pgbus.schedules.beat.celery_settings import CelerySettings
 from django_pgbus.schedules.beat.config import read_config
-from django_pgbus.schedules.beat.entries import BeatEntry, SourceError, settings_timezone
+from django_pgbus.schedules.beat.entries import BeatEntry, SourceError
 from django_pgbus.schedules.beat.tables import read_tables
 from django_pgbus.schedules.timing import parse_timing
 
@@ -53,29 +54,35 @@ class Command(BaseCommand):
         """Convert Celery beat's periodic tasks to schedules, print the result, and store it if --apply is given."""
         task_paths = _parse_map(options["map"])
         try:
-            entries = _read(options["path"], options["database"], options["timezone"])
+            entries, notes = _read(options["path"], options["database"], options["timezone"])
             if unused := sorted(task_paths.keys() - {entry.task for entry in entries}):
                 raise CommandError(f"--map names {unused[0]!r}, but no periodic task has this task name.")
             steps = plan.translate(entries, task_paths)
             if options["print_code"]:
-                lines = report.as_code(steps)
+                lines = report.as_code(steps, notes)
             else:
                 steps = plan.compare(steps)
                 if options["apply"]:
                     plan.apply(steps)
-                lines = report.describe(steps, applied=options["apply"])
+                lines = report.describe(steps, notes, applied=options["apply"])
         except (SourceError, InvalidSchedule) as error:
             raise CommandError(str(error)) from error
         self.stdout.write("\n".join(lines))
 
 
-def _read(path: str | None, alias: str | None, timezone: str | None) -> list[BeatEntry]:
+def _read(path: str | None, alias: str | None, timezone: str | None) -> tuple[list[BeatEntry], list[str]]:
+    """Return the periodic tasks, and the notes about settings that concern them all."""
     if timezone is not None:
         # Validate the time zone here, so that an unknown one is reported once and not for every periodic task.
         parse_timing("@daily", timezone=timezone)
     if path is not None:
-        return read_config(path, timezone)
-    return read_tables(alias or DEFAULT_DB_ALIAS, timezone or settings_timezone())
+        entries, celery = read_config(path, timezone)
+    else:
+        celery = CelerySettings(given_timezone=timezone)
+        entries = read_tables(alias or DEFAULT_DB_ALIAS, celery.timezone())
+    for entry in entries:
+        celery.apply(entry)
+    return entries, list(celery.notes(from_tables=path is None))
 
 
 def _parse_map(pairs: list[str]) -> dict[str, str]:

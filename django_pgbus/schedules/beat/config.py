@@ -2,54 +2,58 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping
 from datetime import timedelta
-from typing import Any
+from typing import Any, Final
 
 from django.conf import settings
 
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.schedules.beat import crontabs
-from django_pgbus.schedules.beat.entries import SOLAR, BeatEntry, SourceError, UntranslatableError, settings_timezone
+from django_pgbus.schedules.beat.celery_settings import CelerySettings
+from django_pgbus.schedules.beat.entries import ONCE, SOLAR, BeatEntry, SourceError, UntranslatableError
 from django_pgbus.schedules.timing import Timing, parse_timing
 from django_pgbus.tasks.lookup import imported
 
+READ_KEYS: Final = {"task", "schedule", "args", "kwargs", "options", "enabled", "one_off", "start_time", "expires"}
+# Keys that affect neither when nor how a task runs from now on.
+IGNORED_KEYS: Final = {"name", "description", "last_run_at", "total_run_count", "relative"}
 
-def read_config(path: str, timezone: str | None) -> list[BeatEntry]:
-    """Return the entries of the dict at a dotted path, or of CELERY_BEAT_SCHEDULE for "settings". Raises SourceError."""
+
+def read_config(path: str, timezone: str | None) -> tuple[list[BeatEntry], CelerySettings]:
+    """
+    Return the entries of the dict at a dotted path, or of CELERY_BEAT_SCHEDULE for "settings", and the settings beside it.
+
+    Raises SourceError.
+    """
+    celery = CelerySettings(given_timezone=timezone)
     if path == "settings":
-        found = getattr(settings, "CELERY_BEAT_SCHEDULE", None) or getattr(settings, "CELERYBEAT_SCHEDULE", None)
+        found = getattr(settings, "CELERY_BEAT_SCHEDULE", None) or celery.get("beat_schedule")
         if found is None:
             raise SourceError("The settings have no CELERY_BEAT_SCHEDULE. Give --from the dotted path of the dict.")
-        timezone = timezone or settings_timezone()
     else:
+        parent, _, name = path.rpartition(".")
         try:
             found = imported(path, "beat_schedule")
+            if name == "beat_schedule":
+                celery = CelerySettings((_holder(parent),), None, timezone)
+            elif name.endswith("BEAT_SCHEDULE"):
+                namespace = name.removesuffix("BEAT_SCHEDULE")
+                celery = CelerySettings(
+                    (_holder(parent), settings), namespace if "_" in namespace else "CELERY_", timezone
+                )
         except ImportError as error:
             raise SourceError(str(error)) from error
-        timezone = timezone or _timezone_beside(path)
     if not isinstance(found, Mapping):
         raise SourceError(f"Expected a beat_schedule dict at {path}, got {type(found).__name__}.")
-    return [_entry(str(name), fields, timezone) for name, fields in found.items()]
+    zone = celery.timezone()
+    return [_entry(str(name), fields, zone) for name, fields in found.items()], celery
 
 
-def _timezone_beside(path: str) -> Any:
-    """Return the time zone of the Celery configuration (`app.conf` or a module) that holds the `beat_schedule` dict."""
-    parent, _, name = path.rpartition(".")
-    if name != "beat_schedule":
-        return settings_timezone()
-    try:
-        if zone := imported(f"{parent}.timezone", "time zone"):
-            return zone
-    except ImportError:
-        pass
-    try:
-        uses_utc = imported(f"{parent}.enable_utc", "setting")
-    except ImportError:
-        uses_utc = True
-    if not uses_utc:
-        raise SourceError("Celery uses the local time of its host, because enable_utc is off. Name it with --timezone.")
-    return "UTC"
+def _holder(path: str) -> Any:
+    """Return the module or object, such as `app.conf`, from which the dict has just been imported."""
+    return sys.modules.get(path) or imported(path, "configuration")
 
 
 def _entry(name: str, fields: Any, timezone: Any) -> BeatEntry:
@@ -59,8 +63,14 @@ def _entry(name: str, fields: Any, timezone: Any) -> BeatEntry:
         )
     entry = BeatEntry(name=name, task=fields["task"], args=fields.get("args") or (), kwargs=fields.get("kwargs") or {})
     try:
-        entry.read_options(fields.get("options") or {})
+        entry.read_state(fields)
+        if not isinstance(options := fields.get("options") or {}, Mapping):
+            raise UntranslatableError(f"Expected a dict in `options`, got {type(options).__name__}. Correct the entry.")
+        entry.read_options(options)
         entry.timing = _timing(fields["schedule"], timezone)
+        if entry.timing.every and (fields.get("relative") or getattr(fields["schedule"], "relative", False)):
+            entry.notes.append("`relative` is not imported. For a local time of day, use a cron expression.")
+        entry.notes += [f"The key {key!r} is not imported." for key in fields if key not in READ_KEYS | IGNORED_KEYS]
     except (UntranslatableError, InvalidSchedule) as error:
         entry.problem = str(error)
     return entry
@@ -73,16 +83,18 @@ def _timing(value: Any, timezone: Any) -> Timing:
     kind = type(value).__name__
     if kind == "schedule":
         return parse_timing(every=value.run_every, timezone=timezone)
-    if kind == "crontab":
-        if value.nowfun is not None:
+    if kind in ("crontab", "TzAwareCrontab"):
+        if kind == "TzAwareCrontab":
+            timezone = value.tz or timezone
+        elif value.nowfun is not None:
             raise UntranslatableError(
                 "Its crontab has its own clock (nowfun), so its time zone is unknown. Declare it with "
                 "@recurring(..., timezone=...)."
             )
         expression = crontabs.to_cron({name: getattr(value, name) for name in crontabs.FIELDS})
         return parse_timing(expression, timezone=timezone)
-    if kind == "solar":
-        raise UntranslatableError(SOLAR)
+    if kind in ("solar", "clocked"):
+        raise UntranslatableError(SOLAR if kind == "solar" else ONCE)
     raise UntranslatableError(
         f"Expected a number, a timedelta, a crontab or a schedule, got {kind}. Declare it with @recurring."
     )

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from typing import Any, Final
 
 from django.conf import settings
+from django.utils.timezone import make_aware
 
+from django_pgbus.schedules.missed import Missed
 from django_pgbus.schedules.timing import Timing
 
 SOLAR: Final = "Solar schedules are not supported. Schedule a daily task that enqueues the job with run_after."
+ONCE: Final = "It runs only once. If it has not run yet, enqueue it with using(run_after=...)."
 CELERY_DEFAULT_QUEUE: Final = "celery"
 DROPPED_OPTIONS: Final = {
     "priority": "The priority is not imported, because its meaning depends on Celery's broker (0 is highest on Redis and "
@@ -41,7 +45,9 @@ class BeatEntry:
     args: Any = field(default=(), repr=False)
     kwargs: Any = field(default=None, repr=False)
     queue: str | None = None
+    names_queue: bool = False  # whether its own options name a queue, even the default one
     paused: bool = False
+    missed: Missed = "latest"  # Beat also runs an overdue task once.
     notes: list[str] = field(default_factory=list)
 
     def read_options(self, options: Mapping[str, Any]) -> None:
@@ -51,21 +57,47 @@ class BeatEntry:
         Raises UntranslatableError.
         """
         for name, value in options.items():
-            if value in (None, "", {}):
+            if value in (None, "", {}) or (name == "countdown" and value == 0):
                 continue
             if name == "queue":
                 queue = getattr(value, "name", value)  # Celery also accepts a kombu.Queue.
+                self.names_queue = True
                 self.queue = None if queue == CELERY_DEFAULT_QUEUE else queue
             elif name in ("countdown", "eta"):
                 raise UntranslatableError(
                     f"The option {name} delays each job. Remove it and add the delay to the schedule's time."
                 )
             else:
-                self.notes.append(
-                    DROPPED_OPTIONS.get(name, f"The option {name!r} is not imported. Set it on the task.")
+                note = DROPPED_OPTIONS.get("expires" if name == "expire_seconds" else name)
+                self.notes.append(note or f"The option {name!r} is not imported. Set it on the task.")
+
+    def read_state(self, fields: Mapping[str, Any]) -> None:
+        """
+        Apply the fields with which django-celery-beat decides whether a task runs. A row or a dict entry can have them.
+
+        A task that is disabled or starts in the future is imported paused. Raises UntranslatableError for one that ends.
+        """
+        if fields.get("one_off"):
+            raise UntranslatableError(ONCE)
+        self.paused = not fields.get("enabled", True)
+        now = datetime.now(UTC)
+        if expires := _time(fields, "expires"):
+            if expires <= now:
+                raise UntranslatableError(
+                    f"It expired at {expires.isoformat()}. If you still need it, clear `expires`."
                 )
+            raise UntranslatableError(
+                f"It ends at {expires.isoformat()}, but a schedule has no end. Clear `expires`, import it, and call "
+                "unschedule() at that time."
+            )
+        if (start := _time(fields, "start_time")) and start > now:
+            self.paused = True
+            self.notes.append(f"It starts at {start.isoformat()}. It is imported paused; resume it at that time.")
 
 
-def settings_timezone() -> str:
-    """Return the time zone of a Celery app that reads Django's settings. Such an app falls back to TIME_ZONE, not to UTC."""
-    return getattr(settings, "CELERY_TIMEZONE", None) or settings.TIME_ZONE or "UTC"
+def _time(fields: Mapping[str, Any], name: str) -> datetime | None:
+    if (value := fields.get(name)) is None:
+        return None
+    if not isinstance(value, datetime):
+        raise UntranslatableError(f"Expected a datetime in `{name}`, got {type(value).__name__}. Correct the entry.")
+    return value if value.tzinfo else make_aware(value, UTC if settings.USE_TZ else None)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import inspect
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, Literal
 
@@ -10,11 +12,12 @@ from django.db import transaction
 
 from django_pgbus.conf import database
 from django_pgbus.exceptions import PgbusError
-from django_pgbus.schedules import registry, store
+from django_pgbus.schedules import registry, stats, store
 from django_pgbus.schedules.beat.entries import BeatEntry, UntranslatableError
 from django_pgbus.schedules.definition import DEFAULT_MAX_MISSED, Definition, Target, check_name, encode_arguments
 from django_pgbus.schedules.jobs import backend_of
 from django_pgbus.schedules.operations import pause_schedule, schedule
+from django_pgbus.tasks import payload
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task
 from django_pgbus.tasks.lookup import imported
 
@@ -51,7 +54,18 @@ def translate(entries: Sequence[BeatEntry], task_paths: Mapping[str, str]) -> li
 def compare(steps: Sequence[Step]) -> list[Step]:
     """Return the import steps, adjusted to the schedules that are already stored. Locks: none."""
     stored = store.find(step.entry.name for step in steps if step.definition)
-    return [_compared(step, stored.get(step.entry.name)) for step in steps]
+    # Beat runs two equal entries twice, so they are not duplicates of each other.
+    known = {step.entry.name for step in steps} | registry.registry.declarations.keys()
+    others = defaultdict(list)
+    for one in stats.newest(limit=stats.MAX_ROWS):
+        if one.state != "removed" and one.definition.name not in known:
+            others[one.definition.target.path].append(one.definition)
+    return [
+        _compared(step, stored[step.entry.name])
+        if step.entry.name in stored
+        else _beside(step, others[step.definition.target.path] if step.definition else ())
+        for step in steps
+    ]
 
 
 def apply(steps: Sequence[Step]) -> None:
@@ -90,26 +104,57 @@ def _step(entry: BeatEntry, task_paths: Mapping[str, str], in_code: Sequence[Def
             target=Target.of(task),
             payload=encode_arguments(task, entry.args, entry.kwargs),
             timing=entry.timing,
-            missed="latest",  # Beat also runs an overdue task once.
+            missed=entry.missed,
             max_missed=DEFAULT_MAX_MISSED,
             overlap="allow",
         )
     except (UntranslatableError, PgbusError, InvalidTask) as error:
         return Step(entry=entry, action="refuse", reason=str(error))
-    for declared in in_code:
-        if _runs_the_same(declared, definition):
-            return Step(entry=entry, action="skip", reason=f"@recurring already declares it as {declared.name!r}.")
-        if declared.name == definition.name:
-            return _name_in_code(entry)
-    return Step(entry=entry, action="create", definition=definition)
+    step = _beside(Step(entry=entry, action="create", definition=definition), in_code)
+    if step.definition and any(declared.name == definition.name for declared in in_code):
+        return _name_in_code(entry)
+    return step
 
 
-def _runs_the_same(one: Definition, other: Definition) -> bool:
-    def key(definition: Definition) -> tuple[object, ...]:
-        timing = definition.timing
-        return definition.target.path, definition.payload, timing.every or (timing.cron, timing.timezone)
+def _beside(step: Step, others: Iterable[Definition]) -> Step:
+    """Skip the step if another schedule makes the same call at the same times. Add a note if only the times differ."""
+    if (definition := step.definition) is None:
+        return step
+    for other in others:
+        if _is_same_call(definition, other):
+            if _is_same_timing(definition, other):
+                return Step(entry=step.entry, action="skip", reason=f"The schedule {other.name!r} already runs it.")
+            step.entry.notes.append(
+                f'The schedule {other.name!r} makes the same call at other times ("{other.timing}" in '
+                f"{other.timing.timezone}). Both will run."
+            )
+    return step
 
-    return key(one) == key(other)
+
+def _is_same_timing(one: Definition, stored: Definition) -> bool:
+    try:
+        return one.timing.means_the_same(stored.timing)
+    except Exception:  # The row was edited by hand, or this host lacks its time zone.
+        return False
+
+
+def _is_same_call(one: Definition, other: Definition) -> bool:
+    """Return whether the task receives the same values, whether by position, by keyword or as defaults."""
+    if one.target.path != other.target.path:
+        return False
+    task = one.target.load()
+    signature = inspect.signature(task.func, follow_wrapped=False)
+
+    def values(definition: Definition) -> Mapping[str, object]:
+        args, kwargs = payload.decode(definition.payload)
+        bound = signature.bind(*[None] * bool(task.takes_context), *args, **kwargs)
+        bound.apply_defaults()
+        return bound.arguments
+
+    try:
+        return one.payload == other.payload or values(one) == values(other)
+    except (TypeError, ValueError):  # The stored arguments no longer fit the task.
+        return False
 
 
 def _task(entry: BeatEntry, path: str) -> AnyTask:
@@ -126,8 +171,8 @@ def _task(entry: BeatEntry, path: str) -> AnyTask:
     return found if entry.queue is None else found.using(queue_name=entry.queue)
 
 
-def _compared(step: Step, stored: store.StoredSchedule | None) -> Step:
-    if step.definition is None or stored is None:
+def _compared(step: Step, stored: store.StoredSchedule) -> Step:
+    if step.definition is None:
         return step
     if stored.is_in_code:
         return _name_in_code(step.entry)
@@ -135,10 +180,14 @@ def _compared(step: Step, stored: store.StoredSchedule | None) -> Step:
     if old.target.path != step.definition.target.path and stored.declared_by is None:
         reason = f"A schedule of this name already runs {old.target.path}. Rename the entry, or delete that schedule."
         return Step(entry=step.entry, action="refuse", reason=reason)
-    # Celery beat has no options for missed or overlapping runs, so keep the values that were set on the schedule after
-    # an earlier import.
+    # Keep the policies that were set on the schedule after an earlier import.
     new = replace(step.definition, missed=old.missed, max_missed=old.max_missed, overlap=old.overlap)
-    return replace(step, definition=new, action="leave" if new == old and stored.declared_by is None else "update")
+    if _is_same_timing(new, old):
+        new = replace(new, timing=old.timing)
+    if old.missed != step.entry.missed != "latest":
+        step.entry.notes.append(f"The schedule exists, and keeps missed={old.missed!r}.")
+    unchanged = replace(new, payload=old.payload) == old and _is_same_call(new, old) and stored.declared_by is None
+    return replace(step, definition=new, action="leave" if unchanged else "update")
 
 
 def _name_in_code(entry: BeatEntry) -> Step:

@@ -26,7 +26,7 @@ INTERVALS: Final = (
 )
 
 
-def describe(steps: Sequence[Step], *, applied: bool) -> Iterator[str]:
+def describe(steps: Sequence[Step], notes: Sequence[str], *, applied: bool) -> Iterator[str]:
     """Yield the lines of the report. It shows no arguments, because they may be sensitive."""
     for step in steps:
         head = f"{LABELS[step.action][applied]} {step.entry.name!r}:"
@@ -40,18 +40,20 @@ def describe(steps: Sequence[Step], *, applied: bool) -> Iterator[str]:
         if step.action == "create" and step.entry.paused:
             parts.append("paused")
         yield f"{head} {', '.join(parts)}"
-        yield from (f"    {note}" for note in step.entry.notes)
+        yield from (_printable(f"    {note}") for note in step.entry.notes)
     counts = Counter(step.action for step in steps)
     yield ""
     yield " ".join(f"{labels[applied]}: {counts[action]}." for action, labels in LABELS.items())
     if any(step.definition and step.definition.timing.every for step in steps):
         yield INTERVALS
+    yield from map(_printable, notes)
     if not applied:
         yield "This was a dry run. Stop Celery beat, then repeat the command with --apply."
 
 
-def as_code(steps: Sequence[Step]) -> Iterator[str]:
+def as_code(steps: Sequence[Step], notes: Sequence[str]) -> Iterator[str]:
     """Yield a @recurring line for each Celery beat entry that can be translated, and a comment for each other one."""
+    yield from (_printable(f"# {note}") for note in notes)
     for step in steps:
         entry = step.entry
         if (definition := step.definition) is None:
@@ -60,7 +62,7 @@ def as_code(steps: Sequence[Step]) -> Iterator[str]:
             yield f"# Above the @task of {definition.target.path}:"
             if not set(MODULES) & set(definition.target.path.split(".")[:-1]):
                 yield "# Workers only discover it if an installed app's tasks.py or schedules.py imports that module."
-            yield from (f"# {note}" for note in entry.notes)
+            yield from (_printable(f"# {note}") for note in entry.notes)
             if definition.target.queue:
                 yield f"# Beat used the queue {definition.target.queue!r}. Set @task(queue_name=...) to keep it."
             if definition.timing.every:
@@ -76,6 +78,8 @@ def _decorator(definition: Definition, *, paused: bool) -> Iterator[str]:
     else:
         parts = [f"every={str(timing.every.total_seconds()).removesuffix('.0')}"]
     parts.append(f"name={json.dumps(definition.name, ensure_ascii=False)}")
+    if definition.missed != "latest":
+        parts.append(f"missed={json.dumps(definition.missed)}")
     given = payload.decode(definition.payload)
     args, kwargs = masked(definition.target.load(), *given)
     parts += [f"{name}={value!r}" for name, value in (("args", args), ("kwargs", kwargs)) if value]

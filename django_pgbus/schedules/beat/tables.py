@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 import json
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from typing import Any, Final
 
 from django.conf import settings
 from django.db import connections
-from django.utils.timezone import make_aware
 
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.schedules.beat import crontabs
-from django_pgbus.schedules.beat.entries import SOLAR, BeatEntry, SourceError, UntranslatableError
+from django_pgbus.schedules.beat.entries import ONCE, SOLAR, BeatEntry, SourceError, UntranslatableError
 from django_pgbus.schedules.timing import Timing, parse_timing
 
 Row = dict[str, Any]
@@ -34,10 +33,10 @@ def read_tables(alias: str, timezone: str) -> list[BeatEntry]:
     tasks, crons, intervals = (_rows(alias, table) for table in (TASKS, CRONTABS, INTERVALS))
     entries = []
     for row in tasks.values():
-        entry = BeatEntry(name=row["name"], task=row["task"], paused=not row["enabled"])
+        entry = BeatEntry(name=row["name"], task=row["task"])
         try:
+            entry.read_state(row)
             timing = _timing(row, crons.get(row["crontab_id"]), intervals.get(row["interval_id"]), timezone)
-            _read_period(row, entry)
             entry.args, entry.kwargs = _json(row, "args") or [], _json(row, "kwargs") or {}
             options = {name: row.get(name) for name in ("queue", "exchange", "routing_key", "priority")}
             entry.read_options({**options, "expires": row.get("expire_seconds"), "headers": _json(row, "headers")})
@@ -59,8 +58,8 @@ def _rows(alias: str, table: str) -> dict[int, Row]:
 
 
 def _timing(row: Row, cron: Row | None, interval: Row | None, timezone: str) -> Timing:
-    if row.get("one_off") or row.get("clocked_id"):
-        raise UntranslatableError("It runs only once. If it has not run yet, enqueue it with using(run_after=...).")
+    if row.get("clocked_id"):
+        raise UntranslatableError(ONCE)
     if interval:
         try:
             every = timedelta(**{interval["period"]: interval["every"]})
@@ -71,33 +70,9 @@ def _timing(row: Row, cron: Row | None, interval: Row | None, timezone: str) -> 
         return parse_timing(every=every, timezone=timezone)
     if cron:
         expression = crontabs.to_cron({name: crontabs.expand(name, cron[name]) for name in crontabs.FIELDS})
-        return parse_timing(expression, timezone=cron.get("timezone") or timezone)
+        own_zone = cron.get("timezone") if getattr(settings, "DJANGO_CELERY_BEAT_TZ_AWARE", True) else None
+        return parse_timing(expression, timezone=own_zone or timezone)
     raise UntranslatableError(SOLAR if row.get("solar_id") else "It has no schedule. Give it one, or delete the row.")
-
-
-def _read_period(row: Row, entry: BeatEntry) -> None:
-    """
-    Apply a Celery beat task's start and end dates, which a pgbus schedule does not have.
-
-    A task with an end date is rejected. One that starts in the future is imported paused.
-    """
-    now = datetime.now(UTC)
-    if expires := _aware(row.get("expires")):
-        if expires <= now:
-            raise UntranslatableError(f"It expired at {expires.isoformat()}. If you still need it, clear `expires`.")
-        raise UntranslatableError(
-            f"It ends at {expires.isoformat()}, but a schedule has no end. Clear `expires`, import it, and call "
-            "unschedule() at that time."
-        )
-    if (start := _aware(row.get("start_time"))) and start > now:
-        entry.paused = True
-        entry.notes.append(f"It starts at {start.isoformat()}. It is imported paused; resume it at that time.")
-
-
-def _aware(value: datetime | None) -> datetime | None:
-    if value is None or value.tzinfo is not None:
-        return value
-    return make_aware(value, UTC if settings.USE_TZ else None)
 
 
 def _json(row: Row, column: str) -> Any:
