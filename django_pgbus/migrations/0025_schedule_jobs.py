@@ -7,7 +7,7 @@ from django_pgbus.migrations._base import OnlineMigration
 
 class Migration(OnlineMigration):
     dependencies = [
-        ("pgbus", "0023_inboxes"),
+        ("pgbus", "0024_required_features"),
     ]
 
     operations = [

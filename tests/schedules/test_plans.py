@@ -48,3 +48,24 @@ def test_statements_use_indexes(due_in, statistics):
             assert {node["Node Type"] for node in scans} == {"Index Scan"}
             assert all(node["Actual Rows"] + node.get("Rows Removed by Filter", 0) <= 5 for node in scans)
         scheduler.roll_back()
+
+
+def test_the_overlap_check_reads_few_jobs():
+    execute(FILL, ["1 hour"])
+    execute("""
+        INSERT INTO pgbus_messages (id, queue, task, payload)
+        SELECT number, 'default', 'app.task', '{}' FROM generate_series(1, 5000) AS number;
+        INSERT INTO pgbus_schedule_jobs (schedule_id, job_id) SELECT id, name::int FROM pgbus_schedules;
+        UPDATE pgbus_schedules SET last_job_id = 4000 WHERE name = '1'
+    """)
+    ids = [id for (id,) in execute("SELECT id FROM pgbus_schedules WHERE name = '1'")]
+    with sessions() as scheduler:
+        scheduler.open()
+        scheduler.do(IN_INDEX_ORDER.hold)
+        for statement, params in [(sql.ADOPT_JOBS, {}), (sql.UNFINISHED_JOBS, {"max_failed": 5})]:
+            nodes = scheduler.do(explained, statement.sql, {"ids": ids, "limit": 5, **params}, analyze=True)
+            scans = [node for node in nodes if "Relation Name" in node and "Scan" in node["Node Type"]]
+            assert scans
+            assert all(node["Node Type"] != "Seq Scan" for node in scans)
+            assert all(node["Actual Rows"] + node.get("Rows Removed by Filter", 0) <= 5 for node in scans)
+        scheduler.roll_back()
