@@ -14,6 +14,7 @@ from django_pgbus.diagnostics.doctor import catalog_sql, permissions, schedules,
 from django_pgbus.diagnostics.doctor.findings import Grade
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.sequences import advance
+from django_pgbus.schedules.clock import rewind
 from django_pgbus.streams import logs, partitions, sweeps
 from django_pgbus.testing import fire_schedules
 from django_pgbus.worker import sequences
@@ -85,8 +86,9 @@ def test_the_grants_that_the_doctor_names_are_enough_for_schedules():
     assert {"pgbus_schedules", "pgbus_schedule_versions"} <= follow_the_doctor()
     with as_role(), no_schedules_in_code():
         recurring(every=60)(noop)
-        schedule("at run time", noop, every=60)
+        schedule("at run time", noop, every=60, overlap="skip")
         assert len(fire_schedules(at=datetime(2090, 1, 1, tzinfo=UTC))) == 2
+        rewind()
         assert [one.grade for one in schedules.check()] == [Grade.OK]
 
 
