@@ -317,7 +317,7 @@ class TenantWrapper(DatabaseWrapper):
 
 @pytest.fixture
 def _tenants(monkeypatch, configure):
-    configure(CONN_MAX_AGE=600)
+    configure(CONN_MAX_AGE=600, OPTIONS={**connection.settings_dict["OPTIONS"], "pool": False})
     monkeypatch.setattr("django.db.backends.postgresql.base.DatabaseWrapper", TenantWrapper)
 
 
