@@ -318,6 +318,9 @@ message_rejected = Signal()  # inbox, message_id, task, exception
 # The broker deleted up to `count` messages before the inbox had received them.
 messages_dropped = Signal()  # inbox, count
 
+# The broker has lost messages that it had stored, for example in a power cut. Their number is unknown.
+broker_data_lost = Signal()  # inbox
+
 # An inbox cannot use its broker. Sent once per outage and process.
 broker_lost = Signal()  # inbox, reason
 

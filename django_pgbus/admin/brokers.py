@@ -121,7 +121,7 @@ def _inbox(inbox: InboxStats, dead_url: str) -> dict[str, Any]:
         "kind": kind,
         "state": state,
         "details": list(_inbox_details(inbox)),
-        "dropped": dropped_text(inbox) if inbox.dropped else "",
+        "dropped": dropped_text(inbox) if inbox.dropped or inbox.lost else "",
         "pending": formatting.EMPTY_VALUE if inbox.pending is None else formatting.number(inbox.pending),
         "accepted": formatting.number(inbox.accepted),
         "duplicates": formatting.number(inbox.duplicates),
@@ -149,6 +149,10 @@ def _inbox_details(inbox: InboxStats) -> Iterator[str]:
 
 def dropped_text(inbox: InboxStats) -> str:
     """Return the warning that the broker has deleted messages before the inbox read them."""
+    if inbox.lost:
+        return gettext(
+            "The broker has lost data, so inbox %(name)s may have missed messages. Rewind the sending relays."
+        ) % {"name": inbox.name}
     return ngettext(
         "The broker may have deleted %(number)s message before inbox %(name)s read it.",
         "The broker may have deleted %(number)s messages before inbox %(name)s read them.",

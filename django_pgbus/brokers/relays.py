@@ -37,6 +37,7 @@ from django_pgbus.postgres import is_connection_loss
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams.consumers import Key, Start, _checked_function, consume, consumers
 from django_pgbus.streams.entry import Entry
+from django_pgbus.streams.groups import RELAY_HANDLER
 from django_pgbus.streams.stream import Stream, check_stream_name
 from django_pgbus.tasks import tracing
 
@@ -138,7 +139,7 @@ def register(declaration: Relay, module: str, **options: Any) -> None:
         sender.handle(entries)
 
     # The parentheses keep a worker from mistaking a name in `module` for the decorated handler.
-    handler.__module__, handler.__qualname__ = module, "relay()"
+    handler.__module__, handler.__qualname__ = module, RELAY_HANDLER
     handler.__dict__["relay"] = declaration
     consume(declaration.stream, group=declaration.group, key=declaration.key, **options)(handler)
 

@@ -42,6 +42,8 @@ class InboxStats:
     dead_lettered: int = 0
     pending: int | None = None  # messages at the broker that the inbox has not acknowledged
     dropped: int = 0  # The broker deleted at most this many unread messages, in a loss noticed within the last day.
+    lost: bool = False  # Within the last day, the broker was found to have lost an unknown number of messages.
+    read_sequence: int = 0  # see `BrokerStatus`
     report_age: float | None = None
     contact_age: float | None = None
     message_age: float | None = None

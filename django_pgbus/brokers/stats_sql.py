@@ -9,6 +9,8 @@ INBOXES = Statement(
     SELECT inbox.name, inbox.error, inbox.accepted, inbox.duplicates, inbox.rejected, inbox.dead_lettered,
            (inbox.status ->> 'pending')::bigint + coalesce((inbox.status ->> 'unacknowledged')::bigint, 0) AS pending,
            CASE WHEN inbox.dropped_at > statement_timestamp() - interval '1 day' THEN inbox.dropped ELSE 0 END AS dropped,
+           coalesce((inbox.status ->> 'lost_at')::timestamptz > statement_timestamp() - interval '1 day', false) AS lost,
+           coalesce((inbox.status ->> 'read_sequence')::bigint, 0) AS read_sequence,
            extract(epoch FROM statement_timestamp() - inbox.updated_at)::float8 AS report_age,
            extract(epoch FROM statement_timestamp() - inbox.contacted_at)::float8 AS contact_age,
            extract(epoch FROM statement_timestamp() - inbox.received_at)::float8 AS message_age,

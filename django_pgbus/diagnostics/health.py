@@ -253,6 +253,8 @@ def _inbox_reasons(inboxes: Sequence[InboxStats]) -> Reasons:
             yield _degraded(f"No running worker reads inbox {inbox.name}.")
         elif inbox.health is InboxHealth.FAILING:
             yield _degraded(f"Inbox {inbox.name} has failed for {age(inbox.failing_for or 0.0)}: {inbox.error}")
+        if inbox.lost:
+            yield _degraded(f"The broker has lost data, so inbox {inbox.name} may have missed messages.")
         if inbox.dropped:
             dropped = count_with_noun(inbox.dropped, "message")
             yield _degraded(f"The broker may have deleted up to {dropped} that inbox {inbox.name} had not read.")

@@ -29,6 +29,15 @@ def _messages_dropped(*, inbox: str, count: int, **kwargs: Any) -> None:
     )
 
 
+@logs_signal(signals.broker_data_lost)
+def _broker_data_lost(*, inbox: str, **kwargs: Any) -> None:
+    logger.error(
+        "Inbox %s may have missed messages, because its broker's stream was recreated or has lost its newest messages. "
+        "New messages still arrive. To get the lost ones, rewind the senders' relays to before the loss.",
+        inbox,
+    )
+
+
 @logs_signal(signals.broker_lost)
 def _broker_lost(*, inbox: str, reason: str, **kwargs: Any) -> None:
     logger.warning("Inbox %s cannot use its broker and will keep trying: %s", inbox, reason)

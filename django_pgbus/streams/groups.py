@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import uuid
+from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Any, Final
@@ -10,7 +11,7 @@ from typing import Any, Final
 from django.db import transaction
 
 from django_pgbus import signals
-from django_pgbus.conf import database
+from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.postgres import retrying
 from django_pgbus.reprs import short_repr
@@ -24,6 +25,10 @@ from django_pgbus.streams.stream import ensure
 
 # The most consumer groups for which one call of roll_forward() records how far they have finished (`committed`).
 MAX_ROLL_FORWARD_GROUPS: Final = 1000
+# The name of every relay's handler. It is stored with the group, so a process that has not imported a relay can tell.
+RELAY_HANDLER: Final = "relay()"
+# A relay may resend entries up to this share of INBOX_RETENTION in age. The rest is the time that they have to arrive.
+RESEND_SHARE: Final = 0.9
 
 
 def declare(declared: Iterable[Consumer]) -> int:
@@ -171,7 +176,24 @@ def _set_paused(stream: str, group: str, *, paused: bool, by: str) -> bool:
     return changed
 
 
-def rewind(stream: str, group: str, position: int, *, by: str = "") -> int:
+def earliest_safe_rewind(group: GroupId, position: int, claimed: int) -> int:
+    """
+    Return the lowest position from `position` on to which a group can be rewound without `force`.
+
+    Only a relay has such a limit: receivers forget message ids after `INBOX_RETENTION`, and then store a message again.
+    """
+    age = RESEND_SHARE * get_settings().INBOX_RETENTION
+    statement = sql.RESENDS_OLD_ENTRY.of(group.stream)
+
+    def is_safe(after: int) -> bool:
+        return not any(
+            old for (old,) in statement.tuples(group=group.id, position=after, age=age, handler=f"%.{RELAY_HANDLER}")
+        )
+
+    return position if is_safe(position) else bisect_left(range(claimed), True, lo=position, key=is_safe)
+
+
+def rewind(stream: str, group: str, position: int, *, by: str = "", force: bool = False) -> int:
     """
     Make a group handle the entries after `position` again, and return how many positions the cursor moved back.
 
@@ -185,6 +207,8 @@ def rewind(stream: str, group: str, position: int, *, by: str = "") -> int:
     - The effects of earlier handler calls are not undone.
 
     Waits if a retention sweep of the stream is running. Raises ValueError if the group has not yet claimed `position`.
+    Unless `force` is true, it also raises ValueError if a relay would resend entries whose ids the receivers may have
+    forgotten, since their jobs would run twice.
 
     Locks: stream_cursors, stream_leases, stream_keys, stream_exceptions, stream_routed.
     """
@@ -203,6 +227,12 @@ def rewind(stream: str, group: str, position: int, *, by: str = "") -> int:
                 )
             if position == claimed:
                 return 0
+            if not force and (safe := earliest_safe_rewind(found, position, claimed)) > position:
+                raise ValueError(
+                    f"Rewinding the relay {group!r} of {stream!r} to {position:,} could run jobs twice: the entries up to "
+                    f"position {safe:,} are so old that receivers may have forgotten their ids (INBOX_RETENTION). Rewind "
+                    f"to {safe:,} or later, or pass force=True."
+                )
             sql.DROP_LEASES.count(group=found.id, position=position)
             sql.DROP_KEYS.count(group=found.id)
             sql.DROP_RETRY_ENTRIES.of(found.stream).count(group=found.id, position=position)

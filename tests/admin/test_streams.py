@@ -585,6 +585,35 @@ def test_a_rewind_asks_where_to_and_then_names_how_many(admin_client: Client) ->
     assert logged() == [("streamlog", str(stream.pk), "Group totals was rewound to position 20.")]
 
 
+def an_old_relay() -> StreamLog:
+    """Return a stream whose relay has sent 9 entries, of which the first 4 are older than INBOX_RETENTION."""
+    stream = a_stream(entries=9)
+    with connection.cursor() as cursor:
+        cursor.execute(f"UPDATE pgbus_stream_{stream.pk} SET appended_at = now() - interval '31 d' WHERE position <= 4")
+    a_group(stream, "relay", claimed=9, handler=f"shop.streams.{groups.RELAY_HANDLER}")
+    return stream
+
+
+def test_only_force_rewinds_a_relay_past_the_ids_that_receivers_keep() -> None:
+    a_group(an_old_relay(), claimed=9)
+    assert groups.earliest_safe_rewind(groups.find("ledger", "relay"), 0, 9) == 4
+    with pytest.raises(ValueError, match="force"):
+        groups.rewind("ledger", "relay", 3)
+    assert groups.rewind("ledger", "relay", 4) == 5
+    assert groups.rewind("ledger", "relay", 0, force=True) == 4
+    assert groups.rewind("ledger", "totals", 0) == 9
+
+
+def test_the_admin_asks_for_force_before_a_rewind_that_could_double_jobs(admin_client: Client) -> None:
+    stream = an_old_relay()
+    path = decision("rewind", stream, group="relay", to="beginning")
+    assert ask(admin_client, path).context["needs_force"]
+    admin_client.post(path, {"post": "yes", "after": "0"})
+    assert (Cursor.objects.get().claimed, logged()) == (9, [])
+    confirm(admin_client, f"{path}&force=yes")
+    assert (Cursor.objects.get().claimed, len(logged())) == (0, 1)
+
+
 def test_a_rewind_to_the_beginning_says_what_is_not_kept(admin_client: Client) -> None:
     stream = a_stream(entries=30)
     with connection.cursor() as cursor:

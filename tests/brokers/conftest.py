@@ -43,5 +43,17 @@ def nats_broker(nats_server):
 
 
 @pytest.fixture
+def api(nats_server, nats_broker):
+    """Call the JetStream API. `{stream}` stands for this test's stream."""
+
+    def call(name, body=b""):
+        answer = nats_server.request(f"$JS.API.{name.format(stream=nats_broker['STREAM'])}", body, timeout=30)
+        assert "error" not in answer
+        return answer
+
+    return call
+
+
+@pytest.fixture
 def memory_broker():
     return {"TRANSPORT": MEMORY_TRANSPORT, "STREAM": "pgbus", "PREFIX": "pgbus"}

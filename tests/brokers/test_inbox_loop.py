@@ -77,7 +77,7 @@ def test_burst_does_not_mistake_a_slow_broker_for_an_empty_one(broker, monkeypat
     monkeypatch.setattr(broker, "fetch", slow_fetch)
     broker.inject(SUBJECT, job(tasks.ship), id="a")
     fetcher = Fetcher(get_config().inboxes["default"], lambda: None, burst=True)
-    fetcher.identify("this database", is_new=True)
+    fetcher.identify(state.KnownInbox("this database", is_new=True))
     fetcher.step()
     assert [message.id for batch in fetcher.fetched for message in batch] == ["a"]
 
@@ -152,7 +152,7 @@ def test_a_second_database_with_the_same_origin_reads_nothing_until_it_takes_ove
         send(id)
         with running():
             until(ReceivedMessage.objects.filter(message_id=id).exists)
-    first, _ = state.identify("default")
+    first = state.identify("default").identity
     InboxState.objects.all().delete()
     ReceivedMessage.objects.all().delete()
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from collections import Counter
 from dataclasses import replace
 from datetime import timedelta
@@ -133,8 +134,10 @@ def test_more_relays_take_no_more_queries(admin_client, configure):
         ({"updated_at": timezone.now() - timedelta(minutes=10)}, 1),
         ({"dropped": 2, "dropped_at": timezone.now()}, 1),
         ({"dropped": 2, "dropped_at": timezone.now() - timedelta(days=2)}, 0),
+        ({"status": {"lost_at": timezone.now().isoformat()}}, 1),
+        ({"status": {"lost_at": (timezone.now() - timedelta(days=2)).isoformat()}}, 0),
     ],
-    ids=["healthy", "never read", "failing", "abandoned", "dropped", "dropped long ago"],
+    ids=["healthy", "never read", "failing", "abandoned", "dropped", "dropped long ago", "lost", "lost long ago"],
 )
 def test_the_overview_and_the_health_report_agree_about_an_inbox(admin_client, configure, fields, alerts):
     before = len(health_report().reasons)
@@ -168,6 +171,14 @@ def test_a_loss_is_still_reported_after_the_broker_has_reset_its_number(configur
     for dropped in (0, 5, 0):
         state.save("default", state.BrokerContact(status=BrokerStatus(dropped_unread=dropped)), Counter(), None)
     assert scraped()["pgbus_inbox_dropped_messages"] == {("default",): 5}
+    assert problems() == [(Grade.WARN, "default")]
+
+
+def test_lost_data_is_still_reported_after_another_worker_has_saved_its_status(configure):
+    configure()
+    for lost_at in (None, time.monotonic(), None):
+        state.save("default", state.BrokerContact(status=BrokerStatus(), lost_at=lost_at), Counter(), None)
+    assert scraped()["pgbus_inbox_broker_lost_data"] == {("default",): 1}
     assert problems() == [(Grade.WARN, "default")]
 
 
@@ -223,6 +234,8 @@ def test_the_doctor_reports_an_inbox_that_no_worker_reads(configure):
         ({"max_bytes": 1000, "discards_old": False}, None),
         ({"max_bytes": 1000, "bytes": 900, "discards_old": False}, "default"),
         ({"needs_subscription": True}, "default"),
+        ({"max_messages_per_subject": 10}, "default"),
+        ({"is_volatile": True}, "default"),
         ({"max_age": 31 * DAY}, "INBOX_RETENTION"),
         ({"max_age": None}, "INBOX_RETENTION"),
     ],

@@ -27,16 +27,6 @@ def broker(settings, nats_broker):
 
 
 @pytest.fixture
-def api(nats_server, nats_broker):
-    def call(name, body=b""):
-        answer = nats_server.request(f"$JS.API.{name.format(stream=nats_broker['STREAM'])}", body, timeout=30)
-        assert "error" not in answer
-        return answer
-
-    return call
-
-
-@pytest.fixture
 def own_server(nats_installed):
     with NatsCluster() as server:
         yield server

@@ -483,3 +483,17 @@ def test_migrate_creates_the_internal_stream_only_with_remotes(db, settings, rem
     logs.forget()
 
     assert execute("SELECT name, retention FROM pgbus_streams WHERE name = %s", STREAM) == expected
+
+
+def test_a_declared_relay_refuses_a_rewind_past_inbox_retention(db, settings):
+    settings.PGBUS = SETTINGS
+    with empty_registries():
+        logs.forget()
+        relay("out", to="east")
+        Stream("out").ensure()
+        Stream("out").append(1)
+        consume_stream("out")
+        execute(f"UPDATE pgbus_stream_{logs.find('out').id} SET appended_at = now() - interval '29 days'")
+        with pytest.raises(ValueError, match="force"):
+            groups.rewind("out", "relay", 0)
+    logs.forget()

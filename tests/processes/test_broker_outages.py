@@ -7,8 +7,10 @@ import re
 import pytest
 
 from django_pgbus import Stream, remote
+from django_pgbus.brokers import stats
 from django_pgbus.brokers.remote import GROUP, STREAM
 from django_pgbus.brokers.transports import reset_transports
+from tests.brokers import inbox_tasks
 from tests.processes.harness import count, suspend, until
 from tests.streams.following import empty_registries
 from tools.brokers.cluster import NatsCluster, NatsServerMissing
@@ -89,3 +91,46 @@ def test_a_relay_outlasts_a_killed_leader_and_a_lost_quorum(cluster, runworker, 
     cluster.restart(second)
     assert_all_arrive_once(3 * JOBS)
     assert worker.stop() == 0
+
+
+@pytest.mark.slow
+def test_no_job_is_lost_if_the_quorum_goes_while_it_is_sent(cluster, runworker, settings):
+    """The leader stays up and takes the messages, but cannot replicate them. NATS 2.10 calls their retries duplicates."""
+    transport = "tests.processes.recording_transport.RecordingTransport"
+    settings.PGBUS = {
+        "ORIGIN": "east",
+        "BROKERS": {"default": cluster.broker_settings(TIMEOUT=1, TRANSPORT=transport)},
+        "REMOTES": {"warehouse": {"DATABASES": ["east"]}},
+        "INBOXES": {"default": {"TASKS": [inbox_tasks.ship.module_path]}},
+    }
+    # With the default duplicate window, the relay would wait for two minutes.
+    stream = {"name": "pgbus", "subjects": ["pgbus.>"], "num_replicas": 3, "duplicate_window": 30 * 10**9}
+    until(lambda: "error" not in cluster.request("$JS.API.STREAM.CREATE.pgbus", stream, timeout=30), ELECTION_SECONDS)
+    worker = runworker("--streams=*", "--queues=unused", "--processes=1", pgbus=settings.PGBUS)
+    until(lambda: count("pgbus_stream_cursors"))
+
+    def send(numbers):
+        remote(inbox_tasks.ship.module_path, to="warehouse").enqueue_many([([number], {}) for number in numbers])
+
+    send(range(JOBS))
+    until(lambda: count("pgbus_messages") == JOBS, ELECTION_SECONDS)
+
+    leader = cluster.leader()
+    followers = [node for node in cluster.running if node != leader]
+    for node in followers:
+        cluster.kill(node)
+    sends = len(send_sizes(worker))
+    send(range(JOBS, 2 * JOBS))
+    # Until it steps down, the leader answers retries. Its unreplicated messages are gone once the others elect a new one.
+    until(lambda: lag() == 0 or len(send_sizes(worker)) > sends + 5, ELECTION_SECONDS)
+    cluster.kill(leader)
+    for node in followers:
+        cluster.restart(node)
+    cluster.leader()
+    cluster.restart(leader)
+
+    until(lambda: lag() == 0, 2 * ELECTION_SECONDS)
+    until(lambda: count("pgbus_messages") >= 2 * JOBS, ELECTION_SECONDS)
+    assert worker.stop() == 0
+    assert (count("pgbus_messages"), count("pgbus_stream_exceptions"), count("pgbus_dead_letters")) == (2 * JOBS, 0, 0)
+    assert not stats.inboxes()[0].lost

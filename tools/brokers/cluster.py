@@ -14,6 +14,7 @@ import json
 import os
 import random
 import shutil
+import signal
 import socket
 import subprocess
 import tempfile
@@ -51,19 +52,22 @@ def free_ports(count: int) -> list[int]:
 
 class NatsCluster:
     """
-    Nodes are numbered from 0. `config` is added to each node's configuration file.
+    Nodes are numbered from 0. `config` is added to each node's configuration file, and `jetstream` to its JetStream block.
 
     The data goes into `folder`, or into a temporary folder that `stop()` deletes. `request()` and the methods that use it
     work only without authentication and TLS.
     """
 
-    def __init__(self, nodes: int = 1, folder: Path | str | None = None, *, config: str = "") -> None:
+    def __init__(
+        self, nodes: int = 1, folder: Path | str | None = None, *, config: str = "", jetstream: str = ""
+    ) -> None:
         if nodes not in (1, 3):
             raise ValueError(f"nodes must be 1 or 3, got {nodes!r}.")
         self.program = find_server()
         self.temporary = folder is None
         self.folder = Path(folder or tempfile.mkdtemp(prefix="pgbus-nats-"))
         self.config = config
+        self.jetstream = jetstream
         self.name = f"pgbus-{uuid.uuid4().hex[:8]}"
         self.names = [f"{self.name}-{node}" for node in range(nodes)]
         ports = free_ports(2 * nodes)
@@ -136,6 +140,16 @@ class NatsCluster:
 
         self._wait(is_ready, f"node {node} to start")
 
+    def reload(self, config: str) -> None:
+        """Replace `config`, and wait until the running nodes use it."""
+        self.config = config
+        for node in self.running:
+            log = self.folder / f"node{node}.log"
+            size = len(log.read_text())
+            (self.folder / f"node{node}.conf").write_text(self._config_of(node))
+            self.processes[node].send_signal(signal.SIGHUP)
+            self._wait(lambda log=log, size=size: "Reloaded server" in log.read_text()[size:], f"node {node} to reload")
+
     def leader(self, stream: str = "pgbus") -> int:
         """Return the node that leads a stream. Wait for an election if necessary."""
 
@@ -181,7 +195,7 @@ class NatsCluster:
         lines = [
             f"server_name: {self.names[node]}",
             f"listen: {HOST}:{self.ports[node]}",
-            f"jetstream {{ store_dir: {json.dumps(str(self.folder / f'node{node}'))} }}",
+            f"jetstream {{ store_dir: {json.dumps(str(self.folder / f'node{node}'))}\n{self.jetstream} }}",
         ]
         if len(self.names) > 1:
             routes = ", ".join(f"nats://{HOST}:{port}" for port in self.route_ports)

@@ -220,7 +220,7 @@ def _inbox_alerts(pages: Pages, inboxes: Sequence[InboxStats]) -> Iterator[Alert
             yield _error(url, gettext("No running worker reads inbox %(name)s.") % params)
         elif inbox.health is InboxHealth.FAILING:
             yield _error(url, gettext("Inbox %(name)s cannot use its broker.") % params)
-        if inbox.dropped:
+        if inbox.dropped or inbox.lost:
             yield _error(url, dropped_text(inbox))
 
 

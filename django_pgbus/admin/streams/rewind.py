@@ -39,6 +39,7 @@ class RewindRequest:
     position: int | None
     given: str
     error: str
+    needs_force: bool  # The position could make the receivers of a relay run jobs twice.
 
 
 class Rewind(GroupAction):
@@ -54,7 +55,18 @@ class Rewind(GroupAction):
         if group is None or not group.state.begun:
             return None
         position, error = _position(query, group.state)
-        return RewindRequest(group=group, position=position, given=query.get("position", "")[:20], error=error)
+        given, needs_force = query.get("position", "")[:20], False
+        if position is not None:
+            ids = groups.find(group.stream.name, group.state.name)
+            safe = groups.earliest_safe_rewind(ids, position, group.state.claimed)
+            needs_force = safe > position
+            if needs_force and query.get("force") != "yes":
+                error = gettext(
+                    "The entries up to position %(safe)s are so old that the receivers may have forgotten them, so their "
+                    "jobs could run twice. Restart after that position, or force the rewind."
+                ) % {"safe": formatting.number(safe)}
+                given, position = str(position), None
+        return RewindRequest(group=group, position=position, given=given, error=error, needs_force=needs_force)
 
     def template(self, found: RewindRequest) -> str:
         """Return the position form until a position is chosen, then the confirmation page."""
@@ -74,6 +86,7 @@ class Rewind(GroupAction):
                 "group": group.names["group"],
                 "given": formatting.printable(found.given),
                 "error": found.error,
+                "needs_force": found.needs_force,
                 "claimed": formatting.number(group.state.claimed),
                 "most": group.state.claimed - 1,
                 "first": formatting.number(group.stream.oldest) if group.stream.oldest else "",
@@ -89,7 +102,9 @@ class Rewind(GroupAction):
             "workers are handling now will not be recorded as handled. Failure records and dead letters after that "
             "position are deleted, because their entries will be delivered again."
         )
+        forced = gettext("This rewind is forced. The receivers may run old jobs a second time.")
         return {
+            "aside": forced if found.needs_force else "",
             "title": gettext("Handle %(entries)s of stream %(stream)s again with group %(group)s?") % params,
             "warning": warning % params,
             "stern": True,
@@ -107,14 +122,16 @@ class Rewind(GroupAction):
             yield gettext("Nothing was changed: the group has not reached that position."), messages.WARNING
             return
         params = {**group.names, "position": formatting.number(position)}
+        if found.needs_force:
+            change = gettext("Group %(group)s was rewound by force to position %(position)s.")
+        else:
+            change = gettext("Group %(group)s was rewound to position %(position)s.")
 
         def transition() -> int:
             with transaction.atomic(using=database()):
-                done = groups.rewind(group.stream.name, group.state.name, position, by=log.by)
+                done = groups.rewind(group.stream.name, group.state.name, position, by=log.by, force=found.needs_force)
                 if done:
-                    log_stream_change(
-                        log, group.stream, gettext("Group %(group)s was rewound to position %(position)s.") % params
-                    )
+                    log_stream_change(log, group.stream, change % params)
                 return done
 
         try:

@@ -39,12 +39,16 @@ IDENTIFY = Statement(
     VALUES (%(name)s::text, gen_random_uuid(), NULL, '{}')
     ON CONFLICT (name) DO UPDATE
     SET identity = coalesce(state.identity, excluded.identity)
-    RETURNING state.identity::text AS identity, state.contacted_at IS NULL AS is_new
+    RETURNING state.identity::text AS identity, state.contacted_at IS NULL AS is_new,
+              coalesce(state.status ->> 'last_broker_id', '') AS last_broker_id,
+              coalesce((state.status ->> 'read_sequence')::bigint, 0) AS read_sequence,
+              coalesce(state.status ->> 'last_fetched', '') AS last_fetched
     """,
     locks=("inboxes",),
 )
 
 # `status` is NULL if the broker has not answered since the last update. `failing_for` is NULL if it is available.
+# The member `lost_at` of the stored status is when a worker last found that the broker had lost data.
 SAVE_STATE = Statement(
     sql="""
     INSERT INTO pgbus_inboxes AS state (name, updated_at, contacted_at, received_at, error, failing_since, accepted,
@@ -56,7 +60,9 @@ SAVE_STATE = Statement(
             statement_timestamp() - make_interval(secs => %(failing_for)s::float8),
             %(accepted)s::bigint, %(duplicates)s::bigint, %(rejected)s::bigint, %(dead_lettered)s::bigint,
             %(dropped)s::bigint, CASE WHEN %(dropped)s::bigint > 0 THEN statement_timestamp() END,
-            coalesce(%(status)s::text::jsonb, '{}'))
+            coalesce(%(status)s::text::jsonb, '{}')
+            || jsonb_strip_nulls(jsonb_build_object(
+                'lost_at', statement_timestamp() - make_interval(secs => %(lost_ago)s::float8))))
     ON CONFLICT (name) DO UPDATE
     SET updated_at = excluded.updated_at,
         contacted_at = greatest(state.contacted_at, excluded.contacted_at),
@@ -70,6 +76,9 @@ SAVE_STATE = Statement(
         dropped = coalesce(nullif(excluded.dropped, 0), state.dropped),
         dropped_at = coalesce(excluded.dropped_at, state.dropped_at),
         status = coalesce(%(status)s::text::jsonb, state.status)
+                 || jsonb_strip_nulls(jsonb_build_object(
+                     'lost_at', greatest((state.status ->> 'lost_at')::timestamptz,
+                                         (excluded.status ->> 'lost_at')::timestamptz)))
     """,
     locks=("inboxes",),
 )

@@ -29,12 +29,24 @@ class BrokerContact(NamedTuple):
     status: BrokerStatus | None = None
     error: str = ""
     failing_since: float | None = None
+    lost_at: float | None = None  # when this process found that the broker had lost data
+    last_fetched: str = ""  # the `broker_id` of a message that may be newer than `status`
 
 
-def identify(inbox: str) -> tuple[str, bool]:
-    """Return this database's identity for the inbox, and whether it has yet to reach the broker. Locks: inboxes."""
+class KnownInbox(NamedTuple):
+    """This database's identity for an inbox, and what its workers last recorded of the broker's status."""
+
+    identity: str
+    is_new: bool  # It has yet to reach the broker.
+    last_broker_id: str = ""
+    read_sequence: int = 0
+    last_fetched: str = ""
+
+
+def identify(inbox: str) -> KnownInbox:
+    """Return what the database knows about the inbox, and give it an identity if it has none. Locks: inboxes."""
     (row,) = sql.IDENTIFY.rows(name=inbox)
-    return row.identity, row.is_new
+    return KnownInbox(*row)
 
 
 def take_over(inbox: str = "default") -> None:
@@ -44,20 +56,22 @@ def take_over(inbox: str = "default") -> None:
         raise ImproperlyConfigured(
             f"PGBUS['INBOXES'] has no inbox {inbox!r}. Configured: {', '.join(inboxes) or 'none'}."
         )
-    identity, _ = identify(inbox)
+    identity = identify(inbox).identity
     get_transport(inboxes[inbox].broker).claim(inboxes[inbox].subscription, identity, force=True)
 
 
 def save(inbox: str, contact: BrokerContact, totals: Counter[str], received_at: float | None) -> None:
     """Store the broker's state, and add `totals` to those of the inbox. Locks: inboxes."""
+    status = contact.status and asdict(contact.status) | {"last_fetched": contact.last_fetched}
     sql.SAVE_STATE.count(
         name=inbox,
         contacted_ago=_ago(contact.answered_at),
         received_ago=_ago(received_at),
         error=storable(contact.error),
         failing_for=_ago(contact.failing_since),
+        lost_ago=_ago(contact.lost_at),
         dropped=(contact.status and contact.status.dropped_unread) or 0,
-        status=None if contact.status is None else json.dumps(asdict(contact.status), cls=DjangoJSONEncoder),
+        status=None if status is None else json.dumps(status, cls=DjangoJSONEncoder),
         **{name: totals[name] for name in TOTALS},
     )
 

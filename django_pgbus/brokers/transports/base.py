@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, Final, Literal
 
@@ -63,12 +63,15 @@ class BrokerStatus:
     duplicate_window: float = 0.0  # seconds
     discards_old: bool = True  # At a size limit, the stream deletes old messages instead of refusing new ones.
     needs_subscription: bool = False  # The stream deletes a message at once if no subscription takes it.
+    max_messages_per_subject: int | None = None  # Above this, the stream deletes the oldest message of a subject.
+    is_volatile: bool = False  # The stream acknowledges messages that are only in memory, so a restart can lose them.
     replicas: int = 1
     messages: int = 0
     bytes: int = 0
     first_sequence: int = 0
     last_sequence: int = 0
     first_stored_at: datetime | None = None  # of the oldest message, whatever its subject
+    last_broker_id: str = ""  # of the newest message, for `Transport.recover()`
     # The remaining fields are None unless a subscription was given.
     pending: int | None = None  # messages that have not been delivered yet
     unacknowledged: int | None = None  # messages that have been delivered but not acknowledged
@@ -76,6 +79,15 @@ class BrokerStatus:
     # Messages that the broker deleted before the subscription reached them. This is an upper bound, because their
     # subjects are no longer known. It returns to 0 when the subscription moves on, so read it before fetching.
     dropped_unread: int | None = None
+    read_sequence: int | None = None  # no message up to this sequence waits for its first delivery
+    is_ahead: bool | None = None  # The subscription has read past the stream's end, so it will skip new messages.
+    is_waiting: bool | None = None  # A reader has received everything, and is waiting for more.
+
+    def since(self, read_sequence: int) -> BrokerStatus:
+        """Return this status without the dropped messages up to an earlier `read_sequence`, which nobody missed."""
+        if not self.dropped_unread or read_sequence > self.last_sequence:
+            return self
+        return replace(self, dropped_unread=max(0, min(self.dropped_unread, self.first_sequence - 1 - read_sequence)))
 
 
 class Transport(ABC):
@@ -127,6 +139,14 @@ class Transport(ABC):
         Return False, and change nothing, if it has another identity and `force` is false. This default records nothing.
         """
         return True
+
+    def recover(self, subscription: BrokerSubscription, seen: Sequence[str]) -> bool:
+        """
+        Return whether the broker has lost stored messages. If so, make sure that the subscription skips no new ones.
+
+        `seen` has the `broker_id` of messages that the broker once had. This default notices nothing.
+        """
+        return False
 
     def close(self) -> None:  # noqa: B027
         """Release connections and threads. A later call opens them again."""

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
+import re
+import sys
+import time
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime
@@ -20,33 +22,42 @@ from django_pgbus.brokers.transports.base import (
     SendResult,
     rejection,
 )
-from django_pgbus.brokers.transports.nats_connection import NatsConnection, NoResponders, status_of
+from django_pgbus.brokers.transports.nats_connection import NatsConnection, NoResponders, Refused, StaleLimit, status_of
 from django_pgbus.exceptions import BrokerUnavailable
 
 if TYPE_CHECKING:
     from nats.aio.msg import Msg
 
 NANOSECONDS: Final = 10**9
-DUPLICATE_WINDOW: Final = 120.0
 MAX_UNACKNOWLEDGED: Final = 50_000  # for all workers of an inbox together; the broker pauses delivery at this number
 MAX_WAITING_FETCHES: Final = 4096
+MIN_FETCH_BYTES: Final = 64 << 10
 MAX_FETCH_BYTES: Final = 16 << 20  # The server disconnects a client that falls 64 MiB behind.
 MIN_FETCH_SECONDS: Final = 0.05  # A shorter request could expire before the server has looked for messages.
-QUIET_SECONDS: Final = 0.1  # A pause this long after a request has expired ends its batch.
+# A fetch asks for what the link carries in about this time. The server disconnects a client if a write takes 10 s.
+TRANSFER_SECONDS: Final = 1.0
+RECORD_BYTES: Final = 35  # A stream needs this much room for a message, besides its subject, headers and body.
 OWNER_PREFIX: Final = "pgbus database "  # A consumer's description is this, followed by its database's identity.
 
 # JetStream's error codes
 CONSUMER_NOT_FOUND: Final = 10014
 STREAM_NOT_FOUND: Final = 10059
 TOO_LARGE: Final = frozenset({10054, 10097})
+STORE_FAILED: Final = 10077
+# The option of a consumer that exceeds a limit of the server or account. The error's text ends with that limit.
+LIMITED_OPTIONS: Final[dict[int | None, str]] = {10121: "max_ack_pending", 10125: "max_batch"}
 
 
 async def send(connection: NatsConnection, messages: Sequence[Outgoing]) -> list[SendResult]:
     """Publish all messages, and then wait for the stream's answer to each."""
     if connection.config.stream not in connection.prepared:
-        await _stream_info(connection)
+        await stream_info(connection)
     client = connection.client
     rejections = [rejection(message, client.max_payload) for message in messages]
+    if not connection.is_new and any(
+        rejected and not rejection(message, sys.maxsize) for message, rejected in zip(messages, rejections, strict=True)
+    ):
+        raise StaleLimit("A message is larger than the server's last known limit.")
     valid = [number for number, rejected in enumerate(rejections) if rejected is None]
     inbox = client.new_inbox()
     replies: dict[str, Msg] = {}
@@ -61,13 +72,29 @@ async def send(connection: NatsConnection, messages: Sequence[Outgoing]) -> list
                 message = messages[number]
                 headers = {ID_HEADER: message.id, **message.headers}
                 await client.publish(message.subject, message.body, reply=f"{inbox}.{number}", headers=headers)
-    return [
-        rejected or _send_result(replies[f"{inbox}.{number}"], messages[number].subject)
+    results = [
+        rejected or await _send_result(connection, replies[f"{inbox}.{number}"], messages[number])
         for number, rejected in enumerate(rejections)
     ]
+    if duplicates := [json.loads(replies[f"{inbox}.{one}"].data) for one in valid if results[one] is DUPLICATE]:
+        await _require_originals(connection, duplicates)
+    return results
 
 
-def _send_result(reply: Msg, subject: str) -> SendResult:
+async def _require_originals(connection: NatsConnection, duplicates: Sequence[dict[str, Any]]) -> None:
+    """Raise if a limit has deleted the original of a duplicate. A relay that is rewound to replace it must try again."""
+    stream = await stream_info(connection)
+    if stream["config"]["retention"] == "limits" and any(
+        one["stream"] == connection.config.stream and one["seq"] < stream["state"]["first_seq"] for one in duplicates
+    ):
+        raise BrokerUnavailable(
+            "The stream has deleted a message, but refuses its id until the duplicate window has passed (two minutes by "
+            "default)."
+        )
+
+
+async def _send_result(connection: NatsConnection, reply: Msg, message: Outgoing) -> SendResult:
+    subject = message.subject
     if status_of(reply) == "503":
         raise NoResponders(f"No stream takes the subject {subject!r}, or its stream has no leader.")
     try:
@@ -79,19 +106,55 @@ def _send_result(reply: Msg, subject: str) -> SendResult:
     ):
         raise BrokerUnavailable(f"The subject {subject!r} was answered by a subscriber that is not a stream.")
     if (error := answer.get("error")) is None:
+        # A cluster of NATS 2.10 remembers an id before it stores the message, and also if storing fails. It then calls a
+        # retry a duplicate of sequence 0.
+        if not isinstance(answer["seq"], int) or answer["seq"] < 1:
+            raise BrokerUnavailable(
+                "The stream has not confirmed that it stored a message. After a failed write, NATS 2.10 refuses the "
+                "message's id until the duplicate window has passed (two minutes by default)."
+            )
         return DUPLICATE if answer.get("duplicate") else STORED
     if error.get("err_code") in TOO_LARGE:
         return SendResult("rejected", f"The broker refused the message: {error.get('description')}.")
+    if error.get("err_code") == STORE_FAILED:
+        limit = _limit((await stream_info(connection))["config"]["max_bytes"])
+        # Waiting for room would block the relay forever if the message does not fit into the empty stream.
+        if limit and (rejected := rejection(message, limit - len(subject.encode()) - RECORD_BYTES)):
+            return rejected
     raise BrokerUnavailable(f"The stream did not store a message: {error.get('description')}.")
 
 
 async def fetch(
     connection: NatsConnection, subscription: BrokerSubscription, limit: int, wait: float
 ) -> list[Incoming]:
-    """Make one pull request."""
+    """Fetch a batch that fits the consumer's limits and the speed of the link."""
+    options = connection.prepared.get(subscription) or await _prepare_consumer(connection, subscription)
+    expires = int(max(wait, MIN_FETCH_SECONDS) * NANOSECONDS)
+    # With both `no_wait` and `expires`, the server waits for the first message, but not for a full batch.
+    request = {
+        "batch": min(limit, options.get("max_batch") or limit),
+        "no_wait": True,
+        "expires": min(expires, options.get("max_expires") or expires),
+        "max_bytes": min(connection.fetch_bytes, options.get("max_bytes") or MAX_FETCH_BYTES),
+    }
+    began = time.monotonic()
+    fetched = await _pull(connection, subscription, request)
+    if fetched is None:
+        fetched = await _pull(connection, subscription, request | {"batch": 1, "max_bytes": 0})
+    seconds, size = time.monotonic() - began, sum(len(message.data) for message in fetched or ())
+    if size:
+        fitting = int(size * TRANSFER_SECONDS / max(seconds, 0.001))
+        # A quick fetch may have been small, or have spent its time waiting. Only a slow one shows that the link is slow.
+        if fitting > connection.fetch_bytes or seconds > wait + TRANSFER_SECONDS:
+            connection.fetch_bytes = max(MIN_FETCH_BYTES, min(fitting, 2 * connection.fetch_bytes, MAX_FETCH_BYTES))
+    return [_incoming(message) for message in fetched or ()]
+
+
+async def _pull(
+    connection: NatsConnection, subscription: BrokerSubscription, request: dict[str, int]
+) -> list[Msg] | None:
+    """Make one pull request. Return None if the next message alone exceeds the request's `max_bytes`."""
     config, client = connection.config, connection.client
-    if subscription not in connection.prepared:
-        await _prepare_consumer(connection, subscription)
     inbox = client.new_inbox()
     fetched: list[Msg] = []
     ending: dict[str, str] = {}
@@ -101,47 +164,22 @@ async def fetch(
             ending.update(message.headers or {})
             return True
         fetched.append(message)
-        return len(fetched) >= limit
+        return len(fetched) >= request["batch"]
 
-    # With both `no_wait` and `expires`, the server waits for the first message, but not for a full batch.
-    request = {
-        "batch": limit,
-        "no_wait": True,
-        "expires": int(max(wait, MIN_FETCH_SECONDS) * NANOSECONDS),
-        "max_bytes": max(MAX_FETCH_BYTES, 2 * client.max_payload),
-    }
     subject = f"$JS.API.CONSUMER.MSG.NEXT.{config.stream}.{subscription.name}"
     try:
-        async with asyncio.timeout(wait + config.timeout) as deadline:
-            watcher = asyncio.create_task(_expire_when_quiet(deadline, fetched, wait))
-            try:
-                async with connection.replies(inbox, receive):
-                    await client.publish(subject, json.dumps(request).encode(), reply=inbox)
-            finally:
-                watcher.cancel()
+        async with connection.replies(inbox, receive, request=subject, expires=request["expires"] / NANOSECONDS):
+            await client.publish(subject, json.dumps(request).encode(), reply=inbox)
     except (TimeoutError, BrokerUnavailable):
         if not fetched:  # Otherwise return them, or they would not be delivered again until ACK_WAIT has passed.
             raise
-    if not fetched and (status := ending.get("Status")) not in {"404", "408"}:
-        problem = f"The consumer {subscription.name!r} cannot be read: {ending.get('Description', 'it has no leader')}."
-        raise NoResponders(problem) if status in {"409", "503"} else BrokerUnavailable(problem)
-    return [_incoming(message) for message in fetched]
-
-
-async def _expire_when_quiet(deadline: asyncio.Timeout, fetched: Sequence[Msg], wait: float) -> None:
-    """
-    End a fetch once its request has expired and its messages have stopped arriving.
-
-    NATS 2.9 sends no final status if a request expires while it is delivering a batch. Waiting for TIMEOUT each time would
-    slow an inbox with a backlog to a few messages a second.
-    """
-    await asyncio.sleep(wait)
-    count = 0
-    while not count or count != len(fetched):
-        count = len(fetched)
-        await asyncio.sleep(QUIET_SECONDS)
-    if not deadline.expired():
-        deadline.reschedule(0)
+    if fetched or (status := ending.get("Status")) in {"404", "408"}:
+        return fetched
+    description = ending.get("Description", "it has no leader")
+    if description == "Message Size Exceeds MaxBytes":
+        return None
+    problem = f"The consumer {subscription.name!r} cannot be read: {description}."
+    raise NoResponders(problem) if status in {"409", "503"} else BrokerUnavailable(problem)
 
 
 def _incoming(message: Msg) -> Incoming:
@@ -164,8 +202,10 @@ async def acknowledge(connection: NatsConnection, messages: Sequence[Incoming]) 
 
 async def status(connection: NatsConnection, subscription: BrokerSubscription | None) -> BrokerStatus:
     """Read the state of the stream and the consumer."""
-    stream = await _stream_info(connection)
+    stream = await stream_info(connection)
     config, state = stream["config"], stream["state"]
+    per_subject = None if config.get("discard_new_per_subject") else _limit(config["max_msgs_per_subject"])
+    last_stored_at = nanoseconds(state["last_ts"] if state["last_seq"] else stream["created"])
     found = BrokerStatus(
         max_age=config["max_age"] / NANOSECONDS or None,
         max_messages=_limit(config["max_msgs"]),
@@ -174,24 +214,33 @@ async def status(connection: NatsConnection, subscription: BrokerSubscription | 
         duplicate_window=config.get("duplicate_window", 0) / NANOSECONDS,
         discards_old=config["discard"] == "old",
         needs_subscription=config["retention"] == "interest",
+        max_messages_per_subject=per_subject,
+        is_volatile=config["storage"] == "memory" or config.get("persist_mode") == "async",
         replicas=config["num_replicas"],
         messages=state["messages"],
         bytes=state["bytes"],
         first_sequence=state["first_seq"],
         last_sequence=state["last_seq"],
         first_stored_at=datetime.fromisoformat(state["first_ts"]) if state["messages"] else None,
+        last_broker_id=f"{config['name']}:{state['last_seq']}:{last_stored_at}",
     )
     if subscription is None:
         return found
-    consumer = await _consumer_info(connection, subscription)
+    consumer = await consumer_info(connection, subscription)
     # The server's own floor does not pass messages with other subjects until a later message is acknowledged.
     floor = consumer["ack_floor" if consumer["num_ack_pending"] else "delivered"]["stream_seq"]
+    # Newer servers do not move `delivered` past messages with other subjects, so it can be far behind on an idle inbox.
+    delivered = consumer["delivered"]["stream_seq"]
     return replace(
         found,
         pending=consumer["num_pending"],
         unacknowledged=consumer["num_ack_pending"],
         acknowledged_floor=floor,
-        dropped_unread=max(0, found.first_sequence - 1 - consumer["delivered"]["stream_seq"]),
+        dropped_unread=max(0, found.first_sequence - 1 - delivered),
+        read_sequence=delivered if consumer["num_pending"] else found.last_sequence,
+        # The stream may have grown since it was read.
+        is_ahead=delivered > found.last_sequence and delivered > (await stream_info(connection))["state"]["last_seq"],
+        is_waiting=bool(consumer["num_waiting"]) and not consumer["num_pending"],
     )
 
 
@@ -199,15 +248,18 @@ async def claim(connection: NatsConnection, subscription: BrokerSubscription, id
     """
     Write the identity to the consumer's description, and return whether the consumer now has it.
 
-    NATS 2.9 has no conditional update. If two databases claim at the same moment, the loser finds out at its next call.
+    NATS has no conditional update. If two databases claim at the same moment, the loser finds out at its next call.
+    Workers call this regularly, so it also reverts changes to the consumer that would lose messages.
     """
-    await _stream_info(connection)
-    options = (await _consumer_info(connection, subscription))["config"]
-    found, wanted = options.get("description", ""), OWNER_PREFIX + identity
-    if found != wanted:
-        if found.startswith(OWNER_PREFIX) and not force:
-            return False
-        await _save_consumer(connection, options | {"description": wanted})
+    await stream_info(connection)
+    options = (await consumer_info(connection, subscription))["config"]
+    found, owner = options.get("description", ""), OWNER_PREFIX + identity
+    if found != owner and found.startswith(OWNER_PREFIX) and not force:
+        return False
+    if (wanted := _lossless(options) | {"description": owner}) != options:
+        await save_consumer(connection, wanted)
+    if subscription in connection.prepared:
+        connection.prepared[subscription] = wanted  # Its limits may have been raised.
     return True
 
 
@@ -224,11 +276,18 @@ async def subscriptions(connection: NatsConnection) -> list[BrokerSubscription] 
             return [BrokerSubscription(one["name"], one["config"].get("filter_subject") or ">") for one in consumers]
 
 
+def nanoseconds(timestamp: str) -> int:
+    """Convert a time in the server's format to nanoseconds since 1970. `datetime` would keep only microseconds."""
+    fraction = re.search(r"\.(\d+)", timestamp)
+    seconds = int(datetime.fromisoformat(timestamp).replace(microsecond=0).timestamp())
+    return seconds * NANOSECONDS + (int(fraction[1].ljust(9, "0")) if fraction else 0)
+
+
 def _limit(value: int) -> int | None:
     return value if value > 0 else None
 
 
-async def _stream_info(connection: NatsConnection) -> dict[str, Any]:
+async def stream_info(connection: NatsConnection) -> dict[str, Any]:
     """Return the stream's configuration and state. Create a missing stream, but never change an existing one."""
     config = connection.config
     info = await connection.api(f"STREAM.INFO.{config.stream}", missing=STREAM_NOT_FOUND) or await connection.api(
@@ -239,11 +298,23 @@ async def _stream_info(connection: NatsConnection) -> dict[str, Any]:
             "storage": "file",
             "num_replicas": config.replicas,
             "max_age": int(config.max_age * NANOSECONDS),
-            "duplicate_window": int(min(DUPLICATE_WINDOW, config.max_age or DUPLICATE_WINDOW) * NANOSECONDS),
         },
     )
-    connection.prepared.add(config.stream)
+    _require_leader(info, f"The stream {config.stream!r}")
+    connection.prepared[config.stream] = True
     return info
+
+
+def _require_leader(info: dict[str, Any], name: str) -> None:
+    """Refuse the answer of a replica that has no leader. Its sequences may be behind, which would look like a loss."""
+    if info.get("cluster", {}).get("replicas") and not info["cluster"].get("leader"):
+        raise BrokerUnavailable(f"{name} has no leader. The cluster may have lost its quorum.")
+
+
+def _lossless(options: dict[str, Any]) -> dict[str, Any]:
+    """Return a consumer's options without those that give up on messages, omit their bodies or delete the consumer."""
+    harmful = ("backoff", "headers_only", "inactive_threshold")
+    return {name: value for name, value in options.items() if name not in harmful} | {"max_deliver": -1}
 
 
 def _consumer_options(connection: NatsConnection, subscription: BrokerSubscription) -> dict[str, Any]:
@@ -256,25 +327,35 @@ def _consumer_options(connection: NatsConnection, subscription: BrokerSubscripti
     }
 
 
-async def _consumer_info(connection: NatsConnection, subscription: BrokerSubscription) -> dict[str, Any]:
+async def consumer_info(connection: NatsConnection, subscription: BrokerSubscription) -> dict[str, Any]:
     """Return the consumer's configuration and state. Create a missing consumer."""
     call = f"CONSUMER.INFO.{connection.config.stream}.{subscription.name}"
     defaults = {"deliver_policy": "all", "max_ack_pending": MAX_UNACKNOWLEDGED, "max_waiting": MAX_WAITING_FETCHES}
-    return await connection.api(call, missing=CONSUMER_NOT_FOUND) or await _save_consumer(
+    info = await connection.api(call, missing=CONSUMER_NOT_FOUND) or await save_consumer(
         connection, defaults | _consumer_options(connection, subscription)
     )
+    _require_leader(info, f"The consumer {subscription.name!r}")
+    return info
 
 
-async def _prepare_consumer(connection: NatsConnection, subscription: BrokerSubscription) -> None:
-    """Make sure that the consumer exists, matches the settings, and never gives up on a message."""
-    await _stream_info(connection)
-    found = (await _consumer_info(connection, subscription))["config"]
-    if (wanted := found | _consumer_options(connection, subscription)) != found:
-        await _save_consumer(connection, wanted)
-    connection.prepared.add(subscription)
+async def _prepare_consumer(connection: NatsConnection, subscription: BrokerSubscription) -> dict[str, Any]:
+    """Make sure that the consumer exists, matches the settings and never gives up on a message. Return its options."""
+    await stream_info(connection)
+    options: dict[str, Any] = (await consumer_info(connection, subscription))["config"]
+    if (wanted := _lossless(options) | _consumer_options(connection, subscription)) != options:
+        options = (await save_consumer(connection, wanted))["config"]
+    connection.prepared[subscription] = options
+    return options
 
 
-async def _save_consumer(connection: NatsConnection, options: dict[str, Any]) -> dict[str, Any]:
+async def save_consumer(connection: NatsConnection, options: dict[str, Any]) -> dict[str, Any]:
+    """Create or update a consumer. Lower each option that exceeds a limit of the server or account."""
     stream = connection.config.stream
     call = f"CONSUMER.DURABLE.CREATE.{stream}.{options['durable_name']}"
-    return await connection.api(call, {"stream_name": stream, "config": options})
+    try:
+        return await connection.api(call, {"stream_name": stream, "config": options})
+    except Refused as error:
+        name, limit = LIMITED_OPTIONS.get(error.code), re.search(r"limit of (\d+)", error.reason)
+        if name is None or limit is None or options.get(name) == int(limit[1]):
+            raise
+        return await save_consumer(connection, options | {name: int(limit[1])})

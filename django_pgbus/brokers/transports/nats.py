@@ -19,17 +19,25 @@ from typing import Final, TypeVar
 from django.core.exceptions import ImproperlyConfigured
 
 from django_pgbus.brokers.config import BrokerConfig, BrokerSubscription
-from django_pgbus.brokers.transports import jetstream
+from django_pgbus.brokers.transports import jetstream, jetstream_recovery
 from django_pgbus.brokers.transports.base import BrokerStatus, Incoming, Outgoing, SendResult, Transport
-from django_pgbus.brokers.transports.nats_connection import CLOSE_SECONDS, NatsConnection, NoResponders, describe
+from django_pgbus.brokers.transports.nats_connection import (
+    CLOSE_SECONDS,
+    NatsConnection,
+    NoResponders,
+    StaleLimit,
+    describe,
+)
 from django_pgbus.exceptions import BrokerUnavailable
 from django_pgbus.tasks.execution.scope import outside_job
 
 T = TypeVar("T")
 
-# A larger send is split, so that the write buffer stays small and TIMEOUT applies to a bounded amount of work.
+# A larger send is split, so that the write buffer stays small.
 MAX_CHUNK_MESSAGES: Final = 1000
 MAX_CHUNK_BYTES: Final = 4 << 20
+# TIMEOUT limits how long the server may be silent. A call whose data keeps moving gets this much longer.
+MAX_TRANSFER_SECONDS: Final = 300.0
 
 
 class NatsTransport(Transport):
@@ -50,8 +58,7 @@ class NatsTransport(Transport):
         """Pull messages from the subscription's durable consumer."""
         if limit < 1:
             return []
-        # The extra time lets the pull request time out first, and return the messages that it has received.
-        return self._call(jetstream.fetch, subscription, limit, timeout, extra_seconds=timeout + 1)
+        return self._call(jetstream.fetch, subscription, limit, timeout, extra_seconds=timeout)
 
     def acknowledge(self, messages: Sequence[Incoming]) -> None:
         """Acknowledge the messages, and wait for the server's confirmation."""
@@ -66,6 +73,10 @@ class NatsTransport(Transport):
         """Record the identity in the consumer's description, unless it names another database."""
         return self._call(partial(jetstream.claim, force=force), subscription, identity)
 
+    def recover(self, subscription: BrokerSubscription, seen: Sequence[str]) -> bool:
+        """Look for a stream that was replaced or has lost its end, and move the consumer back if necessary."""
+        return self._call(jetstream_recovery.recover, subscription, seen)
+
     def subscriptions(self) -> list[BrokerSubscription] | None:
         """List the stream's consumers, or return None if the stream does not exist."""
         return self._call(jetstream.subscriptions)
@@ -78,15 +89,15 @@ class NatsTransport(Transport):
             thread.stop()
 
     def _call(self, operation: Callable[..., Awaitable[T]], *args: object, extra_seconds: float = 0) -> T:
-        seconds = 2 * self.config.timeout + extra_seconds  # one TIMEOUT to connect, and one for the answer
+        seconds = 2 * self.config.timeout + extra_seconds + MAX_TRANSFER_SECONDS
         with self._lock:
             if self._thread is None:
                 self._thread = outside_job(lambda: _LoopThread(self.config))
-            call = self._thread.call(lambda connection: operation(connection, *args), extra_seconds)
+            call = self._thread.call(lambda connection: operation(connection, *args))
             # An empty context keeps the caller's job and trace out of the connection's long-lived tasks.
             future = contextvars.Context().run(asyncio.run_coroutine_threadsafe, call, self._thread.loop)
         try:
-            result = future.result(seconds + 2 * CLOSE_SECONDS)
+            result = future.result(seconds)
         except concurrent.futures.CancelledError:
             result = BrokerUnavailable("The transport was closed.")
         except TimeoutError:
@@ -129,33 +140,32 @@ class _LoopThread:
         if self._connection is not None:
             await self._connection.close()
 
-    async def call(
-        self, operation: Callable[[NatsConnection], Awaitable[T]], extra_seconds: float
-    ) -> T | BrokerUnavailable:
+    async def call(self, operation: Callable[[NatsConnection], Awaitable[T]]) -> T | BrokerUnavailable:
         """Run an operation on the current connection. A failure is returned, not raised."""
         try:
             connection = await self._connected()
         except Exception as error:
             return BrokerUnavailable(describe(error))
         connection.calls += 1
-        seconds = self.config.timeout + extra_seconds
         try:
-            async with asyncio.timeout(seconds):
-                try:
-                    return await operation(connection)
-                except NoResponders:  # The stream or consumer may have been deleted. If so, create it again.
-                    connection.prepared.clear()
-                    return await operation(connection)
+            try:
+                return await operation(connection)
+            except NoResponders:  # The stream or consumer may have been deleted or changed.
+                connection.prepared.clear()
+                return await operation(connection)
         except Exception as error:
             # This server may be cut off from the rest of its cluster, so the next call tries another.
             if self._connection is connection:
                 self._connection = None
+            if isinstance(error, StaleLimit):
+                return await self.call(operation)
             if not isinstance(error, TimeoutError):
                 return BrokerUnavailable(describe(error))
             cause = describe(connection.last_error) if connection.last_error else "the cluster may have lost its quorum"
             return BrokerUnavailable(f"No answer within {self.config.timeout:g} s ({cause}).")
         finally:
             connection.calls -= 1
+            connection.is_new = False
             if connection is not self._connection and not connection.calls:
                 await connection.close()
 

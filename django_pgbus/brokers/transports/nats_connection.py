@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import json
 import ssl
+import time
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 from typing import Any, Final
@@ -21,22 +22,55 @@ from django_pgbus.exceptions import BrokerUnavailable
 try:
     from nats.aio.client import Client
     from nats.aio.msg import Msg
+    from nats.protocol.parser import Parser
 except ImportError as error:
     raise ImportError('The NATS transport requires nats-py: pip install "django-pgbus[nats]".') from error
 
 CLOSE_SECONDS: Final = 1.0
+POLL_SECONDS: Final = 0.1  # how often a call that has no answer yet looks for progress
+FIRST_FETCH_BYTES: Final = 1 << 20
 
 
 class NoResponders(BrokerUnavailable):
     """Nothing listens on a subject: its stream or consumer is missing, or has no leader."""
 
 
+class Forbidden(BrokerUnavailable):
+    """The user's NATS permissions do not allow a request."""
+
+
+class StaleLimit(BrokerUnavailable):
+    """A message exceeds the server's size limit. Only a new connection shows whether that limit has been raised."""
+
+
+class Refused(BrokerUnavailable):
+    """The JetStream API answered with an error, whose number is `code`."""
+
+    code: int | None = None
+
+
+class _CountingParser(Parser):
+    """Counts the bytes that arrive, which show progress while a large message is incomplete."""
+
+    received = 0
+
+    async def parse(self, data: bytes = b"") -> None:
+        self.received += len(data)
+        await super().parse(data)
+
+
 class _TolerantClient(Client):
     """
-    Delivers messages whose subject or headers are malformed.
+    Delivers messages whose subject or headers are malformed, and follows changes of the size limit.
 
     The server stores such messages, but they end nats-py's read loop, so one of them would block an inbox forever.
     """
+
+    async def _process_info(self, info: dict[str, Any], *args: Any, **kwargs: Any) -> None:
+        # An account's limit arrives after authentication, but nats-py reads only the limit in the server's greeting.
+        if info.get("max_payload", 0) > 0:
+            self._max_payload = info["max_payload"]
+        await super()._process_info(info, *args, **kwargs)
 
     async def _process_headers(self, headers: bytes) -> dict[str, str] | None:
         try:
@@ -56,10 +90,13 @@ class NatsConnection:
     def __init__(self, config: BrokerConfig) -> None:
         self.config = config
         self.client: Client = _TolerantClient()
+        self._parser = self.client._ps = _CountingParser(self.client)
         self.calls = 0  # the transport's calls that are using this connection
-        self.prepared: set[object] = set()  # the stream and consumers that are known to exist
+        self.is_new = True  # No call has finished yet, so the server's size limit is current.
+        self.prepared: dict[object, Any] = {}  # what is known about the stream and its consumers
+        self.fetch_bytes = FIRST_FETCH_BYTES  # adapted to the speed of the link
         self.last_error: BaseException | None = None
-        self._waiting: set[asyncio.Event] = set()
+        self._waiting: dict[asyncio.Future[str], str] = {}  # each call's outcome, and the subject of its request
 
     async def open(self, server: str, seconds: float) -> None:
         """Connect and authenticate."""
@@ -91,40 +128,85 @@ class NatsConnection:
 
     async def close(self) -> None:
         """Close the socket without waiting for a server that has stopped reading."""
-        writer = getattr(self.client._transport, "_io_writer", None)
         try:
             with contextlib.suppress(Exception):
-                if writer is not None:
-                    writer.transport.abort()
+                if (socket := self._socket()) is not None:
+                    socket.abort()
                 async with asyncio.timeout(CLOSE_SECONDS):
                     await self.client.close()
         finally:
             await self._on_closed()
 
     @contextlib.asynccontextmanager
-    async def replies(self, subject: str, is_last: Callable[[Msg], bool]) -> AsyncIterator[None]:
-        """Pass each message on `subject` to `is_last`. Leaving the block waits until that has returned True."""
-        done, complete = asyncio.Event(), False
+    async def replies(
+        self, subject: str, is_last: Callable[[Msg], bool], *, request: str = "", expires: float | None = None
+    ) -> AsyncIterator[None]:
+        """
+        Pass each message on `subject` to `is_last`. Leaving the block waits until that has returned True.
+
+        Raise TimeoutError if the server has had TIMEOUT for the next reply. Time spent on transferring data does not count.
+
+        request: the subject that the block publishes to, so that a missing permission raises Forbidden.
+        expires: the lifetime of a pull request. Afterwards, any pause between replies raises TimeoutError, because some
+        servers send no final status if a request expires while they are delivering.
+        """
+        done: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+        count = 0
 
         async def receive(message: Msg) -> None:
-            nonlocal complete
-            if not complete and is_last(message):
-                complete = True
-                done.set()
+            nonlocal count
+            count += 1
+            if not done.done() and is_last(message):
+                done.set_result("complete")
 
         subscription = await self.client.subscribe(subject, cb=receive)
-        self._waiting.add(done)
+        self._waiting[done] = request
         try:
             yield
-            if not self.client.is_closed:
-                await done.wait()
+            if not self.client.is_closed and not await _ends(done, (expires or 0) + POLL_SECONDS):
+                await self._round_trip(done)
+                seen, heard_at = count, time.monotonic()
+                while not await _ends(done, POLL_SECONDS):
+                    if count != seen:
+                        seen, heard_at = count, time.monotonic()
+                    elif (count and expires) or time.monotonic() - heard_at >= self.config.timeout:
+                        await self._round_trip(done)
+                        if count == seen and not await _ends(done, 0):
+                            raise TimeoutError
         finally:
-            self._waiting.discard(done)
+            del self._waiting[done]
             with contextlib.suppress(Exception):
                 await subscription.unsubscribe()
-        if not complete:
+        outcome = done.result() if done.done() else "closed"
+        if outcome == "forbidden":
+            raise Forbidden(f"The user's NATS permissions do not allow publishing to {request!r}.")
+        if outcome == "closed":
             cause = self.client.last_error
             raise BrokerUnavailable(f"The connection was lost{f' ({describe(cause)})' if cause else ''}.")
+
+    async def _round_trip(self, done: asyncio.Future[str]) -> None:
+        """
+        Wait for `done`, or until the data that is in transit in both directions has arrived.
+
+        A PING queues behind that data. Raise TimeoutError if no byte moves for TIMEOUT.
+        """
+        pong: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
+        await self.client._send_ping(pong)
+        received, unsent, moved_at = self._parser.received, self._unsent(), time.monotonic()
+        while not (await asyncio.wait((pong, done), timeout=POLL_SECONDS, return_when=asyncio.FIRST_COMPLETED))[0]:
+            if self._parser.received > received or self._unsent() < unsent:
+                moved_at = time.monotonic()
+            elif time.monotonic() - moved_at >= self.config.timeout:
+                raise TimeoutError
+            received, unsent = self._parser.received, self._unsent()
+
+    def _socket(self) -> asyncio.WriteTransport | None:
+        writer = getattr(self.client._transport, "_io_writer", None)
+        return None if writer is None else writer.transport
+
+    def _unsent(self) -> int:
+        socket = self._socket()
+        return 0 if socket is None or socket.is_closing() else socket.get_write_buffer_size()
 
     async def request(self, subject: str, body: bytes = b"") -> Msg:
         """Publish a message and return its reply."""
@@ -134,7 +216,7 @@ class NatsConnection:
             received.append(message)
             return True
 
-        async with self.replies(inbox, receive):
+        async with self.replies(inbox, receive, request=subject):
             await self.client.publish(subject, body, reply=inbox)
         if status_of(received[0]) == "503":
             raise NoResponders("JetStream did not respond. It is disabled, or has no leader.")
@@ -148,14 +230,24 @@ class NatsConnection:
             return answer
         if missing is not None and error.get("err_code") == missing:
             return {}
-        raise BrokerUnavailable(f"JetStream refused {call}: {error.get('description')}.")
+        refused = Refused(f"JetStream refused {call}: {error.get('description')}.")
+        refused.code = error.get("err_code")
+        raise refused
 
     async def _on_error(self, error: Exception) -> None:
         self.last_error = error
+        for done, request in self._waiting.items():
+            if f'violation for publish to "{request.lower()}"' in str(error).lower() and not done.done():
+                done.set_result("forbidden")
 
     async def _on_closed(self) -> None:
         for done in self._waiting:
-            done.set()
+            if not done.done():
+                done.set_result("closed")
+
+
+async def _ends(future: asyncio.Future[str], seconds: float) -> bool:
+    return future.done() or bool((await asyncio.wait((future,), timeout=seconds))[0])
 
 
 def status_of(message: Msg) -> str | None:

@@ -31,6 +31,7 @@ REWIND: Final = (
     "The number includes messages for other databases, so nothing may be missing. If something is, rewind the sending "
     "relays. The inbox skips the messages that it already has."
 )
+RESEND: Final = "Rewind the sending relays to before the loss. The inbox skips the messages that it already has."
 RAISE_LIMITS: Final = "Start the inbox's workers, or raise the limit with `nats stream edit`."
 
 
@@ -95,13 +96,16 @@ def _examine(broker: BrokerConfig, transport: Transport) -> Findings:
     if subscriptions is None:
         yield _warn(
             f"broker {broker.alias!r} answers, but has no stream {broker.stream!r} yet",
-            "Start a worker. The first relay or inbox that uses the broker creates the stream.",
+            "Start a worker. The first relay or inbox that uses the broker creates the stream. If it existed "
+            "before, its unread messages are lost: rewind the sending relays.",
             broker.alias,
         )
         return
     status = transport.status()
     found = [*_replicas(broker, status), *_retention(broker, status), *_id_retention(broker, status)]
-    ours = {inbox.subscription.name for inbox in get_config().inboxes.values() if inbox.broker == broker.alias}
+    ours = {
+        one.config.subscription.name: one.read_sequence for one in stats.inboxes() if one.config.broker == broker.alias
+    }
     targets = _targets(broker)
     for name, subjects in targets.items():
         if not all(any(one.takes(subject) for one in subscriptions) for subject in subjects):
@@ -116,7 +120,7 @@ def _examine(broker: BrokerConfig, transport: Transport) -> Findings:
     sent = [subject for subjects in targets.values() for subject in subjects]
     relevant = [one for one in subscriptions if one.name in ours or any(map(one.takes, sent))]
     for subscription in relevant[:MAX_SUBSCRIPTIONS]:
-        found += _backlog(subscription, transport.status(subscription))
+        found += _backlog(subscription, transport.status(subscription).since(ours.get(subscription.name, 0)))
     yield from found
     if not found:
         kept = "forever" if status.max_age is None else f"for {age(status.max_age)}"
@@ -163,6 +167,19 @@ def _retention(broker: BrokerConfig, status: BrokerStatus) -> Findings:
             "Raise the limit with `nats stream edit --max-age`: MAX_AGE applies only when the stream is created.",
             alias,
         )
+    if status.is_volatile:
+        yield _warn(
+            f"broker {alias!r} confirms messages that are only in memory, so a restart can lose them",
+            "Use a stream with file storage and the default persist mode.",
+            alias,
+        )
+    if status.max_messages_per_subject:
+        yield _warn(
+            f"broker {alias!r} deletes a subject's oldest messages, read or not, above "
+            f"{status.max_messages_per_subject:,}, and inboxes cannot notice that",
+            "Remove the limit with `nats stream edit --max-msgs-per-subject=-1`.",
+            alias,
+        )
     for unit, used, limit in _size_limits(status):
         if status.discards_old:
             yield _warn(
@@ -197,7 +214,13 @@ def _id_retention(broker: BrokerConfig, status: BrokerStatus) -> Findings:
 
 def _backlog(subscription: BrokerSubscription, status: BrokerStatus) -> Findings:
     name, waiting = subscription.name, (status.pending or 0) + (status.unacknowledged or 0)
-    if status.dropped_unread:
+    if status.is_ahead:
+        yield _fail(
+            f"inbox {name!r} is ahead of the broker's stream, which has lost messages, and would skip new ones",
+            f"Start the inbox's workers, which correct its position. {RESEND}",
+            name,
+        )
+    elif status.dropped_unread and not status.is_waiting:  # An inbox that is running reports its own losses.
         yield _warn(
             f"the broker may have deleted up to {status.dropped_unread:,} message(s) that inbox {name!r} had not read",
             REWIND,
@@ -225,6 +248,12 @@ def _is_nearly_expired(status: BrokerStatus) -> bool:
 
 def _inboxes() -> Findings:
     for inbox in stats.inboxes():
+        if inbox.lost:
+            yield _warn(
+                f"inbox {inbox.name!r} may have missed messages, because the broker lost data (noticed in the last day)",
+                RESEND,
+                inbox.name,
+            )
         if inbox.dropped:
             yield _warn(
                 f"inbox {inbox.name!r} may have missed up to {inbox.dropped:,} message(s) that the broker deleted "

@@ -30,6 +30,11 @@ DROPPED: Final = Metric(
     "Upper bound of the messages that the broker deleted unread, for a day after the inbox noticed the loss.",
     INBOX,
 )
+LOST: Final = Metric(
+    "pgbus_inbox_broker_lost_data",
+    "1 for a day after the inbox found that its broker had lost stored messages, otherwise 0.",
+    INBOX,
+)
 MESSAGES: Final = Metric(
     "pgbus_inbox_messages_total",
     "Messages that the inbox has received, by outcome: accepted, duplicate, rejected or dead.",
@@ -49,6 +54,7 @@ def read(readings: Readings) -> None:
 def _inbox(readings: Readings, inbox: InboxStats) -> None:
     readings.set(UP, inbox.health is InboxHealth.READING, inbox.name)
     readings.set(DROPPED, inbox.dropped, inbox.name)
+    readings.set(LOST, inbox.lost, inbox.name)
     if inbox.contact_age is not None:
         readings.set(CONTACT, inbox.contact_age, inbox.name)
     if inbox.pending is not None:
@@ -62,7 +68,7 @@ def _inbox(readings: Readings, inbox: InboxStats) -> None:
 SECTION: Final = Section(
     name="brokers",
     title="Relays and inboxes",
-    metrics=(RELAY, UP, CONTACT, PENDING, DROPPED, MESSAGES),
+    metrics=(RELAY, UP, CONTACT, PENDING, DROPPED, LOST, MESSAGES),
     read=read,
     is_configured=lambda: bool(get_settings().BROKERS),
 )

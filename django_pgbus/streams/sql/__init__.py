@@ -30,6 +30,7 @@ from django_pgbus.streams.sql.groups import (
     LOCK_CURSOR,
     RAISE_COMMITTED,
     REPAIR,
+    RESENDS_OLD_ENTRY,
     REWIND,
     SET_PAUSED,
 )
@@ -130,6 +131,7 @@ __all__ = [
     "REPAIR",
     "REQUEUE_RANGE",
     "RESCHEDULE_RETRY",
+    "RESENDS_OLD_ENTRY",
     "RESUME_RANGE",
     "REWIND",
     "ROUTE",

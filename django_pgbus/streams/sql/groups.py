@@ -50,6 +50,18 @@ LAST_BEFORE = LogStatement(
     )
     """
 )
+# Whether the group is a relay, and the first entry that it has claimed after `position` is older than `age`.
+RESENDS_OLD_ENTRY = LogStatement(
+    sql="""
+    SELECT entry.appended_at < statement_timestamp() - make_interval(secs => %(age)s::float8)
+    FROM pgbus_stream_0 AS entry
+    WHERE entry.position > %(position)s::bigint
+      AND entry.position <= (SELECT claimed FROM pgbus_stream_cursors WHERE group_id = %(group)s::bigint)
+      AND (SELECT handler FROM pgbus_stream_groups WHERE id = %(group)s::bigint) LIKE %(handler)s::text
+    ORDER BY entry.position
+    LIMIT 1
+    """
+)
 LOCK_CURSOR = Statement(
     sql="""
     SELECT cursors.claimed, cursors.committed, cursors.rewinds

@@ -13,7 +13,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django_pgbus import signals
 from django_pgbus.brokers.config import InboxConfig
 from django_pgbus.brokers.inbox.receiving import BATCH_SIZE
-from django_pgbus.brokers.inbox.state import BrokerContact
+from django_pgbus.brokers.inbox.state import BrokerContact, KnownInbox
 from django_pgbus.brokers.transports import get_transport
 from django_pgbus.brokers.transports.base import Incoming, Transport
 from django_pgbus.exceptions import BrokerUnavailable
@@ -43,8 +43,7 @@ class Fetcher(Loop):
         self.contact = BrokerContact()
         self.empty_at = float("-inf")  # when the last fetch that found nothing began
         self.draining = False
-        self._identity = ""
-        self._is_new = False
+        self._known = KnownInbox("", is_new=False)
         self._is_done = False
         self._on_change = on_change
         self._burst = burst
@@ -61,10 +60,10 @@ class Fetcher(Loop):
         """Return whether a shutdown has nothing to wait for. It does not wait for a broker that is unavailable."""
         return self._is_done or (bool(self.contact.error) and not self.fetched)
 
-    def identify(self, identity: str, *, is_new: bool) -> None:
-        """Start fetching for the database with this identity. `is_new` says that it has never reached the broker."""
-        if identity != self._identity:
-            self._is_new, self._identity, self._status_at = is_new, identity, float("-inf")
+    def identify(self, known: KnownInbox) -> None:
+        """Start fetching for the database with this identity."""
+        if known.identity != self._known.identity:
+            self._known, self._status_at = known, float("-inf")
             self.wake()
 
     def step(self) -> float:
@@ -75,14 +74,16 @@ class Fetcher(Loop):
             # If this fails, the broker delivers the messages again and they are recognised as duplicates.
             transport.acknowledge(self.stored.popleft())
         self._is_done = is_last
-        if self.draining or not self._identity or len(self.fetched) >= MAX_BATCHES_AHEAD:
+        if self.draining or not self._known.identity or len(self.fetched) >= MAX_BATCHES_AHEAD:
             return MAX_WAIT_SECONDS
         status_is_new = self._read_status(transport)
         began = time.monotonic()
         messages = self._fetch(transport)
-        before, self.contact = self.contact, BrokerContact(time.monotonic(), self.contact.status)
+        before = self.contact
+        self.contact = before._replace(answered_at=time.monotonic(), error="", failing_since=None)
         if messages:
             self._received_at = time.monotonic()
+            self.contact = self.contact._replace(last_fetched=messages[-1].broker_id)
             self.fetched.append(messages)
         else:
             self.empty_at = began
@@ -119,24 +120,37 @@ class Fetcher(Loop):
 
     def _read_status(self, transport: Transport) -> bool:
         """Check the subscription's owner and read the broker's status if that is due, and return whether it was."""
-        before = self.contact.status
-        is_busy = self._received_at > self._status_at or bool(before and (before.pending or before.unacknowledged))
-        if time.monotonic() < self._status_at + (BUSY_STATUS_SECONDS if is_busy else IDLE_STATUS_SECONDS):
+        if time.monotonic() < self._status_at + self._status_interval():
             return False
-        subscription = self.inbox.subscription
-        if not transport.claim(subscription, self._identity):
+        subscription, known = self.inbox.subscription, self._known
+        if not transport.claim(subscription, known.identity):
             raise ImproperlyConfigured(
                 f"The subscription {subscription.name!r} belongs to another database with the same ORIGIN, so this "
                 "inbox reads nothing. Give each database its own ORIGIN. If this database replaces the other, call "
                 f"django_pgbus.brokers.inbox.state.take_over({self.inbox.alias!r})."
             )
-        status = transport.status(subscription)
-        if self._is_new and (status.acknowledged_floor or 0) < status.first_sequence:
+        seen = (known.last_broker_id, known.last_fetched, self.contact.last_fetched)
+        if transport.recover(subscription, [broker_id for broker_id in seen if broker_id]):
+            self._known = known = KnownInbox(known.identity, known.is_new)
+            self.contact = self.contact._replace(lost_at=time.monotonic(), last_fetched="")
+            signals.broker_data_lost.send_robust(type(self), inbox=self.inbox.alias)
+        before, status = self.contact.status, transport.status(subscription).since(known.read_sequence)
+        if known.is_new and (status.acknowledged_floor or 0) < status.first_sequence:
             # A new subscription starts at the oldest stored message, so the broker counts no earlier one as dropped.
             status = replace(status, dropped_unread=status.dropped_unread or status.first_sequence - 1)
-        self._is_new = False
+        if self._known is known:  # Otherwise the database has just been replaced.
+            self._known = KnownInbox(known.identity, False, status.last_broker_id, status.read_sequence or 0)
         self._status_at, self.contact = time.monotonic(), self.contact._replace(status=status)
         # Fetching resets this number, so report it now.
         if status.dropped_unread and not (before and before.dropped_unread):
             signals.messages_dropped.send_robust(type(self), inbox=self.inbox.alias, count=status.dropped_unread)
         return True
+
+    def _status_interval(self) -> float:
+        """Return how old the status may be. A message that comes and goes between two readings counts as dropped."""
+        if (status := self.contact.status) is None:
+            return 0.0
+        is_busy = self._received_at > self._status_at or status.pending or status.unacknowledged
+        has_size_limit = status.discards_old and (status.max_messages or status.max_bytes)
+        seconds = BUSY_STATUS_SECONDS if is_busy or has_size_limit else IDLE_STATUS_SECONDS
+        return min(seconds, status.max_age / 4) if status.max_age else seconds

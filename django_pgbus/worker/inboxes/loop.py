@@ -30,6 +30,10 @@ class _RunningInbox:
     saved: state.BrokerContact = field(default_factory=state.BrokerContact)
     saved_at: float = float("-inf")
 
+    @property
+    def has_news(self) -> bool:
+        return bool(self.unsaved) or self.fetcher.contact.status is not self.saved.status
+
 
 class InboxLoop(ConnectedLoop):
     """
@@ -59,7 +63,7 @@ class InboxLoop(ConnectedLoop):
     @property
     def drained(self) -> bool:
         """Return whether `drain()` was called and all fetched messages are stored, acknowledged and counted."""
-        return all(inbox.fetcher.drained and not inbox.unsaved for inbox in self._inboxes)
+        return all(inbox.fetcher.drained and not inbox.has_news for inbox in self._inboxes)
 
     def is_empty_since(self, moment: float) -> bool:
         """Return whether nothing waits to be stored, and every available broker was found empty after `moment`."""
@@ -93,8 +97,7 @@ class InboxLoop(ConnectedLoop):
         """Store one batch of each inbox that has one, and save the states that are due."""
         if not self._is_identified:
             for fetcher in self._fetchers:
-                identity, is_new = state.identify(fetcher.inbox.alias)
-                fetcher.identify(identity, is_new=is_new)
+                fetcher.identify(state.identify(fetcher.inbox.alias))
             self._is_identified = True
         for inbox in self._inboxes:
             if inbox.fetcher.fetched:
@@ -123,13 +126,14 @@ class InboxLoop(ConnectedLoop):
         fetcher.wake()
 
     def _save_if_due(self, inbox: _RunningInbox) -> None:
-        """Save the state at once if an outage has begun or ended, soon if there is news, and otherwise rarely."""
+        """Save the state at once after a loss or a change of availability, soon if there is news, and otherwise rarely."""
         contact, saved = inbox.fetcher.contact, inbox.saved
-        if contact.answered_at is None and not contact.error:
+        if contact.answered_at is None and contact.status is None and not contact.error:
             return
-        if contact.failing_since != saved.failing_since or (inbox.unsaved and inbox.fetcher.draining):
+        is_urgent = (contact.failing_since, contact.lost_at) != (saved.failing_since, saved.lost_at)
+        if is_urgent or (inbox.has_news and inbox.fetcher.draining):
             interval = 0.0
-        elif inbox.unsaved or contact.status is not saved.status:
+        elif inbox.has_news:
             interval = BUSY_STATUS_SECONDS
         else:
             interval = IDLE_STATUS_SECONDS + BUSY_STATUS_SECONDS  # The fetcher's next status normally comes first.
