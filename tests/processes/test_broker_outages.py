@@ -105,7 +105,7 @@ def test_no_job_is_lost_if_the_quorum_goes_while_it_is_sent(cluster, runworker, 
     }
     # With the default duplicate window, the relay would wait for two minutes.
     stream = {"name": "pgbus", "subjects": ["pgbus.>"], "num_replicas": 3, "duplicate_window": 30 * 10**9}
-    until(lambda: "error" not in cluster.request("$JS.API.STREAM.CREATE.pgbus", stream, timeout=30), ELECTION_SECONDS)
+    assert cluster.request("$JS.API.STREAM.CREATE.pgbus", stream, timeout=30).get("error") is None
     worker = runworker("--streams=*", "--queues=unused", "--processes=1", pgbus=settings.PGBUS)
     until(lambda: count("pgbus_stream_cursors"))
 

@@ -97,6 +97,9 @@ class NatsCluster:
                 self.restart(node)
             if len(self.names) > 1:
                 self._wait(lambda: "error" not in self.request("$JS.API.INFO", timeout=0.25), "a JetStream leader")
+                # A stream with three replicas needs every node.
+                logs = [self.folder / f"node{node}.log" for node in self.running]
+                self._wait(lambda: all("metadata leader" in log.read_text() for log in logs), "all nodes to join")
         except BaseException:
             self.stop()
             raise
