@@ -474,7 +474,7 @@ SCHEDULE_ARGUMENTS = {
     "missed": "Which slots to enqueue if they passed while no worker ran: `latest` (the most recent one), `skip` (none "
     "that is more than a minute late) or `all`.",
     "max_missed": 'With `missed="all"`, the maximum number of missed slots to enqueue. The most recent ones are chosen.',
-    "overlap": "`skip` skips a slot while the schedule's previous job is unfinished. `allow` enqueues a job anyway.",
+    "overlap": "`skip` skips a slot while any job of the schedule is unfinished. `allow` enqueues a job anyway.",
 }
 SCHEDULED_ATTRIBUTES = {
     "name": "The schedule's name.",

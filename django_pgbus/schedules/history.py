@@ -11,7 +11,6 @@ import json
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from itertools import pairwise
 from typing import Any, Final
 
 from django_pgbus.postgres.timestamps import from_microseconds, microseconds
@@ -73,8 +72,10 @@ class History:
             first = previous
         periods = _united([*self.periods, (first, last)])
         while len(periods) > MAX_PERIODS:
-            # Close the oldest gap, but not the one in which the schedule continues.
-            index = next(index for index, (one, _) in enumerate(pairwise(periods)) if not one[0] <= last <= one[1])
+            # Close the shortest gap in the older half, but not the one in which the schedule continues. A long gap may be a
+            # jump of the clock that is still to be corrected.
+            older = [index for index in range(MAX_PERIODS // 2) if not periods[index][0] <= last <= periods[index][1]]
+            index = min(older, key=lambda index: periods[index + 1][0] - periods[index][1])
             periods[index : index + 2] = [(periods[index][0], periods[index + 1][1])]
         return History(periods)
 

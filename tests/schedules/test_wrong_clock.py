@@ -87,6 +87,13 @@ def test_other_time_zone_data_does_not_repeat_a_slot():
     assert queued_slots() == [at(1)]
 
 
+def test_many_outages_while_the_clock_was_ahead(monkeypatch):
+    monkeypatch.setattr(history, "MAX_PERIODS", 4)
+    schedule("one", plain, every=3600)
+    work(at(1), *(at(hour) + YEAR for hour in range(0, 20, 2)), at(1, 30), at(2))
+    assert queued_slots()[-1] == at(2)
+
+
 def test_a_clock_that_jumps_at_random(monkeypatch):
     monkeypatch.setattr(history, "MAX_PERIODS", 4)
     chance = random.Random(1)
