@@ -6,7 +6,7 @@ The new column has a constant default, so the table is not rewritten.
 
 from django.db import migrations, models
 
-from django_pgbus.migrations._base import OnlineMigration, RollbackGuard
+from django_pgbus.migrations._base import FINISH_JOBS, JOBS, OnlineMigration, RollbackGuard
 
 # The notification makes the worker claim again at once. It would otherwise take a claim that returned too few jobs for an
 # empty queue, and the jobs behind the parked ones would wait for its next poll.
@@ -47,12 +47,12 @@ class Migration(OnlineMigration):
 
     rollback_guards = [
         RollbackGuard(
-            table,
+            JOBS,
             "json_typeof(constraints) = 'array'",
-            "unfinished jobs that require a feature of a later release",
-            "Let them finish or discard them, then run migrate again.",
+            "jobs or dead letters that require a feature of a later release",
+            FINISH_JOBS,
+            lock="pgbus_messages",
         )
-        for table in ("pgbus_messages", "pgbus_delayed", "pgbus_blocked_executions")
     ]
 
     operations = [

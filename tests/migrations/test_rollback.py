@@ -30,6 +30,7 @@ from django_pgbus.streams import logs
 from django_pgbus.testing import consume_stream, run_enqueued
 from tests.jobs import noop
 from tests.migrations.test_locks import OURS
+from tests.queues.test_features import requiring
 from tests.sessions import execute
 from tests.streams.following import a_stream, empty_registries
 
@@ -125,6 +126,7 @@ def remote_job():
         ("0020", lambda: workflows.send("paid")),
         ("0023", remote_job),
         ("0023", lambda: ReceivedMessage.objects.create(inbox="orders", message_id="1")),
+        ("0024", lambda: requiring("teleport")),
     ],
 )
 def test_work_that_needs_a_migration_keeps_it(number, work):
