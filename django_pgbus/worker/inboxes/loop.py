@@ -63,7 +63,11 @@ class InboxLoop(ConnectedLoop):
     @property
     def drained(self) -> bool:
         """Return whether `drain()` was called and all fetched messages are stored, acknowledged and counted."""
-        return all(inbox.fetcher.drained and not inbox.has_news for inbox in self._inboxes)
+        # The broker's last status is worth saving too, but not worth waiting for a database that is down.
+        return all(
+            inbox.fetcher.drained and not (inbox.unsaved if self._failures else inbox.has_news)
+            for inbox in self._inboxes
+        )
 
     def is_empty_since(self, moment: float) -> bool:
         """Return whether nothing waits to be stored, and every available broker was found empty after `moment`."""
