@@ -11,7 +11,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
 from django_pgbus.brokers.inbox import state
 from django_pgbus.brokers.models import ReceivedMessage
-from django_pgbus.brokers.transports import Outgoing, get_transport
+from django_pgbus.brokers.transports import BrokerUnavailable, Outgoing, get_transport
 from django_pgbus.models import InboxState, Message
 from django_pgbus.worker.config import make_plan
 from django_pgbus.worker.inboxes.fetcher import SHORT_FETCH_SECONDS, Fetcher
@@ -80,6 +80,21 @@ def test_burst_does_not_mistake_a_slow_broker_for_an_empty_one(broker, monkeypat
     fetcher.identify(state.KnownInbox("this database", is_new=True))
     fetcher.step()
     assert [message.id for batch in fetcher.fetched for message in batch] == ["a"]
+
+
+@pytest.mark.parametrize("lost_data", [False, True])
+def test_a_failed_acknowledgement_is_repeated_unless_the_broker_has_lost_data(broker, monkeypatch, lost_data):
+    broker.inject(SUBJECT, job(tasks.ship), id="a")
+    fetcher = Fetcher(get_config().inboxes["default"], lambda: None, burst=True)
+    fetcher.identify(state.KnownInbox("this database", is_new=True))
+    fetcher.step()
+    fetcher.stored.append(fetcher.fetched.popleft())
+    with broker.outage(), pytest.raises(BrokerUnavailable) as failure:
+        fetcher.step()
+    fetcher.on_error(failure.value)
+    monkeypatch.setattr(broker, "recover", lambda *args: lost_data)
+    fetcher.step()
+    assert fetcher.contact.status.unacknowledged == int(lost_data)
 
 
 @committed

@@ -44,6 +44,7 @@ class Fetcher(Loop):
         self.empty_at = float("-inf")  # when the last fetch that found nothing began
         self.draining = False
         self._known = KnownInbox("", is_new=False)
+        self._unconfirmed: list[Incoming] = []  # the last batch whose acknowledgement failed
         self._is_done = False
         self._on_change = on_change
         self._burst = burst
@@ -71,8 +72,13 @@ class Fetcher(Loop):
         is_last = self.draining and not self.fetched  # Read before acknowledging: a batch may be stored meanwhile.
         transport = get_transport(self.inbox.broker)
         while self.stored:
-            # If this fails, the broker delivers the messages again and they are recognised as duplicates.
-            transport.acknowledge(self.stored.popleft())
+            # If this and one retry fail, the broker delivers the messages again and they are recognised as duplicates.
+            batch = self.stored.popleft()
+            try:
+                transport.acknowledge(batch)
+            except BrokerUnavailable:
+                self._unconfirmed = batch
+                raise
         self._is_done = is_last
         if self.draining or not self._known.identity or len(self.fetched) >= MAX_BATCHES_AHEAD:
             return MAX_WAIT_SECONDS
@@ -134,6 +140,10 @@ class Fetcher(Loop):
             self._known = known = KnownInbox(known.identity, known.is_new)
             self.contact = self.contact._replace(lost_at=time.monotonic(), last_fetched="")
             signals.broker_data_lost.send_robust(type(self), inbox=self.inbox.alias)
+            self._unconfirmed = []  # Their receipts may now name other messages.
+        batch, self._unconfirmed = self._unconfirmed, []
+        if batch:
+            transport.acknowledge(batch)
         before, status = self.contact.status, transport.status(subscription).since(known.read_sequence)
         if known.is_new and (status.acknowledged_floor or 0) < status.first_sequence:
             # A new subscription starts at the oldest stored message, so the broker counts no earlier one as dropped.
