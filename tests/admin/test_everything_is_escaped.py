@@ -65,6 +65,7 @@ DOCUMENTS: Final = {
     "callbacks": {"on_finish": {"task": EVIL, "queue": EVIL, "priority": 0, "backend": "default", "due_in": 0.0}},
     "declared_by": [EVIL],
     "skips": [{"first": "2026-01-01T00:00Z", "last": "2026-01-01T00:00Z", "count": 1, "reason": EVIL}],
+    "history": [],
     "released": [],
     "result": {EVIL: EVIL},
     "result_types": [[["result", EVIL], EVIL]],

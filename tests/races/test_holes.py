@@ -11,7 +11,7 @@ from collections.abc import Iterator
 import pytest
 from django.db import connection, connections
 
-from django_pgbus.postgres.own_connection import PIN_PLANS, own_connection
+from django_pgbus.postgres.own_connection import PIN_PLANS, own_connection, prepare_statements
 from django_pgbus.streams import partitions
 from django_pgbus.streams.consuming.fence import Fence
 from tests.line import COMMITTED
@@ -210,7 +210,9 @@ def test_a_claim_that_has_waited_reads_all_partitions(is_broken, monkeypatch):
 def _as_a_worker():
     """Take a connection such as workers have, with plans made once for all parameters."""
     connections["default"].close()
-    own_connection("test").connect()
+    dedicated = own_connection("test")
+    dedicated.connect()
+    prepare_statements(dedicated)
     PIN_PLANS.hold()
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from django.db import DatabaseError, transaction
+from django.db import DatabaseError, connection, transaction
 
 from django_pgbus.postgres import pooler
 from tests.constrained import alone, enqueue, one
@@ -25,6 +25,7 @@ def lose_the_session(*args):
 def pooled(monkeypatch):
     """There the session that Django opens refuses our statements, and not as a lost one would."""
     monkeypatch.setattr(pooler, "is_pooled", lambda connection: True)
+    monkeypatch.setitem(connection.settings_dict["OPTIONS"], "server_side_binding", True)
 
 
 @pytest.mark.parametrize(("outcome", "where"), [(retry, "delayed"), (back, "ready")])

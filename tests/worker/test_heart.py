@@ -173,7 +173,10 @@ def test_the_dispatcher_renews_its_term_with_its_beat(hearts):
 def test_a_late_beat_does_not_take_back_the_term_that_another_is_taking():
     old, new = uuid.uuid4(), uuid.uuid4()
     sql.ACQUIRE_LEADERSHIP.rows(office="dispatcher", worker=old, term="-1 s")
-    told = dict.fromkeys(("name", "host", "version", "queues", "streams"), "") | {"state": "running", "listening": True}
+    told = dict.fromkeys(("name", "host", "version", "queues", "streams", "features"), "") | {
+        "state": "running",
+        "listening": True,
+    }
     counted = dict.fromkeys(("pid", "capacity", "running", "superseded"), 1)
     with sessions(2) as (one, two):
         one.open()

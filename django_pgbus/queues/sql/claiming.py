@@ -142,12 +142,12 @@ POLL = Statement(
                 %(bases)s::bigint[], %(floors)s::bigint[])
          AS level (queue, priority, suspect, base, floor)
     CROSS JOIN LATERAL (
-        SELECT scanned.id, scanned.position, scanned.leased_until, scanned.expired
+        SELECT id, position, leased_until, expired
         FROM (
-            SELECT message.id, message.position, message.leased_until, message.place,
-                   message.leased_until < statement_timestamp()
+            SELECT id, position, leased_until, place,
+                   leased_until < statement_timestamp()
                        AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval AS expired,
-                   row_number() OVER (PARTITION BY message.leased_until IS NULL ORDER BY message.position) AS nth
+                   row_number() OVER (PARTITION BY leased_until IS NULL ORDER BY position) AS nth
             FROM (
                 SELECT line.id, line.position, line.leased_until,
                        row_number() OVER (ORDER BY line.position) AS place
@@ -166,15 +166,15 @@ POLL = Statement(
            OR scanned.place = 1000
     ) AS live
     UNION ALL
-    SELECT 'held', message.queue, message.priority, message.suspect, message.id, message.position,
+    SELECT 'held', queue, priority, suspect, id, position,
            CASE
-               WHEN message.leased_until IS NULL THEN 0
-               WHEN message.leased_until < statement_timestamp()
+               WHEN leased_until IS NULL THEN 0
+               WHEN leased_until < statement_timestamp()
                     AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval THEN 2
                ELSE 1
            END
-    FROM pgbus_messages AS message
-    WHERE message.id = ANY (%(held)s::bigint[])
+    FROM pgbus_messages
+    WHERE id = ANY (%(held)s::bigint[])
     """
 )
 
