@@ -29,6 +29,8 @@ Responses = list[tuple[Any, Any]]
 
 # Called with the name and the exception of each receiver that fails, after the error is logged to `django.dispatch`.
 on_receiver_error: Final[list[Callable[[str, BaseException], None]]] = []
+# Called with a receiver's exception and the signal's arguments. Each returns the exception to log in its place.
+receiver_error_masks: Final[list[Callable[[BaseException, dict[str, Any]], BaseException]]] = []
 
 
 class Signal(dispatch.Signal):
@@ -59,7 +61,7 @@ def send_to_each(signal: Any, /, sender: Any, **named: Any) -> Responses:
         try:
             responses += async_to_sync(_await_each)(awaited, named)
         except RuntimeError as error:  # This thread runs an event loop, or no thread can be started.
-            responses += [(receiver, _failed(receiver, signal, error, error.__context__)) for receiver in awaited]
+            responses += [(receiver, _failed(receiver, named, error, error.__context__)) for receiver in awaited]
     return responses
 
 
@@ -83,7 +85,7 @@ def _call_each(receivers: list[Any], named: dict[str, Any]) -> Responses:
         try:
             responses.append((receiver, receiver(**named)))
         except (Exception, SystemExit) as error:
-            responses.append((receiver, _failed(receiver, named["signal"], error, handled)))
+            responses.append((receiver, _failed(receiver, named, error, handled)))
     return responses
 
 
@@ -94,28 +96,31 @@ async def _await_each(receivers: list[Any], named: dict[str, Any]) -> Responses:
             return receiver, await receiver(**named)
         except (Exception, SystemExit) as error:
             # Use a thread, because log handlers may block or query the database.
-            return receiver, await sync_to_async(_failed)(receiver, named["signal"], error, handled)
+            return receiver, await sync_to_async(_failed)(receiver, named, error, handled)
 
     return list(await asyncio.gather(*map(call, receivers)))
 
 
-def _failed(receiver: Any, signal: Any, error: BaseException, handled: BaseException | None) -> BaseException:
+def _failed(receiver: Any, named: dict[str, Any], error: BaseException, handled: BaseException | None) -> BaseException:
     """Report a receiver's error and return it. `handled` is the exception that the sender was handling."""
     name = getattr(receiver, "__qualname__", type(receiver).__qualname__)
     link = error
     while link.__context__ is not None and link.__context__ is not handled:
         link = link.__context__
     BaseException.__setattr__(link, "__context__", None)  # `handled` may be a job's exception, with its secrets.
+    shown = error
     try:
-        if isinstance(error, SystemExit) and signal is not loop_failed:
-            loop_failed.send_robust(sender=None, part=RECEIVER, exception=error)
+        for mask in receiver_error_masks:
+            shown = mask(shown, named)
+        if isinstance(error, SystemExit) and named["signal"] is not loop_failed:
+            loop_failed.send_robust(sender=None, part=RECEIVER, exception=shown)
         else:
             log = logging.getLogger("django.dispatch")
-            log.error("Error calling %s in Signal.send_robust() (%s)", name, error, exc_info=error)
+            log.error("Error calling %s in Signal.send_robust() (%s)", name, shown, exc_info=shown)
             for report in on_receiver_error:
-                report(name, error)
+                report(name, shown)
     except (Exception, SystemExit) as second_error:
-        write_to_stderr(f"The signal receiver {name} failed.", error)
+        write_to_stderr(f"The signal receiver {name} failed.", shown)
         write_to_stderr("That error could not be logged.", second_error)
     return error
 

@@ -8,7 +8,7 @@ import uuid
 from functools import partial
 
 import pytest
-from asgiref.sync import async_to_sync
+from asgiref.sync import async_to_sync, sync_to_async
 from django.utils.log import AdminEmailHandler
 
 from django_pgbus import TaskTimeout, publish, signals, task
@@ -157,7 +157,7 @@ def test_a_broken_receiver_is_logged_and_the_others_are_called(signal, function,
         heard.append("async")
 
     log_to(DISPATCH, logging.NullHandler())  # as with Django's default logging, without DEBUG and ADMINS
-    log, error, heard = log_to(OURS, Kept()), kind(), []
+    log, error, heard = log_to(OURS, Kept()), kind("pager down"), []
     receivers = [partial(function, error), lambda **kwargs: heard.append("sync"), aheard]
     for receiver in receivers:
         signal.connect(receiver)
@@ -167,7 +167,7 @@ def test_a_broken_receiver_is_logged_and_the_others_are_called(signal, function,
         for receiver in receivers:
             signal.disconnect(receiver)
     assert heard == ["sync", "async"]
-    assert [record.exc_info[1] for record in log.records if record.exc_info].count(error) == 1
+    assert [str(record.exc_info[1]) for record in log.records if record.exc_info].count("pager down") == 1
 
 
 @pytest.mark.parametrize("awaited", [False, True])
@@ -182,6 +182,59 @@ def test_a_receiver_error_is_logged_once_and_without_the_exception_being_handled
     assert responses == [(receiver, error)]
     (record,) = log.records
     assert SECRET not in logging.Formatter().format(record)
+
+
+def quotes(exception, **kwargs):
+    raise OSError(repr(exception)) from exception
+
+
+@pytest.mark.parametrize("receiver", [quotes, sync_to_async(quotes)], ids=["sync", "async"])
+def test_a_receiver_error_is_mailed_without_the_secret(receiver, log_to):
+    mail = log_to(DISPATCH, log_to(OURS, Mail()))
+    signals.task_dead_lettered.connect(receiver)
+    try:
+        fail_a_task()
+    finally:
+        signals.task_dead_lettered.disconnect(receiver)
+    assert any("in quotes" in each for each in mail.sent)
+    assert SECRET not in "".join(mail.sent)
+
+
+class NoAttributesError(Exception):
+    def __getattr__(self, name):
+        raise KeyError(name)
+
+
+class NoCauseError(Exception):
+    __cause__ = property(lambda self: {}[self.args[0]])
+
+
+@task(max_attempts=1, sensitive=("token",))
+def fails_oddly(kind, token):
+    raise globals()[kind](token)
+
+
+@pytest.mark.parametrize("kind", [NoAttributesError, NoCauseError])
+def test_a_failure_that_cannot_be_described_is_reported_without_the_secret(kind, log_to, capsys):
+    def hear(signal, **kwargs):
+        heard.append(signal)
+
+    mail, heard, expected = (
+        log_to(DJANGOS, log_to(OURS, Mail())),
+        [],
+        [signals.attempt_failed, signals.task_dead_lettered],
+    )
+    for signal in expected:
+        signal.connect(hear)
+    try:
+        fails_oddly.enqueue(kind.__name__, SECRET)
+        run_enqueued(raise_failures=False)
+    finally:
+        for signal in expected:
+            signal.disconnect(hear)
+    assert heard == [signals.task_dead_lettered]
+    assert any(kind.__name__ in each for each in mail.sent)
+    assert SECRET not in "".join(mail.sent) + capsys.readouterr().err
 
 
 def test_an_error_that_escapes_from_loop_failed_is_written_to_stderr(capsys):

@@ -11,6 +11,7 @@ from django.conf import settings
 from django_pgbus import signals
 from django_pgbus.log.isolation import handlers_of, isolate
 from django_pgbus.tasks.compat import task_signals
+from django_pgbus.tasks.execution.reporting import masked_receiver_error
 from django_pgbus.tasks.listeners import asks_for_debug
 
 
@@ -54,6 +55,7 @@ def _receiver_failed(name: str, error: BaseException) -> None:
 
 
 logging.getLogger("django_pgbus").addFilter(_use_stored_traceback)
+signals.receiver_error_masks.append(masked_receiver_error)
 signals.on_receiver_error.append(_receiver_failed)
 for _name in ("django_pgbus", "django.dispatch", task_signals.logger.name):
     isolate(logging.getLogger(_name))

@@ -17,16 +17,14 @@ from django.db import DEFAULT_DB_ALIAS, DatabaseError, Error, connections, trans
 
 from django_pgbus.checkpoints.store import DONE, FAILED, Checkpoint
 from django_pgbus.conf import database
-from django_pgbus.exceptions import InvalidPayload, Snooze, WorkflowError
+from django_pgbus.exceptions import InvalidPayload, JobCancelled, Snooze, WorkflowError
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble, sqlstate
 from django_pgbus.tasks.compat import TaskResult
 from django_pgbus.tasks.execution.awaiting import await_uncancelled
 from django_pgbus.tasks.execution.backoff import try_later_in
 from django_pgbus.tasks.execution.executor import MAX_CONFLICT_TRIES
-from django_pgbus.tasks.execution.failures import describe
-from django_pgbus.tasks.execution.reporting import report_error
-from django_pgbus.tasks.execution.runnable import Call, load
+from django_pgbus.tasks.execution.reporting import masked, report_error
 from django_pgbus.tasks.execution.suspension import Suspension
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS
 from django_pgbus.tasks.execution.unstorable import is_refusal
@@ -93,7 +91,7 @@ async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False) 
             result = await sync_to_async(start)()
             if not isinstance(result, Checkpoint):
                 with _inside(run, name):
-                    value = await result
+                    value = await _await_whole(run, result)
                 result = await _store_uncancelled(run, name, value)
     except Suspension:
         await run.finish_running_steps()
@@ -139,6 +137,16 @@ def _inside(run: WorkflowRun, name: str) -> Iterator[None]:
         raise
     finally:
         current_step.reset(token)
+
+
+async def _await_whole(run: WorkflowRun, result: Awaitable[T]) -> T:
+    """Await a step. Raise if the worker cancelled it and it returned anyway, because its value may be partial."""
+    task: Any = asyncio.current_task()
+    before = task.cancelling()
+    value = await result
+    if task.cancelling() > before and not getattr(task, "_must_cancel", False):  # The step has seen the cancellation.
+        run.check()
+    return value
 
 
 def _outcome(stored: Checkpoint) -> Any:
@@ -199,6 +207,8 @@ def _with_job_ids(value: Any) -> Any:
 
 
 def _write(run: WorkflowRun, name: str, text: str, *, atomic: bool, state: str = DONE) -> Checkpoint:
+    if run.delivery.cancel_seen:  # The function may have stopped early, and a redrive would replay its partial value.
+        raise JobCancelled("The job was cancelled.")
     try:
         return run.write(name, state=state, value=text, atomic=atomic)
     except DatabaseError as error:
@@ -265,23 +275,13 @@ def _was_committed(run: WorkflowRun, name: str, error: Exception) -> bool:
     except Error:
         run.halt(error)
     if found is not None:
-        report_error(f"commit of a step of {run.delivery.task}", _masked(run, error))
+        report_error(f"commit of a step of {run.delivery.task}", masked(error, run.delivery))
         return True
     if is_connection_loss(error):
         # The server may still be committing, so the job must not carry on as if the step had failed. The next run sees
         # the outcome, because requeueing the job waits for that transaction.
         run.halt(error)
     return False
-
-
-def _masked(run: WorkflowRun, error: Exception) -> BaseException:
-    """Return `error` for the log, or a copy without the job's sensitive values and local variables."""
-    runnable = load(run.delivery)
-    if not runnable.policy.sensitive:
-        return error
-    call = Call(run.delivery, runnable, 0.0)
-    runnable.open(call, "")
-    return describe(error, scrub=partial(runnable.scrubbed, call=call)).exc_info
 
 
 @contextlib.contextmanager

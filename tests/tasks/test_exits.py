@@ -238,7 +238,8 @@ def test_a_failure_that_cannot_be_told_is_a_plain_failed_attempt_and_asks_nobody
     assert json.loads(outcome.error)["exception"] == "builtins.ValueError"
     assert "hunter2" not in outcome.error
     assert asked == ["argument"]
-    assert announced == [("handling of a failed attempt", SystemExit)]
+    # The error is a masked copy, because its context is the exception with the secret.
+    assert [(part, kind.__name__) for part, kind in announced] == [("handling of a failed attempt", "SystemExit")]
 
 
 @pytest.mark.parametrize(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import queue
 import threading
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -14,11 +15,12 @@ import pytest
 from asgiref.sync import SyncToAsync, async_to_sync, sync_to_async
 from django.db import connections
 
-from django_pgbus import cancel, get_progress, is_cancelled, report_progress, task
+from django_pgbus import cancel, get_progress, is_cancelled, report_progress, task, workflows
 from django_pgbus.testing import run_enqueued
 from tests.line import COMMITTED
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, until
+from tests.workflows.scripted import stored
 
 pytestmark = COMMITTED
 
@@ -147,13 +149,48 @@ def test_threads_of_a_successful_job_see_no_cancellation():
         assert seen_after_the_end(result, WAYS) == dict.fromkeys(WAYS, False)
 
 
-def test_threads_are_told_to_stop_after_a_timeout_but_cleanup_code_is_not():
+def test_a_timeout_is_not_a_cancellation():
     result = times_out.enqueue()
     with a_worker():
         seen = seen_after_the_end(result, here.started)
     assert set(WAYS) <= set(seen)
-    assert all(seen.values())
+    assert not any(seen.values())
     assert (result.errors[-1].exception_class.__name__, here.in_cleanup) == ("TaskTimeout", (False, False))
+
+
+def stops_early():
+    here.started.add("cut")
+    until(is_cancelled)
+    return "partial"
+
+
+@task
+def has_a_step(atomic):
+    workflows.step("whole", lambda: "whole")
+    workflows.step("cut", stops_early, atomic=atomic)
+
+
+@task
+async def catches_in_a_step():
+    async def cut():
+        with contextlib.suppress(asyncio.CancelledError):
+            here.started.add("cut")
+            await asyncio.Event().wait()
+        return "partial"
+
+    await workflows.astep("whole", lambda: "whole")
+    await workflows.astep("cut", cut)
+
+
+@pytest.mark.parametrize(("function", "args"), [(has_a_step, [False]), (has_a_step, [True]), (catches_in_a_step, [])])
+def test_a_step_that_stops_early_is_not_stored(function, args):
+    result = function.enqueue(*args)
+    with a_worker():
+        until(lambda: here.started)
+        cancel(result)
+        until(lambda: result.refresh() or result.is_finished)
+    assert result.errors[-1].exception_class.__name__ == "JobCancelled"
+    assert stored(result) == {"whole": "whole"}
 
 
 @task
@@ -180,7 +217,7 @@ def ask_background_thread():
             answer.set_result(is_cancelled())
 
     if here.requests is None:
-        here.requests = queue.Queue()
+        here.requests = queue.SimpleQueue()
         in_thread(serve, daemon=True)
     here.requests.put(answer := Future())
     return answer.result(TIMEOUT_SECONDS)

@@ -51,12 +51,10 @@ def is_cancelled() -> bool:
     """
     Return whether the running job was cancelled, without querying the database. Outside a job, return False.
 
-    Once this has returned True, the job ends as cancelled even if its function returns normally. In a thread that
-    the task started, it also returns True once the attempt is interrupted for another reason, such as its timeout.
+    Once this has returned True, the job ends as cancelled even if its function returns normally.
     """
-    if (job := threads.calling_job()) is None:
+    job = threads.calling_job()
+    if job is None or not job.discard:
         return False
-    if not job.discard:
-        return threads.is_abandoned(job)
     job.cancel_seen = True
     return True

@@ -34,8 +34,7 @@ def rewritten_copy(error: BaseException, rewrite: Callable[[str], str], skipped:
         members = [copy(member, member.__traceback__) for member in group if is_wanted(member)]
         named = _class_named(str(kind.__module__), kind.__qualname__, is_group=bool(members))
         copied: Exception = named(message, members) if members else named(message)
-        notes = getattr(original, "__notes__", None)
-        for note in notes[:MAX_NOTES] if isinstance(notes, (list, tuple)) else ():
+        for note in _notes_of(original):
             copied.add_note(rewrite(_text_of(note)))
         if is_wanted(cause := original.__cause__):
             copied.__cause__ = copy(cause, cause.__traceback__)
@@ -52,6 +51,13 @@ def own_frames(error: BaseException, skipped: tuple[str, ...]) -> TracebackType 
     while frames is not None and frames.tb_frame.f_globals.get("__name__") in skipped:
         frames = frames.tb_next
     return frames
+
+
+def _notes_of(error: BaseException) -> list[object]:
+    try:
+        return list(error.__notes__[:MAX_NOTES]) if isinstance(error.__notes__, (list, tuple)) else []
+    except BaseException:  # It has no notes, and its __getattr__() may raise anything.
+        return []
 
 
 def _text_of(value: object) -> str:

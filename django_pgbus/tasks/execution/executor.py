@@ -49,6 +49,7 @@ from django_pgbus.tasks.execution.job_run import (
 )
 from django_pgbus.tasks.execution.reporting import (
     asend_safely,
+    masked,
     report_dead_letter,
     report_error,
     report_failed_attempt,
@@ -69,6 +70,7 @@ from django_pgbus.tasks.execution.running_result import history
 from django_pgbus.tasks.execution.suspension import StepPending, WorkerStopping, snoozed
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS, TimeoutWatch
 from django_pgbus.tasks.job_options import NO_OPTIONS, PLAIN_PREFIX, for_error_entry, options_in
+from django_pgbus.tasks.masking import Masked
 from django_pgbus.tasks.outcomes import DeadLettered, Success
 
 __all__ = ["START_RETRY_SECONDS", "Committed", "Executor", "HandBack", "JobRun", "Outcome", "Superseded"]
@@ -140,10 +142,14 @@ class Executor:
         """Call a sync function and return the outcome."""
         if (outcome := outcome_if_skipped(run.delivery)) is not None:
             return outcome
-        if not tracing.hooks:
-            return self._run(run)
-        with tracing.running_delivery(run.delivery) as trace:
-            return record_for_tracing(trace, self._run(run))
+        threads.job_began(run.delivery)
+        try:
+            if not tracing.hooks:
+                return self._run(run)
+            with tracing.running_delivery(run.delivery) as trace:
+                return record_for_tracing(trace, self._run(run))
+        finally:
+            threads.job_ended(run.delivery)
 
     def _run(self, run: JobRun) -> Outcome:
         runnable, call = run.runnable, run.call
@@ -180,10 +186,14 @@ class Executor:
         """Await an async function and return the outcome. Cancellation has no effect once the function has ended."""
         if (outcome := outcome_if_skipped(run.delivery)) is not None:
             return outcome
-        if not tracing.hooks:
-            return await self._arun(run)
-        with tracing.running_delivery(run.delivery) as trace:
-            return record_for_tracing(trace, await self._arun(run))
+        threads.job_began(run.delivery)
+        try:
+            if not tracing.hooks:
+                return await self._arun(run)
+            with tracing.running_delivery(run.delivery) as trace:
+                return record_for_tracing(trace, await self._arun(run))
+        finally:
+            threads.job_ended(run.delivery)
 
     async def _arun(self, run: JobRun) -> Outcome:
         runnable, call = run.runnable, run.call
@@ -362,8 +372,11 @@ class Executor:
             return while_handling(failure.exc_info, partial(self._retry_or_dead_letter, run, error, failure, limit))
         except BaseException as second_error:
             # Formatting an exception or an argument runs the project's code, which may raise.
-            report_error("handling of a failed attempt", second_error)
-            return self._failed_with_defaults(run, error)
+            shown = masked(second_error, run.delivery)
+            while_handling(shown, partial(report_error, "handling of a failed attempt", shown))
+            stand_in = Masked(_omitted(error))
+            failure = FailureDescription(path_of(error), _omitted(error), stand_in)
+            return while_handling(stand_in, partial(self._failed_with_defaults, run, error, failure))
 
     def _retry_or_dead_letter(
         self, run: JobRun, error: BaseException, failure: FailureDescription, limit: int
@@ -388,18 +401,24 @@ class Executor:
             report_dead_letter(type(self), call, error, failure, reason)
         return outcome_of_failure(run.call, self._error_entry(run, error, failure.traceback), delay, reason, ended)
 
-    def _failed_with_defaults(self, run: JobRun, error: BaseException) -> Outcome:
-        """Choose between a retry and a dead letter using the default backoff. This runs no project code."""
+    def _failed_with_defaults(
+        self, run: JobRun, error: BaseException, failure: FailureDescription | None = None
+    ) -> Outcome:
+        """Choose between a retry and a dead letter using the default backoff. Send the signals if given a `failure`."""
         delivery, runnable = run.delivery, run.call.runnable
         limit = runnable.policy.max_attempts if runnable is not None else get_settings().MAX_ATTEMPTS
-        # Omit the traceback, because its secrets cannot be masked here.
-        text = f"{path_of(error)} (traceback omitted: a second error occurred while recording it; see the worker log)"
-        entry = self._error_entry(run, error, text)
-        if delivery.attempts >= limit or run.returned or forbids_retry(run, error):
-            return outcome_of_failure(
-                run.call, entry, None, "exhausted" if delivery.attempts >= limit else "gave_up", time.monotonic()
-            )
-        return outcome_of_failure(run.call, entry, backoff.default_delay(delivery.attempts), "retry", time.monotonic())
+        delay, reason = None, "exhausted" if delivery.attempts >= limit else "gave_up"
+        if not (delivery.attempts >= limit or run.returned or forbids_retry(run, error)):
+            delay, reason = backoff.default_delay(delivery.attempts), "retry"
+        if failure is not None:
+            if runnable is not None:
+                send_safely(runnable.remember, run.call, failure.path, failure.traceback)
+            if delay is not None:
+                send_safely(report_failed_attempt, type(self), run.call, error, failure, delay)
+            else:
+                send_safely(report_dead_letter, type(self), run.call, error, failure, reason)
+        entry = self._error_entry(run, error, _omitted(error))
+        return outcome_of_failure(run.call, entry, delay, reason, time.monotonic())
 
     def snooze_unstarted(self, run: JobRun, part: str, error: Exception) -> Outcome:
         """
@@ -412,7 +431,7 @@ class Executor:
 
     def outcome_after_internal_error(self, run: JobRun, error: BaseException) -> Outcome:
         """Return the outcome for a run in which `error` escaped the normal error handling."""
-        report_error("end of a run", error)
+        report_error("end of a run", masked(error, run.delivery))
         if isinstance(error, TaskSuperseded):
             return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.began)
         return outcome_if_cancelled(run.call) or self._failed_with_defaults(run, error)
@@ -455,6 +474,11 @@ class Executor:
             "attempt": run.delivery.attempts,
             **for_error_entry(run.delivery.payload),
         }
+
+
+def _omitted(error: BaseException) -> str:
+    """Return the text that replaces a traceback whose secrets could not be masked."""
+    return f"{path_of(error)} (traceback omitted: a second error occurred while recording it; see the worker log)"
 
 
 def _last_traceback(delivery: Delivery) -> str:

@@ -4,14 +4,50 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Any
 
 from asgiref.sync import sync_to_async
 
 from django_pgbus import signals
+from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution import sentry
-from django_pgbus.tasks.execution.failures import FailureDescription
-from django_pgbus.tasks.execution.runnable import Call
+from django_pgbus.tasks.execution.current import current_job
+from django_pgbus.tasks.execution.exception_copy import rewritten_copy
+from django_pgbus.tasks.execution.failures import FailureDescription, describe, path_of
+from django_pgbus.tasks.execution.runnable import Call, load
+from django_pgbus.tasks.masking import MASK, Masked
+from django_pgbus.tasks.policy import policy_of
+
+
+def masked(error: BaseException, delivery: Delivery | None) -> BaseException:
+    """Return `error` for the log, or a copy without the job's sensitive values and local variables. This never raises."""
+    try:
+        if delivery is None or not (runnable := load(delivery)).policy.sensitive:
+            return error
+        call = Call(delivery, runnable, 0.0)
+        runnable.open(call, "")
+        return describe(error, scrub=partial(runnable.scrubbed, call=call)).exc_info
+    except BaseException:
+        return _without_messages(error)
+
+
+def masked_receiver_error(error: BaseException, named: dict[str, Any]) -> BaseException:
+    """Return a receiver's error for the log, masked if the signal's arguments, `named`, hold sensitive values."""
+    if (copy := masked(error, named.get("delivery") or current_job.get())) is not error:
+        return copy
+    task = getattr(named.get("task_result"), "task", None)
+    if isinstance(named.get("exc_info"), Masked) or (task is not None and policy_of(task).sensitive):
+        return _without_messages(error)
+    return error
+
+
+def _without_messages(error: BaseException) -> BaseException:
+    """Return a copy of `error` that is safe to log although the secrets are unknown."""
+    try:
+        return rewritten_copy(error, lambda _: MASK)
+    except BaseException:
+        return Masked(path_of(error))
 
 
 def report_error(part: str, error: BaseException) -> None:
@@ -29,7 +65,7 @@ def send_safely(send: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
     try:
         return send(*args, **kwargs)
     except BaseException as error:  # send_robust() catches only Exception and SystemExit.
-        report_error(signals.RECEIVER, error)
+        report_error(signals.RECEIVER, masked(error, kwargs.get("delivery") or current_job.get()))
         return None
 
 
@@ -41,7 +77,7 @@ async def asend_safely(sending: Awaitable[None]) -> None:
         raise
     except BaseException as error:
         # Use a thread, because receivers may query the database.
-        await sync_to_async(report_error)(signals.RECEIVER, error)
+        await sync_to_async(report_error)(signals.RECEIVER, await sync_to_async(masked)(error, current_job.get()))
 
 
 def report_failed_attempt(

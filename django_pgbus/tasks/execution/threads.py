@@ -3,6 +3,7 @@ Tell each thread which job it works for, so that `is_cancelled()` and `report_pr
 
 A thread works for the job that started it. A pool's threads work for no job, except during a call or callback that a
 job has submitted. Python passes no context to either, so its functions are wrapped in processes that run jobs.
+A daemon thread may go on to serve other jobs, so it leaves its job once that has ended and another job runs.
 
 The job's `Scope` is a different matter: it leaves out daemon threads, and closes when the job ends.
 """
@@ -10,9 +11,8 @@ The job's `Scope` is a different matter: it leaves out daemon threads, and close
 from __future__ import annotations
 
 import inspect
-import queue
 import threading
-import time
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ProcessPoolExecutor, ThreadPoolExecutor
 from contextvars import ContextVar
@@ -20,7 +20,7 @@ from functools import partial, wraps
 from multiprocessing.pool import ApplyResult, Pool, ThreadPool
 from typing import Any, Final, NamedTuple
 
-from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.message import Delivery, Token
 from django_pgbus.tasks.execution import scope
 from django_pgbus.tasks.execution.current import current_job
 
@@ -29,30 +29,40 @@ class _Origin(NamedTuple):
     """The job that handed work to a thread."""
 
     job: Delivery
-    started: scope.Scope | None  # None if the job had already been interrupted, so that the work is its cleanup
-    since: float
+    in_daemon: bool = False  # the work is that of a daemon thread, or was handed on by one
 
 
 class _ThisThread(threading.local):
-    origin: _Origin | None = None
     in_pool_code = False  # threads that start now belong to a pool
 
 
 _this_thread: Final = _ThisThread()
 # A context variable, because one thread can run an event loop for several jobs.
-_inherited_job: Final[ContextVar[Delivery | None]] = ContextVar("pgbus_inherited_job", default=None)
+_inherited: Final[ContextVar[_Origin | None]] = ContextVar("pgbus_origin", default=None)
 _installed: Final = threading.Lock()
+_running: Final[set[Delivery]] = set()
+_last_ended: Final[deque[Token]] = deque(maxlen=1)
+
+
+def job_began(job: Delivery) -> None:
+    """Record that this process has begun to run `job`."""
+    _running.add(job)
+
+
+def job_ended(job: Delivery) -> None:
+    """Record that the run of `job` has ended."""
+    _last_ended.append(job.token)
+    _running.discard(job)
 
 
 def calling_job() -> Delivery | None:
     """Return the job that the caller works for, even if that job has ended, or None."""
-    return current_job.get() or _inherited_job.get() or scope.running_job()
-
-
-def is_abandoned(job: Delivery) -> bool:
-    """Return whether `job` was interrupted, for example by its timeout, after it handed work to this thread."""
-    origin = _this_thread.origin
-    return origin is not None and origin.job is job and origin.started is not None and origin.started.stopped
+    if (origin := _origin()) is None:
+        return None
+    job = origin.job
+    if origin.in_daemon and job not in _running and (_running or job.token not in list(_last_ended)):
+        return None
+    return job
 
 
 def is_importing() -> bool:
@@ -98,7 +108,6 @@ def install() -> None:
         _wrap(ThreadPool, name, _apply)
     for name in ("imap", "imap_unordered"):
         _wrap(Pool, name, _imap)
-    _watch_queues()
 
 
 def _wrap(owner: type, name: str, in_job: Callable[..., Any]) -> None:
@@ -113,29 +122,29 @@ def _wrap(owner: type, name: str, in_job: Callable[..., Any]) -> None:
 
 
 def _origin() -> _Origin | None:
-    if (job := calling_job()) is None:
-        return None
-    if (origin := _this_thread.origin) is not None and origin.job is job:
-        return origin
-    started = scope.current()
-    return _Origin(job, None if started is None or started.stopped else started, time.monotonic())
+    job, inherited = current_job.get(), _inherited.get()
+    if inherited is not None and (job is None or job is inherited.job):
+        return inherited
+    job = job or scope.running_job()
+    return None if job is None else _Origin(job)
 
 
 def _run_for(origin: _Origin | None, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
     job = origin and origin.job
     # The context may be another job's: a callback can run in any thread, and from Python 3.14 threads can inherit one.
     own = current_job.set(job if current_job.get() is job else None)
-    before, inherited = _this_thread.origin, _inherited_job.set(job)
-    _this_thread.origin = origin
+    inherited = _inherited.set(origin)
     try:
         return function(*args, **kwargs)
     finally:
-        _this_thread.origin = before
-        _inherited_job.reset(inherited)
+        _inherited.reset(inherited)
         current_job.reset(own)
 
 
 def _start_thread(origin: _Origin, original: Any, thread: Any, /, *args: Any, **kwargs: Any) -> Any:
+    # In a worker, `thread.daemon` is inherited from the worker's thread, so the worker records what the job asked for.
+    if not getattr(thread, "pgbus_of_job", not thread.daemon):
+        origin = origin._replace(in_daemon=True)
     run_through(thread, partial(_run_for, None if _this_thread.in_pool_code or is_importing() else origin))
     return original(thread, *args, **kwargs)
 
@@ -174,30 +183,3 @@ def _imap(origin: _Origin, original: Any, pool: Any, func: Any, iterable: Iterab
             yield item
 
     return original(pool, partial(_run_for, origin, func) if isinstance(pool, ThreadPool) else func, items(), chunksize)
-
-
-def _watch_queues() -> None:
-    """
-    Detach a thread from its job once it reads from a queue that another job has written to since the thread started.
-
-    Such a thread is a shared background worker, and must not drop other jobs' work because its first job was cancelled.
-    A LifoQueue is left out, because libraries such as urllib3 use it as a pool of connections.
-    """
-    put, get = queue.Queue.put, queue.Queue.get
-
-    @wraps(put)
-    def noting_put(self: Any, *args: Any, **kwargs: Any) -> None:
-        if (job := calling_job()) is not None and not isinstance(self, queue.LifoQueue):
-            with self.mutex:  # Of the last two writers, at least one differs from the reader's job.
-                others = [each for each in vars(self).get("pgbus_writers", ()) if each[0] != job.id]
-                self.pgbus_writers = [*others[-1:], (job.id, time.monotonic())]
-        put(self, *args, **kwargs)
-
-    @wraps(get)
-    def checking_get(self: Any, *args: Any, **kwargs: Any) -> Any:
-        item, origin = get(self, *args, **kwargs), _this_thread.origin
-        if origin and any(id != origin.job.id and at > origin.since for id, at in vars(self).get("pgbus_writers", ())):
-            _inherited_job.set(None)
-        return item
-
-    queue.Queue.put, queue.Queue.get = noting_put, checking_get  # type: ignore[method-assign]
