@@ -11,10 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from django_pgbus import workflows as workflows
+    from django_pgbus.batches.batch import Batch, acurrent_batch, current_batch
     from django_pgbus.brokers.relays import relay
     from django_pgbus.brokers.remote import remote
-    from django_pgbus.concurrency.policy import Limit
-    from django_pgbus.debouncing.policy import Debounce
     from django_pgbus.events.event import Event
     from django_pgbus.events.handlers import subscribe
     from django_pgbus.events.publishing import apublish, apublish_many, publish, publish_many
@@ -42,8 +41,19 @@ if TYPE_CHECKING:
         TaskTimeout,
         TryLater,
     )
+    from django_pgbus.limits.concurrency.policy import Limit
+    from django_pgbus.limits.debounce.policy import Debounce
+    from django_pgbus.limits.decorators import debounce, ensures_uniqueness, limits_concurrency, limits_rate
+    from django_pgbus.limits.rate.policy import Rate
+    from django_pgbus.limits.uniqueness.policy import Unique
     from django_pgbus.middleware import Middleware
-    from django_pgbus.rates.policy import Rate
+    from django_pgbus.progress.reporting import (
+        JobProgress,
+        aget_progress,
+        areport_progress,
+        get_progress,
+        report_progress,
+    )
     from django_pgbus.schedules.jobs import current_slot
     from django_pgbus.schedules.operations import (
         apause_schedule,
@@ -61,22 +71,19 @@ if TYPE_CHECKING:
     from django_pgbus.streams.consumers import consume
     from django_pgbus.streams.entry import Entry
     from django_pgbus.streams.stream import Stream
-    from django_pgbus.tasks.backend import PgbusBackend
-    from django_pgbus.tasks.batching.batch import Batch, acurrent_batch, current_batch
-    from django_pgbus.tasks.control.cancelling import acancel, cancel, is_cancelled
-    from django_pgbus.tasks.control.pausing import apause_queue, aresume_queue, pause_queue, resume_queue
-    from django_pgbus.tasks.control.progress import (
-        JobProgress,
-        aget_progress,
-        areport_progress,
-        get_progress,
-        report_progress,
+    from django_pgbus.tasks.backend import PgbusBackend, aenqueue_many, enqueue_many
+    from django_pgbus.tasks.control import (
+        acancel,
+        apause_queue,
+        aresume_queue,
+        await_for_result,
+        cancel,
+        is_cancelled,
+        pause_queue,
+        resume_queue,
+        wait_for_result,
     )
-    from django_pgbus.tasks.control.waiting import await_for_result, wait_for_result
-    from django_pgbus.tasks.decorators import debounce, ensures_uniqueness, limits_concurrency, limits_rate
-    from django_pgbus.tasks.enqueueing.bulk import aenqueue_many, enqueue_many
     from django_pgbus.tasks.task import task
-    from django_pgbus.uniqueness.policy import Unique
 
 __version__ = "0.3.0"
 
@@ -159,24 +166,24 @@ __all__ = [
 ]
 
 _MODULE_BY_NAME = {
-    "Batch": "tasks.batching.batch",
+    "Batch": "batches.batch",
     "BatchDoesNotExist": "exceptions",
     "BatchError": "exceptions",
     "BatchFinished": "exceptions",
-    "acurrent_batch": "tasks.batching.batch",
-    "current_batch": "tasks.batching.batch",
+    "acurrent_batch": "batches.batch",
+    "current_batch": "batches.batch",
     "ConcurrencyLimitExceeded": "exceptions",
-    "JobProgress": "tasks.control.progress",
-    "aget_progress": "tasks.control.progress",
-    "areport_progress": "tasks.control.progress",
-    "get_progress": "tasks.control.progress",
-    "report_progress": "tasks.control.progress",
-    "await_for_result": "tasks.control.waiting",
-    "wait_for_result": "tasks.control.waiting",
-    "apause_queue": "tasks.control.pausing",
-    "aresume_queue": "tasks.control.pausing",
-    "pause_queue": "tasks.control.pausing",
-    "resume_queue": "tasks.control.pausing",
+    "JobProgress": "progress.reporting",
+    "aget_progress": "progress.reporting",
+    "areport_progress": "progress.reporting",
+    "get_progress": "progress.reporting",
+    "report_progress": "progress.reporting",
+    "await_for_result": "tasks.control",
+    "wait_for_result": "tasks.control",
+    "apause_queue": "tasks.control",
+    "aresume_queue": "tasks.control",
+    "pause_queue": "tasks.control",
+    "resume_queue": "tasks.control",
     "Entry": "streams.entry",
     "ConsumeRefused": "exceptions",
     "relay": "brokers.relays",
@@ -194,18 +201,18 @@ _MODULE_BY_NAME = {
     "InvalidKey": "exceptions",
     "JobNotUnique": "exceptions",
     "JobCancelled": "exceptions",
-    "acancel": "tasks.control.cancelling",
-    "cancel": "tasks.control.cancelling",
-    "is_cancelled": "tasks.control.cancelling",
-    "Debounce": "debouncing.policy",
-    "debounce": "tasks.decorators",
-    "Limit": "concurrency.policy",
+    "acancel": "tasks.control",
+    "cancel": "tasks.control",
+    "is_cancelled": "tasks.control",
+    "Debounce": "limits.debounce.policy",
+    "debounce": "limits.decorators",
+    "Limit": "limits.concurrency.policy",
     "Middleware": "middleware",
-    "Unique": "uniqueness.policy",
-    "ensures_uniqueness": "tasks.decorators",
-    "limits_concurrency": "tasks.decorators",
-    "limits_rate": "tasks.decorators",
-    "Rate": "rates.policy",
+    "Unique": "limits.uniqueness.policy",
+    "ensures_uniqueness": "limits.decorators",
+    "limits_concurrency": "limits.decorators",
+    "limits_rate": "limits.decorators",
+    "Rate": "limits.rate.policy",
     "InvalidPayload": "exceptions",
     "InvalidQueue": "exceptions",
     "PgbusBackend": "tasks.backend",
@@ -217,8 +224,8 @@ _MODULE_BY_NAME = {
     "TaskSuperseded": "exceptions",
     "TaskTimeout": "exceptions",
     "TryLater": "exceptions",
-    "aenqueue_many": "tasks.enqueueing.bulk",
-    "enqueue_many": "tasks.enqueueing.bulk",
+    "aenqueue_many": "tasks.backend",
+    "enqueue_many": "tasks.backend",
     "task": "tasks.task",
     "apause_schedule": "schedules.operations",
     "aresume_schedule": "schedules.operations",

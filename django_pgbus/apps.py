@@ -31,9 +31,9 @@ class PgbusConfig(AppConfig):
             return  # System check E007 reports that the django-tasks backport is missing.
         from django_pgbus.events import running as events  # noqa: F401
         from django_pgbus.streams.consuming import running as streams  # noqa: F401
-        from django_pgbus.worker import fixtures
+        from django_pgbus.worker import sequences
 
-        fixtures.connect()
+        sequences.connect()
         _declare_remote_relays()
         pre_migrate.connect(_before_syncdb, sender=self, dispatch_uid="pgbus.syncdb")
         pre_migrate.connect(_prepare_rollback, sender=self, dispatch_uid="pgbus.rollback")

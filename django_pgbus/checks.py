@@ -130,7 +130,7 @@ def _tasks_api() -> Iterator[CheckMessage]:
 def _handlers() -> Iterator[CheckMessage]:
     """Import the modules that a worker would import. Checks of the tasks and handlers in them must run afterwards."""
     if django.VERSION >= (6, 0) or find_spec("django_tasks") is not None:
-        from django_pgbus.tasks.discovery import autodiscover
+        from django_pgbus.tasks.lookup import autodiscover
 
         for module, error in autodiscover(send_signal=False).items():
             yield Error(

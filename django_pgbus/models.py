@@ -3,14 +3,13 @@
 import django_pgbus.postgres.driver  # noqa: F401  (imported first: it raises a clear error if psycopg is missing)
 from django_pgbus.batches.models import Batch, BatchCount
 from django_pgbus.brokers.models import InboxState, ReceivedMessage
-from django_pgbus.checkpoints.models import StoredStep, WorkflowMessage, WorkflowWait
-from django_pgbus.concurrency.models import BlockedExecution, Semaphore, Slot
-from django_pgbus.events.models import Subscription
-from django_pgbus.idempotency.models import EventCount, ProcessedEvent
+from django_pgbus.events.models import EventCount, ProcessedEvent, Subscription
 from django_pgbus.insights.models import RunCount
+from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore, Slot
+from django_pgbus.limits.rate.models import RateLimit
+from django_pgbus.limits.uniqueness.models import UniquenessKey
 from django_pgbus.progress.models import StoredProgress
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Level, Message, QueueState
-from django_pgbus.rates.models import RateLimit
 from django_pgbus.schedules.models import Schedule, ScheduleJob, ScheduleVersion
 from django_pgbus.streams.models import (
     ConsumerGroup,
@@ -21,8 +20,8 @@ from django_pgbus.streams.models import (
     RoutedEntry,
     StreamLog,
 )
-from django_pgbus.uniqueness.models import UniquenessKey
 from django_pgbus.worker.models import Election, Worker
+from django_pgbus.workflows.models import StoredStep, WorkflowMessage, WorkflowWait
 
 __all__ = [
     "Archived",

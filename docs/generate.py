@@ -217,10 +217,10 @@ def _quoted(message: str, hint: str) -> str:
 
 def declaring() -> str:
     """Return the options of `Unique` and `Limit`, from their fields and docstrings."""
-    from django_pgbus.concurrency.policy import Limit
-    from django_pgbus.debouncing.policy import Debounce
-    from django_pgbus.rates.policy import Rate
-    from django_pgbus.uniqueness.policy import Unique
+    from django_pgbus.limits.concurrency.policy import Limit
+    from django_pgbus.limits.debounce.policy import Debounce
+    from django_pgbus.limits.rate.policy import Rate
+    from django_pgbus.limits.uniqueness.policy import Unique
 
     parts = []
     for declared, decorator, option in (
@@ -301,7 +301,7 @@ PROGRESS_ATTRIBUTES = {
 def batches() -> str:
     """Return the reference for `Batch`, `Progress`, `current_batch` and the batch errors."""
     import django_pgbus
-    from django_pgbus.tasks.batching.batch import Batch, Progress
+    from django_pgbus.batches.batch import Batch, Progress
 
     given = inspect.signature(Batch).parameters.values()
     methods = [(_with_async(name, getattr(Batch, name)), _first(getattr(Batch, name))) for name in BATCH_METHODS]
@@ -910,8 +910,7 @@ def layers() -> str:
 
 def transitions() -> str:
     """Return the functions that change the state of a job or a batch, with the locks that they take."""
-    modules = ("enqueueing", "debouncing", "acquiring", "completing", "releasing", "recovery", "operations")
-    homes = (*(PACKAGE / f"tasks/lifecycle/{name}.py" for name in modules), PACKAGE / "tasks/batching/finish.py")
+    homes = sorted((PACKAGE / "jobs").glob("*.py"))
     rows = []
     for function in (node for home in homes for node in ast.parse(home.read_text(encoding="utf-8")).body):
         if not isinstance(function, ast.FunctionDef) or function.name.startswith("_"):
@@ -1064,10 +1063,10 @@ PAGES: dict[str, tuple[str, Callable[[], str]]] = {
     "reference/signals.md": ("django_pgbus/signals.py and log/", _signals_page),
     "reference/commands.md": ("django_pgbus/management/commands", lambda: f"{COMMANDS_INTRO}\n\n{commands()}"),
     "reference/declaring.md": (
-        "django_pgbus/uniqueness/policy.py and concurrency/policy.py",
+        "django_pgbus/limits/uniqueness/policy.py and limits/concurrency/policy.py",
         lambda: f"{DECLARING_INTRO}\n\n{declaring()}",
     ),
-    "reference/batches.md": ("django_pgbus/tasks/batching/batch.py", lambda: f"{BATCHES_INTRO}\n\n{batches()}"),
+    "reference/batches.md": ("django_pgbus/batches/batch.py", lambda: f"{BATCHES_INTRO}\n\n{batches()}"),
     "reference/schedules.md": ("django_pgbus/schedules", lambda: f"{SCHEDULES_INTRO}\n\n{schedules()}"),
     "reference/streams.md": ("django_pgbus/streams", lambda: f"{STREAMS_INTRO}\n\n{streams()}"),
     "reference/metrics.md": ("django_pgbus/observability", lambda: f"{METRICS_INTRO}\n\n{metrics()}"),
@@ -1076,7 +1075,7 @@ PAGES: dict[str, tuple[str, Callable[[], str]]] = {
     "reference/tables.md": ("the models", lambda: f"{TABLES_INTRO}\n\n{tables()}"),
     "architecture/_lock_order.md": ("django_pgbus/postgres/locks.py", lock_order),
     "architecture/_layers.md": ("pyproject.toml", layers),
-    "architecture/_transitions.md": ("django_pgbus/tasks/lifecycle/ and tasks/batching/finish.py", transitions),
+    "architecture/_transitions.md": ("django_pgbus/jobs/", transitions),
 }
 
 

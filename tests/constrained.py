@@ -7,10 +7,10 @@ from datetime import timedelta
 from typing import Any
 
 from django_pgbus import ensures_uniqueness, limits_concurrency, task
+from django_pgbus.jobs.outcomes import PickedUp
 from django_pgbus.models import BlockedExecution, Slot, UniquenessKey
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.outcomes import PickedUp
 from tests.line import claim
 from tests.sessions import execute
 

@@ -9,10 +9,10 @@ from uuid import UUID
 from django_pgbus import publish, subscribe
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
+from django_pgbus.jobs.outcomes import PickedUp
 from django_pgbus.models import ProcessedEvent
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.outcomes import PickedUp
 from tests.line import claim
 from tests.sessions import execute
 

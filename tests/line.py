@@ -12,8 +12,11 @@ from typing import Any
 import pytest
 
 from django_pgbus.batches import sql as batches_sql
-from django_pgbus.concurrency import sql as concurrency_sql
-from django_pgbus.idempotency import sql as idempotency_sql
+from django_pgbus.events import sql as idempotency_sql
+from django_pgbus.jobs import sql as tasks_sql
+from django_pgbus.jobs.outcomes import DeadLettered, NewJob, Rescheduled, Success
+from django_pgbus.limits import sql as concurrency_sql
+from django_pgbus.limits.uniqueness import sql as uniqueness_sql
 from django_pgbus.postgres import Statement
 from django_pgbus.queues import sql, wake
 from django_pgbus.queues.claimer import Claimer
@@ -21,9 +24,6 @@ from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.streams import sql as streams_sql
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks import sql as tasks_sql
-from django_pgbus.tasks.outcomes import DeadLettered, NewJob, Rescheduled, Success
-from django_pgbus.uniqueness import sql as uniqueness_sql
 from tests.sessions import execute
 
 LEASE = 30.0

@@ -20,7 +20,7 @@ a log entry. To add an action:
 - On jobs: define a `JobAction` (see `common/actions.py`) in `jobs/actions.py`. List it in the ModelAdmin's `job_actions`
   and `actions`, and add a `has_<name>_permission` method. To offer it in the combined list, also add its name to
   `ACTION_ORDER` and `ACTION_LABELS` in `jobs/selection.py`.
-- On a key, subscription or consumer group: subclass `object_actions.ObjectAction` from `common/` (`locks/actions.py` has
+- On a key, subscription or consumer group: subclass `object_actions.ObjectAction` from `common/` (`admin/locks.py` has
   examples). List an instance in the page's `object_actions`, and link to it with `action_url`.
 
 Declare the action's permission in `Meta.permissions` of the model that it acts on, and add a migration. Permissions for
@@ -33,25 +33,25 @@ from __future__ import annotations
 from django.contrib import admin
 from django.contrib.admin.sites import AdminSite
 
-from django_pgbus.admin.batches.pages import BatchAdmin
+from django_pgbus.admin.batches import BatchAdmin
 from django_pgbus.admin.brokers import BrokersAdmin
 from django_pgbus.admin.errors.entry import Error
 from django_pgbus.admin.errors.page import ErrorsAdmin
-from django_pgbus.admin.events.page import EventsAdmin
-from django_pgbus.admin.insights.page import InsightsAdmin
+from django_pgbus.admin.events import EventsAdmin
+from django_pgbus.admin.insights import InsightsAdmin
 from django_pgbus.admin.jobs.dead_letters import DeadLetterAdmin
 from django_pgbus.admin.jobs.pages import ArchivedAdmin, DelayedAdmin, MessageAdmin
 from django_pgbus.admin.jobs.parked import ParkedAdmin
-from django_pgbus.admin.locks.page import LocksAdmin
+from django_pgbus.admin.locks import LocksAdmin
 from django_pgbus.admin.queues import QueueAdmin
 from django_pgbus.admin.schedules.page import ScheduleAdmin
 from django_pgbus.admin.streams.pages import StreamsAdmin
 from django_pgbus.admin.workers import WorkerAdmin
 from django_pgbus.batches.models import Batch
 from django_pgbus.brokers.models import InboxState
-from django_pgbus.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.events.models import Subscription
 from django_pgbus.insights.models import RunCount
+from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message, QueueState
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.streams.models import StreamLog

@@ -11,11 +11,11 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import SinglePageAdmin, with_statement_timeout
-from django_pgbus.admin.common.markup import path_html, status_html
-from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import SystemSnapshot, Text
-from django_pgbus.diagnostics.running import WorkerJobs, running_jobs
+from django_pgbus.admin.common.formatting import path_html, status_html
 from django_pgbus.queues.models import Message
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job_status import SystemSnapshot, Text
+from django_pgbus.reporting.running import WorkerJobs, running_jobs
 from django_pgbus.worker import stats
 from django_pgbus.worker.stats import Health, WorkerStats
 

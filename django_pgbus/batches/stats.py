@@ -13,7 +13,7 @@ from datetime import datetime
 from typing import Any, Final
 from uuid import UUID
 
-from django_pgbus.batches import stats_sql
+from django_pgbus.batches import sql
 from django_pgbus.queues.stats import MAX_COUNT, Count
 
 # The maximum number of `pgbus_batch_counts` rows read per batch. There are usually far fewer, because workers merge them
@@ -108,7 +108,7 @@ class Unfinished:
 
 def unfinished() -> Unfinished:
     """Return the number of unfinished batches and the age of the oldest one."""
-    row = stats_sql.UNFINISHED.row(limit=MAX_COUNT)
+    row = sql.COUNT_UNFINISHED.row(limit=MAX_COUNT)
     return Unfinished(number=_count(row.number), oldest=row.oldest)
 
 
@@ -125,17 +125,17 @@ class BatchSummary:
 
 def newest(before: int = 2**63 - 1, most: int = MAX_BATCHES) -> list[BatchSummary]:
     """Return the newest batches whose id is less than `before`."""
-    return [BatchSummary(**row._asdict()) for row in stats_sql.NEWEST.rows(before=before, most=most)]
+    return [BatchSummary(**row._asdict()) for row in sql.NEWEST.rows(before=before, most=most)]
 
 
 def progress_by_id(ids: Iterable[int]) -> dict[int, BatchStats]:
     """Return the progress of these batches by batch id, read from one snapshot."""
-    return {row.id: _batch_stats(row) for row in stats_sql.PROGRESS.rows(ids=sorted(ids), each=MAX_COUNT_ROWS)}
+    return {row.id: _batch_stats(row) for row in sql.PROGRESS.rows(ids=sorted(ids), each=MAX_COUNT_ROWS)}
 
 
 def member_counts(id: int) -> Places:
     """Return the number of a batch's jobs in each state."""
-    row = stats_sql.MEMBER_COUNTS.row(id=id, limit=MAX_COUNT)
+    row = sql.MEMBER_COUNTS.row(id=id, limit=MAX_COUNT)
     # If counting stopped at the limit, the ready and running counts are both lower bounds: an unread job may be either.
     more = row.in_line > MAX_COUNT
     return Places(
@@ -149,12 +149,12 @@ def member_counts(id: int) -> Places:
 
 def outstanding(id: int, most: int = MAX_MEMBERS) -> list[Member]:
     """Return up to `most` unfinished jobs of a batch, ordered by id."""
-    return [Member(**row._asdict()) for row in stats_sql.OUTSTANDING.rows(id=id, most=most)]
+    return [Member(**row._asdict()) for row in sql.OUTSTANDING.rows(id=id, most=most)]
 
 
 def dead(id: int, most: int = MAX_MEMBERS) -> list[DeadMember]:
     """Return up to `most` jobs of a batch that are dead letters, ordered by id."""
-    return [DeadMember(**row._asdict()) for row in stats_sql.DEAD.rows(id=id, most=most)]
+    return [DeadMember(**row._asdict()) for row in sql.DEAD.rows(id=id, most=most)]
 
 
 def _batch_stats(row: Any) -> BatchStats:

@@ -1,4 +1,4 @@
-"""Delete old batches, a limited number per call. The sweep that finishes batches is in `tasks/batching/finish.py`."""
+"""Delete old batches, a limited number per call. The sweep that finishes batches is in `batches/finish.py`."""
 
 from __future__ import annotations
 

@@ -15,34 +15,38 @@ Each job is an entry of an internal stream, one for each broker, which a relay p
 
 from __future__ import annotations
 
+import hashlib
 import json
-from collections.abc import Mapping, Sequence
+import random
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, NamedTuple
+from uuid import UUID
 
 from asgiref.sync import sync_to_async
 from django.core.exceptions import ImproperlyConfigured
 from django.utils import timezone
 
-from django_pgbus.brokers import envelope, relays, shards
+from django_pgbus.batches.context import open_block
+from django_pgbus.brokers import envelope, relays
 from django_pgbus.brokers.config import RemoteConfig, get_broker, get_config
 from django_pgbus.brokers.transports.base import Outgoing
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import BatchError, InvalidKey, InvalidPayload, StreamDoesNotExist
+from django_pgbus.limits.constraints import _compute_key
+from django_pgbus.postgres.keys import key_problem
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams import appending
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import Stream
-from django_pgbus.tasks import middleware, payload, policy, tracing
-from django_pgbus.tasks.backend import _check_run_after
-from django_pgbus.tasks.batching.context import open_block
+from django_pgbus.tasks import enqueueing, middleware, payload, policy, tracing
+from django_pgbus.tasks.backend import Rows, _check_run_after
+from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task
-from django_pgbus.tasks.enqueueing import storing
-from django_pgbus.tasks.enqueueing.bulk import Rows
-from django_pgbus.tasks.enqueueing.calls import check_arguments
 from django_pgbus.tasks.lookup import checked_path, find_task
+from django_pgbus.tasks.payload import Payload
 
 STREAM: Final = "pgbus.remote"
 GROUP: Final = "relay"
@@ -68,7 +72,7 @@ class RemoteTask:
     path: str
     to: str
     task: AnyTask | None = field(repr=False)
-    key: shards.ShardKey | None = field(repr=False)
+    key: ShardKey | None = field(repr=False)
     options: Mapping[str, Any]
 
     def using(
@@ -136,7 +140,7 @@ class RemoteTask:
                     call = payload.prepare(args, kwargs)
                     if self.task is not None:
                         check_arguments(self.task, call.args, call.kwargs)
-                    shard = shards.choose(config, self.path, self.task, self.key, call)
+                    shard = choose(config, self.path, self.task, self.key, call)
                     address = f'"database":"{config.owners[shard]}","shard":{shard}'
                     entries.append(_checked_size(f"{{{address},{shared}:{call.text}}}"))
                 except InvalidPayload as error:
@@ -175,10 +179,10 @@ class RemoteTask:
             )
         if isinstance(run_after, datetime) and timezone.is_naive(run_after) and timezone.is_aware(timezone.now()):
             raise InvalidTask("run_after must be a datetime with a time zone, got a naive one.")
-        return storing._due(run_after)
+        return enqueueing._due(run_after)
 
 
-def remote(task: AnyTask | str, *, to: str, key: shards.ShardKey | None = None) -> RemoteTask:
+def remote(task: AnyTask | str, *, to: str, key: ShardKey | None = None) -> RemoteTask:
     """
     Return an object whose `enqueue()` sends jobs of `task` to one of the databases in `PGBUS["REMOTES"][to]`.
 
@@ -191,7 +195,7 @@ def remote(task: AnyTask | str, *, to: str, key: shards.ShardKey | None = None) 
     Raises InvalidTask or InvalidKey.
     """
     if key is not None and not callable(key):
-        shards.checked_key(key)
+        checked_key(key)
     if isinstance(task, str):
         return RemoteTask(path=envelope.checked_task_path(task), to=to, task=None, key=key, options={})
     if not isinstance(task, Task):
@@ -259,7 +263,7 @@ def _append(stream: str, entries: list[str]) -> None:
 
 
 def _iso(timestamp: float) -> str:
-    clamped = min(max(timestamp, storing.EARLIEST_DUE.timestamp()), storing.LATEST_DUE.timestamp())
+    clamped = min(max(timestamp, enqueueing.EARLIEST_DUE.timestamp()), enqueueing.LATEST_DUE.timestamp())
     return datetime.fromtimestamp(clamped, UTC).isoformat()
 
 
@@ -295,3 +299,74 @@ def _checked_size(entry: str) -> str:
             path="args",
         )
     return entry
+
+
+# --- Choose the shard of a remote job from its key ----------------------------------------------------------
+
+ShardKey = str | int | UUID | Callable[..., str | int | UUID]
+
+# The task options that have a key, each with its decorator.
+_KEYED_OPTIONS: Final[dict[str, Any]] = {
+    "limit": "limits_concurrency",
+    "unique": "ensures_uniqueness",
+    "rate": "limits_rate",
+    "debounce": "debounce",
+}
+
+
+def shard_of(key: str | int | UUID, shards: int) -> int:
+    """
+    Return the shard of a key, from 0 to `shards` - 1. This function never changes.
+
+    It is the first 8 bytes of the SHA-256 of `str(key)` in UTF-8, read as a big-endian unsigned integer, modulo `shards`.
+    """
+    return int.from_bytes(hashlib.sha256(checked_key(key).encode()).digest()[:8], "big") % shards
+
+
+def checked_key(key: object) -> str:
+    """Return a shard key as a string, or raise InvalidKey. Other types are refused because their text may vary."""
+    if isinstance(key, bool) or not isinstance(key, (str, int, UUID)):
+        raise InvalidKey(f"The key of remote() must be a string, an integer or a UUID, got {type(key).__name__}.")
+    text = str(key)
+    if problem := key_problem(text):
+        raise InvalidKey(f"The key of remote() {problem}.")
+    return text
+
+
+def choose(config: RemoteConfig, path: str, task: AnyTask | None, key: ShardKey | None, call: Payload) -> int:
+    """Return the shard of one job. A job that has no key gets a random shard. Raises InvalidKey."""
+    if key is not None:
+        return shard_of(_called(key, path, call) if callable(key) else key, config.shards)
+    keys = {} if task is None else _own_keys(task, call)
+    distinct = set(keys.values())
+    if (task is None or len(distinct) > 1) and len(config.databases) > 1:
+        problem = (
+            f"{path} is given as a path, so its uniqueness key and limits are unknown"
+            if task is None
+            else f"the keys of {' and '.join(keys)} on {path} differ"
+        )
+        raise InvalidKey(
+            f"remote() cannot choose a database of {config.alias!r}: {problem}. Pass key=, a function of the task's "
+            "arguments that returns the same value for all jobs that must share a database."
+        )
+    if len(distinct) == 1:
+        return shard_of(distinct.pop(), config.shards)
+    return random.randrange(config.shards)  # noqa: S311
+
+
+def _own_keys(task: AnyTask, call: Payload) -> dict[str, str]:
+    return {
+        decorator: _compute_key(task, decorator, rule.key, call.args, call.kwargs)
+        for option, decorator in _KEYED_OPTIONS.items()
+        if (rule := getattr(task, option, None)) is not None
+    }
+
+
+def _called(key: Callable[..., Any], path: str, call: Payload) -> Any:
+    try:
+        return key(*call.args, **call.kwargs)
+    except Exception as error:
+        raise InvalidKey(
+            f"The key of remote() for {path} could not be computed ({type(error).__name__}). The key function must "
+            "accept the task's arguments, which it receives after a round trip through JSON."
+        ) from error

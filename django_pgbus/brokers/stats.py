@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from django_pgbus.brokers import stats_sql
+from django_pgbus.brokers import sql
 from django_pgbus.brokers.config import InboxConfig, get_config
 from django_pgbus.brokers.relays import Relay, declared
 from django_pgbus.conf import get_settings
@@ -93,7 +93,7 @@ def inboxes() -> list[InboxStats]:
     if not has_inboxes():
         return []
     configured = get_config().inboxes
-    reports = {row.name: row._asdict() for row in stats_sql.INBOXES.rows(names=list(configured))}
+    reports = {row.name: row._asdict() for row in sql.INBOXES.rows(names=list(configured))}
     for report in reports.values():
         del report["name"]
     return [InboxStats(config=configured[name], **reports.get(name, {})) for name in sorted(configured)]

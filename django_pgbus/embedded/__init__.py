@@ -17,8 +17,7 @@ This package imports only the standard library, because settings modules import 
 site-packages.
 """
 
-from django_pgbus.embedded.binaries import find_binaries
-from django_pgbus.embedded.errors import EmbeddedPostgresError
+from django_pgbus.embedded.binaries import EmbeddedPostgresError, find_binaries
 from django_pgbus.embedded.server import EmbeddedPostgres
 
 __all__ = ["EmbeddedPostgres", "EmbeddedPostgresError", "find_binaries"]

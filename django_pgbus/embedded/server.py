@@ -15,9 +15,14 @@ from pathlib import Path
 from typing import Any, Self
 from urllib.parse import quote
 
-from django_pgbus.embedded.binaries import find_binaries, numbers_in
-from django_pgbus.embedded.errors import EmbeddedPostgresError
-from django_pgbus.embedded.server_user import ServerUser, short_hash, user_name
+from django_pgbus.embedded.binaries import (
+    EmbeddedPostgresError,
+    ServerUser,
+    find_binaries,
+    numbers_in,
+    short_hash,
+    user_name,
+)
 
 PORT = "5432"  # part of the socket's name; no TCP port is opened
 # Systems limit a socket's path to 103-107 bytes, of which the socket's file name takes 18.

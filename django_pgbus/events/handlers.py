@@ -25,11 +25,11 @@ from django_pgbus.events.topics import compiled
 from django_pgbus.exceptions import InvalidHandler, InvalidQueue
 from django_pgbus.queues.queue import check_name
 from django_pgbus.reprs import short_repr
+from django_pgbus.tasks.calls import call_error
 from django_pgbus.tasks.compat import InvalidTask, Task
 
 # `autodiscover` is not used here. It is re-exported so that it can also be imported from this module.
-from django_pgbus.tasks.discovery import autodiscover as autodiscover
-from django_pgbus.tasks.enqueueing.calls import call_error
+from django_pgbus.tasks.lookup import autodiscover as autodiscover
 from django_pgbus.tasks.lookup import imported
 from django_pgbus.tasks.policy import (
     Backoff,

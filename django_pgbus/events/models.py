@@ -1,11 +1,14 @@
-"""The model that stores which handlers subscribe to which topics."""
+"""The tables of the event bus: subscriptions, and the claims of idempotent handlers."""
 
 from __future__ import annotations
 
 from django.db import models
+from django.db.models import Q
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.queues.models import ClockTimestamp
+
+# --- The model that stores which handlers subscribe to which topics -----------------------------------------
 
 
 class Subscription(models.Model):
@@ -37,3 +40,72 @@ class Subscription(models.Model):
 
     def __str__(self) -> str:
         return f"{self.pattern} → {self.handler}"
+
+
+# --- The models for idempotency claims and event counts -----------------------------------------------------
+# The docstring of `django_pgbus.events.claims` explains claims.
+
+
+class ProcessedEvent(models.Model):
+    """
+    An idempotency claim: the record that stops an idempotent handler from handling the same event twice.
+
+    The claim is pending while the handler runs, and completed once it has succeeded.
+    """
+
+    pk = models.CompositePrimaryKey("event_id", "handler")
+    event_id = models.UUIDField(_("event"))
+    handler = models.TextField(_("handler"))
+    message_id = models.BigIntegerField(_("job"))
+    delivery = models.IntegerField(_("delivery"))
+    claimed_at = models.DateTimeField(_("claimed at"), db_default=ClockTimestamp())
+    # While the handler runs, every heartbeat updates this timestamp and `leased_until`.
+    processed_at = models.DateTimeField(_("last heartbeat"), db_default=ClockTimestamp())
+    leased_until = models.DateTimeField(_("leased until"), null=True)
+    completed_at = models.DateTimeField(_("completed at"), null=True)
+
+    class Meta:
+        db_table = "pgbus_processed_events"
+        verbose_name = _("claim")
+        verbose_name_plural = _("claims")
+        default_permissions = ("view",)
+        # The columns that the heartbeat updates are not indexed, which keeps those updates cheap.
+        indexes = [
+            models.Index(
+                fields=["message_id"], name="pgbus_processed_events_pending", condition=Q(completed_at__isnull=True)
+            ),
+            models.Index(
+                fields=["completed_at"], name="pgbus_processed_events_done", condition=Q(completed_at__isnull=False)
+            ),
+        ]
+
+    def __str__(self) -> str:
+        return f"{self.handler}: {self.event_id}"
+
+
+class EventCount(models.Model):
+    """
+    A count of handler jobs that were skipped as duplicates, or of events that matched no handler.
+
+    A periodic sweep merges rows that have the same status, reason and name.
+    """
+
+    class Status(models.TextChoices):
+        SKIPPED = "skipped", _("skipped")
+        UNROUTED = "unrouted", _("no handler")
+
+    id = models.BigAutoField(primary_key=True)
+    status = models.CharField(_("status"), max_length=20, choices=Status)
+    reason = models.CharField(_("reason"), max_length=20, db_default="")
+    # The handler's dotted path if `status` is "skipped", or the event's topic if it is "unrouted" (no handler matched).
+    name = models.TextField(_("name"))
+    amount = models.BigIntegerField(_("count"), db_default=1)
+    last_at = models.DateTimeField(_("last seen"), db_default=ClockTimestamp())
+
+    class Meta:
+        db_table = "pgbus_event_counts"
+        default_permissions = ()
+        indexes = [models.Index(fields=["status", "reason", "name"], name="pgbus_event_counts_kind")]
+
+    def __str__(self) -> str:
+        return f"{self.status} {self.name}: {self.amount}"

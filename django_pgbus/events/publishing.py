@@ -21,7 +21,7 @@ from django_pgbus.events import sql
 from django_pgbus.events.event import CAUSE, CORRELATION, current, new_id
 from django_pgbus.events.topics import check_topic, lookups
 from django_pgbus.exceptions import InvalidPayload, InvalidTopic
-from django_pgbus.postgres.arrays import texts
+from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.reprs import short_repr

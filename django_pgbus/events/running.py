@@ -15,10 +15,9 @@ from django_pgbus.events.handlers import find_handler
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import payload
-from django_pgbus.tasks.encoding.restoring import TYPES, restore
 from django_pgbus.tasks.execution.runnable import Call, Runnable, loaders
-from django_pgbus.tasks.masking import without
-from django_pgbus.tasks.redaction.payload_keys import secrets_in
+from django_pgbus.tasks.masking import secrets_in, without
+from django_pgbus.tasks.typed_values import TYPES, restore
 
 
 class RunnableHandler(Runnable):

@@ -160,3 +160,303 @@ SUBSCRIPTIONS = Statement(
     LIMIT %(limit)s::int
     """
 )
+
+
+# --- The SQL statements of idempotency claims ---------------------------------------------------------------
+# Each statement declares the tables whose rows it locks.
+#
+# Taking a claim waits for any open transaction that is taking, completing or releasing the same claim, because the result
+# depends on whether that transaction commits. A worker limits this wait to 0.1 seconds with `lock_timeout`. Claims are
+# locked in (event, handler) order, which prevents deadlocks. The heartbeat and the sweeps skip locked rows.
+#
+# `= ANY (ARRAY[value])` and `OFFSET 0` do not change any result. They make the planner look rows up by index. See
+# `Statement` for the reason.
+
+# Read idempotency claims without locking them. `holder` is the job that took the claim; its lease counts only while it is
+# still in the same run (has the same delivery number). For one lease period after PostgreSQL starts, no lease counts as
+# expired, which gives workers time to reconnect. `remaining` is the number of seconds for which the claim is certain to
+# stay valid. OFFSET 0 forces a lookup by key, even in a cached plan that was made while the table was empty.
+FIND = Statement(
+    sql="""
+    SELECT claim.event_id,
+           claim.handler,
+           claim.message_id,
+           claim.delivery,
+           claim.completed_at IS NOT NULL AS completed,
+           extract(epoch FROM statement_timestamp() - coalesce(claim.completed_at, claim.claimed_at))::float8 AS age,
+           coalesce(extract(epoch FROM greatest(
+               claim.leased_until,
+               holder.leased_until,
+               pg_postmaster_start_time() + %(lease)s::interval
+           ) - statement_timestamp())::float8, 0) AS remaining,
+           claim.completed_at IS NULL
+               AND coalesce(claim.leased_until, '-infinity') < statement_timestamp()
+               AND (holder.leased_until IS NULL OR holder.leased_until < statement_timestamp())
+               AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval AS silent,
+           EXISTS (
+               SELECT 1
+               FROM pgbus_messages AS message
+               WHERE message.id = claim.message_id
+                 AND NOT message.discard_requested
+               OFFSET 0
+           )
+               OR EXISTS (
+                   SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = claim.message_id OFFSET 0
+               ) AS has_message
+    FROM unnest(%(events)s::uuid[], %(handlers)s::text[]) AS wanted (event_id, handler)
+    CROSS JOIN LATERAL (
+        SELECT one.*
+        FROM pgbus_processed_events AS one
+        WHERE one.event_id = wanted.event_id
+          AND one.handler = wanted.handler
+        OFFSET 0
+    ) AS claim
+    LEFT JOIN LATERAL (
+        SELECT one.delivery, one.leased_until FROM pgbus_messages AS one WHERE one.id = claim.message_id OFFSET 0
+    ) AS holder ON holder.delivery = claim.delivery
+    """
+)
+
+# Insert idempotency claims for handlers that are about to run. DISTINCT ON keeps one request per claim, because ON CONFLICT
+# cannot change a row twice in one statement. An existing claim is taken over if it is pending, its lease has expired, and
+# the run that took it no longer has a job lease. If two workers try this at once, the second waits for the first and then
+# sees the new lease. The old run's job row is read without a lock. That is safe because a job lease that has been cleared
+# is never renewed, so an outdated snapshot can only prevent a takeover.
+TAKE = Statement(
+    sql="""
+    INSERT INTO pgbus_processed_events AS claim (event_id, handler, message_id, delivery, leased_until)
+    SELECT DISTINCT ON (wanted.event_id, wanted.handler)
+           wanted.event_id, wanted.handler, wanted.message_id, wanted.delivery,
+           statement_timestamp() + %(lease)s::interval
+    FROM unnest(%(events)s::uuid[], %(handlers)s::text[], %(ids)s::bigint[], %(deliveries)s::int[])
+         WITH ORDINALITY AS wanted (event_id, handler, message_id, delivery, nth)
+    ORDER BY wanted.event_id, wanted.handler, wanted.nth
+    ON CONFLICT (event_id, handler) DO UPDATE
+    SET message_id = excluded.message_id,
+        delivery = excluded.delivery,
+        claimed_at = statement_timestamp(),
+        processed_at = statement_timestamp(),
+        leased_until = excluded.leased_until
+    WHERE claim.completed_at IS NULL
+      AND ((claim.message_id = excluded.message_id AND claim.delivery = excluded.delivery)
+           OR (coalesce(claim.leased_until, '-infinity') < statement_timestamp()
+               AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval
+               AND NOT EXISTS (
+                   SELECT 1
+                   FROM pgbus_messages AS message
+                   WHERE message.id = claim.message_id
+                     AND message.delivery = claim.delivery
+                     AND message.leased_until IS NOT NULL
+                   OFFSET 0
+               )))
+    RETURNING claim.message_id
+    """,
+    locks=("processed_events",),
+)
+
+# Renew the pending claims of running handlers. The heartbeat runs this right after it renews the job leases.
+RENEW_LEASES = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT claim.event_id, claim.handler
+        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[])
+             AS held (id, delivery, claimed_at)
+        JOIN pgbus_processed_events AS claim ON claim.message_id = held.id AND claim.delivery = held.delivery
+        WHERE claim.message_id = ANY (%(ids)s::bigint[])
+          AND claim.completed_at IS NULL
+          -- Skip a job that now belongs to another run. After a failover that lost commits, another run can have the same
+          -- job id and delivery number, so the time at which the job was claimed is compared too.
+          AND NOT EXISTS (
+              SELECT 1
+              FROM pgbus_messages AS message
+              WHERE message.id = held.id
+                AND message.delivery = held.delivery
+                AND message.claimed_at <> to_timestamp(held.claimed_at / 1e6)
+              OFFSET 0
+          )
+        FOR NO KEY UPDATE OF claim SKIP LOCKED
+    )
+    UPDATE pgbus_processed_events AS claim
+    SET processed_at = statement_timestamp(),
+        leased_until = statement_timestamp() + %(lease)s::interval
+    FROM mine
+    WHERE claim.event_id = ANY (ARRAY[mine.event_id])
+      AND claim.handler = ANY (ARRAY[mine.handler])
+    """,
+    locks=("processed_events",),
+)
+
+# Mark idempotency claims as completed. A claim that was deleted manually is inserted again, so that the event is still
+# recorded as handled. A claim that another run has taken over is left unchanged.
+COMPLETE = Statement(
+    sql="""
+    INSERT INTO pgbus_processed_events AS claim (event_id, handler, message_id, delivery, completed_at)
+    SELECT done.event_id, done.handler, done.message_id, done.delivery, statement_timestamp()
+    FROM unnest(%(events)s::uuid[], %(handlers)s::text[], %(ids)s::bigint[], %(deliveries)s::int[])
+         AS done (event_id, handler, message_id, delivery)
+    ORDER BY done.event_id, done.handler
+    ON CONFLICT (event_id, handler) DO UPDATE
+    SET completed_at = statement_timestamp(),
+        processed_at = statement_timestamp(),
+        leased_until = NULL
+    WHERE claim.message_id = excluded.message_id
+      AND claim.delivery = excluded.delivery
+      AND claim.completed_at IS NULL
+    RETURNING claim.message_id
+    """,
+    locks=("processed_events",),
+)
+
+# Delete the pending idempotency claims of runs that ended without handling their event. ORDER BY locks the rows in the same
+# order as the other statements. It casts `event_id` to text so that no index can provide that order. Otherwise a session
+# with `enable_sort = off` would scan every stored claim through the primary key.
+RELEASE = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT claim.event_id, claim.handler
+        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[]) AS ended (id, delivery)
+        JOIN pgbus_processed_events AS claim ON claim.message_id = ended.id AND claim.delivery = ended.delivery
+        WHERE claim.message_id = ANY (%(ids)s::bigint[])
+          AND claim.completed_at IS NULL
+        ORDER BY claim.event_id::text COLLATE "C", claim.handler
+        FOR UPDATE OF claim
+    )
+    DELETE FROM pgbus_processed_events AS claim
+    USING mine
+    WHERE claim.event_id = ANY (ARRAY[mine.event_id])
+      AND claim.handler = ANY (ARRAY[mine.handler])
+    RETURNING claim.message_id
+    """,
+    locks=("processed_events",),
+)
+
+# --- counts -------------------------------------------------------------------------------------------
+
+COUNT_SKIPPED = Statement(
+    sql="""
+    INSERT INTO pgbus_event_counts (status, reason, name, amount)
+    SELECT 'skipped', skipped.reason, skipped.handler, count(*)
+    FROM unnest(%(reasons)s::text[], %(handlers)s::text[]) AS skipped (reason, handler)
+    GROUP BY skipped.reason, skipped.handler
+    ORDER BY skipped.reason, skipped.handler
+    """
+)
+
+# Merge the rows of `pgbus_event_counts` that have the same status, reason and name into one row with their sum.
+SUM_COUNTS = Statement(
+    sql="""
+    WITH repeated AS (
+        SELECT counted.status, counted.reason, counted.name
+        FROM pgbus_event_counts AS counted
+        GROUP BY counted.status, counted.reason, counted.name
+        HAVING count(*) > 1
+        ORDER BY counted.status, counted.reason, counted.name
+        LIMIT %(limit)s::int
+    ), mine AS (
+        SELECT counted.id
+        FROM pgbus_event_counts AS counted
+        JOIN repeated ON repeated.status = counted.status
+                     AND repeated.reason = counted.reason
+                     AND repeated.name = counted.name
+        ORDER BY counted.id
+        LIMIT %(rows)s::int
+        FOR UPDATE OF counted SKIP LOCKED
+    ), gone AS (
+        DELETE FROM pgbus_event_counts AS counted
+        WHERE counted.id = ANY (ARRAY(SELECT id FROM mine))
+        RETURNING counted.status, counted.reason, counted.name, counted.amount, counted.last_at
+    ), summed AS (
+        INSERT INTO pgbus_event_counts (status, reason, name, amount, last_at)
+        SELECT status, reason, name, sum(amount), max(last_at)
+        FROM gone
+        GROUP BY status, reason, name
+    )
+    SELECT count(*) AS rows
+    FROM gone
+    """,
+    locks=("event_counts",),
+)
+
+# --- retention ----------------------------------------------------------------------------------------
+
+# Delete old completed claims. A claim is kept while a job or dead letter exists for the same event and handler, because
+# the handler could otherwise run again. OFFSET 0 makes PostgreSQL check the claims one by one, oldest first, until it
+# reaches the limit. With joins it would read all jobs and all claims.
+PURGE_CLAIMS = Statement(
+    sql="""
+    WITH old AS (
+        SELECT claim.event_id, claim.handler
+        FROM pgbus_processed_events AS claim
+        WHERE claim.completed_at < statement_timestamp() - %(age)s::interval
+          AND NOT EXISTS (
+              SELECT 1
+              FROM pgbus_messages AS copy
+              WHERE copy.event_id = claim.event_id
+                AND copy.task = claim.handler
+              OFFSET 0
+          )
+          AND NOT EXISTS (
+              SELECT 1
+              FROM pgbus_delayed AS copy
+              WHERE copy.event_id = claim.event_id
+                AND copy.task = claim.handler
+              OFFSET 0
+          )
+          AND NOT EXISTS (
+              SELECT 1
+              FROM pgbus_dead_letters AS copy
+              WHERE copy.event_id = claim.event_id
+                AND copy.task = claim.handler
+              OFFSET 0
+          )
+        ORDER BY claim.completed_at
+        LIMIT %(limit)s::int
+        FOR UPDATE OF claim SKIP LOCKED
+    )
+    DELETE FROM pgbus_processed_events AS claim
+    USING old
+    WHERE claim.event_id = ANY (ARRAY[old.event_id])
+      AND claim.handler = ANY (ARRAY[old.handler])
+    """,
+    locks=("processed_events",),
+)
+
+# Delete old pending idempotency claims whose job no longer exists. This happens if the job was deleted manually, or was
+# requeued during its run and then discarded. Deleting is safe, because a new job for the same event and handler would take
+# over such a claim anyway.
+PURGE_ORPHANED = Statement(
+    sql="""
+    WITH deserted AS (
+        SELECT claim.event_id, claim.handler
+        FROM pgbus_processed_events AS claim
+        WHERE claim.completed_at IS NULL
+          AND coalesce(claim.leased_until, '-infinity') < statement_timestamp() - %(age)s::interval
+          AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = claim.message_id OFFSET 0)
+          AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = claim.message_id OFFSET 0)
+        ORDER BY claim.message_id
+        LIMIT %(limit)s::int
+        FOR UPDATE OF claim SKIP LOCKED
+    )
+    DELETE FROM pgbus_processed_events AS claim
+    USING deserted
+    WHERE claim.event_id = ANY (ARRAY[deserted.event_id])
+      AND claim.handler = ANY (ARRAY[deserted.handler])
+    """,
+    locks=("processed_events",),
+)
+
+PURGE_COUNTS = Statement(
+    sql="""
+    DELETE FROM pgbus_event_counts
+    WHERE id = ANY (ARRAY(
+        SELECT counted.id
+        FROM pgbus_event_counts AS counted
+        WHERE counted.status = 'unrouted'
+          AND counted.last_at < statement_timestamp() - %(age)s::interval
+        ORDER BY counted.id
+        LIMIT %(limit)s::int
+        FOR UPDATE SKIP LOCKED
+    ))
+    """,
+    locks=("event_counts",),
+)

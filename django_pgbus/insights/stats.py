@@ -13,8 +13,8 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Any, Final
 
-from django_pgbus.insights import stats_sql
-from django_pgbus.insights.histogram import BOUNDS, EMPTY_HISTOGRAM, percentile
+from django_pgbus.insights import sql
+from django_pgbus.insights.recording import BOUNDS, EMPTY_HISTOGRAM, percentile
 
 __all__ = [
     "BOUNDS",
@@ -151,7 +151,7 @@ def totals(most: int = 500) -> list[Runs]:
 
     The counts never decrease, except that a (task, queue) pair is deleted after a year without runs.
     """
-    return _runs(stats_sql.TOTALS.rows(reach=MAX_TOTAL_ROWS, most=most))
+    return _runs(sql.TOTALS.rows(reach=MAX_TOTAL_ROWS, most=most))
 
 
 def overall(window: Window, task: str = "", queue: str = "") -> Runs:
@@ -181,7 +181,7 @@ def by_queue(window: Window, most: int = 100, task: str = "", queue: str = "") -
 
 def series(window: Window, task: str = "", queue: str = "") -> list[Point]:
     """Return one `Point` for each step of a window, oldest first, optionally filtered by `task` and `queue`."""
-    rows = stats_sql.SERIES.rows(**_span(window), task=task, queue=queue)
+    rows = sql.SERIES.rows(**_span(window), task=task, queue=queue)
     return [
         Point(
             at=row.at,
@@ -197,7 +197,7 @@ def series(window: Window, task: str = "", queue: str = "") -> list[Point]:
 
 def rates(seconds: int = 300) -> dict[str, float]:
     """Return each queue's runs per second over the last `seconds`. The start is rounded down to a whole minute."""
-    return {row.queue: row.rate for row in stats_sql.RATES.rows(span=f"{seconds} seconds", most=MAX_QUEUES)}
+    return {row.queue: row.rate for row in sql.RATES.rows(span=f"{seconds} seconds", most=MAX_QUEUES)}
 
 
 def _grouped(
@@ -211,7 +211,7 @@ def _grouped(
     order: str = "run_seconds",
 ) -> list[Runs]:
     grouping = {"by_task": by_task, "by_queue": by_queue, "order": order, "most": most}
-    return _runs(stats_sql.GROUPED.rows(**_span(window), **grouping, task=task, queue=queue))
+    return _runs(sql.GROUPED.rows(**_span(window), **grouping, task=task, queue=queue))
 
 
 def _span(window: Window) -> dict[str, str]:

@@ -6,9 +6,16 @@ import logging
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log.records import attempts_run, error_label, job_label, logger, logs_signal
-from django_pgbus.log.tracebacks import django_reaches_our_handlers, with_traceback
-from django_pgbus.tasks.redaction import secret_keys
+from django_pgbus.limits import secret_keys
+from django_pgbus.log.records import (
+    attempts_run,
+    django_reaches_our_handlers,
+    error_label,
+    job_label,
+    logger,
+    logs_signal,
+    with_traceback,
+)
 
 
 @logs_signal(signals.attempt_failed)

@@ -16,11 +16,11 @@ from typing import Final
 from django.db import connections, transaction
 
 from django_pgbus.conf import database
+from django_pgbus.insights.metrics import RUNS
+from django_pgbus.observability import core_metrics
+from django_pgbus.observability import core_metrics as tables
 from django_pgbus.observability.families import Family, Metric, MetricKind
 from django_pgbus.observability.metrics import LEFT_OUT, scrape
-from django_pgbus.observability.sections import database as tables
-from django_pgbus.observability.sections import queues, workers
-from django_pgbus.observability.sections.runs import RUNS
 from django_pgbus.worker import sql
 from django_pgbus.worker.stats import Health
 
@@ -33,10 +33,10 @@ FINISHED: Final = {"succeeded", "failed", "dead"}
 ACTIVE_HEALTH_VALUES: Final = {Health.BEATING.value, Health.DEAF.value}
 
 SUMS: Final = {
-    "pgbus_total_depth": queues.DEPTH,
-    "pgbus_total_visible": queues.READY,
-    "pgbus_dlq_depth": queues.DEAD,
-    "pgbus_total_dead_tuples": tables.DEAD,
+    "pgbus_total_depth": core_metrics.DEPTH,
+    "pgbus_total_visible": core_metrics.READY,
+    "pgbus_dlq_depth": core_metrics.DEAD,
+    "pgbus_total_dead_tuples": tables.DEAD_ROWS,
 }
 
 Tags = dict[str, str | int | float | bool]
@@ -126,21 +126,21 @@ def _increases(counted: CounterValues, before: CounterValues, complete: frozense
 
 
 def _of_queues(gauges: Gauges) -> Iterator[Gauge]:
-    for labels, value in gauges.get(queues.READY, ()):
-        yield "pgbus_queue_visible_depth", value, _tags(queues.READY, labels)
-    for labels, value in gauges.get(queues.OLDEST_READY, ()):
-        yield "pgbus_queue_latency", value * 1000, _tags(queues.OLDEST_READY, labels)
+    for labels, value in gauges.get(core_metrics.READY, ()):
+        yield "pgbus_queue_visible_depth", value, _tags(core_metrics.READY, labels)
+    for labels, value in gauges.get(core_metrics.OLDEST_READY, ()):
+        yield "pgbus_queue_latency", value * 1000, _tags(core_metrics.OLDEST_READY, labels)
 
 
 def _sums(gauges: Gauges) -> Iterator[Gauge]:
     """Yield gauges summed over all queues, tables or workers. A gauge that could not be read has no sum, not 0."""
-    if queues.DEPTH in gauges:
-        yield "pgbus_total_queues", len(gauges[queues.DEPTH]), {}
+    if core_metrics.DEPTH in gauges:
+        yield "pgbus_total_queues", len(gauges[core_metrics.DEPTH]), {}
     for name, metric in SUMS.items():
         if metric in gauges:
             yield name, sum(value for _, value in gauges[metric]), {}
-    if workers.WORKERS in gauges:
-        working = sum(value for labels, value in gauges[workers.WORKERS] if labels[0] in ACTIVE_HEALTH_VALUES)
+    if core_metrics.WORKERS in gauges:
+        working = sum(value for labels, value in gauges[core_metrics.WORKERS] if labels[0] in ACTIVE_HEALTH_VALUES)
         yield "pgbus_active_processes", working, {}
 
 

@@ -8,12 +8,18 @@ its metrics are omitted and `pgbus_scrape_section_up` is 0 for it. The other sec
 from __future__ import annotations
 
 import time
-from typing import Final
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any, Final
+
+from django.db import connections, transaction
 
 from django_pgbus import __version__, signals
+from django_pgbus.conf import database
 from django_pgbus.observability.families import Family, Metric, Readings, Section
 from django_pgbus.observability.sections import SECTIONS
-from django_pgbus.observability.snapshot import ScrapeSnapshot, open_snapshot
+from django_pgbus.postgres import Statement
+from django_pgbus.postgres.timeouts import time_limited
 
 BUILD_INFO: Final = Metric(
     "pgbus_build_info", "Always 1. The label gives the installed version of django-pgbus.", ("version",)
@@ -81,3 +87,59 @@ def _read(section: Section, snapshot: ScrapeSnapshot, about: Readings) -> list[F
     for name, number in readings.lower_bounds.items():
         about.set(LOWER_BOUNDS, number, name)
     return readings.families()
+
+
+# --- Read the metrics from one read-only database snapshot, within a time limit -----------------------------
+# Each section (a group of related metrics) is read in a savepoint, so a section that fails does not abort the transaction
+# for the others.
+
+STATEMENT_TIMEOUT_MS: Final = 1_500
+SECTION_TIMEOUT_SECONDS: Final = 3.0
+# The time limit for reading all metrics. It is below the 10 seconds after which Prometheus gives up by default.
+SCRAPE_TIMEOUT_SECONDS: Final = 6.0
+
+ONE_SNAPSHOT = Statement(sql="SET TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY")
+
+
+class ScrapeTimeoutError(Exception):
+    """Raised when reading all metrics, or one group of them, exceeds its time limit."""
+
+
+class ScrapeSnapshot:
+    """Tracks the time that is left for one scrape. Created by `open_snapshot()`."""
+
+    def __init__(self) -> None:
+        self._end = time.monotonic() + SCRAPE_TIMEOUT_SECONDS
+
+    @contextmanager
+    def part(self) -> Iterator[None]:
+        """
+        Read one group of metrics in a savepoint.
+
+        A statement that would start after the time limit raises `ScrapeTimeoutError`.
+        """
+        end = min(self._end, time.monotonic() + SECTION_TIMEOUT_SECONDS)
+
+        def check_deadline(execute: Any, sql: str, params: Any, many: bool, context: Any) -> Any:  # noqa: FBT001
+            if time.monotonic() > end:
+                raise ScrapeTimeoutError
+            return execute(sql, params, many, context)
+
+        with transaction.atomic(using=database()), connections[database()].execute_wrapper(check_deadline):
+            yield
+
+
+@contextmanager
+def open_snapshot() -> Iterator[ScrapeSnapshot]:
+    """
+    Run the block in a read-only REPEATABLE READ transaction with time limits.
+
+    If the caller already has a transaction open, only the time limits apply; its isolation level is left unchanged.
+    """
+    connection = connections[database()]
+    begins = not connection.in_atomic_block and connection.get_autocommit()
+    with transaction.atomic(using=database()):
+        if begins:
+            ONE_SNAPSHOT.count()
+        with time_limited(STATEMENT_TIMEOUT_MS):
+            yield ScrapeSnapshot()

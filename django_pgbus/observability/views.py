@@ -7,17 +7,26 @@ give any client a yes or no. The reasons are shown only to clients that may read
 
 from __future__ import annotations
 
+import pkgutil
 from collections.abc import Callable
-from functools import wraps
-from typing import Final
+from dataclasses import dataclass, field
+from functools import cache, wraps
+from importlib import import_module
+from typing import Any, Final
 
+from django.apps import apps
 from django.contrib.auth.decorators import login_not_required
 from django.db import connections, transaction
+from django.db.migrations.loader import MigrationLoader
+from django.db.migrations.recorder import MigrationRecorder
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, JsonResponse
 from django.views.decorators.csrf import csrf_exempt
 
+from django_pgbus.conf import database
 from django_pgbus.observability.access import Access, access, bearer
-from django_pgbus.observability.health import readiness
+from django_pgbus.postgres import Statement, is_connection_loss
+from django_pgbus.postgres.timeouts import time_limited
+from django_pgbus.worker import stats
 
 View = Callable[[HttpRequest], HttpResponse]
 
@@ -79,3 +88,92 @@ def ready(request: HttpRequest) -> HttpResponse:
     # is considered, because loading the user needs the database, which may be down.
     show_details = (found.ok or bearer(request) is not None) and access(request) is Access.GRANTED
     return JsonResponse(found.details() if show_details else {"ok": found.ok}, status=200 if found.ok else 503)
+
+
+# --- Check whether a web process is ready to receive requests -----------------------------------------------
+# A process is not ready if the database is unreachable, is a standby or lacks pgbus migrations, because enqueueing would
+# fail. Having no workers is only a warning: jobs can wait, whereas taking the web processes out of service would cause an
+# outage.
+
+STATEMENT_TIMEOUT_MS: Final = 1_000
+
+SERVER = Statement(sql="SELECT pg_is_in_recovery() AS standby")
+
+
+@dataclass(slots=True)
+class Readiness:
+    """
+    The result of the readiness check.
+
+    The check fails if there are any `reasons`; `warnings` do not affect it. `workers` is the number of workers in each
+    health state.
+    """
+
+    reasons: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+    workers: dict[str, int] = field(default_factory=dict)
+
+    @property
+    def ok(self) -> bool:
+        """Return whether the process is ready for requests."""
+        return not self.reasons
+
+    def details(self) -> dict[str, Any]:
+        """Return the full result, for clients that may read the metrics."""
+        return {"ok": self.ok, "reasons": self.reasons, "warnings": self.warnings, "workers": self.workers}
+
+
+def readiness() -> Readiness:
+    """
+    Check whether this process is ready for requests. Each SQL statement is limited to one second.
+
+    A failover may have closed an existing connection, so reconnect once before reporting the database as unreachable.
+    """
+    try:
+        connection = connections[database()]
+        is_old = connection.connection is not None and not connection.in_atomic_block
+        try:
+            return _check()
+        except Exception as error:
+            if not is_old or not is_connection_loss(error):
+                raise
+            connection.close()
+            return _check()
+    # Report any error as "not ready", because the caller of a health check needs a status and not a traceback.
+    except Exception as error:
+        return Readiness(reasons=[f"database away ({type(error).__name__})"])
+
+
+def _check() -> Readiness:
+    found = Readiness()
+    with transaction.atomic(using=database()), time_limited(STATEMENT_TIMEOUT_MS):
+        _database(found)
+        if found.ok:
+            _workers(found)
+    return found
+
+
+def _database(found: Readiness) -> None:
+    if SERVER.row().standby:
+        found.reasons.append("database is a standby")
+    applied = {name for app, name in MigrationRecorder(connections[database()]).applied_migrations() if app == "pgbus"}
+    if missing := len(_required_migrations() - applied):
+        found.reasons.append(f"{missing} migrations of pgbus are missing")
+
+
+def _workers(found: Readiness) -> None:
+    workers = stats.workers()
+    found.workers = {health.value: sum(worker.health is health for worker in workers) for health in stats.Health}
+    if not any(worker.takes_jobs for worker in workers):
+        found.warnings.append("no worker takes jobs")
+
+
+@cache
+def _required_migrations() -> frozenset[str]:
+    """Return the names of the migrations in the installed version of pgbus."""
+    module, _ = MigrationLoader.migrations_module(apps.get_app_config("pgbus").label)
+    if module is None:  # The project has disabled the migrations with MIGRATION_MODULES.
+        return frozenset()
+    return frozenset(
+        found.name for found in pkgutil.iter_modules(import_module(module).__path__) if found.name[0] not in "_~"
+    )

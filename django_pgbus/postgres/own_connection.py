@@ -19,10 +19,9 @@ from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
 
 from django_pgbus.conf import database, get_settings
-from django_pgbus.postgres.cursors import CursorCache
 from django_pgbus.postgres.pooler import pooler_wrapper
 from django_pgbus.postgres.stall_detection import STALL_SECONDS, StallDetector
-from django_pgbus.postgres.statement import Statement
+from django_pgbus.postgres.statement import CursorCache, Statement
 
 CONNECT_TIMEOUT_SECONDS: Final = 5
 # TCP options that detect an unreachable server: after 25 seconds without traffic, or when sent data is not acknowledged

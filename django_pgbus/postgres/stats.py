@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from django_pgbus.postgres import stats_sql
+from django_pgbus.postgres import sql
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,9 +35,9 @@ class Transactions:
 
 def tables(names: Iterable[str]) -> list[TableStats]:
     """Return statistics for the named tables, sorted by name. Tables that do not exist are omitted."""
-    return [TableStats(**row._asdict()) for row in stats_sql.TABLES.rows(names=sorted(names))]
+    return [TableStats(**row._asdict()) for row in sql.TABLES.rows(names=sorted(names))]
 
 
 def transactions() -> Transactions:
     """Return the ages of the oldest transaction and the oldest snapshot, ignoring the current session."""
-    return Transactions(**stats_sql.TRANSACTIONS.row()._asdict())
+    return Transactions(**sql.TRANSACTIONS.row()._asdict())

@@ -11,7 +11,7 @@ from django.conf import settings
 from django.utils import timezone
 
 from django_pgbus.conf import get_settings
-from django_pgbus.postgres.arrays import numbers, texts
+from django_pgbus.postgres.values import numbers, texts
 from django_pgbus.progress import sql
 from django_pgbus.queues.message import Delivery, ProgressReport, token_arrays
 

@@ -24,8 +24,7 @@ from operator import attrgetter
 from typing import Any, Final
 from uuid import UUID
 
-from django_pgbus.postgres.arrays import numbers, texts
-from django_pgbus.postgres.timestamps import from_microseconds
+from django_pgbus.postgres.values import from_microseconds, numbers, texts
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, Level
 

@@ -88,7 +88,7 @@ class Work(models.Model):
     delivery = models.IntegerField(_("delivery"), db_default=0)
     attempts = models.IntegerField(_("attempts"), db_default=0)
     errors = models.JSONField(_("errors"), null=True, blank=True)
-    # The job's uniqueness key and concurrency limit (see tasks/constraints.py), or NULL if it has no constraints.
+    # The job's uniqueness key and concurrency limit (see limits/constraints.py), or NULL if it has no constraints.
     constraints = JsonDocument(_("constraints"), null=True)
     batch_id = models.BigIntegerField(_("batch"), null=True)  # the batch that the job belongs to, if any
     # `event_id` and `topic` are set only if the job runs an event handler. `task` is then the handler's path.
@@ -149,7 +149,7 @@ class Delayed(Work):
 
     due_at = models.DateTimeField(_("due at"))
     reason = models.CharField(_("reason"), max_length=20, choices=Reason, db_default="scheduled")
-    # Set while calls of a debounced task can be merged into this job. See `django_pgbus.debouncing`.
+    # Set while calls of a debounced task can be merged into this job. See `django_pgbus.limits.debounce`.
     debounce_key = models.TextField(null=True, editable=False)  # noqa: DJ001
 
     class Meta:

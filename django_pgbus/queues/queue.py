@@ -10,8 +10,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from django_pgbus.exceptions import InvalidQueue
-from django_pgbus.postgres.arrays import texts
-from django_pgbus.postgres.timestamps import microseconds_of_binary
+from django_pgbus.postgres.values import microseconds_of_binary, texts
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Token
 

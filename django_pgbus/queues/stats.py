@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 
-from django_pgbus.queues import delayed_stats_sql, stats_sql
+from django_pgbus.queues import stats_sql
 
 MAX_COUNT: Final = 10_000
 ROW_BUDGET: Final = 100_000
@@ -127,7 +127,7 @@ def totals(of: Iterable[QueueStats]) -> QueueTotals:
 
 def delays() -> dict[str, Delays]:
     """Return the due and retrying counts for each queue that has delayed jobs."""
-    rows = delayed_stats_sql.DELAYS.rows(limit=MAX_COUNT, budget=DELAYS_ROW_BUDGET, most=MAX_QUEUES)
+    rows = stats_sql.DELAYS.rows(limit=MAX_COUNT, budget=DELAYS_ROW_BUDGET, most=MAX_QUEUES)
     return {
         row.queue: Delays(due=_count(row.due, row.of_queue), retrying=Count(row.retrying, row.number > row.of_queue))
         for row in rows
@@ -169,14 +169,13 @@ def running_ids() -> list[int]:
 def soonest_ids(reason: str) -> list[int]:
     """Return the ids of jobs delayed for `reason`. Only the jobs that are due first in each queue are searched."""
     return [
-        row.id
-        for row in delayed_stats_sql.SOONEST.rows(reason=reason, limit=MAX_COUNT, budget=ROW_BUDGET, most=MAX_QUEUES)
+        row.id for row in stats_sql.SOONEST.rows(reason=reason, limit=MAX_COUNT, budget=ROW_BUDGET, most=MAX_QUEUES)
     ]
 
 
 def ids_by_due_time(offset: int, limit: int, *, queue: str | None = None, latest_first: bool = False) -> list[int]:
     """Return one page of the ids of delayed jobs, in order of their due time."""
-    statement = delayed_stats_sql.DUE_LAST if latest_first else delayed_stats_sql.DUE_FIRST
+    statement = stats_sql.DUE_LAST if latest_first else stats_sql.DUE_FIRST
     return [row.id for row in statement.rows(queue=queue, offset=offset, limit=limit)]
 
 

@@ -10,8 +10,8 @@ from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.postgres import arrays
-from django_pgbus.postgres.timestamps import from_microseconds, microseconds
+from django_pgbus.postgres import values
+from django_pgbus.postgres.values import from_microseconds, microseconds
 from django_pgbus.schedules import sql, stats, store
 from django_pgbus.schedules.firing import MAX_SCHEDULES, RETRY_AFTER_ERROR
 from django_pgbus.schedules.store import StoredSchedule
@@ -60,9 +60,9 @@ def rewind(now: datetime | None = None) -> None:
                     moved.append((stored, slot, due_at))
             if moved:
                 sql.REWIND.count(
-                    ids=arrays.numbers(stored.id for stored, _, _ in moved),
-                    next_slots=arrays.numbers(microseconds(slot) for _, slot, _ in moved),
-                    histories=arrays.texts([stored.history.encode(stored.last_job_id) for stored, _, _ in moved]),
+                    ids=values.numbers(stored.id for stored, _, _ in moved),
+                    next_slots=values.numbers(microseconds(slot) for _, slot, _ in moved),
+                    histories=values.texts([stored.history.encode(stored.last_job_id) for stored, _, _ in moved]),
                 )
                 store.notify_workers()
         if moved:

@@ -11,8 +11,8 @@ from django_pgbus.reprs import short_repr
 from django_pgbus.schedules.missed import Missed
 from django_pgbus.schedules.timing import Timing
 from django_pgbus.tasks import payload
+from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.compat import AnyTask, Task
-from django_pgbus.tasks.enqueueing.calls import check_arguments
 from django_pgbus.tasks.lookup import checked_path, find_task
 
 Overlap = Literal["allow", "skip"]

@@ -23,7 +23,7 @@ from django.db import OperationalError, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.postgres import is_conflict, is_connection_loss
-from django_pgbus.postgres.lock_timeout import set_lock_timeout
+from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.schedules import sql, store
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.store import StoredSchedule

@@ -22,19 +22,27 @@ from django.db import connections, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, InvalidPayload, JobNotUnique
-from django_pgbus.postgres import arrays, is_conflict, is_connection_loss
+from django_pgbus.postgres import is_conflict, is_connection_loss, values
 from django_pgbus.postgres.after_commit import isolate_commit_hooks
-from django_pgbus.postgres.lock_timeout import BATCH_LOCK_TIMEOUT, ITEM_LOCK_TIMEOUT, set_lock_timeout
-from django_pgbus.postgres.timestamps import from_microseconds, microseconds
+from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, ITEM_LOCK_TIMEOUT, set_lock_timeout
+from django_pgbus.postgres.values import from_microseconds, microseconds
 from django_pgbus.schedules import jobs, overlap, sql, store
 from django_pgbus.schedules.definition import Target
 from django_pgbus.schedules.history import TICK, History
-from django_pgbus.schedules.missed import DueSlots, SlotRange, due_slots
-from django_pgbus.schedules.skips import Reason, Skip, encode_skips, merge_skips, read_skips
+from django_pgbus.schedules.missed import (
+    DueSlots,
+    Reason,
+    Skip,
+    SlotRange,
+    due_slots,
+    encode_skips,
+    merge_skips,
+    read_skips,
+)
 from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.tasks import payload
+from django_pgbus.tasks.backend import Outcome
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, task_enqueued
-from django_pgbus.tasks.enqueueing.bulk import Outcome
 from django_pgbus.tasks.execution.failures import Scrub, describe
 from django_pgbus.tasks.listeners import only_django_listens
 from django_pgbus.tasks.lookup import find_task
@@ -236,12 +244,12 @@ class _Batch:
                 named = {"name": due.stored.name, "task": due.stored.definition.target.path, "reason": skip.reason}
                 self._signals.append((signals.slots_skipped, {**named, "slot": skip.last, "count": skip.count}))
         self.fired.schedules += sql.ADVANCE.count(
-            ids=arrays.numbers(due.stored.id for due in done),
-            next_slots=arrays.numbers(microseconds(due.slots.next_slot) for due in done),
-            slots=arrays.texts(slots),
-            job_ids=arrays.texts(job_ids),
-            skips=arrays.texts(records),
-            histories=arrays.texts(histories),
+            ids=values.numbers(due.stored.id for due in done),
+            next_slots=values.numbers(microseconds(due.slots.next_slot) for due in done),
+            slots=values.texts(slots),
+            job_ids=values.texts(job_ids),
+            skips=values.texts(records),
+            histories=values.texts(histories),
         )
         overlap.track(new_jobs)
 

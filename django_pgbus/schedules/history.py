@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from django_pgbus.postgres.timestamps import from_microseconds, microseconds
-from django_pgbus.schedules.skips import read_skips
+from django_pgbus.postgres.values import from_microseconds, microseconds
+from django_pgbus.schedules.missed import read_skips
 from django_pgbus.schedules.timing import Timing
 
 Period = tuple[datetime, datetime]  # Both ends are included.

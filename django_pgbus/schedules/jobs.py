@@ -8,9 +8,8 @@ from datetime import datetime
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.tasks import payload
-from django_pgbus.tasks.backend import PgbusBackend
+from django_pgbus.tasks.backend import Outcome, PgbusBackend
 from django_pgbus.tasks.compat import AnyTask
-from django_pgbus.tasks.enqueueing.bulk import Outcome
 from django_pgbus.tasks.execution import scope
 from django_pgbus.tasks.payload import SLOT_PREFIX
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from django_pgbus.postgres import arrays
+from django_pgbus.postgres import values
 from django_pgbus.schedules import sql
 from django_pgbus.schedules.store import StoredSchedule
 
@@ -30,4 +30,4 @@ def track(jobs: Sequence[tuple[StoredSchedule, int]]) -> None:
     """Record the id of each new job for its schedule. Call `unfinished_jobs()` first, to keep track of earlier jobs."""
     if tracked := [(stored.id, id) for stored, id in jobs if stored.definition.overlap == "skip"]:
         schedule_ids, job_ids = zip(*tracked, strict=True)
-        sql.TRACK_JOBS.count(schedule_ids=arrays.numbers(schedule_ids), job_ids=arrays.numbers(job_ids))
+        sql.TRACK_JOBS.count(schedule_ids=values.numbers(schedule_ids), job_ids=values.numbers(job_ids))

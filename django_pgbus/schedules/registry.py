@@ -15,7 +15,7 @@ from django_pgbus.schedules import definition
 from django_pgbus.schedules.definition import DEFAULT_MAX_MISSED, MAX_NAME_CHARS, Definition, Overlap, Target
 from django_pgbus.schedules.missed import Missed
 from django_pgbus.schedules.timing import parse_timing
-from django_pgbus.tasks import discovery
+from django_pgbus.tasks import lookup
 from django_pgbus.tasks.compat import AnyTask, Task
 
 T = TypeVar("T", bound=AnyTask)
@@ -113,7 +113,7 @@ def recurring(
 
 def autodiscover(*, send_signal: bool = True) -> dict[str, Exception]:
     """Import the modules that may declare schedules. Return the error of each module that could not be imported."""
-    return discovery.autodiscover(MODULES, send_signal=send_signal)
+    return lookup.autodiscover(MODULES, send_signal=send_signal)
 
 
 def _default_names(unnamed: Definition) -> list[str]:

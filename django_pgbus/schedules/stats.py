@@ -6,11 +6,11 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Final, Literal, get_args
 
-from django_pgbus.postgres.timestamps import from_microseconds
+from django_pgbus.postgres.values import from_microseconds
 from django_pgbus.queues.stats import Count
-from django_pgbus.schedules import stats_sql, store
+from django_pgbus.schedules import sql, store
 from django_pgbus.schedules.definition import Definition
-from django_pgbus.schedules.skips import Skip, read_skips
+from django_pgbus.schedules.missed import Skip, read_skips
 
 # The state of a schedule. If several apply, the one listed last wins. "removed" means that no running code declares it.
 State = Literal["active", "failing", "paused", "removed"]
@@ -56,7 +56,7 @@ class ScheduleStats:
 
 def any_exists() -> bool:
     """Return whether there is a schedule in any state."""
-    return bool(stats_sql.ANY_EXISTS.row().found)
+    return bool(sql.ANY_EXISTS.row().found)
 
 
 def counts() -> dict[State, Count]:
@@ -66,7 +66,7 @@ def counts() -> dict[State, Count]:
 
 def counts_and_lateness() -> tuple[dict[State, Count], float]:
     """Return `counts()` and the seconds that the most overdue schedule has waited, in one query."""
-    rows = stats_sql.COUNTS.rows(limit=MAX_ROWS + 1)
+    rows = sql.COUNTS.rows(limit=MAX_ROWS + 1)
     found = {row.state: row.number for row in rows}
     more = sum(found.values()) > MAX_ROWS
     return {state: Count(found.get(state, 0), more) for state in get_args(State)}, rows[0].lateness if rows else 0.0
@@ -74,18 +74,18 @@ def counts_and_lateness() -> tuple[dict[State, Count], float]:
 
 def late(more_than: timedelta = timedelta(0), *, include_failing: bool = True) -> Late | None:
     """Return the most overdue schedule that is neither paused nor removed, or None if none is that late."""
-    row = stats_sql.LATE.row(more_than=more_than, include_failing=include_failing, limit=MAX_ROWS)
+    row = sql.LATE.row(more_than=more_than, include_failing=include_failing, limit=MAX_ROWS)
     return None if row is None else Late(**row._asdict())
 
 
 def run_time_tasks() -> list[ScheduledTask]:
     """Return the tasks of the schedules that were created at run time and are not paused, sorted by path."""
-    return [ScheduledTask(**row._asdict()) for row in stats_sql.RUN_TIME_TASKS.rows(limit=MAX_ROWS)]
+    return [ScheduledTask(**row._asdict()) for row in sql.RUN_TIME_TASKS.rows(limit=MAX_ROWS)]
 
 
 def newest(*, limit: int, name: str = "", state: State | None = None, before: int = 2**63 - 1) -> list[ScheduleStats]:
     """Return the schedules with an id below `before` whose name contains `name` in any case, highest id first."""
-    return [_read(row) for row in stats_sql.NEWEST.rows(name=name, state=state, before=before, limit=limit)]
+    return [_read(row) for row in sql.NEWEST.rows(name=name, state=state, before=before, limit=limit)]
 
 
 def _read(row: Any) -> ScheduleStats:

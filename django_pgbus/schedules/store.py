@@ -12,7 +12,7 @@ from django.db import connections
 
 from django_pgbus.conf import database
 from django_pgbus.postgres.after_commit import shared_hook
-from django_pgbus.postgres.timestamps import from_microseconds
+from django_pgbus.postgres.values import from_microseconds
 from django_pgbus.queues import wake
 from django_pgbus.schedules import sql
 from django_pgbus.schedules.definition import Definition, Target

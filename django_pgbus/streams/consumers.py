@@ -26,8 +26,8 @@ from django_pgbus.queues.queue import check_name
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import Stream, check_stream_name, register_name
+from django_pgbus.tasks.calls import call_error
 from django_pgbus.tasks.compat import InvalidTask, Task
-from django_pgbus.tasks.enqueueing.calls import call_error
 from django_pgbus.tasks.lookup import imported
 from django_pgbus.tasks.policy import (
     Backoff,

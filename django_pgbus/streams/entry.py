@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any
 
-from django_pgbus.postgres.timestamps import from_microseconds
+from django_pgbus.postgres.values import from_microseconds
 
 
 class Entry:
@@ -17,7 +17,7 @@ class Entry:
     """
 
     # Workers create tens of thousands of entries per second, so the timestamp stays an integer until `appended_at` is
-    # read (see postgres/timestamps.py).
+    # read (see postgres/values.py).
     __slots__ = ("_at", "_text", "attempt", "payload", "position", "stream")
 
     def __init__(self, stream: str = "", position: int = 0, payload: Any = None, at: int = 0, attempt: int = 1) -> None:

@@ -22,9 +22,9 @@ from django.db import DatabaseError, connections, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.lock_timeout import set_lock_timeout
 from django_pgbus.postgres.pooler import is_pooled
 from django_pgbus.postgres.retrying import sqlstate
+from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.streams import logs_sql, retention_lock
 from django_pgbus.streams.log_statement import log_table
 

@@ -1,7 +1,7 @@
 """
 `PgbusBackend`, the class to name in `TASKS["..."]["BACKEND"]`.
 
-The backend validates a call and encodes its arguments. `enqueueing/storing.py` then stores the job.
+The backend validates a call and encodes its arguments. `tasks/enqueueing.py` then stores the job.
 """
 
 from __future__ import annotations
@@ -10,10 +10,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, ParamSpec, TypeVar, cast
 
+from asgiref.sync import sync_to_async
+
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import lifecycle, middleware, results, tracing
+from django_pgbus.tasks import enqueueing, lifecycle, middleware, results, tracing
+from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.checks import check_backend
 from django_pgbus.tasks.compat import (
     TASK_MAX_PRIORITY,
@@ -27,8 +30,7 @@ from django_pgbus.tasks.compat import (
     TaskResultDoesNotExist,
     task_backends,
 )
-from django_pgbus.tasks.enqueueing import storing
-from django_pgbus.tasks.enqueueing.calls import check_arguments
+from django_pgbus.tasks.enqueueing import ResultOrError
 from django_pgbus.tasks.lookup import checked_path
 from django_pgbus.tasks.payload import Payload, prepare
 from django_pgbus.tasks.policy import checked_queue
@@ -91,20 +93,20 @@ class PgbusBackend(BaseTaskBackend):
         path = checked_path(task)
         arguments = prepare(args, kwargs)
         check_arguments(task, arguments.args, arguments.kwargs)
-        arguments = storing.with_job_options(task, arguments)
+        arguments = enqueueing.with_job_options(task, arguments)
         if get_settings().MIDDLEWARE:
             arguments = _with_context(arguments, middleware.capture())
         if not tracing.hooks:
-            return cast("TaskResult[P, R]", storing.store_one(self, task, path, arguments))
+            return cast("TaskResult[P, R]", enqueueing.store_one(self, task, path, arguments))
         trace = tracing.Sending(operation="send", destination=task.queue_name, task=path)
         with tracing.sending(trace):
-            result = storing.store_one(self, task, path, _with_headers(arguments, trace))
+            result = enqueueing.store_one(self, task, path, _with_headers(arguments, trace))
             trace.id = result.id
         return cast("TaskResult[P, R]", result)
 
     def enqueue_many(
         self, task: AnyTask, rows: Iterable[tuple[Sequence[Any], Mapping[str, Any]]]
-    ) -> list[storing.ResultOrError]:
+    ) -> list[enqueueing.ResultOrError]:
         """Store one job for each (args, kwargs) pair in `rows`. See `django_pgbus.enqueue_many()` for details."""
         self._validate_once(task)
         path = checked_path(task)
@@ -112,12 +114,12 @@ class PgbusBackend(BaseTaskBackend):
         if arguments and (context := middleware.capture()):
             arguments = [_with_context(one, context) for one in arguments]
         if not tracing.hooks or not arguments:
-            return storing.store_many(self, task, path, arguments)
+            return enqueueing.store_many(self, task, path, arguments)
         trace = tracing.Sending(operation="send", destination=task.queue_name, task=path, count=len(arguments))
         with tracing.sending(trace):
-            return storing.store_many(self, task, path, [_with_headers(one, trace) for one in arguments])
+            return enqueueing.store_many(self, task, path, [_with_headers(one, trace) for one in arguments])
 
-    def enqueue_payloads(self, task: AnyTask, payloads: Sequence[Payload]) -> list[storing.ResultOrError]:
+    def enqueue_payloads(self, task: AnyTask, payloads: Sequence[Payload]) -> list[enqueueing.ResultOrError]:
         """
         Store one job per prepared payload, without adding it to a `Batch`. This is internal; schedules use it.
 
@@ -126,8 +128,8 @@ class PgbusBackend(BaseTaskBackend):
         self.validate_task(task)
         for one in payloads:
             check_arguments(task, one.args, one.kwargs)
-        payloads = [storing.with_job_options(task, one) for one in payloads]
-        return storing.insert(self, task, checked_path(task), payloads, block=None, ignore_on_conflict=True)
+        payloads = [enqueueing.with_job_options(task, one) for one in payloads]
+        return enqueueing.insert(self, task, checked_path(task), payloads, block=None, ignore_on_conflict=True)
 
     def get_result(self, result_id: str) -> AnyTaskResult:
         """Return the result of a job in any state. An unknown or malformed id raises TaskResultDoesNotExist."""
@@ -168,7 +170,7 @@ def _prepare_row(task: AnyTask, index: int, row: Any) -> Payload:
         check_arguments(task, arguments.args, arguments.kwargs)
     except InvalidPayload as error:
         raise type(error)(f"rows[{index}]: {error}", path=f"rows[{index}].{error.path}") from None
-    return storing.with_job_options(task, arguments)
+    return enqueueing.with_job_options(task, arguments)
 
 
 def _check_priority(priority: Any) -> None:
@@ -191,3 +193,33 @@ def _check_run_after(run_after: Any) -> None:
         (datetime.now(UTC) + run_after if isinstance(run_after, timedelta) else run_after).astimezone(UTC)
     except (OverflowError, ValueError):
         raise InvalidTask("run_after must be within the years 1 to 9999.") from None
+
+
+# --- `enqueue_many`: enqueue many jobs of one task at once --------------------------------------------------
+
+Outcome = ResultOrError
+Rows = Iterable[tuple[Sequence[Any], Mapping[str, Any]]]
+
+
+def enqueue_many(task: AnyTask, rows: Rows) -> list[Outcome]:
+    """
+    Enqueue one job for each `(args, kwargs)` pair in `rows`, and return the results in the same order.
+
+    The jobs are stored in the caller's transaction, a thousand per statement, and either all are stored or none. Invalid
+    arguments raise InvalidPayload, which names the row and the argument, before any SQL. `task_enqueued` is sent for each
+    stored job.
+
+    If the task is unique or has a concurrency limit, each row is accepted or rejected separately. Where `enqueue()` would
+    raise JobNotUnique or ConcurrencyLimitExceeded, the list contains that exception instead of a result.
+
+    With another backend, for example in tests, the rows are enqueued one by one.
+    """
+    backend = task.get_backend()
+    if isinstance(backend, PgbusBackend):
+        return backend.enqueue_many(task, rows)
+    return [backend.enqueue(task, list(args), dict(kwargs)) for args, kwargs in rows]
+
+
+async def aenqueue_many(task: AnyTask, rows: Rows) -> list[Outcome]:
+    """Asynchronous version of `enqueue_many()`."""
+    return await sync_to_async(enqueue_many, thread_sensitive=True)(task, rows)

@@ -18,10 +18,10 @@ from django.apps import apps
 from django.core.checks import CheckMessage, Error, Warning
 from django.db import router
 
-from django_pgbus.concurrency.policy import Limit
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidQueue
-from django_pgbus.rates.policy import Rate
+from django_pgbus.limits.concurrency.policy import Limit
+from django_pgbus.limits.rate.policy import Rate
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.policy import checked_queue
 from django_pgbus.tasks.task import limits, rates, transactional_paths

@@ -8,17 +8,19 @@ cannot be imported, its `sensitive` option is unknown, so all of its arguments a
 from __future__ import annotations
 
 import inspect
+import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from django_pgbus.limits.secret_keys import masked_key
+from django_pgbus.tasks.calls import RESULT_ATTRIBUTES
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
-from django_pgbus.tasks.enqueueing.hints import RESULT_ATTRIBUTES
 from django_pgbus.tasks.missing import is_missing
 from django_pgbus.tasks.policy import policy_of
-from django_pgbus.tasks.redaction.scrubbing import MASK as MASK
-from django_pgbus.tasks.redaction.scrubbing import Scrubber
+from django_pgbus.tasks.scrubbing import MASK as MASK
+from django_pgbus.tasks.scrubbing import Scrubber
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
@@ -122,3 +124,39 @@ def _parameters(func: Callable[..., Any], takes_context: bool) -> tuple[list[str
         {parameter.name for parameter in parameters},
         next((p.name for p in parameters if p.kind is p.VAR_KEYWORD), ""),
     )
+
+
+# --- Find and mask the values of sensitive keys in an event or stream payload, at any depth -----------------
+
+
+def secrets_in(body: Any, names: tuple[str, ...]) -> list[Any]:
+    """Return the values of the keys listed in `names`, at any depth of `body`."""
+    if not names:
+        return []
+    match body:
+        case dict():
+            inner = [secret for value in body.values() for secret in secrets_in(value, names)]
+            return [value for key, value in body.items() if key in names] + inner
+        case list():
+            return [secret for value in body for secret in secrets_in(value, names)]
+    return []
+
+
+def masked_entry_key(key: str, payload: str | None, names: tuple[str, ...]) -> str:
+    """Return a stream entry's ordering key with sensitive values masked. Without the payload, mask the whole key."""
+    if not (key and names):
+        return key
+    try:
+        return MASK if payload is None else masked_key(key, secrets_in(json.loads(payload), names))
+    except (ValueError, RecursionError):
+        return MASK
+
+
+def masked_by_key(body: Any, names: tuple[str, ...]) -> Any:
+    """Return a copy of the payload in which the values of the keys listed in `names` are masked, at any depth."""
+    match body:
+        case dict():
+            return {key: MASK if key in names else masked_by_key(value, names) for key, value in body.items()}
+        case list():
+            return [masked_by_key(value, names) for value in body]
+    return body

@@ -26,7 +26,7 @@ from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.payload import decode_value, encode_value
-from django_pgbus.tasks.redaction.scrubbing import MASK
+from django_pgbus.tasks.scrubbing import MASK
 
 KEY: Final = "context"
 MAX_CONTEXT_BYTES: Final = 16_384  # for all middleware together, as JSON

@@ -4,24 +4,26 @@ from __future__ import annotations
 
 import difflib
 import inspect
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from django_pgbus.concurrency import policy as concurrency
-from django_pgbus.concurrency.policy import Limit
 from django_pgbus.conf import EVENT_QUEUE, get_settings
 from django_pgbus.durations import as_seconds
 from django_pgbus.exceptions import ChildFailed, GiveUp, InvalidHandler, InvalidQueue, ReceiveTimeout, WorkflowError
+from django_pgbus.limits.concurrency import policy as concurrency
+from django_pgbus.limits.concurrency.policy import Limit
+from django_pgbus.limits.debounce.policy import Debounce, validation_error
+from django_pgbus.limits.rate import policy as rates
+from django_pgbus.limits.rate.policy import Rate
+from django_pgbus.limits.uniqueness import policy as uniqueness
+from django_pgbus.limits.uniqueness.policy import Unique
 from django_pgbus.queues.queue import check_name
-from django_pgbus.rates import policy as rates
-from django_pgbus.rates.policy import Rate
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import TASK_MAX_PRIORITY, TASK_MIN_PRIORITY, AnyTask, InvalidTask, Task
-from django_pgbus.tasks.redaction import step_names
-from django_pgbus.uniqueness import policy as uniqueness
-from django_pgbus.uniqueness.policy import Unique
+from django_pgbus.tasks.payload import decode_result
+from django_pgbus.workflows.store import DONE, Checkpoint
 
 # The function attribute in which decorators below `@task` store their options.
 OPTIONS_ATTRIBUTE: Final = "_pgbus_declared"
@@ -181,9 +183,9 @@ def checked_sensitive(value: object, func: Callable[..., Any]) -> tuple[str, ...
     for name in names:
         if not isinstance(name, str):
             raise InvalidTask(f"sensitive must contain argument names as strings, got {short_repr(name)}.")
-        if name == step_names.PREFIX:
+        if name == PREFIX:
             raise InvalidTask(f'sensitive lists {name!r} without a name. Use "step:NAME", or "step:*" for every step.')
-        if name not in parameters and not takes_any and not name.startswith(step_names.PREFIX):
+        if name not in parameters and not takes_any and not name.startswith(PREFIX):
             near = difflib.get_close_matches(name, parameters, n=1)
             raise InvalidTask(
                 f"sensitive lists {short_repr(name)}, which is not a parameter of {func.__name__}()."
@@ -252,3 +254,75 @@ def _arguments(func: Callable[..., Any], *, takes_context: bool) -> list[str]:
     parameters = list(inspect.signature(func).parameters.values())[1 if takes_context else 0 :]
     stars: dict[Any, str] = {inspect.Parameter.VAR_POSITIONAL: "*", inspect.Parameter.VAR_KEYWORD: "**"}
     return [stars.get(parameter.kind, "") + parameter.name for parameter in parameters]
+
+
+# --- Validate a task's `debounce` option, alone and together with its uniqueness key and concurrency limit --
+
+
+def checked_debounce(value: object, task: AnyTask | None = None) -> Debounce | None:
+    """Validate `debounce`. If the task is given, also reject other options that could make a debounced call get lost."""
+    if value is None:
+        return None
+    if not isinstance(value, Debounce):
+        raise InvalidTask(f"debounce must be a Debounce, such as Debounce(wait=5), got {short_repr(value)}.")
+    if problem := validation_error(value):
+        raise InvalidTask(f"debounce: {problem}.")
+    if task is not None and (problem := _conflict(value, task)):
+        raise InvalidTask(f"debounce on {task.func.__name__}() {problem}.")
+    return value
+
+
+def _conflict(rule: Debounce, task: AnyTask) -> str | None:
+    if rule.key is None and (arguments := _arguments(task.func, takes_context=task.takes_context)):
+        return (
+            "has no key, but the task takes arguments: unrelated calls would replace each other. Pass a key, such as "
+            f"key=lambda {', '.join(arguments)}: str({arguments[0].lstrip('*')})"
+        )
+    unique, limit = getattr(task, "unique", None), getattr(task, "limit", None)
+    if unique is not None and (unique.strategy, unique.on_conflict) != ("while_executing", "reject"):
+        return (
+            f"cannot be combined with ensures_uniqueness(strategy={unique.strategy!r}, "
+            f"on_conflict={unique.on_conflict!r}): a call during a run would be lost. To keep runs from overlapping, "
+            "use limits_concurrency(to=1, key=...)"
+        )
+    if limit is not None and limit.on_conflict != "block":
+        return (
+            f"cannot be combined with limits_concurrency(on_conflict={limit.on_conflict!r}): a call during a run would "
+            'be lost. Use on_conflict="block"'
+        )
+    return None
+
+
+# ------------------------------------------------------------------------------------------------------------
+# The entries of `sensitive` that name workflow steps: "step:charge", "step:card-*" for a prefix, or "step:*" for all.
+#
+# The prefix keeps them apart from argument names, which are checked against the function's parameters.
+
+PREFIX: Final = "step:"
+
+
+@dataclass(frozen=True, slots=True)
+class SensitiveSteps:
+    """The steps whose values a task declares sensitive, by exact name and by the start of the name."""
+
+    names: tuple[str, ...]
+    prefixes: tuple[str, ...]
+
+    @classmethod
+    def of(cls, sensitive: Iterable[str]) -> SensitiveSteps:
+        """Read the entries of a task's `sensitive` option."""
+        patterns = [entry.removeprefix(PREFIX) for entry in sensitive if entry.startswith(PREFIX)]
+        return cls(
+            tuple(one for one in patterns if not one.endswith("*")),
+            tuple(one[:-1] for one in patterns if one.endswith("*")),
+        )
+
+    def __bool__(self) -> bool:
+        return bool(self.names or self.prefixes)
+
+    def __contains__(self, name: str) -> bool:
+        return name in self.names or name.startswith(self.prefixes)
+
+    def values_in(self, steps: Mapping[str, Checkpoint]) -> list[Any]:
+        """Return the values of the finished sensitive steps. Other threads of the job may add to `steps` meanwhile."""
+        return [decode_result(step.value) for step in list(steps.values()) if step.state == DONE and step.name in self]

@@ -17,13 +17,13 @@ from django.conf import settings
 from django.utils import timezone
 
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobExpired
+from django_pgbus.jobs.document import options_in
+from django_pgbus.jobs.outcomes import EXPIRED, Enqueued
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, TaskError, TaskResult, TaskResultStatus, task_backends
 from django_pgbus.tasks.execution.running_result import History, history
-from django_pgbus.tasks.job_options import options_in
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import MaskedTaskResult
 from django_pgbus.tasks.missing import missing_task
-from django_pgbus.tasks.outcomes import EXPIRED, Enqueued
 from django_pgbus.tasks.payload import Payload, decode_leniently, decode_result
 from django_pgbus.tasks.task import changed, with_options
 

@@ -15,10 +15,14 @@ from dataclasses import MISSING, dataclass, fields, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, NoReturn, ParamSpec, TypeVar, overload
 
-from django_pgbus.concurrency.policy import Limit
-from django_pgbus.debouncing.policy import Debounce
-from django_pgbus.rates.policy import Rate
+from django_pgbus.jobs.document import JobOptions
+from django_pgbus.limits import secret_keys
+from django_pgbus.limits.concurrency.policy import Limit
+from django_pgbus.limits.debounce.policy import Debounce
+from django_pgbus.limits.rate.policy import Rate
+from django_pgbus.limits.uniqueness.policy import Unique
 from django_pgbus.reprs import short_repr
+from django_pgbus.tasks import calls
 from django_pgbus.tasks.compat import (
     DEFAULT_TASK_BACKEND_ALIAS,
     DEFAULT_TASK_PRIORITY,
@@ -29,15 +33,13 @@ from django_pgbus.tasks.compat import (
     TaskContext,
     task_backends,
 )
-from django_pgbus.tasks.enqueueing import hints
-from django_pgbus.tasks.enqueueing.debouncing import checked_debounce
-from django_pgbus.tasks.job_options import JobOptions
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.policy import (
     OPTIONS_ATTRIBUTE,
     Backoff,
     ExceptionClasses,
     checked_backoff,
+    checked_debounce,
     checked_exceptions,
     checked_expires,
     checked_limit,
@@ -48,8 +50,6 @@ from django_pgbus.tasks.policy import (
     checked_transactional,
     checked_unique,
 )
-from django_pgbus.tasks.redaction import secret_keys
-from django_pgbus.uniqueness.policy import Unique
 
 if TYPE_CHECKING:
     from django_pgbus.tasks.declared import DeclaredTask
@@ -152,7 +152,7 @@ class PgbusTask(AnyTask):
     if not TYPE_CHECKING:  # With __getattr__ visible, type checkers would accept any attribute.
 
         def __getattr__(self, name: str) -> NoReturn:
-            hint = f" {hints.METHODS[name]}" if name in hints.METHODS else ""
+            hint = f" {calls.METHODS[name]}" if name in calls.METHODS else ""
             raise AttributeError(f"A task has no attribute {short_repr(name)}.{hint}", name=name, obj=self)
 
     @property
@@ -310,8 +310,8 @@ def task(
 def _unknown_option_message(name: str) -> str:
     if name == "run_after":
         return "run_after applies to a single job, not to the task. Write .using(run_after=...).enqueue(...)."
-    if name in hints.OPTIONS:
-        return f"task() has no option {name!r}. {hints.OPTIONS[name]}"
+    if name in calls.OPTIONS:
+        return f"task() has no option {name!r}. {calls.OPTIONS[name]}"
     near = difflib.get_close_matches(name, OPTIONS, n=1)
     return f"task() has no option {short_repr(name)}. " + (
         f"Did you mean {near[0]!r}?" if near else f"The options are {', '.join(OPTIONS)}."

@@ -14,7 +14,7 @@ def pgbus_overview(context: dict[str, Any]) -> dict[str, Any]:
     """Render the overview, limited to the models that the user may view."""
     # Django imports every tag library, also in a project that has not installed the admin.
     from django_pgbus.admin.overview.page import overview
-    from django_pgbus.admin.queue_purge import PURGE_PERMISSION
+    from django_pgbus.admin.queues import PURGE_PERMISSION
 
     user = getattr(context.get("request"), "user", None) or context.get("user")
     may_purge = user is not None and user.has_perm(PURGE_PERMISSION)

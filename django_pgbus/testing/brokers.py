@@ -28,7 +28,7 @@ from django_pgbus.streams import logs, logs_sql
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import MAX_READ_ENTRIES, Stream
 from django_pgbus.tasks.compat import AnyTask, Task
-from django_pgbus.tasks.discovery import autodiscover
+from django_pgbus.tasks.lookup import autodiscover
 from django_pgbus.tasks.payload import prepare
 from django_pgbus.testing.formatting import times_of
 from django_pgbus.testing.streams import consume_stream

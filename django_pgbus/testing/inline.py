@@ -15,23 +15,22 @@ from django.db.transaction import TransactionManagementError
 from psycopg.pq import TransactionStatus
 
 from django_pgbus.batches import counts
-from django_pgbus.checkpoints import children
-from django_pgbus.concurrency import sql as limits_sql
 from django_pgbus.conf import ANY_QUEUE, EVENT_QUEUE, database, get_settings
-from django_pgbus.queues import features
+from django_pgbus.jobs import outcomes
+from django_pgbus.limits import sql as limits_sql
+from django_pgbus.progress.reporting import store_reports
+from django_pgbus.queues import requirements
 from django_pgbus.queues import sql as queues_sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.tasks import lifecycle, outcomes, results
+from django_pgbus.tasks import control, lifecycle, results
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
-from django_pgbus.tasks.control import cancelling
-from django_pgbus.tasks.control.progress import store_reports
 from django_pgbus.tasks.execution.executor import Executor, HandBack, JobRun, Outcome
 from django_pgbus.tasks.execution.job_run import settled_before
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
-from django_pgbus.tasks.lifecycle import waking
 from django_pgbus.testing import sql
 from django_pgbus.worker.config import QueueGroupSpec
+from django_pgbus.workflows import store, waking
 
 T = TypeVar("T")
 MAX_BATCHES: Final = 1000
@@ -178,7 +177,7 @@ def skip_next_delay(queues: list[str], ids: list[int] | None = None, time_out: l
 def _promote_and_finish_batches() -> None:
     """Do the work of commit hooks: cancel orphaned children, finish batches, and queue the jobs that can continue."""
     if batches := counts.unfinished(0, MAX_BATCHES):
-        lifecycle.cancel_children(children.discarded_parents(batches))
+        lifecycle.cancel_children(store.discarded_parents(batches))
         lifecycle.finish_batches(batches)
     waking.wake_missed()
     if waited_for := sql.AWAITED_KEYS.rows():
@@ -196,7 +195,7 @@ class _InlineExecutor(Executor):
     """The worker's executor, adapted so that the test's open transaction survives each job."""
 
     def __init__(self) -> None:
-        self.worker = features.UNREGISTERED_WORKER
+        self.worker = requirements.UNREGISTERED_WORKER
         super().__init__(worker=str(self.worker), watch=TimeoutWatch())
         self._raised: BaseException | None = None
 
@@ -208,11 +207,11 @@ class _InlineExecutor(Executor):
         def on_cancel_requested(id: int) -> None:
             delivery.discard |= id == delivery.id
 
-        cancelling.on_requested.append(on_cancel_requested)
+        control.on_requested.append(on_cancel_requested)
         try:
             outcome: Outcome = prepared.sync() if isinstance(prepared, JobRun) else prepared
         finally:
-            cancelling.on_requested.remove(on_cancel_requested)
+            control.on_requested.remove(on_cancel_requested)
         if delivery.discard:
             # Discard the job again: the first request used the job's connection, so the job may have rolled it back.
             lifecycle.discard([delivery.id])

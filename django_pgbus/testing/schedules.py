@@ -14,7 +14,7 @@ from datetime import UTC, datetime, timedelta
 from asgiref.sync import sync_to_async
 from django.utils import timezone
 
-from django_pgbus.postgres.timestamps import microseconds
+from django_pgbus.postgres.values import microseconds
 from django_pgbus.schedules import clock, registry, stats
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.firing import Firer

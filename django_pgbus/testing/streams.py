@@ -30,7 +30,7 @@ from django_pgbus.streams.consuming.leases import GroupId, Range
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
 from django_pgbus.streams.stream import Stream
-from django_pgbus.tasks.discovery import autodiscover
+from django_pgbus.tasks.lookup import autodiscover
 from django_pgbus.testing import sql
 from django_pgbus.testing.inline import call_in_savepoints
 

@@ -75,7 +75,7 @@ def _skip_next_wait(ids: list[int], time_out: list[str] | None) -> bool:
 
 def _require_receives(names: list[str]) -> None:
     """Raise ValueError for a name that no receive() has used, because a misspelt name would have no effect."""
-    from django_pgbus.checkpoints.models import StoredStep  # This module is imported before the apps are ready.
+    from django_pgbus.workflows.models import StoredStep  # This module is imported before the apps are ready.
 
     used = set(StoredStep.objects.using(database()).filter(kind="receive").values_list("name", flat=True))
     if unknown := [name for name in names if name not in used]:

@@ -17,7 +17,7 @@ from typing import Final, NoReturn
 from django.db import connections
 
 from django_pgbus import __version__, signals
-from django_pgbus.tasks.execution import sentry
+from django_pgbus.tasks.execution import reporting
 from django_pgbus.worker.config import WorkerPlan
 
 FLUSH_SECONDS: Final = 2.0
@@ -75,7 +75,7 @@ def exit_now(code: int) -> NoReturn:
     """Call os._exit() after flushing the output. A stuck job may hold a lock, so wait at most FLUSH_SECONDS."""
     try:
         # Flush each output in a separate thread, so that a blocked one does not delay the others.
-        flushes = (_flush_logging, _flush_stdout, _flush_stderr, partial(sentry.flush, FLUSH_SECONDS))
+        flushes = (_flush_logging, _flush_stdout, _flush_stderr, partial(reporting.flush, FLUSH_SECONDS))
         deadline = time.monotonic() + FLUSH_SECONDS
         for thread in [thread for flush in flushes if (thread := _in_background(flush))]:
             thread.join(max(0.0, deadline - time.monotonic()))

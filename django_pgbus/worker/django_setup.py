@@ -15,6 +15,8 @@ from __future__ import annotations
 import pickle
 import runpy
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -25,6 +27,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.signals import setting_changed
 from django.db import connections
 
+from django_pgbus.conf import database
 from django_pgbus.worker import under_test
 
 MEMORY_MAIL: Final = "django.core.mail.backends.locmem.EmailBackend"
@@ -167,3 +170,31 @@ def leave_entry_point() -> None:
     """If `set_up` is rerunning `manage.py`, abort the script by raising an exception. Otherwise do nothing."""
     if _running_entry_point:
         raise _EntryPointReached
+
+
+# --- The `--database` option, which overrides PGBUS["DATABASE"] in the current process ----------------------
+
+
+def use_database(alias: str) -> None:
+    """Make pgbus use the database `alias` in this process. Raise ValueError if the alias is not in DATABASES."""
+    if alias not in connections:
+        raise ValueError(f"There is no database {alias!r}. DATABASES has {', '.join(sorted(connections))}.")
+    if alias == database():
+        return
+    _replace_setting({**(getattr(settings, "PGBUS", None) or {}), "DATABASE": alias})
+
+
+@contextmanager
+def restoring_database() -> Iterator[None]:
+    """Undo `use_database()` at the end of the block, so that the routers choose the alias again if they did before."""
+    before = getattr(settings, "PGBUS", None)
+    try:
+        yield
+    finally:
+        if getattr(settings, "PGBUS", None) is not before:
+            _replace_setting(before or {})
+
+
+def _replace_setting(value: dict[str, Any]) -> None:
+    settings.PGBUS = value
+    setting_changed.send(use_database, setting="PGBUS", value=value, enter=True)

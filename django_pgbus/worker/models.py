@@ -17,7 +17,7 @@ class Worker(models.Model):
     host = models.CharField(_("host"), max_length=255)
     pid = models.IntegerField(_("process ID"))
     version = models.CharField(_("version"), max_length=50)
-    features = models.TextField(db_default="", editable=False)  # separated by commas; see queues/features.py
+    features = models.TextField(db_default="", editable=False)  # separated by commas; see queues/requirements.py
     queues = models.TextField(_("queues"))
     streams = models.TextField(_("streams"), db_default="")  # the consumer groups that it runs, as STREAM/GROUP
     capacity = models.IntegerField(_("threads"))

@@ -9,16 +9,20 @@ and requeues those that are not running. The supervisor requeues the rest after 
 from __future__ import annotations
 
 import random
+import resource
+import sys
 import threading
 import time
 import uuid
 from collections.abc import Sequence
 from itertools import accumulate
+from pathlib import Path
 from typing import Any, Final
 
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
 from django_pgbus.events import handlers, subscriptions
+from django_pgbus.jobs.outcomes import Rescheduled
 from django_pgbus.postgres.listen import Calm
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
@@ -29,27 +33,22 @@ from django_pgbus.streams.consumers import consumers
 from django_pgbus.tasks.execution.executor import Executor, Outcome
 from django_pgbus.tasks.execution.timeouts import LeasedWork as Leased
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
-from django_pgbus.tasks.outcomes import Rescheduled
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.console import exit_now
-from django_pgbus.worker.inboxes.loop import InboxLoop
-from django_pgbus.worker.ipc.parent_watch import watch_supervisor
-from django_pgbus.worker.ipc.reporter import Reporter
-from django_pgbus.worker.ipc.reports import Reports
-from django_pgbus.worker.ipc.scoreboard import Scoreboard, cells_for
 from django_pgbus.worker.isolation import kept_sessions
-from django_pgbus.worker.loops.base import Loop
+from django_pgbus.worker.loops.base import Loop, Outage
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.loops.deadlines import DeadlineLoop
 from django_pgbus.worker.loops.dispatcher import Dispatcher
 from django_pgbus.worker.loops.fetch import FetchLoop
 from django_pgbus.worker.loops.heartbeat import HeartbeatLoop
+from django_pgbus.worker.loops.inboxes import InboxLoop
 from django_pgbus.worker.loops.listener import ListenLoop
-from django_pgbus.worker.loops.outage import Outage
 from django_pgbus.worker.loops.scheduler import Scheduler
 from django_pgbus.worker.loops.streams import StreamLoop
 from django_pgbus.worker.pools.queue_group import QueueGroup
-from django_pgbus.worker.recycling import reason_to_recycle, resident_memory
+from django_pgbus.worker.reports import Reporter, Reports, watch_supervisor
+from django_pgbus.worker.shared_memory import Scoreboard, cells_for
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage, shutdown_requests
 from django_pgbus.worker.supervisor.exit_codes import DONE, HARD_TIMEOUT, HELD_AT_STOP, RECYCLE, SOME_FAILED
 
@@ -62,7 +61,7 @@ DRAIN_TIMEOUT_SECONDS: Final = 2.0
 
 
 def main(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID | None, reports: Reports | None, name: str) -> int:
-    """Run a worker process and return its exit code. `supervisor/exit_codes.py` lists the codes."""
+    """Run a worker process and return its exit code. `worker/supervisor/exit_codes.py` lists the codes."""
     shutdown = shutdown_requests()
     if reports is not None:
         shutdown.install(supervised=True)
@@ -393,3 +392,35 @@ class WorkerProcess:
             "state": self._state,
             "listening": self._listener.is_receiving,
         }
+
+
+# --- Decide when to replace a worker process because of its job count, memory use or age --------------------
+
+# Shorten the age limit by up to this fraction, so that processes that started together do not all exit together.
+JITTER: Final = 0.1
+
+
+def reason_to_recycle(plan: ProcessPlan, *, jobs: int, memory: int, age: float, spread: float = 0.0) -> str | None:
+    """
+    Return which limit this process has reached, as a phrase for the log, or None.
+
+    `memory` is in bytes and `age` in seconds. `spread` is a random number from 0 to 1, chosen once per process, that
+    lowers the age limit by up to 10%.
+    """
+    if plan.max_jobs is not None and jobs >= plan.max_jobs:
+        return f"{jobs} jobs done"
+    if plan.max_memory is not None and memory >= plan.max_memory:
+        return f"{memory / (1 << 20):.0f} MiB of memory in use"
+    if plan.max_age is not None and age >= plan.max_age * (1 - JITTER * spread):
+        return f"{age:.0f} s old"
+    return None
+
+
+def resident_memory() -> int:
+    """Return this process's resident memory in bytes. Without /proc, return its peak memory instead."""
+    try:
+        pages = int(Path("/proc/self/statm").read_text(encoding="ascii").split()[1])
+    except (OSError, ValueError, IndexError):
+        most = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
+        return most if sys.platform == "darwin" else most * 1024
+    return pages * resource.getpagesize()

@@ -10,7 +10,7 @@ from functools import lru_cache
 from typing import Final
 from uuid import UUID
 
-from django_pgbus.worker import stats_sql
+from django_pgbus.worker import sql
 from django_pgbus.worker.config import QueueGroupSpec, parse_queues
 
 MAX_WORKERS: Final = 1_000
@@ -71,7 +71,7 @@ class WorkerStats:
 
 def workers() -> list[WorkerStats]:
     """Return the worker processes, sorted by name. Unresponsive workers stay listed for an hour."""
-    return [WorkerStats(**row._asdict()) for row in stats_sql.WORKERS.rows(most=MAX_WORKERS)]
+    return [WorkerStats(**row._asdict()) for row in sql.WORKERS.rows(most=MAX_WORKERS)]
 
 
 def serving(queue: str, among: Iterable[WorkerStats]) -> list[WorkerStats]:

@@ -6,17 +6,22 @@ Durable workflows: tasks whose finished steps are stored, and skipped when the j
         charge = workflows.step("charge", lambda: gateway.charge(order_id))
         workflows.step("reserve", lambda: reserve_stock(order_id), atomic=True)
 
-Any task can call these functions. `run.py` holds the state of one run, and `checkpoints/` the tables.
+Any task can call these functions. `run.py` holds the state of one run.
+
+The names are imported lazily, because the models of this package are loaded in every Django process.
 """
 
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
 from django_pgbus.exceptions import ChildFailed, FailedChild, ReceiveTimeout, WorkflowError
-from django_pgbus.workflows.chain_results import ChainResult, aget_chain, get_chain
-from django_pgbus.workflows.chains import Chain, chain, ignore_previous
-from django_pgbus.workflows.gathering import agather, gather
-from django_pgbus.workflows.history import Step, aget_steps, get_steps
-from django_pgbus.workflows.sending import asend, send
-from django_pgbus.workflows.steps import astep, idempotency_key, step
-from django_pgbus.workflows.waiting import areceive, asleep, receive, sleep
+
+if TYPE_CHECKING:
+    from django_pgbus.workflows.chain_results import ChainResult, aget_chain, get_chain
+    from django_pgbus.workflows.chains import Chain, chain, ignore_previous
+    from django_pgbus.workflows.gathering import agather, gather
+    from django_pgbus.workflows.steps import Step, aget_steps, astep, get_steps, idempotency_key, step
+    from django_pgbus.workflows.waiting import areceive, asend, asleep, receive, send, sleep
 
 __all__ = [
     "Chain",
@@ -44,3 +49,15 @@ __all__ = [
     "sleep",
     "step",
 ]
+
+
+def __getattr__(name: str) -> Any:
+    for module in ("steps", "waiting", "gathering", "chains", "chain_results") if name in __all__ else ():
+        if value := getattr(import_module(f"{__name__}.{module}"), name, None):
+            globals()[name] = value
+            return value
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+
+
+def __dir__() -> list[str]:
+    return sorted({*globals(), *__all__})

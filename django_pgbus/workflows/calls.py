@@ -6,13 +6,13 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple, TypeAlias
 
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.jobs.sql import TRACK_STARTED_JOBS
 from django_pgbus.tasks.backend import PgbusBackend
+from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task, TaskResult
-from django_pgbus.tasks.enqueueing.calls import check_arguments
 from django_pgbus.tasks.execution import scope
 from django_pgbus.tasks.lookup import checked_path
 from django_pgbus.tasks.payload import SLOT_PREFIX, Payload, prepare
-from django_pgbus.tasks.sql import TRACK_STARTED_JOBS
 
 CallLike: TypeAlias = AnyTask | tuple[AnyTask, Sequence[Any]] | tuple[AnyTask, Sequence[Any], Mapping[str, Any]]
 

@@ -13,10 +13,8 @@ from typing import Any, Self
 from asgiref.sync import sync_to_async
 
 from django_pgbus.exceptions import JobNotUnique
-from django_pgbus.tasks import lifecycle, results
+from django_pgbus.tasks import control, lifecycle, results
 from django_pgbus.tasks.backend import is_foreign
-from django_pgbus.tasks.chaining import links
-from django_pgbus.tasks.chaining.sql import STORED_LINKS
 from django_pgbus.tasks.compat import (
     DEFAULT_TASK_BACKEND_ALIAS,
     AnyTaskResult,
@@ -25,8 +23,9 @@ from django_pgbus.tasks.compat import (
     TaskResultDoesNotExist,
     TaskResultStatus,
 )
-from django_pgbus.tasks.control import cancelling, waiting
 from django_pgbus.tasks.payload import Payload
+from django_pgbus.workflows import links
+from django_pgbus.workflows.sql import STORED_LINKS
 
 
 class ChainResult:
@@ -105,14 +104,14 @@ class ChainResult:
 
         Raises TimeoutError after `timeout`. Like `wait_for_result()`, it refuses to wait inside a transaction or a job.
         """
-        pauses = waiting.pauses_until(self, timeout)
+        pauses = control.pauses_until(self, timeout)
         while not self._poll():
             time.sleep(next(pauses))
         return self
 
     async def await_finished(self, timeout: float | timedelta) -> Self:
         """See wait(). No thread is occupied between the polls."""
-        pauses = waiting.pauses_until(self, timeout)
+        pauses = control.pauses_until(self, timeout)
         while not await sync_to_async(self._poll, thread_sensitive=True)():  # noqa: ASYNC110
             await asyncio.sleep(next(pauses))
         return self
@@ -126,7 +125,7 @@ class ChainResult:
                 break
             if self.is_finished:
                 break
-            if cancelling.cancel(self.current.id, force=force):
+            if control.cancel(self.current.id, force=force):
                 return True
         return False
 
@@ -146,7 +145,7 @@ class ChainResult:
         if results.parsed_id(self.id) is not None:  # A chain that was dropped at enqueue has no job to read.
             self.refresh()
         if not self.is_finished:
-            waiting.check_may_wait()
+            control.check_may_wait()
         return self.is_finished
 
 

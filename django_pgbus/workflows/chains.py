@@ -12,12 +12,11 @@ from django.db import transaction
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.tasks import middleware, tracing
-from django_pgbus.tasks.chaining import links
+from django_pgbus.jobs.sql import ALLOCATE_IDS
+from django_pgbus.limits.constraints import declares_any
+from django_pgbus.tasks import enqueueing, middleware, tracing
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, InvalidTask
-from django_pgbus.tasks.constraints import declares_any
-from django_pgbus.tasks.enqueueing import storing
-from django_pgbus.tasks.sql import ALLOCATE_IDS
+from django_pgbus.workflows import links
 from django_pgbus.workflows.calls import Call, CallLike, checked_call, count_for_schedule
 from django_pgbus.workflows.chain_results import ChainResult, result_of_enqueue
 
@@ -125,13 +124,13 @@ def _problem(task: AnyTask, *, is_first: bool) -> str | None:
 
 def _stored(link: _CheckedLink) -> links.Link:
     task = link.call.task
-    due = storing.due_of(task)
+    due = enqueueing.due_of(task)
     return links.Link(
         task=link.call.path,
         queue=task.queue_name,
         priority=int(task.priority),
         backend=task.backend,
-        payload=storing.with_job_options(task, link.call.payload).text,
+        payload=enqueueing.with_job_options(task, link.call.payload).text,
         takes_result=link.takes_result,
         limited=declares_any(task),
         due_in=max(0.0, due.total_seconds()) if isinstance(due, timedelta) else None,
@@ -150,11 +149,11 @@ def _check_size(remaining: Sequence[links.Link]) -> None:
 
 
 def _store_first(first: Call, stored: links.StoredChain, context: str, headers: Mapping[str, str]) -> AnyTaskResult:
-    payload = storing.with_job_options(
+    payload = enqueueing.with_job_options(
         first.task, first.payload._replace(text=links.carried(first.payload.text, stored))
     )
     payload = payload._replace(text=tracing.carried(middleware.carried(payload.text, context), headers))
-    (outcome,) = storing.store_many(first.backend, first.task, first.path, [payload], id=stored.ids[0])
+    (outcome,) = enqueueing.store_many(first.backend, first.task, first.path, [payload], id=stored.ids[0])
     if isinstance(outcome, Exception):
         raise outcome
     return outcome

@@ -12,22 +12,20 @@ from collections.abc import Iterable, Mapping, Sequence
 from itertools import islice
 from typing import Any, Final, NoReturn
 
-from django_pgbus.batches import counts
-from django_pgbus.checkpoints import children, mailbox
-from django_pgbus.checkpoints.children import PENDING, SUCCEEDED
-from django_pgbus.checkpoints.store import DONE, FAILED, WAITING, Checkpoint
+from django_pgbus.batches import counts, finish
+from django_pgbus.batches.batch import Batch
+from django_pgbus.batches.context import open_block
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import ChildFailed, FailedChild, InvalidPayload, WorkflowError
+from django_pgbus.limits import constraints
 from django_pgbus.postgres import retrying
-from django_pgbus.tasks import constraints
-from django_pgbus.tasks.batching import finish
-from django_pgbus.tasks.batching.batch import Batch
-from django_pgbus.tasks.batching.context import open_block
 from django_pgbus.tasks.execution.failures import path_of
 from django_pgbus.tasks.payload import decode_result
+from django_pgbus.workflows import mailbox, store
 from django_pgbus.workflows.calls import Call, CallLike, checked_call, count_for_schedule
 from django_pgbus.workflows.chains import Chain
 from django_pgbus.workflows.run import WorkflowRun, current_run, decode, in_thread
+from django_pgbus.workflows.store import DONE, FAILED, PENDING, SUCCEEDED, WAITING, Checkpoint
 
 MAX_CHILDREN: Final = 10_000
 # A worker of an older release finishes a batch without waking the parent, so the parent also checks at this interval.
@@ -62,7 +60,7 @@ def gather(name: str, calls: Iterable[CallLike]) -> list[Any]:
     step = run.begin(name, "gather")
     if step is None:
         if checked := _checked_calls(run, name, calls):
-            run.suspend(RECHECK_SECONDS, children.wake_key(retrying(lambda: _enqueue(run, name, checked))), step=name)
+            run.suspend(RECHECK_SECONDS, store.wake_key(retrying(lambda: _enqueue(run, name, checked))), step=name)
         step = run.write(name, value="[]")
     elif step.state == WAITING or (step.state == FAILED and _may_change(run, step)):
         step = _collect(run, step)
@@ -130,7 +128,7 @@ def _enqueue(run: WorkflowRun, name: str, calls: Sequence[Call]) -> int:
                         raise result
                     ids[index] = int(result.id)
         count_for_schedule(ids)
-        if children.lock_parent(run.delivery.id):
+        if store.lock_parent(run.delivery.id):
             run.delivery.discard = True
         run.check()
         run.write(name, state=WAITING, value=json.dumps({"children": ids}), batch_id=batch.id)
@@ -140,14 +138,14 @@ def _enqueue(run: WorkflowRun, name: str, calls: Sequence[Call]) -> int:
 def _collect(run: WorkflowRun, step: Checkpoint) -> Checkpoint:
     """Store the step's outcome and return its row, or suspend if a child has not ended."""
     assert step.batch_id is not None
-    key = children.wake_key(step.batch_id)
+    key = store.wake_key(step.batch_id)
     if any(batch.finished_at is None for batch in counts.totals([step.batch_id])):
         run.suspend(RECHECK_SECONDS, key, step=step.name)
     mailbox.clear(key)
     stored = decode(step)
     ids: list[int] = stored["children"]
     # Other members of the batch that had failed are looked up by id too, since a redrive takes them out of the batch.
-    states = children.states([*ids, *(one[1] for one in stored.get("failures", ()))], step.batch_id)
+    states = store.states([*ids, *(one[1] for one in stored.get("failures", ()))], step.batch_id)
     if any(one.state == PENDING for one in states.values()):
         if step.state != WAITING:
             run.write(step.name, state=WAITING, value=step.value)
@@ -172,7 +170,7 @@ def _encoded_results(run: WorkflowRun, name: str, ids: Sequence[int], *, size: i
             f"The results of gather({name!r}) take {size:,} bytes, and PGBUS['MAX_PAYLOAD_BYTES'] allows {limit:,}. "
             "Let the children store their data and return its key."
         )
-    results = children.results(ids)
+    results = store.results(ids)
     try:
         return run.encode(name, [decode_result(results.get(id)) for id in ids])
     except InvalidPayload as error:

@@ -23,17 +23,17 @@ from typing import Any, Final, NoReturn, ParamSpec, TypeVar
 from asgiref.sync import sync_to_async
 from django.db import connections
 
-from django_pgbus.checkpoints import store
-from django_pgbus.checkpoints.store import DONE, Checkpoint
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, TaskSuperseded, TaskTimeout, WorkflowError
-from django_pgbus.postgres.encoding import first_missing, server_encoding
+from django_pgbus.jobs.outcomes import AwaitedStep
+from django_pgbus.postgres.values import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.execution import scope
-from django_pgbus.tasks.execution.suspension import StepPending, Suspension, WorkerStopping
-from django_pgbus.tasks.outcomes import AwaitedStep
+from django_pgbus.tasks.execution.outcomes import StepPending, Suspension, WorkerStopping
+from django_pgbus.workflows import store
+from django_pgbus.workflows.store import DONE, Checkpoint
 
 P = ParamSpec("P")
 T = TypeVar("T")

@@ -13,7 +13,7 @@ from django.contrib.auth.models import Permission
 from django.test import Client
 
 from django_pgbus.admin.common.base import PgbusAdmin
-from django_pgbus.concurrency import stats_sql
+from django_pgbus.limits.concurrency import stats_sql
 from django_pgbus.models import (
     Archived,
     Batch,

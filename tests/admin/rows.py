@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from django_pgbus.events.topics import compiled
-from django_pgbus.insights.histogram import BUCKETS, bucket
+from django_pgbus.insights.recording import BUCKETS, bucket
 from django_pgbus.models import (
     Archived,
     Batch,

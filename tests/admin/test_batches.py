@@ -17,12 +17,12 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from django_pgbus import Batch
-from django_pgbus.admin.batches.pages import BatchAdmin
-from django_pgbus.batches import stats, stats_sql
+from django_pgbus.admin.batches import BatchAdmin
+from django_pgbus.batches import sql, stats
+from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.models import Batch as Row
 from django_pgbus.models import DeadLetter, UniquenessKey
 from django_pgbus.queues.stats import Count
-from django_pgbus.uniqueness import stats as uniqueness_stats
 from tests.admin import rows
 from tests.admin.conftest import Login
 from tests.admin.test_decisions import decide, select, told
@@ -370,10 +370,10 @@ def test_a_batch_is_found_by_the_index_of_members_however_much_others_hold() -> 
         "pgbus_dead_letters": (f"{work}, reason", f"{member}, 'exhausted'"),
     }
     asked = [
-        (stats_sql.PROGRESS, {"ids": [left.pk, most.pk], "each": 1000}),
-        (stats_sql.MEMBER_COUNTS, {"id": left.pk, "limit": 100}),
-        (stats_sql.OUTSTANDING, {"id": left.pk, "most": 50}),
-        (stats_sql.DEAD, {"id": left.pk, "most": 50}),
+        (sql.PROGRESS, {"ids": [left.pk, most.pk], "each": 1000}),
+        (sql.MEMBER_COUNTS, {"id": left.pk, "limit": 100}),
+        (sql.OUTSTANDING, {"id": left.pk, "most": 50}),
+        (sql.DEAD, {"id": left.pk, "most": 50}),
     ]
     with connection.cursor() as cursor:
         for table, (columns, values) in filled.items():

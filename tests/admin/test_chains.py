@@ -8,8 +8,8 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from django_pgbus.admin.jobs.chain import MAX_NEIGHBOURS
-from django_pgbus.search import JobFilter, find
+from django_pgbus.admin.jobs.workflows import MAX_NEIGHBOURS
+from django_pgbus.reporting.search import JobFilter, find
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import chain, ignore_previous
 from tests.admin.test_everything_is_escaped import EVIL

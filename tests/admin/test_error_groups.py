@@ -11,11 +11,11 @@ from django.contrib.admin.models import LogEntry
 from django.db import connection
 from django.urls import reverse
 
-from django_pgbus import search
 from django_pgbus.admin.errors import actions, page
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
-from django_pgbus.search import JobFilter, errors
-from django_pgbus.search.errors import error_groups
+from django_pgbus.reporting import errors, search
+from django_pgbus.reporting.errors import error_groups
+from django_pgbus.reporting.search import JobFilter
 from django_pgbus.tasks.masking import MASK
 from tests.admin import rows
 

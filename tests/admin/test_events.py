@@ -16,9 +16,7 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from django_pgbus import publish
-from django_pgbus.events import stats
-from django_pgbus.idempotency import stats as claim_stats
-from django_pgbus.idempotency import stats_sql
+from django_pgbus.events import stats, stats_sql
 from django_pgbus.models import Archived, Message, QueueState, Subscription
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.stats import Count
@@ -300,8 +298,8 @@ def test_nobody_is_silent_in_the_time_of_a_lease_after_a_restart(
         now = getattr(stats_sql, name).sql.replace(UP_SINCE, "statement_timestamp()")
         monkeypatch.setattr(stats_sql, name, Statement(sql=now))
     rows.a_claim(rows.a_delayed(**rows.event()), leased_until=rows.now() - timedelta(seconds=20))
-    assert claim_stats.counts().silent == Count(0)
-    assert not claim_stats.claims()[0].silent
+    assert stats.counters().silent == Count(0)
+    assert not stats.claims()[0].silent
     (row,) = shown(admin_client)["claims"]["rows"]
     assert row["state"].startswith("lease not renewed since ")
 

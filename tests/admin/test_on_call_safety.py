@@ -16,11 +16,11 @@ from django_pgbus import Limit, Rate, Unique, task
 from django_pgbus.admin.common import formatting, payloads
 from django_pgbus.admin.errors import actions as error_actions
 from django_pgbus.admin.jobs import actions as job_actions
+from django_pgbus.limits import secret_keys
 from django_pgbus.models import DeadLetter, Delayed, Message, UniquenessKey
 from django_pgbus.queues.stats import Count
-from django_pgbus.search import errors
+from django_pgbus.reporting import errors
 from django_pgbus.tasks.masking import MASK
-from django_pgbus.tasks.redaction import secret_keys
 from tests.admin import rows
 from tests.observability.mcp.asking import ask
 
@@ -200,7 +200,7 @@ def test_a_mixed_discard_has_one_warning(admin_client):
 
 
 def test_a_large_purge_says_once_that_later_jobs_stay(admin_client, monkeypatch):
-    monkeypatch.setattr("django_pgbus.admin.queue_purge.TRANSACTIONS_PER_REQUEST", 0)
+    monkeypatch.setattr("django_pgbus.admin.queues.TRANSACTIONS_PER_REQUEST", 0)
     rows.a_message(queue="mail")
     assert text_of(admin_client.get(f"{BASE}queuestate/mail/purge/")).count("from now on") == 1
 

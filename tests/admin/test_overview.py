@@ -18,10 +18,10 @@ from django.utils.safestring import mark_safe
 
 from django_pgbus.admin.common import formatting, sections
 from django_pgbus.admin.overview import page as overview_page
-from django_pgbus.diagnostics import problems
-from django_pgbus.diagnostics.problems import OpenTransaction
 from django_pgbus.models import QueueState, StreamLog
 from django_pgbus.postgres.stats import TableStats
+from django_pgbus.reporting import problems
+from django_pgbus.reporting.problems import OpenTransaction
 from tests.admin import rows
 from tests.admin.conftest import Login, Places
 from tests.admin.stream_rows import a_dead, a_group, a_stream

@@ -7,9 +7,9 @@ from django.contrib.admin.models import LogEntry
 from django.contrib.messages import get_messages
 from django.urls import reverse
 
-from django_pgbus.admin import queue_purge
+from django_pgbus.admin import queues
+from django_pgbus.jobs import purging
 from django_pgbus.models import Archived, BlockedExecution, Message
-from django_pgbus.tasks.control import purging
 from tests.admin import rows
 
 pytestmark = pytest.mark.django_db
@@ -39,7 +39,7 @@ def test_one_confirmation_purges_logs_and_counts_the_parked_jobs(admin_client, a
 
 def test_a_large_queue_is_purged_over_several_requests(admin_client, monkeypatch):
     monkeypatch.setattr(purging, "JOBS_PER_TRANSACTION", 2)
-    monkeypatch.setattr(queue_purge, "TRANSACTIONS_PER_REQUEST", 2)
+    monkeypatch.setattr(queues, "TRANSACTIONS_PER_REQUEST", 2)
     for _ in range(5):
         rows.a_message()
     page = submit(admin_client, admin_client.get(PURGE))

@@ -13,10 +13,10 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from django_pgbus import ensures_uniqueness, run_schedule, schedule, task
-from django_pgbus.admin.schedules import editing
+from django_pgbus.admin.schedules import page
 from django_pgbus.models import Message, Schedule
 from django_pgbus.schedules import operations
-from django_pgbus.schedules.skips import Skip, encode_skips
+from django_pgbus.schedules.missed import Skip, encode_skips
 from django_pgbus.tasks.masking import MASK
 from tests.admin.markup import ESCAPED, EVIL, harmless
 from tests.admin.rows import now
@@ -206,7 +206,7 @@ def test_errors_are_shown_at_their_field(admin_client):
 def test_add_does_not_overwrite(admin_client, monkeypatch, is_added_meanwhile):
     a_schedule()
     if is_added_meanwhile:  # The view's own lookup misses the row.
-        monkeypatch.setattr(editing, "store", type("Store", (), {"lock": lambda name: None}))
+        monkeypatch.setattr(page, "store", type("Store", (), {"lock": lambda name: None}))
     assert list(admin_client.post(url("add"), SAVE).context["form"].errors) == ["name"]
     assert Schedule.objects.get().cron is None
 
@@ -249,6 +249,6 @@ def test_edit_is_refused_for_code_and_for_unlisted_tasks(admin_client):
 
 def test_edit_does_not_recreate_a_deleted_schedule(admin_client, monkeypatch):
     one = a_schedule()
-    monkeypatch.setattr(editing, "why_not_editable", lambda found: operations.unschedule(found.name) and "")
+    monkeypatch.setattr(page, "why_not_editable", lambda found: operations.unschedule(found.name) and "")
     assert admin_client.post(url("edit", one), SAVE).context["form"].non_field_errors()
     assert not Schedule.objects.exists()

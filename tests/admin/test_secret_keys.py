@@ -10,11 +10,9 @@ from django.contrib.admin.models import LogEntry
 from django.urls import reverse
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, Limit, Unique, task
+from django_pgbus.limits import constraints, secret_keys
 from django_pgbus.models import BlockedExecution, Slot, UniquenessKey
-from django_pgbus.tasks import constraints
-from django_pgbus.tasks.masking import MASK
-from django_pgbus.tasks.redaction import secret_keys
-from django_pgbus.tasks.redaction.payload_keys import masked_entry_key
+from django_pgbus.tasks.masking import MASK, masked_entry_key
 from tests.admin.crawling import crawl
 from tests.line import COMMITTED, claim_one, give_up
 from tests.observability.mcp.asking import ask

@@ -17,9 +17,9 @@ from django.urls import reverse
 from django_pgbus.admin.common import limits
 from django_pgbus.admin.streams import entry_actions
 from django_pgbus.admin.streams import labels as stream_labels
-from django_pgbus.diagnostics.job_status import StatusKind, read_snapshot
 from django_pgbus.models import ConsumerGroup, Cursor, EntryException, RangeLease, StreamLog, Worker
 from django_pgbus.queues.stats import Count
+from django_pgbus.reporting.job_status import StatusKind, read_snapshot
 from django_pgbus.streams import groups, stats
 from django_pgbus.streams.states import GroupState, HaltReason, HeldByEntry, HeldByGap, HeldByLease
 from django_pgbus.tasks.masking import MASK

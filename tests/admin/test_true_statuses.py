@@ -9,9 +9,10 @@ from django.contrib.messages import get_messages
 from django.urls import reverse
 
 from django_pgbus.admin.jobs import actions
-from django_pgbus.diagnostics import job_status
+from django_pgbus.jobs import stats
 from django_pgbus.observability.mcp.job_status import describe_status
-from django_pgbus.tasks import lifecycle, stats
+from django_pgbus.reporting import job_status
+from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 
 pytestmark = pytest.mark.django_db

@@ -13,14 +13,13 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from django_pgbus import cancel, task, workflows
-from django_pgbus.checkpoints import stats
-from django_pgbus.checkpoints.models import StoredStep, WorkflowMessage
-from django_pgbus.diagnostics.doctor import workflows as doctor
 from django_pgbus.models import DeadLetter, Delayed
-from django_pgbus.search import steps as masked_steps
+from django_pgbus.reporting import steps as masked_steps
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.testing import run_enqueued
+from django_pgbus.workflows import doctor, stats
+from django_pgbus.workflows.models import StoredStep, WorkflowMessage
 from tests.admin.markup import ESCAPED, harmless
 from tests.admin.rows import a_delayed, now
 from tests.admin.test_everything_is_escaped import EVIL

@@ -11,12 +11,12 @@ import uuid
 
 import pytest
 
+from django_pgbus.events import sql as claims_sql
 from django_pgbus.events import sql as events_sql
 from django_pgbus.events.publishing import MAX_EVENTS_PER_STATEMENT
 from django_pgbus.events.topics import compiled, lookups
-from django_pgbus.idempotency import sql as claims_sql
-from django_pgbus.postgres.arrays import texts
 from django_pgbus.postgres.own_connection import PIN_PLANS
+from django_pgbus.postgres.values import texts
 from tests.architecture.plans import explained, explained_prepared
 from tests.line import COMMITTED, long_server_uptime  # noqa: F401
 from tests.sessions import execute, sessions

@@ -15,7 +15,7 @@ from django.db import connection, transaction
 from django.utils import timezone
 
 from django_pgbus import Batch, limits_rate, task
-from django_pgbus.checkpoints import mailbox
+from django_pgbus.limits import constraints
 from django_pgbus.models import (
     ConsumerGroup,
     Cursor,
@@ -36,8 +36,9 @@ from django_pgbus.queues import sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import StartWindow
 from django_pgbus.streams import appending, logs
-from django_pgbus.tasks import constraints, lifecycle
+from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.sweeps import SWEEPS
+from django_pgbus.workflows import mailbox
 from tests.architecture.statements import LockGuard, LockOrderBroken
 from tests.constrained import (
     alone,

@@ -20,9 +20,9 @@ from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
 from django_pgbus import Batch, BatchFinished, concurrency
+from django_pgbus.limits.sweeps import BatchFinisher, PromotionSweep
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.sweeps import BatchFinisher, PromotionSweep
 from tests.batches.tasks import CALLBACKS, FAILURE, FINISH, SUCCESS
 from tests.constrained import alone, one
 from tests.jobs import noop

@@ -6,9 +6,9 @@ import pytest
 from asgiref.sync import async_to_sync
 
 from django_pgbus import Batch
+from django_pgbus.batches import context
 from django_pgbus.exceptions import BatchError
 from django_pgbus.models import Message
-from django_pgbus.tasks.batching import context
 from tests.jobs import noop
 from tests.line import COMMITTED, mutated_statement
 

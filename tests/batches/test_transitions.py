@@ -11,14 +11,14 @@ from django.db import transaction
 
 from django_pgbus import Batch, concurrency
 from django_pgbus.batches.sweeps import purge_batches, purge_counts
+from django_pgbus.jobs.outcomes import HeldMessage
+from django_pgbus.limits.sweeps import BatchFinisher, free_batch_keys
+from django_pgbus.limits.uniqueness.keys import reap_keys
 from django_pgbus.models import Archived, BatchCount, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.models import Batch as Row
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.outcomes import HeldMessage
-from django_pgbus.tasks.sweeps import BatchFinisher, free_batch_keys
-from django_pgbus.uniqueness.sweeps import reap_keys
 from tests.batches.tasks import CALLBACKS, called
 from tests.constrained import alone, alone_or_none, claim_and_pick_up, expire_job_and_slot_leases, make_parked_due, one
 from tests.jobs import noop

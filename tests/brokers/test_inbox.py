@@ -18,11 +18,12 @@ from django_pgbus.brokers.inbox import RECEIVE_AGAIN, receiving, redrive, state
 from django_pgbus.brokers.inbox.dead_letters import unescaped
 from django_pgbus.brokers.transports import Incoming, get_transport
 from django_pgbus.exceptions import JobNotUnique, MessageRefused
+from django_pgbus.jobs import document as job_options
 from django_pgbus.models import BlockedExecution, DeadLetter, Delayed, Message, ReceivedMessage
 from django_pgbus.signals import message_rejected
 from django_pgbus.streams import logs
 from django_pgbus.streams.stream import streams
-from django_pgbus.tasks import job_options, lifecycle, middleware, tracing
+from django_pgbus.tasks import lifecycle, middleware, tracing
 from django_pgbus.testing import run_enqueued
 from tests import eventful
 from tests.brokers import inbox_tasks as tasks

@@ -14,8 +14,7 @@ from django_pgbus.brokers.models import ReceivedMessage
 from django_pgbus.brokers.transports import BrokerUnavailable, Outgoing, get_transport
 from django_pgbus.models import InboxState, Message
 from django_pgbus.worker.config import make_plan
-from django_pgbus.worker.inboxes.fetcher import SHORT_FETCH_SECONDS, Fetcher
-from django_pgbus.worker.inboxes.loop import InboxLoop
+from django_pgbus.worker.loops.inboxes import SHORT_FETCH_SECONDS, Fetcher, InboxLoop
 from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import SUBJECT, inbox_settings, job
 from tests.sessions import execute, until

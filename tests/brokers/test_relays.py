@@ -32,16 +32,14 @@ from django_pgbus import (
     remote,
     task,
 )
-from django_pgbus.admin.streams import payloads as admin_payloads
+from django_pgbus.admin.streams import pages as admin_payloads
 from django_pgbus.brokers import envelope, relays
 from django_pgbus.brokers.config import MEMORY_TRANSPORT
-from django_pgbus.brokers.remote import STREAM, declare
-from django_pgbus.brokers.shards import shard_of
+from django_pgbus.brokers.remote import STREAM, declare, shard_of
 from django_pgbus.brokers.transports import get_transport
-from django_pgbus.diagnostics.doctor import streams as doctor
 from django_pgbus.exceptions import BrokerUnavailable
 from django_pgbus.observability.mcp import payloads as mcp_payloads
-from django_pgbus.streams import groups, logs, retry_entries
+from django_pgbus.streams import doctor, groups, logs, retry_entries
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming.calling import entry_of
 from django_pgbus.tasks import tracing

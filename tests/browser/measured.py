@@ -7,7 +7,7 @@ from datetime import timedelta
 
 from django.utils import timezone
 
-from django_pgbus.insights.histogram import BUCKETS, bucket
+from django_pgbus.insights.recording import BUCKETS, bucket
 from django_pgbus.models import RunCount
 from tests.admin.rows import HANDLER
 

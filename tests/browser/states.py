@@ -8,8 +8,8 @@ from typing import Any
 from django.urls import reverse
 
 from django_pgbus.postgres.keys import stored
-from django_pgbus.search import JobFilter
-from django_pgbus.search.errors import error_groups
+from django_pgbus.reporting.errors import error_groups
+from django_pgbus.reporting.search import JobFilter
 from tests.browser.batched import Batches
 from tests.browser.incident import Incident
 from tests.browser.locked import LONG, ODD, LockedShop

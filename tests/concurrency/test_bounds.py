@@ -8,16 +8,17 @@ import pytest
 from django.db import connection, transaction
 
 from django_pgbus import concurrency, enqueue_many
-from django_pgbus.concurrency import slots as slots_module
-from django_pgbus.concurrency import sql, sweeps
+from django_pgbus.jobs import operations
+from django_pgbus.limits import promoting, sql
+from django_pgbus.limits import sweeps as tasks_sweeps
+from django_pgbus.limits.concurrency import slots as slots_module
+from django_pgbus.limits.concurrency import slots as sweeps
+from django_pgbus.limits.sweeps import PromotionSweep, SemaphoreReaper, SlotReaper
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks import sweeps as tasks_sweeps
-from django_pgbus.tasks.lifecycle import operations, releasing
-from django_pgbus.tasks.sweeps import PromotionSweep, SemaphoreReaper, SlotReaper
 from tests import constrained
 from tests.constrained import alone, claim_and_pick_up, enqueue, one, parked, slots, unique_and_one
 from tests.jobs import noop
@@ -85,7 +86,7 @@ def test_many_keys_are_promoted_a_batch_at_a_time(monkeypatch, counted):
 
 
 def test_what_is_too_much_for_a_callers_look_the_sweep_lets_in(monkeypatch):
-    monkeypatch.setattr(releasing, "MAX_KEYS_PER_CALL", 2)
+    monkeypatch.setattr(promoting, "MAX_KEYS_PER_CALL", 2)
     enqueue_many(one, [((f"key-{number}",), {}) for number in range(5)])
     assert len(slots()) == 2
     while PromotionSweep().sweep():
@@ -111,7 +112,7 @@ def test_waiters_that_find_no_slot_are_passed_over_a_bounded_number_of_times(mon
     waiting = [enqueue(alone, "k") for _ in range(3)]
     claim_and_pick_up()
     assert parked() == waiting
-    monkeypatch.setattr(releasing, "MAX_WAITERS_PER_KEY", 1)
+    monkeypatch.setattr(promoting, "MAX_WAITERS_PER_KEY", 1)
     succeed(holder)
     assert [state(id) for id in waiting] == ["ready", "parked", "parked"]
 
@@ -152,7 +153,7 @@ def test_the_reapers_go_on_where_they_left_off(monkeypatch):
         Slot.objects.create(message_id=10**12 + number, key=f"lost-{number}", ordinal=1, duration=900)
     monkeypatch.setattr(sweeps, "MAX_ROWS", 2)
     reaper = SlotReaper()
-    monkeypatch.setattr("django_pgbus.tasks.sweeps.MAX_PAGES", 1)
+    monkeypatch.setattr("django_pgbus.limits.sweeps.MAX_PAGES", 1)
     assert [reaper.reap() for _ in range(3)] == [2, 2, 1]
     assert not Slot.objects.exists()
 

@@ -10,11 +10,12 @@ from django.db import transaction
 from django.test import TestCase
 
 from django_pgbus import limits_concurrency, task
-from django_pgbus.concurrency.policy import Limit
+from django_pgbus.limits import constraints
+from django_pgbus.limits.concurrency.policy import Limit
+from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, DeadLetter, Message, Slot
-from django_pgbus.tasks import constraints, lifecycle
+from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.compat import InvalidTask
-from django_pgbus.tasks.sweeps import PromotionSweep
 from tests import constrained
 from tests.constrained import alone, enqueue, one, one_or_error, parked, run, two
 from tests.jobs import noop

@@ -9,10 +9,10 @@ from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import ConcurrencyLimitExceeded, concurrency, enqueue_many
+from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Semaphore, Slot
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.sweeps import PromotionSweep
 from tests.constrained import (
     claim_and_pick_up,
     enqueue,

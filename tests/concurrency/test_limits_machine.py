@@ -20,15 +20,16 @@ from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, concurrency
-from django_pgbus.concurrency import slots as slots_module
-from django_pgbus.concurrency.slots import DeclaredLimit
+from django_pgbus.jobs.outcomes import HeldMessage
+from django_pgbus.limits import constraints
+from django_pgbus.limits.concurrency import slots as slots_module
+from django_pgbus.limits.concurrency.slots import DeclaredLimit
+from django_pgbus.limits.sweeps import KeyReaper, PromotionSweep, SlotReaper
+from django_pgbus.limits.uniqueness.keys import discard_lock
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.tasks import constraints, lifecycle
-from django_pgbus.tasks.outcomes import HeldMessage
-from django_pgbus.tasks.sweeps import KeyReaper, PromotionSweep, SlotReaper
-from django_pgbus.uniqueness.keys import discard_lock
+from django_pgbus.tasks import lifecycle
 from tests.constrained import (
     alone,
     alone_and_one,

@@ -5,12 +5,11 @@ from __future__ import annotations
 import pytest
 from django.db import connection
 
-from django_pgbus.concurrency import sql
+from django_pgbus.jobs import sql as tasks_sql
+from django_pgbus.limits import sql, sweeps
 from django_pgbus.models import Semaphore
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.own_connection import BY_INDEX
-from django_pgbus.tasks import sql as tasks_sql
-from django_pgbus.tasks import sweeps
 from django_pgbus.worker import sql as worker_sql
 from tests.architecture.plans import explained
 from tests.constrained import enqueue, one

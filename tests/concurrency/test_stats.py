@@ -8,8 +8,8 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
-from django_pgbus.concurrency import stats
-from django_pgbus.concurrency.stats import Lease, SlotHolder
+from django_pgbus.limits.concurrency import stats
+from django_pgbus.limits.concurrency.stats import Lease, SlotHolder
 from django_pgbus.models import Semaphore
 from django_pgbus.queues.stats import Count
 from tests.admin import rows
@@ -121,7 +121,7 @@ def test_a_holder_that_is_nowhere_is_silent_since_nobody_knows_when() -> None:
 
 
 def test_right_after_a_start_of_the_server_nobody_is_silent(monkeypatch: pytest.MonkeyPatch) -> None:
-    from django_pgbus.concurrency import stats_sql
+    from django_pgbus.limits.concurrency import stats_sql
     from django_pgbus.postgres import Statement
 
     for name in ("KEYS", "HOLDERS"):

@@ -15,11 +15,11 @@ from typing import Any
 import pytest
 
 from django_pgbus import Batch, ensures_uniqueness, limits_concurrency, task
+from django_pgbus.jobs.outcomes import HeldMessage
+from django_pgbus.limits.uniqueness import keys as unique_keys
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.outcomes import HeldMessage
-from django_pgbus.uniqueness import keys as unique_keys
 from tests.constrained import (
     alone,
     alone_and_one,

@@ -7,10 +7,10 @@ import pytest
 from asgiref.sync import async_to_sync
 
 from django_pgbus import Batch, InvalidKey, Limit, Unique, cancel, debounce, enqueue_many, task
+from django_pgbus.jobs.document import options_in
 from django_pgbus.models import Delayed, Message
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.compat import InvalidTask, task_enqueued
-from django_pgbus.tasks.job_options import options_in
 from django_pgbus.tasks.payload import prepare
 from django_pgbus.testing import assert_enqueued, run_enqueued
 from tests.debouncing.tasks import exclusive, hourly, let_pass, limited, reindex, secret, uncapped

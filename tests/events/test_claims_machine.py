@@ -26,14 +26,13 @@ from hypothesis.stateful import (
 )
 
 from django_pgbus import publish, subscribe
-from django_pgbus.events import subscriptions
+from django_pgbus.events import subscriptions, sweeps
+from django_pgbus.events.claims import completed
 from django_pgbus.events.handlers import handlers
-from django_pgbus.idempotency import sweeps
-from django_pgbus.idempotency.claims import completed
+from django_pgbus.jobs.outcomes import HeldMessage, PickedUp
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.outcomes import HeldMessage, PickedUp
 from tests.eventful import claim_events
 from tests.line import (
     COMMITTED,
@@ -333,7 +332,7 @@ class Machine(RuleBasedStateMachine):
 @pytest.mark.races
 @pytest.mark.timeout(3600)
 def test_events_are_done_once_whatever_happens(monkeypatch):
-    monkeypatch.setattr("django_pgbus.postgres.lock_timeout.BATCH_LOCK_TIMEOUT", "10ms")
+    monkeypatch.setattr("django_pgbus.postgres.timeouts.BATCH_LOCK_TIMEOUT", "10ms")
     subscriptions.declare(handlers[path] for path in PATHS)
     Machine.other = Session()
     try:

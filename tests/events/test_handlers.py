@@ -18,12 +18,12 @@ from django_pgbus.events import handlers as declared
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import find_handler, handlers
 from django_pgbus.exceptions import InvalidHandler, InvalidTopic
+from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message, ProcessedEvent
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.compat import TaskResultDoesNotExist, task_backends, task_enqueued, task_finished, task_started
 from django_pgbus.tasks.execution import runnable
-from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
-from django_pgbus.tasks.redaction.payload_keys import masked
+from django_pgbus.tasks.masking import masked_by_key
 from tests.events import examples
 from tests.events.examples import Notes, ends, nobody_subscribed, note, path_of, run, run_all, seen, take  # noqa: F401
 from tests.events.test_publishing import heard
@@ -600,9 +600,9 @@ def test_a_receiver_that_fails_does_not_fail_the_run():
 
 def test_a_payload_is_shown_with_what_is_sensitive_masked():
     body = {"a": 1, "token": {"x": 1}, "list": [{"token": "s"}, ["token"]]}
-    assert masked(body, ("token",)) == {"a": 1, "token": "********", "list": [{"token": "********"}, ["token"]]}
-    assert masked(body, ()) == body
-    assert masked("token", ("token",)) == "token"
+    assert masked_by_key(body, ("token",)) == {"a": 1, "token": "********", "list": [{"token": "********"}, ["token"]]}
+    assert masked_by_key(body, ()) == body
+    assert masked_by_key("token", ("token",)) == "token"
 
 
 # --- its copies are no tasks --------------------------------------------------------------------------

@@ -19,8 +19,8 @@ from django_pgbus.events import event as event_module
 from django_pgbus.events import subscriptions
 from django_pgbus.events.publishing import MAX_EVENTS_PER_STATEMENT
 from django_pgbus.events.running import decode_event, event_of
+from django_pgbus.events.sweeps import sum_counts
 from django_pgbus.exceptions import InvalidTopic
-from django_pgbus.idempotency.sweeps import sum_counts
 from django_pgbus.models import Delayed, EventCount, Message
 from django_pgbus.models import Level as LevelRow
 from django_pgbus.queues import wake

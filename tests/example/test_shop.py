@@ -61,8 +61,8 @@ from shop.models import (
 )
 
 from django_pgbus import Batch, Event, TaskSuperseded, publish, workflows
+from django_pgbus.events import claims
 from django_pgbus.events.handlers import handlers as declared
-from django_pgbus.idempotency import claims
 from django_pgbus.models import (
     Archived,
     BatchCount,

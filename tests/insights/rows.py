@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from django_pgbus.insights.histogram import BUCKETS, bucket
-from django_pgbus.insights.recording import RunOutcome, Tally
+from django_pgbus.insights.recording import BUCKETS, RunOutcome, Tally, bucket
 from django_pgbus.queues.message import Delivery, Level
 from tests.sessions import execute
 

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from django_pgbus.insights.histogram import BOUNDS, BUCKETS, EMPTY_HISTOGRAM, bucket, percentile
+from django_pgbus.insights.recording import BOUNDS, BUCKETS, EMPTY_HISTOGRAM, bucket, percentile
 
 DURATIONS = st.lists(st.floats(min_value=0, max_value=5000) | st.sampled_from(BOUNDS), min_size=1, max_size=200)
 SHARES = st.floats(min_value=0, max_value=1)

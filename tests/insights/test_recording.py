@@ -8,8 +8,7 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
-from django_pgbus.insights.histogram import BUCKETS, bucket
-from django_pgbus.insights.recording import MAX_PAIRS, RunOutcome, Tally
+from django_pgbus.insights.recording import BUCKETS, MAX_PAIRS, RunOutcome, Tally, bucket
 from django_pgbus.models import RunCount
 from tests.insights.rows import NUMBERS, a_delivery
 

@@ -10,7 +10,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus.insights import stats
-from django_pgbus.insights.histogram import EMPTY_HISTOGRAM
+from django_pgbus.insights.recording import EMPTY_HISTOGRAM
 from django_pgbus.insights.stats import NO_RUNS, Runs, Window, by_queue, by_task, overall, rates, series, totals
 from tests.insights.rows import a_row
 from tests.sessions import execute
@@ -250,7 +250,7 @@ def fill(tasks=20):
 
 def test_an_hour_reads_the_rows_of_an_hour():
     fill()
-    text = stats.stats_sql.GROUPED.sql
+    text = stats.sql.GROUPED.sql
     given = {"by_task": True, "by_queue": False, "order": "number", "most": 50, "window": "1 hour", "step": "1 minute"}
     given |= {"task": "", "queue": ""}
     (plan,) = execute(f"EXPLAIN (ANALYZE, FORMAT JSON, TIMING off) {text}", given)[0][0]

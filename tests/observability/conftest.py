@@ -11,7 +11,7 @@ from django.db import transaction
 from django.test import Client
 from django.utils import translation
 
-from django_pgbus.observability.mcp.connection import READ_ONLY, STATEMENT_TIMEOUT_MS
+from django_pgbus.observability.mcp.server import READ_ONLY_SESSION, STATEMENT_TIMEOUT_MS
 from tests.admin.conftest import login as login
 from tests.observability.reading import TOKEN
 
@@ -35,7 +35,7 @@ def mcp_on_test_connection(monkeypatch: pytest.MonkeyPatch) -> None:
     @contextmanager
     def reading() -> Iterator[None]:
         with translation.override(None), transaction.atomic():
-            READ_ONLY.tuples(milliseconds=str(STATEMENT_TIMEOUT_MS))
+            READ_ONLY_SESSION.tuples(milliseconds=str(STATEMENT_TIMEOUT_MS))
             yield
             transaction.set_rollback(True)  # also ends the read-only mode
 

@@ -10,8 +10,8 @@ import pytest
 from django.urls import reverse
 
 from django_pgbus import cancel
-from django_pgbus.tasks import stats
-from django_pgbus.tasks.outcomes import EXPIRED
+from django_pgbus.jobs import stats
+from django_pgbus.jobs.outcomes import EXPIRED
 from tests.admin import rows
 from tests.line import COMMITTED
 from tests.observability.reading import Scraped

@@ -10,7 +10,7 @@ from django.test import Client
 from django.urls import reverse
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.concurrency import stats
+from django_pgbus.limits.concurrency import stats
 from django_pgbus.queues.stats import Count
 from tests.admin import rows
 from tests.observability.mcp.asking import ask

@@ -13,7 +13,7 @@ from django.test import AsyncClient, Client
 from django.urls import reverse
 
 from django_pgbus.models import Worker
-from django_pgbus.observability import health
+from django_pgbus.observability import views
 from django_pgbus.postgres import Statement
 from tests.admin import rows
 from tests.admin.conftest import Login
@@ -110,13 +110,13 @@ def test_a_database_that_is_away_is_a_failure_without_secrets(monitor: Client, a
 @IN_TRANSACTIONS
 def test_a_session_is_not_asked_for_where_the_database_is_away(login: Login, monkeypatch: pytest.MonkeyPatch) -> None:
     client = login("view_worker")
-    monkeypatch.setattr(health, "SERVER", Statement(sql="SELECT no_such_column"))
+    monkeypatch.setattr(views, "SERVER", Statement(sql="SELECT no_such_column"))
     assert told(client) == (503, {"ok": False})
 
 
 @pytest.mark.django_db
 def test_a_standby_is_a_failure(monitor: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(health, "SERVER", Statement(sql="SELECT true AS standby"))
+    monkeypatch.setattr(views, "SERVER", Statement(sql="SELECT true AS standby"))
     status, body = told(monitor)
     assert (status, body["reasons"]) == (503, ["database is a standby"])
 
@@ -124,7 +124,7 @@ def test_a_standby_is_a_failure(monitor: Client, monkeypatch: pytest.MonkeyPatch
 @IN_TRANSACTIONS
 def test_a_database_that_hangs_is_a_failure(monkeypatch: pytest.MonkeyPatch) -> None:
     with sessions() as other, monkeypatch.context() as patch:
-        patch.setattr(health, "STATEMENT_TIMEOUT_MS", 50)
+        patch.setattr(views, "STATEMENT_TIMEOUT_MS", 50)
         other.open()
         other.sql("LOCK TABLE pgbus_workers IN ACCESS EXCLUSIVE MODE")
         assert told(Client()) == (503, {"ok": False})

@@ -14,10 +14,10 @@ from django.db import InternalError, OperationalError, connection, connections
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import __version__
-from django_pgbus.idempotency.sweeps import sum_counts
+from django_pgbus.events.sweeps import sum_counts
 from django_pgbus.insights.sweeps import purge_hours, purge_totals, sum_minutes, sum_ten_minutes, sum_written
 from django_pgbus.models import Election, QueueState, Subscription
-from django_pgbus.observability import appsignal, families, metrics, snapshot
+from django_pgbus.observability import appsignal, families, metrics
 from django_pgbus.observability.families import Metric, Readings
 from django_pgbus.observability.sections import SECTIONS
 from django_pgbus.postgres import Statement
@@ -280,7 +280,7 @@ def test_more_series_than_there_is_room_for_are_counted(monkeypatch: pytest.Monk
 
 @pytest.mark.django_db
 def test_a_count_that_stops_is_exported_and_told(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("django_pgbus.uniqueness.stats.QUICK_COUNT_LIMIT", 2)
+    monkeypatch.setattr("django_pgbus.limits.uniqueness.stats.QUICK_COUNT_LIMIT", 2)
     for number in range(4):
         rows.a_lock(number, key=f"u{number}")
     found = Scraped()
@@ -370,7 +370,7 @@ def test_all_sections_see_the_same_instant(monkeypatch: pytest.MonkeyPatch) -> N
 
 @COMMITTED
 def test_a_look_cannot_write() -> None:
-    with pytest.raises(InternalError, match="read-only"), snapshot.open_snapshot():
+    with pytest.raises(InternalError, match="read-only"), metrics.open_snapshot():
         rows.a_message()
 
 
@@ -397,7 +397,7 @@ def raises(readings: Readings) -> None:
 
 def hangs(readings: Readings) -> None:
     readings.set(next(iter(readings._samples)), 1, "a")
-    exceed_statement_timeout(snapshot.STATEMENT_TIMEOUT_MS)
+    exceed_statement_timeout(metrics.STATEMENT_TIMEOUT_MS)
 
 
 def asks_wrongly(readings: Readings) -> None:
@@ -429,14 +429,14 @@ def test_a_section_has_its_time(monkeypatch: pytest.MonkeyPatch) -> None:
         while True:
             Statement(sql="SELECT 1 AS one").rows()
 
-    monkeypatch.setattr(snapshot, "SECTION_TIMEOUT_SECONDS", 0.05)
+    monkeypatch.setattr(metrics, "SECTION_TIMEOUT_SECONDS", 0.05)
     broken(monkeypatch, "events", asks_for_ever)
     assert Scraped().up()["events"] == 0
 
 
 @pytest.mark.django_db
 def test_when_the_time_is_used_up_the_rest_is_left_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(snapshot, "SCRAPE_TIMEOUT_SECONDS", -1.0)
+    monkeypatch.setattr(metrics, "SCRAPE_TIMEOUT_SECONDS", -1.0)
     found = Scraped()
     assert found.up() == dict.fromkeys(NAMES, 0)
     assert found.value("pgbus_build_info", __version__) == 1

@@ -7,7 +7,7 @@ from collections import Counter
 
 import pytest
 
-from django_pgbus.queues.coalescing import COALESCE_SECONDS, MAX_KEYS, Coalescer, Send
+from django_pgbus.queues.wake import COALESCE_SECONDS, MAX_KEYS, Coalescer, Send
 
 
 def simulate(rate, producers, jobs=5000):

@@ -4,13 +4,14 @@ import pytest
 from django.urls import reverse
 
 from django_pgbus import cancel
-from django_pgbus.diagnostics import health
-from django_pgbus.diagnostics.doctor.findings import Grade
+from django_pgbus.doctor.findings import Grade
+from django_pgbus.jobs.outcomes import NewJob
+from django_pgbus.limits import constraints
+from django_pgbus.limits.constraints import BoundLimit, Constraints
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Message
-from django_pgbus.queues import features
-from django_pgbus.tasks import constraints, lifecycle
-from django_pgbus.tasks.constraints import BoundLimit, Constraints
-from django_pgbus.tasks.outcomes import NewJob
+from django_pgbus.queues import requirements
+from django_pgbus.reporting import health
+from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
 from tests.jobs import noop
 from tests.line import COMMITTED, claim, give_up, put, state
@@ -23,7 +24,7 @@ def support(monkeypatch):
     """Return a function that sets the features of this process."""
 
     def set_features(*names):
-        monkeypatch.setattr(features, "SUPPORTED", frozenset(names))
+        monkeypatch.setattr(requirements, "SUPPORTED", frozenset(names))
         constraints.read.cache_clear()
 
     yield set_features

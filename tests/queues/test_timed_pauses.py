@@ -8,7 +8,7 @@ import pytest
 from asgiref.sync import async_to_sync
 
 from django_pgbus import apause_queue, aresume_queue, pause_queue, resume_queue, task
-from django_pgbus.diagnostics.doctor import sql as doctor_sql
+from django_pgbus.doctor import sql as doctor_sql
 from django_pgbus.models import QueueState
 from django_pgbus.queues import stats
 from django_pgbus.tasks import lifecycle

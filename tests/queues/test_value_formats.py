@@ -7,8 +7,7 @@ from datetime import UTC, datetime
 import pytest
 from django.db import connection
 
-from django_pgbus.postgres.arrays import numbers, seconds
-from django_pgbus.postgres.timestamps import microseconds, microseconds_of_binary
+from django_pgbus.postgres.values import microseconds, microseconds_of_binary, numbers, seconds
 
 pytestmark = pytest.mark.django_db
 

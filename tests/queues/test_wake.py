@@ -12,7 +12,7 @@ from django.db import OperationalError, connection, transaction
 
 from django_pgbus.models import Level as LevelRow
 from django_pgbus.postgres.listen import CHANNEL, Calm
-from django_pgbus.queues import coalescing, wake
+from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from tests.line import COMMITTED, claim_one, expire_leases, give_up, hand_back, put, release, work
@@ -64,7 +64,7 @@ def test_a_payload_need_not_fit_into_a_notification():
 
 def become_busy(notes):
     """Enqueue until the producer sends a busy notification, and keep only that one."""
-    for _ in range(coalescing.BURST_JOBS + 2):
+    for _ in range(wake.BURST_JOBS + 2):
         put()
         if not isinstance(notes[-1], Calm):
             break
@@ -84,7 +84,7 @@ def test_a_busy_notification_that_failed_does_not_silence_the_producer(notes, mo
         raise OperationalError("gone")
 
     monkeypatch.setattr(wake, "notify", lost)
-    for _ in range(coalescing.BURST_JOBS + 3):
+    for _ in range(wake.BURST_JOBS + 3):
         put()
     monkeypatch.setattr(wake, "notify", notes.extend)
     put()

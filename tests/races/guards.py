@@ -13,15 +13,16 @@ from unittest import mock
 
 import pytest
 
+from django_pgbus.jobs import claim, create, end, operations, recover
+from django_pgbus.limits import constraints, promoting
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import constraints, lifecycle
-from django_pgbus.tasks.lifecycle import acquiring, completing, enqueueing, operations, recovery, releasing
+from django_pgbus.tasks import lifecycle
 from tests.constrained import claim_and_pick_up, enqueue
 from tests.line import mutated_statement, resolve_statement
 from tests.sessions import TIMEOUT_SECONDS, Session
 
 Mutation = Callable[[pytest.MonkeyPatch], Any]
-LIFECYCLE_MODULES = (lifecycle, acquiring, completing, enqueueing, operations, recovery, releasing)
+LIFECYCLE_MODULES = (lifecycle, claim, end, create, operations, recover, promoting)
 
 
 def patch_lifecycle(monkeypatch: pytest.MonkeyPatch, name: str, replacement: Any) -> None:
@@ -35,7 +36,7 @@ def patch_lifecycle(monkeypatch: pytest.MonkeyPatch, name: str, replacement: Any
 @pytest.fixture(autouse=True)
 def long_lock_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     """Raise the lock timeout for acquiring slots and keys, so that a test can hold a lock for as long as it needs."""
-    monkeypatch.setattr("django_pgbus.postgres.lock_timeout.BATCH_LOCK_TIMEOUT", "5s")
+    monkeypatch.setattr("django_pgbus.postgres.timeouts.BATCH_LOCK_TIMEOUT", "5s")
 
 
 def fails_if(*broken: Mutation) -> Callable[[Callable[..., None]], Callable[..., None]]:
@@ -94,13 +95,13 @@ def combined_mutations(*broken: Mutation) -> Mutation:
 
 def without_promotion_check(monkeypatch: pytest.MonkeyPatch) -> None:
     """without the promotion check after commit"""
-    monkeypatch.setattr(releasing._PromotionHook, "run_after_commit", lambda self: None)
+    monkeypatch.setattr(promoting._PromotionHook, "run_after_commit", lambda self: None)
 
 
 @contextmanager
 def skipping_promotion_check() -> Iterator[None]:
     """Skip the promotion check after commits in this block, as if the process had died right after committing."""
-    with mock.patch.object(releasing._PromotionHook, "run_after_commit"):
+    with mock.patch.object(promoting._PromotionHook, "run_after_commit"):
         yield
 
 
@@ -130,7 +131,7 @@ def run_without_blocking(session: Session, call: Callable[..., Any], *args: Any)
 def started(task: Any, *args: Any, **more: Any) -> Delivery:
     """Enqueue, promote and claim a job, and acquire its constraints. This also works with a mutation applied."""
     id = enqueue(task, *args)
-    with mock.patch.object(releasing._PromotionHook, "run_after_commit"):
+    with mock.patch.object(promoting._PromotionHook, "run_after_commit"):
         found = constraints.of(lifecycle.find(id).constraints)
         if found.limit is not None:
             lifecycle.let_in([found.limit.key])

@@ -14,12 +14,11 @@ import pytest
 from django.db import connections, transaction
 
 from django_pgbus import Batch, BatchFinished
-from django_pgbus.batches import counts
+from django_pgbus.batches import counts, finish
+from django_pgbus.limits.sweeps import BatchFinisher
 from django_pgbus.models import Batch as Row
 from django_pgbus.models import BatchCount, Message, UniquenessKey
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.batching import finish
-from django_pgbus.tasks.sweeps import BatchFinisher
 from tests.batches.tasks import CALLBACKS, called
 from tests.jobs import noop
 from tests.line import COMMITTED, claim, give_up, succeed

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique
+from django_pgbus.jobs.outcomes import KeyConflict, LimitReached
 from django_pgbus.models import DeadLetter
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.outcomes import KeyConflict, LimitReached
 from tests.constrained import enqueue, keys, one, one_or_error, parked, run, slots, unique, unique_and_one
 from tests.line import COMMITTED, give_up, state, succeed
 from tests.races.guards import fails_if, outcome_of, run_without_blocking, started, waits, without

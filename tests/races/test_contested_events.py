@@ -10,7 +10,7 @@ import pytest
 from django_pgbus import publish, signals, subscribe
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
-from django_pgbus.idempotency.sweeps import purge_orphaned
+from django_pgbus.events.sweeps import purge_orphaned
 from django_pgbus.models import Message, ProcessedEvent
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle

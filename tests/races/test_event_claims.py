@@ -15,14 +15,15 @@ import time_machine
 from django.db import OperationalError, transaction
 
 from django_pgbus import publish, signals
-from django_pgbus.idempotency import claims as verbs
-from django_pgbus.idempotency import sweeps as claim_sweeps
-from django_pgbus.idempotency.claims import completed
+from django_pgbus.events import claiming
+from django_pgbus.events import claims as verbs
+from django_pgbus.events import sweeps as claim_sweeps
+from django_pgbus.events.claims import completed
+from django_pgbus.jobs.outcomes import HeldMessage
+from django_pgbus.limits import promoting
 from django_pgbus.models import Archived, DeadLetter, Delayed, EventCount, Message, ProcessedEvent
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.lifecycle import event_claims, releasing
-from django_pgbus.tasks.outcomes import HeldMessage
 from tests import eventful
 from tests.eventful import (
     ONCE,
@@ -208,7 +209,7 @@ def its_only_copy_is_a_duplicate(monkeypatch):
         else:
             decided.skipped.append((delivery, "completed" if claim.completed else "owned", claim.age))
 
-    monkeypatch.setattr(event_claims, "_decide_unclaimed", judge)
+    monkeypatch.setattr(claiming, "_decide_unclaimed", judge)
 
 
 def nobody_is_fenced_out(monkeypatch):
@@ -218,7 +219,7 @@ def nobody_is_fenced_out(monkeypatch):
 
 def a_claim_goes_back_with_its_message(monkeypatch):
     """if a hand back of a running one releases its claim"""
-    real = releasing._requeue
+    real = promoting._requeue
 
     def returned(rows, *args, keeps_claims=False, **kwargs):
         return real(rows, *args, **kwargs)
@@ -242,13 +243,13 @@ def what_has_ended_is_stamped(monkeypatch):
 
 def pending_ones_are_remembered(monkeypatch):
     """if what is owned is remembered as done"""
-    real = event_claims.EventDecisions.send_signals
+    real = claiming.EventDecisions.send_signals
 
     def announced(self):
         completed.add(delivery for delivery, *_ in self.skipped)
         return real(self)
 
-    monkeypatch.setattr(event_claims.EventDecisions, "send_signals", announced)
+    monkeypatch.setattr(claiming.EventDecisions, "send_signals", announced)
 
 
 # --- the table of outcomes ----------------------------------------------------------------------------
@@ -308,15 +309,15 @@ def test_a_claim_that_is_purged_between_insert_and_read_is_claimed(when, monkeyp
 
         completed.clear()
         if when == "before it is decided":
-            monkeypatch.setattr(event_claims, "decide", purged(event_claims.decide))
+            monkeypatch.setattr(claiming, "decide", purged(claiming.decide))
         else:
-            real = event_claims.decide
+            real = claiming.decide
 
             def decide(*args):
                 monkeypatch.setattr(verbs, "find", purged(verbs.find))
                 return real(*args)
 
-            monkeypatch.setattr(event_claims, "decide", decide)
+            monkeypatch.setattr(claiming, "decide", decide)
         server_started(monkeypatch, "1 day")
         picked = pick_up(duplicate)
     assert picked.taken == [duplicate]
@@ -552,7 +553,7 @@ def test_a_claim_made_by_a_host_with_a_wrong_clock_lapses_when_it_should(minutes
     execute(
         "UPDATE pgbus_messages SET leased_until = clock_timestamp() + interval '1 hour' WHERE id = %s", [duplicate.id]
     )
-    assert verbs.find([event_claims.key_of(duplicate)])[event, ONCE].silent is False
+    assert verbs.find([claiming.key_of(duplicate)])[event, ONCE].silent is False
     pass_by(2)
     assert pick_up(duplicate).taken == [duplicate]
     comes_to_one_run(event, [duplicate])
@@ -1112,7 +1113,7 @@ def test_a_copy_that_is_skipped_or_waits_releases_nothing():
 
 @pytest.fixture
 def impatient(long_lock_timeout, monkeypatch):  # noqa: F811
-    monkeypatch.setattr("django_pgbus.postgres.lock_timeout.BATCH_LOCK_TIMEOUT", "50ms")
+    monkeypatch.setattr("django_pgbus.postgres.timeouts.BATCH_LOCK_TIMEOUT", "50ms")
 
 
 @pytest.mark.parametrize("end", ["commit", "roll back"])

@@ -8,8 +8,8 @@ import pytest
 
 from django_pgbus import publish, subscribe
 from django_pgbus.events import subscriptions
+from django_pgbus.events.claims import completed
 from django_pgbus.events.handlers import handlers
-from django_pgbus.idempotency.claims import completed
 from django_pgbus.models import Archived, ProcessedEvent
 from django_pgbus.tasks.execution.executor import Committed, Executor, Superseded
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch

@@ -13,13 +13,13 @@ from dataclasses import replace
 import pytest
 
 from django_pgbus import signals
-from django_pgbus.concurrency import slots as slot_verbs
-from django_pgbus.idempotency import claims
+from django_pgbus.events import claims
+from django_pgbus.jobs.outcomes import HeldMessage
+from django_pgbus.limits.concurrency import slots as slot_verbs
 from django_pgbus.models import Archived, Message, ProcessedEvent, Slot, Subscription
 from django_pgbus.queues import heartbeat, queue, sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.outcomes import HeldMessage
 from tests import eventful
 from tests.constrained import alone, alone_and_one, enqueue, keys, one, run
 from tests.line import (

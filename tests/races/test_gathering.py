@@ -7,10 +7,10 @@ from unittest import mock
 import pytest
 
 from django_pgbus import cancel
-from django_pgbus.checkpoints import children
 from django_pgbus.models import Batch, Message, StoredStep
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
+from django_pgbus.workflows import store
 from django_pgbus.workflows.run import WorkflowRun
 from tests.line import COMMITTED, claim_one, succeed
 from tests.races.guards import waits
@@ -70,7 +70,7 @@ def test_the_last_child_ends_after_the_parent_has_checked_again(other):
 
 def test_the_parent_goes_to_sleep_while_the_batch_is_being_finished(other):
     def finish_without_committing():
-        with mock.patch("django_pgbus.tasks.lifecycle.releasing.finish_batches"):
+        with mock.patch("django_pgbus.limits.promoting.finish_batches"):
             other.do(end_the_child)
         other.open()
         assert other.do(lifecycle.finish_batches, [Batch.objects.get().id]) == 1
@@ -83,7 +83,7 @@ def test_the_parent_goes_to_sleep_while_the_batch_is_being_finished(other):
 
 
 def test_a_cancel_during_the_enqueueing_rolls_the_children_back(other):
-    with before(children, "lock_parent", lambda: other.do(cancel, parent_id())):
+    with before(store, "lock_parent", lambda: other.do(cancel, parent_id())):
         job = start([echo])
     assert state_of(job) == {"discarded"}
     assert (Message.objects.count(), Batch.objects.count(), StoredStep.objects.count()) == (0, 0, 0)

@@ -20,8 +20,8 @@ from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.executor import HandBack, Superseded
 from django_pgbus.tasks.lifecycle import DeadLettered, Rescheduled, Success
-from django_pgbus.worker.ipc.reporter import Reporter
 from django_pgbus.worker.loops.completer import Completer
+from django_pgbus.worker.reports import Reporter
 from tests.insights.rows import NUMBERS
 from tests.line import (
     COMMITTED,

@@ -14,11 +14,11 @@ import pytest
 from django.db import OperationalError, transaction
 
 from django_pgbus import limits_concurrency, task
+from django_pgbus.jobs import sql as tasks_sql
+from django_pgbus.limits import admission, promoting
+from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot, UniquenessKey
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks import sql as tasks_sql
-from django_pgbus.tasks.lifecycle import admission, releasing
-from django_pgbus.tasks.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.worker.loops.sweeps import SWEEPS
 from tests import constrained
 from tests.constrained import (
@@ -332,7 +332,7 @@ def test_a_process_that_dies_while_it_settles_has_settled_nothing(step, end, mon
         raise Died
 
     with monkeypatch.context() as patch:
-        patch.setattr(getattr(releasing, module), function, dies)
+        patch.setattr(getattr(promoting, module), function, dies)
         with pytest.raises(Died):
             end(delivery)
     assert (state(delivery.id), slots(), keys()) == before

@@ -11,14 +11,14 @@ import pytest
 from django.db import OperationalError, transaction
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, concurrency, enqueue_many
-from django_pgbus.concurrency import slots as slots_module
-from django_pgbus.concurrency import sql
+from django_pgbus.limits import sql
+from django_pgbus.limits.concurrency import slots as slots_module
+from django_pgbus.limits.constraints import limit_for_parked
+from django_pgbus.limits.sweeps import PromotionSweep
+from django_pgbus.limits.sweeps import SemaphoreReaper as Forgetter
 from django_pgbus.models import DeadLetter, Semaphore
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.constraints import limit_for_parked
-from django_pgbus.tasks.sweeps import PromotionSweep
-from django_pgbus.tasks.sweeps import SemaphoreReaper as Forgetter
 from tests import constrained
 from tests.constrained import (
     claim_and_pick_up,

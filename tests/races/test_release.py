@@ -10,7 +10,7 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus import concurrency
-from django_pgbus.concurrency import slots as slots_module
+from django_pgbus.limits.concurrency import slots as slots_module
 from django_pgbus.models import Delayed, Slot
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle

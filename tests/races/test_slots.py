@@ -9,12 +9,12 @@ from __future__ import annotations
 
 import pytest
 
-from django_pgbus.concurrency import slots as slots_module
-from django_pgbus.concurrency import sweeps
+from django_pgbus.limits.concurrency import slots as slots_module
+from django_pgbus.limits.concurrency import slots as sweeps
+from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.sweeps import PromotionSweep, SlotReaper
 from tests.constrained import (
     alone_and_one,
     claim_and_pick_up,

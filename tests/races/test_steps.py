@@ -12,12 +12,12 @@ import pytest
 from django.db import OperationalError, connection, connections, transaction
 
 from django_pgbus import cancel, signals, wait_for_result, workflows
-from django_pgbus.checkpoints import sql, store
 from django_pgbus.exceptions import TaskTimeout, WorkflowError
+from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import Delayed
 from django_pgbus.queues.heartbeat import renew
 from django_pgbus.tasks.execution.executor import Superseded
-from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
+from django_pgbus.workflows import sql, store
 from tests.architecture.statements import LockGuard
 from tests.line import COMMITTED, LEASE, claim_one, expire_leases, hand_back, holding, release, state
 from tests.running import a_worker

@@ -12,11 +12,11 @@ import pytest
 from django.utils import timezone
 
 from django_pgbus import signals
-from django_pgbus.concurrency import slots as slots_module
+from django_pgbus.limits.concurrency import slots as slots_module
+from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.sweeps import PromotionSweep
 from tests.constrained import (
     alone,
     alone_and_one,
@@ -448,7 +448,7 @@ def test_a_holder_that_beats_is_left_alone_by_the_sweep():
 
 
 def test_a_settlement_waits_for_no_caller_who_takes_the_key_that_it_has_freed(monkeypatch):
-    monkeypatch.setattr("django_pgbus.postgres.lock_timeout.BATCH_LOCK_TIMEOUT", "1ms")
+    monkeypatch.setattr("django_pgbus.postgres.timeouts.BATCH_LOCK_TIMEOUT", "1ms")
     holders = [started(alone, key) for key in "ab"]
     stays, goes = enqueue(alone, "a"), enqueue(alone, "b")
     claim_and_pick_up()

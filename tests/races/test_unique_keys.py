@@ -14,14 +14,15 @@ from django.db import OperationalError, connection
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, enqueue_many
+from django_pgbus.jobs import create
+from django_pgbus.jobs import sql as tasks_sql
+from django_pgbus.jobs.outcomes import Rescheduled
+from django_pgbus.limits import admission
+from django_pgbus.limits.uniqueness import keys as sweeps
+from django_pgbus.limits.uniqueness import keys as unique_keys
+from django_pgbus.limits.uniqueness.keys import discard_lock
 from django_pgbus.models import Archived, Message, UniquenessKey
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks import sql as tasks_sql
-from django_pgbus.tasks.lifecycle import admission, enqueueing
-from django_pgbus.tasks.outcomes import Rescheduled
-from django_pgbus.uniqueness import keys as unique_keys
-from django_pgbus.uniqueness import sweeps
-from django_pgbus.uniqueness.keys import discard_lock
 from tests.constrained import (
     alone_and_one,
     enqueue,
@@ -182,7 +183,7 @@ def cut_into_statements_of_two(monkeypatch):
         return [
             one
             for start in range(0, len(works), 2)
-            for one in enqueueing._admit([admission.Candidate(work) for work in works[start : start + 2]])
+            for one in create._admit([admission.Candidate(work) for work in works[start : start + 2]])
         ]
 
     monkeypatch.setattr(lifecycle, "enter", enter)
@@ -308,7 +309,7 @@ def test_a_slot_passes_any_number_of_held_keys_in_the_same_few_statements():
 
 
 def test_a_bulk_of_more_rows_than_one_statement_takes_is_all_or_none(monkeypatch):
-    monkeypatch.setattr(enqueueing, "MAX_ROWS_PER_INSERT", 2)
+    monkeypatch.setattr(create, "MAX_ROWS_PER_INSERT", 2)
     real, calls = tasks_sql.ADMIT, []
 
     class FailsLater:

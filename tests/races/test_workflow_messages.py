@@ -9,13 +9,12 @@ import pytest
 from django.db import connection
 
 from django_pgbus import ensures_uniqueness, limits_concurrency, task, workflows
-from django_pgbus.checkpoints import mailbox
-from django_pgbus.checkpoints.models import WorkflowWait
 from django_pgbus.exceptions import TaskSuperseded
 from django_pgbus.models import Delayed
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.lifecycle import waking
 from django_pgbus.worker import sql as worker_sql
+from django_pgbus.workflows import mailbox, waking
+from django_pgbus.workflows.models import WorkflowWait
 from django_pgbus.workflows.run import WorkflowRun
 from django_pgbus.workflows.waiting import _take_message
 from tests.architecture.statements import LockGuard

@@ -7,7 +7,7 @@ from django.urls import reverse
 
 from django_pgbus import limits_rate, task
 from django_pgbus.admin.common.formatting import period
-from django_pgbus.concurrency import stats
+from django_pgbus.limits.concurrency import stats
 from tests.constrained import claim_and_pick_up, enqueue
 
 pytestmark = pytest.mark.django_db(transaction=True)

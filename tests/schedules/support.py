@@ -10,7 +10,7 @@ from django_pgbus import current_slot, ensures_uniqueness, limits_concurrency, t
 from django_pgbus.models import Message, Schedule
 from django_pgbus.schedules import firing, registry, store
 from django_pgbus.schedules.firing import Firer
-from django_pgbus.schedules.skips import read_skips
+from django_pgbus.schedules.missed import read_skips
 
 HOURLY = "0 * * * *"
 

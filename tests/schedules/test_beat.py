@@ -15,7 +15,7 @@ from django.db import connection
 from django_pgbus import pause_schedule, recurring, schedule, task
 from django_pgbus.models import Schedule
 from django_pgbus.schedules import registry
-from django_pgbus.schedules.beat import crontabs, plan
+from django_pgbus.schedules.beat import entries, plan
 from django_pgbus.schedules.beat.entries import UntranslatableError
 from django_pgbus.schedules.timing import parse_timing
 
@@ -41,7 +41,7 @@ def stand_in(kind, **attributes):
 
 
 def fields(text):
-    return {name: crontabs.expand(name, part) for name, part in zip(crontabs.FIELDS, text.split(), strict=True)}
+    return {name: entries.expand(name, part) for name, part in zip(entries.FIELDS, text.split(), strict=True)}
 
 
 def crontab(text, **attributes):
@@ -107,7 +107,7 @@ def tables(db):
 )
 def test_a_crontab_keeps_its_days(celery, cron):
     values = fields(celery)
-    assert crontabs.to_cron(values) == cron
+    assert entries.to_cron(values) == cron
     days = [PAST + timedelta(days=number) for number in range(1, 90)]
     expected = {
         day.date()
@@ -125,7 +125,7 @@ def test_a_crontab_keeps_its_days(celery, cron):
 )
 def test_a_crontab_without_an_equivalent_is_refused(celery):
     with pytest.raises(UntranslatableError):
-        crontabs.to_cron(fields(celery))
+        entries.to_cron(fields(celery))
 
 
 def test_rows_are_imported_only_with_apply(tables):

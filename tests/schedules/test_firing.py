@@ -16,7 +16,7 @@ from django_pgbus import current_slot, run_schedule, schedule, task
 from django_pgbus.models import Message, Schedule
 from django_pgbus.schedules import firing, store
 from django_pgbus.schedules.firing import Firer
-from django_pgbus.schedules.skips import MAX_RECORDS, read_skips
+from django_pgbus.schedules.missed import MAX_RECORDS, read_skips
 from django_pgbus.tasks import lifecycle, tracing
 from django_pgbus.tasks.compat import BaseTaskBackend, task_enqueued
 from django_pgbus.testing import enqueued, run_enqueued

@@ -7,7 +7,7 @@ import pytest
 from django_pgbus import cancel, run_schedule, schedule, task, unschedule, workflows
 from django_pgbus.models import Delayed, Message, Schedule, ScheduleJob
 from django_pgbus.schedules import overlap, sweeps
-from django_pgbus.schedules.skips import read_skips
+from django_pgbus.schedules.missed import read_skips
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
 from tests.schedules.support import HOURLY, at, clock, fire, other, plain, row  # noqa: F401

@@ -9,10 +9,9 @@ import pytest
 from django.utils import timezone
 
 from django_pgbus import pause_schedule, resume_schedule, run_schedule, schedule
-from django_pgbus.diagnostics.doctor import schedules as doctor
-from django_pgbus.diagnostics.doctor.findings import Grade
+from django_pgbus.doctor.findings import Grade
 from django_pgbus.models import Schedule, ScheduleVersion
-from django_pgbus.schedules import history, store
+from django_pgbus.schedules import doctor, history, store
 from django_pgbus.schedules.clock import rewind
 from django_pgbus.worker.loops.scheduler import Scheduler
 from tests.running import a_plan

@@ -10,8 +10,10 @@ import pytest
 from django.db import OperationalError, connection
 from django.utils import timezone
 
-from django_pgbus.search import Count, JobFilter, argument_previews, count, find, matching_ids, parse_time, scan
-from django_pgbus.tasks import payload, stats
+from django_pgbus.jobs import stats
+from django_pgbus.reporting import scan
+from django_pgbus.reporting.search import Count, JobFilter, argument_previews, count, find, matching_ids, parse_time
+from django_pgbus.tasks import payload
 from tests.admin import rows
 
 pytestmark = pytest.mark.django_db

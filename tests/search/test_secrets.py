@@ -6,7 +6,8 @@ import json
 
 import pytest
 
-from django_pgbus.search import JobFilter, argument_previews, count, find, matching_ids, scan, text
+from django_pgbus.reporting import scan, search_text
+from django_pgbus.reporting.search import JobFilter, argument_previews, count, find, matching_ids
 from tests.admin import rows
 from tests.admin.rows import GONE, GONE_HANDLER, TASK
 
@@ -52,9 +53,9 @@ def jobs(monkeypatch):
 def observed(searched, monkeypatch):
     """Return all that a caller can see of a search, one step per call, and the rows that the search had to mask."""
     filter, pages, cursor, fetched = JobFilter(text=searched), [], "", []
-    matches = text.Matcher.matches
+    matches = search_text.Matcher.matches
     with monkeypatch.context() as patch:
-        patch.setattr(text.Matcher, "matches", lambda self, job: fetched.append(job.id) or matches(self, job))
+        patch.setattr(search_text.Matcher, "matches", lambda self, job: fetched.append(job.id) or matches(self, job))
         while not pages or cursor:
             pages.append(find(filter, cursor=cursor, seconds=0))
             cursor = pages[-1].cursor

@@ -10,7 +10,7 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import signals
 from django_pgbus.models import StreamLog
-from django_pgbus.streams import appending, headroom, logs, partitions, sweeps
+from django_pgbus.streams import appending, logs, partitions, sweeps
 from django_pgbus.streams.log_statement import log_table
 from tests.events.test_publishing import heard
 from tests.sessions import execute, sessions
@@ -239,7 +239,7 @@ def savepoints(call):
 
 
 def test_where_there_is_room_the_second_append_of_a_transaction_takes_no_savepoint(monkeypatch):
-    monkeypatch.setattr(headroom, "POSITION_TTL_SECONDS", 60)
+    monkeypatch.setattr(logs, "POSITION_TTL_SECONDS", 60)
     log = made()
     with transaction.atomic():
         assert savepoints(lambda: log.append(1)) == 1
@@ -253,26 +253,26 @@ def test_what_was_seen_too_long_ago_does_not_count(monkeypatch):
     log = made()
     with transaction.atomic():
         log.append(1)
-        monkeypatch.setattr(headroom, "POSITION_TTL_SECONDS", -1)
+        monkeypatch.setattr(logs, "POSITION_TTL_SECONDS", -1)
         assert savepoints(lambda: log.append(2)) == 1
 
 
 def test_without_a_million_positions_it_takes_one(monkeypatch):
-    monkeypatch.setattr(headroom, "POSITION_TTL_SECONDS", 60)
+    monkeypatch.setattr(logs, "POSITION_TTL_SECONDS", 60)
     log = made(partition_size=300_000)
     with transaction.atomic():
         log.append(1)
         assert savepoints(lambda: log.append(2)) == 1
     assert partitions.create_for_append(log.id(), 300_000, 1_000_000)
     log.append(3)
-    monkeypatch.setattr(headroom, "CATALOG_INTERVAL_SECONDS", -1)
+    monkeypatch.setattr(logs, "CATALOG_INTERVAL_SECONDS", -1)
     with transaction.atomic():
         assert savepoints(lambda: log.append(4)) == 0
 
 
 def test_partitions_that_may_be_rolled_back_are_no_room(monkeypatch):
-    monkeypatch.setattr(headroom, "POSITION_TTL_SECONDS", 60)
-    monkeypatch.setattr(headroom, "CATALOG_INTERVAL_SECONDS", -1)
+    monkeypatch.setattr(logs, "POSITION_TTL_SECONDS", 60)
+    monkeypatch.setattr(logs, "CATALOG_INTERVAL_SECONDS", -1)
     log = made(partition_size=10_000_000)
     without(log, 0, 1, 2)
     with transaction.atomic():

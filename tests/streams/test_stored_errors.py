@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus.models import EntryException
-from django_pgbus.postgres import encoding
+from django_pgbus.postgres import values
 from django_pgbus.streams.consuming.keys import keys_of
 from django_pgbus.testing import consume_stream
 from tests.sessions import execute
@@ -65,7 +65,7 @@ def test_a_long_secret_is_masked_although_the_handler_removed_it_from_the_payloa
 def test_a_key_is_escaped_where_the_database_lacks_its_characters(monkeypatch):
     a_stream()
     consumer = a_group(key=lambda entry: entry.payload)
-    monkeypatch.setattr(encoding, "server_encoding", lambda: "LATIN1")
+    monkeypatch.setattr(values, "server_encoding", lambda: "LATIN1")
     keys = keys_of(consumer, [(1, 0, '"\\u65e5"'), (2, 0, '"\\u00e4"')])
     assert keys == {1: "\\u65e5", 2: "ä"}
 

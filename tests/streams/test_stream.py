@@ -17,7 +17,7 @@ from django_pgbus import Entry, InvalidPayload, InvalidStream, Stream, StreamDoe
 from django_pgbus.apps import _declare_streams
 from django_pgbus.models import ConsumerGroup, Cursor, StreamLog
 from django_pgbus.postgres.listen import Calm
-from django_pgbus.queues.coalescing import BURST_JOBS, Coalescer
+from django_pgbus.queues.wake import BURST_JOBS, Coalescer
 from django_pgbus.streams import logs, stream
 from django_pgbus.streams.log_statement import log_table
 from tests.events.test_publishing import heard

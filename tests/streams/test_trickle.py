@@ -6,7 +6,7 @@ import pytest
 
 from django_pgbus.streams import groups, logs
 from django_pgbus.streams.consuming import leases
-from django_pgbus.worker.loops import stream_state
+from django_pgbus.worker.loops import stream_claims
 from tests.line import long_server_uptime  # noqa: F401
 from tests.sessions import execute, sessions, until
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries
@@ -33,7 +33,7 @@ def stream():
 @pytest.fixture
 def worker(stream, monkeypatch):
     """A stream loop that has handled the first entry and has no timer due."""
-    monkeypatch.setattr(stream_state, "PROGRESS_WRITE_SECONDS", 3600.0)
+    monkeypatch.setattr(stream_claims, "PROGRESS_WRITE_SECONDS", 3600.0)
     with followed(a_group(takes)) as worker:
         worker.until_handled(1)
         worker.steps()

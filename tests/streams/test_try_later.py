@@ -12,14 +12,12 @@ import pytest
 from django.contrib.auth.models import Group
 
 from django_pgbus import TryLater, signals, task
-from django_pgbus.diagnostics.doctor import streams as doctor
-from django_pgbus.diagnostics.doctor.findings import Grade
-from django_pgbus.diagnostics.group_status import GroupStatus, blockers, status_of
-from django_pgbus.diagnostics.job_status import read_snapshot
+from django_pgbus.doctor.findings import Grade
 from django_pgbus.models import ConsumerGroup, Delayed, EntryException, RangeLease
 from django_pgbus.observability.mcp.tools import streams as mcp_streams
-from django_pgbus.observability.sections import streams as metrics
-from django_pgbus.streams import groups, stats
+from django_pgbus.reporting.group_status import GroupStatus, blockers, status_of
+from django_pgbus.reporting.job_status import read_snapshot
+from django_pgbus.streams import doctor, groups, metrics, stats
 from django_pgbus.tasks.execution import backoff
 from django_pgbus.testing import consume_stream
 from django_pgbus.worker.loops.group_runner import GroupRunner

@@ -23,13 +23,13 @@ from django_pgbus import (
     limits_concurrency,
     task,
 )
-from django_pgbus.concurrency.policy import Limit
+from django_pgbus.limits.concurrency.policy import Limit
+from django_pgbus.limits.uniqueness.policy import Unique
 from django_pgbus.models import Message, Semaphore, UniquenessKey
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.task import PgbusTask, limits
 from django_pgbus.testing import run_enqueued
-from django_pgbus.uniqueness.policy import Unique
 from tests.constrained import claim_and_pick_up, parked, slots
 from tests.line import COMMITTED, long_server_uptime, state, succeed  # noqa: F401
 

@@ -9,7 +9,7 @@ import uuid
 import pytest
 from django.db import connection, connections
 
-from django_pgbus.postgres import encoding
+from django_pgbus.postgres import values
 from django_pgbus.tasks.execution.failures import MAX_TRACEBACK_BYTES, describe
 from django_pgbus.tasks.masking import MASK, without
 from django_pgbus.testing import run_enqueued
@@ -106,7 +106,7 @@ def test_a_job_stores_and_logs_no_part_of_a_long_secret(caplog):
 @COMMITTED
 @pytest.mark.parametrize(("name", "kept"), [("LATIN1", "ü \\u20ac"), ("SQL_ASCII", "\\xfc \\u20ac")])
 def test_a_database_in_another_encoding_accepts_any_failure(name, kept, monkeypatch):
-    monkeypatch.setattr(encoding, "_by_alias", {})
+    monkeypatch.setattr(values, "_by_alias", {})
     database = f"test_{uuid.uuid4().hex}"
     execute(f"CREATE DATABASE {database} ENCODING '{name}' LOCALE 'C' TEMPLATE template0")
     other = type(connections["default"])({**connection.settings_dict, "NAME": database}, "default")

@@ -31,12 +31,13 @@ from django_pgbus import (
 )
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
+from django_pgbus.jobs import document as job_options
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot, UniquenessKey
 from django_pgbus.queues import heartbeat
 from django_pgbus.schedules.jobs import SLOT_PREFIX
-from django_pgbus.tasks import job_options, lifecycle
+from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.compat import InvalidTask
-from django_pgbus.tasks.execution import expiry
+from django_pgbus.tasks.execution import outcomes
 from django_pgbus.tasks.execution.current import current_job
 from django_pgbus.tasks.execution.runnable import Call
 from django_pgbus.testing import deliver_published, run_enqueued
@@ -182,7 +183,7 @@ def test_a_lease_renewal_does_not_hide_the_time_that_a_claimed_job_waited_for_a_
     delivery.confirmed_at -= 61  # as if the claim had been sent 61 seconds ago
     for _ in range(2):
         heartbeat.renew(holding(delivery), LEASE)
-    assert expiry.expires_within(Call(delivery, None, time.monotonic()), 0.0)
+    assert outcomes.expires_within(Call(delivery, None, time.monotonic()), 0.0)
 
 
 def test_a_retry_past_the_deadline_does_not_run_and_fails_the_batch():

@@ -10,12 +10,12 @@ import pytest
 from _pytest.logging import LogCaptureHandler
 
 from django_pgbus import task
+from django_pgbus.jobs.outcomes import Rescheduled, Success
 from django_pgbus.tasks.compat import TaskResultStatus, task_finished, task_signals, task_started
 from django_pgbus.tasks.execution import running_result
 from django_pgbus.tasks.execution.executor import Executor, JobRun
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.tasks.listeners import has_effect
-from django_pgbus.tasks.outcomes import Rescheduled, Success
 from tests.line import claim_one
 
 pytestmark = pytest.mark.django_db

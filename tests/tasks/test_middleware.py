@@ -32,7 +32,7 @@ from django_pgbus import (
     subscribe,
     task,
 )
-from django_pgbus.admin.common import event_payloads, payloads
+from django_pgbus.admin.common import event_copies, payloads
 from django_pgbus.checks import check_project
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
@@ -448,8 +448,8 @@ def test_admin_and_mcp_never_show_context(start):
     stored, found = start + ',"context":{"tenant":"s3cret"}}', handlers[f"{__name__}.handler"]
     shown = [
         payloads.arguments(stored, plain),
-        event_payloads.payload(stored, found),
-        event_payloads.headers(stored, found),
+        event_copies.payload(stored, found),
+        event_copies.headers(stored, found),
         mcp_payloads.of_task(stored, None, "[]", task=plain).payload,
         mcp_payloads.of_event(stored, "[]", handler=found).payload,
         mcp_payloads.published(stored, ()),

@@ -11,12 +11,12 @@ from django.utils.translation import gettext_lazy
 
 from django_pgbus import aget_progress, areport_progress, get_progress, report_progress, signals, task
 from django_pgbus.models import StoredProgress
+from django_pgbus.progress import reporting as writing
 from django_pgbus.progress import store
+from django_pgbus.progress.reporting import MAX_MESSAGE_LENGTH
 from django_pgbus.queues.message import ProgressReport
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.control.progress import MAX_MESSAGE_LENGTH
 from django_pgbus.testing import run_enqueued
-from django_pgbus.worker.loops import progress as writing
 from tests.line import (
     COMMITTED,
     claim_one,

@@ -8,11 +8,11 @@ import pytest
 from django.db.models.functions import Now
 
 from django_pgbus.exceptions import InvalidQueue
+from django_pgbus.jobs import purging
+from django_pgbus.jobs.purging import purge_queue, queue_contents
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot, UniquenessKey
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.control import purging
-from django_pgbus.tasks.control.purging import purge_queue, queue_contents
 from tests.admin import rows
 
 pytestmark = pytest.mark.django_db

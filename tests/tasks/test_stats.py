@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from django_pgbus.tasks import stats
+from django_pgbus.jobs import stats
 from tests.admin import rows
 
 pytestmark = pytest.mark.django_db

@@ -14,7 +14,7 @@ import pytest
 from django.urls import reverse
 
 from django_pgbus import Batch, enqueue_many, ensures_uniqueness, publish, publish_many, run_schedule, schedule, task
-from django_pgbus.admin.common import event_payloads, payloads
+from django_pgbus.admin.common import event_copies, payloads
 from django_pgbus.admin.schedules.forms import ScheduleForm
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.events.publishing import encode_payload
@@ -226,7 +226,7 @@ def test_admin_and_mcp_show_the_text_and_mask_secrets(kind):
 
     event = f'{{"payload":{encode_payload({ID: BORN})},"headers":{{}}}}'.replace('"date"', f'"{kind}"')
     handler = handler_at("django_pgbus.testing.events.nobody")
-    assert json.loads(event_payloads.payload(event, handler)) == {str(ID): str(BORN)}
+    assert json.loads(event_copies.payload(event, handler)) == {str(ID): str(BORN)}
     for shown in (mcp.of_event(event, [], handler=handler).payload, mcp.published(event, ())):
         assert json.loads(shown)["payload"] == {str(ID): str(BORN)}
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus.models import DeadLetter, QueueState
-from django_pgbus.postgres import encoding
+from django_pgbus.postgres import values
 from django_pgbus.tasks.compat import TaskResultStatus
 from django_pgbus.testing import run_enqueued
 from tests.line import COMMITTED
@@ -41,7 +41,7 @@ def test_a_result_that_cannot_be_encoded_fails_the_job_once():
 
 
 def test_a_result_with_a_character_that_the_encoding_lacks_fails_the_job_once(monkeypatch):
-    monkeypatch.setitem(encoding._by_alias, "default", "LATIN1")
+    monkeypatch.setitem(values._by_alias, "default", "LATIN1")
     euro, umlaut = returns.enqueue("€"), returns.enqueue("ü")
     run_enqueued(include_delayed=True, raise_failures=False)
     assert_failed_once(euro)

@@ -11,8 +11,8 @@ from django.db import transaction
 from django.db.transaction import TransactionManagementError
 
 from django_pgbus import await_for_result, task, wait_for_result
+from django_pgbus.tasks import control
 from django_pgbus.tasks.compat import TaskResultDoesNotExist
-from django_pgbus.tasks.control import waiting
 from django_pgbus.testing import run_enqueued
 from tests.line import COMMITTED
 from tests.running import a_worker
@@ -63,11 +63,11 @@ class TestOutsideATransaction:
 
     def test_pauses_grow_up_to_a_limit_and_end_at_the_timeout(self):
         pauses = []
-        with mock.patch.object(waiting, "time", sleep=pauses.append, monotonic=lambda: sum(pauses)):
+        with mock.patch.object(control, "time", sleep=pauses.append, monotonic=lambda: sum(pauses)):
             with pytest.raises(TimeoutError):
                 wait_for_result(double.enqueue(1), timeout=3)
         assert pauses[:-1] == sorted(pauses[:-1])
-        assert (pauses[0], max(pauses)) == (waiting.FIRST_PAUSE_SECONDS, waiting.MAX_PAUSE_SECONDS)
+        assert (pauses[0], max(pauses)) == (control.FIRST_PAUSE_SECONDS, control.MAX_PAUSE_SECONDS)
         assert sum(pauses) == pytest.approx(3)
 
     @both

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from django_pgbus.worker.ipc.scoreboard import Scoreboard, cells_for
+from django_pgbus.worker.shared_memory import Scoreboard, cells_for
 
 
 def write_and_wait(board: Scoreboard) -> None:

@@ -16,8 +16,7 @@ import uuid
 from pathlib import Path
 
 from django_pgbus.worker.config import ProcessPlan
-from django_pgbus.worker.ipc.parent_watch import watch_supervisor
-from django_pgbus.worker.ipc.reports import Reports
+from django_pgbus.worker.reports import Reports, watch_supervisor
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 
 RUNNING = ("state", {"state": "running"})

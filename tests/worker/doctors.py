@@ -11,9 +11,9 @@ import pytest
 from django.db import connection
 
 import django_pgbus
-from django_pgbus.diagnostics.doctor import checklist as doctor
-from django_pgbus.diagnostics.doctor import project
-from django_pgbus.diagnostics.doctor.findings import Finding, Grade
+from django_pgbus.doctor import checklist as doctor
+from django_pgbus.doctor import project
+from django_pgbus.doctor.findings import Finding, Grade
 from django_pgbus.queues.models import Message
 from django_pgbus.worker.models import Worker
 from tests.jobs import noop

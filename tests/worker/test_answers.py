@@ -14,7 +14,7 @@ from django.db import OperationalError, connection, connections, transaction
 from django_pgbus import task
 from django_pgbus.postgres import is_connection_loss, stall_detection
 from django_pgbus.postgres.own_connection import close, own_connection
-from django_pgbus.worker.loops import connected, listener
+from django_pgbus.worker.loops import base, listener
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
 from tests.line import COMMITTED
@@ -151,7 +151,7 @@ def test_the_supervisor_repairs_on_a_new_connection(proxy):
 
 
 def test_a_loop_that_is_blocked_or_keeps_failing_says_so(proxy, monkeypatch):
-    monkeypatch.setattr(connected, "BLOCKED_AFTER_SECONDS", 0.2)
+    monkeypatch.setattr(base, "BLOCKED_AFTER_SECONDS", 0.2)
     with a_worker(beat=0.5) as worker, sessions() as holder:
         consumer = worker.process._fetch_loop
         until(lambda: consumer.idle)

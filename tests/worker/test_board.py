@@ -15,7 +15,7 @@ from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.lifecycle import HeldMessage
-from django_pgbus.worker.ipc.scoreboard import Scoreboard, cells_for
+from django_pgbus.worker.shared_memory import Scoreboard, cells_for
 from django_pgbus.worker.supervisor.child_state import ChildState, HeldJob
 from tests import jobs
 from tests.worker.board_child import write_and_wait

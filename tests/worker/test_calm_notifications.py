@@ -9,9 +9,9 @@ import pytest
 from django.db import OperationalError, connection
 
 from django_pgbus.postgres.listen import CHANNEL, Calm, Listener, decode, encode
-from django_pgbus.queues import coalescing, wake
+from django_pgbus.queues import wake
 from django_pgbus.queues.claimer import Claimer
-from django_pgbus.worker.loops import cancellations, fast_poll
+from django_pgbus.worker.loops import fast_poll, fetch_state
 from tests.line import COMMITTED, long_server_uptime, put  # noqa: F401
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
@@ -32,7 +32,7 @@ def clock(monkeypatch):
 @pytest.fixture
 def start(worker, clock, monkeypatch):  # noqa: F811
     """Return a function that makes an idle fetch loop. It gets every notification, and `claims` has each claim's size."""
-    monkeypatch.setattr(cancellations, "POLL_SECONDS", 60.0)
+    monkeypatch.setattr(fetch_state, "POLL_SECONDS", 60.0)
     claims, claim = [], Claimer.claim
 
     def counted(*args):
@@ -143,7 +143,7 @@ def test_a_claim_that_failed_is_repeated(start, monkeypatch):
 
 def test_every_job_of_a_burst_is_claimed_without_a_poll(start):
     w = start(size=100)
-    for number in range(1, 2 * coalescing.BURST_JOBS):
+    for number in range(1, 2 * wake.BURST_JOBS):
         put()
         w.step()
         assert w.shelf.buffered == number
@@ -170,7 +170,7 @@ def test_the_notification_of_an_older_producer_keeps_the_worker_polling(start, m
 
 @pytest.mark.needs_session("it listens")
 def test_an_older_worker_reads_calm_and_busy_notifications(clock):
-    count = coalescing.BURST_JOBS + 2
+    count = wake.BURST_JOBS + 2
     with sessions() as listener:
         listener.sql(f"LISTEN {CHANNEL}")
         for _ in range(count):

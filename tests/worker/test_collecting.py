@@ -8,17 +8,15 @@ from unittest import mock
 
 import pytest
 
+from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks.execution.executor import Committed, HandBack
-from django_pgbus.tasks.outcomes import DeadLettered, Rescheduled, Success
-from django_pgbus.worker.ipc.reporter import Reporter
-from django_pgbus.worker.ipc.reports import ReportReader, Reports
 from django_pgbus.worker.loops import completer as module
-from django_pgbus.worker.supervisor import read_pacing
-from django_pgbus.worker.supervisor.child import Child
+from django_pgbus.worker.reports import Reporter, ReportReader, Reports
+from django_pgbus.worker.supervisor import child as read_pacing
+from django_pgbus.worker.supervisor.child import Child, ReadPacing
 from django_pgbus.worker.supervisor.child_state import ChildState
-from django_pgbus.worker.supervisor.read_pacing import ReadPacing
 from tests.insights.rows import a_delivery
 
 

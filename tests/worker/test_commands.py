@@ -17,7 +17,7 @@ from django.db import OperationalError, connections
 from django.test import override_settings
 
 from django_pgbus import conf, signals
-from django_pgbus.worker import autoreload, migration_wait, run
+from django_pgbus.worker import migration_wait, run
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 from tests.sessions import execute, until
 
@@ -278,9 +278,9 @@ def test_a_reload_drains_the_worker_first(monkeypatch, planned):
             pass
         asked.append("drained")
 
-    monkeypatch.setattr(autoreload.autoreload, "run_with_reloader", stands_for_the_reloader)
-    monkeypatch.setattr(autoreload, "import_string", lambda path: worker)
-    monkeypatch.setattr(autoreload, "shutdown_requests", lambda: stopped)
+    monkeypatch.setattr(run.autoreload, "run_with_reloader", stands_for_the_reloader)
+    monkeypatch.setattr(run, "import_string", lambda path: worker)
+    monkeypatch.setattr(run, "shutdown_requests", lambda: stopped)
     with pytest.raises(SystemExit) as left:
         run.work(planned("--reload"))
     stopped.close()

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from django.db import connections, transaction
 
-from django_pgbus.worker.loops.connected import ConnectedLoop
+from django_pgbus.worker.loops.base import ConnectedLoop
 from tests.line import COMMITTED
 from tests.sessions import execute
 

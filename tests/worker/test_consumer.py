@@ -15,8 +15,7 @@ from django_pgbus.queues import queue
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from django_pgbus.worker.ipc.reporter import Reporter
-from django_pgbus.worker.loops import cancellations, fast_poll
+from django_pgbus.worker.loops import fast_poll, fetch_state
 from django_pgbus.worker.loops import fetch as fetch_module
 from django_pgbus.worker.loops.fast_poll import (
     FAST_POLL_PAUSE_SECONDS,
@@ -25,6 +24,7 @@ from django_pgbus.worker.loops.fast_poll import (
 )
 from django_pgbus.worker.loops.fetch import FetchLoop
 from django_pgbus.worker.pools.queue_group import QueueGroup
+from django_pgbus.worker.reports import Reporter
 from tests.line import (  # noqa: F401
     COMMITTED,
     SUSPECTS,
@@ -127,7 +127,7 @@ def test_it_finds_what_nobody_announced(worker):
 
 def test_it_looks_on_for_a_moment_after_a_wake_up_although_it_claimed_something(worker, monkeypatch):
     """A commit that follows closely does not wake again: it would wait for the next poll."""
-    monkeypatch.setattr(cancellations, "POLL_SECONDS", 60.0)  # Otherwise that poll may shorten a pause.
+    monkeypatch.setattr(fetch_state, "POLL_SECONDS", 60.0)  # Otherwise that poll may shorten a pause.
     monkeypatch.setattr(fast_poll, "FAST_POLL_SECONDS", 60.0)
     w = worker(poll=60.0)
     w.settle()
@@ -160,7 +160,7 @@ def test_a_backlog_of_what_is_due_is_moved_without_a_pause(worker, monkeypatch):
 
 def test_the_fast_poll_window_ends_with_a_claim_even_if_the_loop_is_late(worker, monkeypatch):
     """Who committed in the last pause has not woken, and would wait for the next poll."""
-    monkeypatch.setattr(cancellations, "POLL_SECONDS", 60.0)  # Otherwise that poll may shorten a pause.
+    monkeypatch.setattr(fetch_state, "POLL_SECONDS", 60.0)  # Otherwise that poll may shorten a pause.
     monkeypatch.setattr(fast_poll, "FAST_POLL_SECONDS", 60.0)
     w = worker(poll=60.0)
     put()

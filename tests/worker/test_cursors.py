@@ -6,8 +6,7 @@ import pytest
 from django.db import DataError, connection
 
 from django_pgbus.postgres import Statement
-from django_pgbus.postgres.cursors import MAX_CACHED_ROWS, CursorCache
-from django_pgbus.postgres.statement import MAX_CACHED_CHARACTERS
+from django_pgbus.postgres.statement import MAX_CACHED_CHARACTERS, MAX_CACHED_ROWS, CursorCache
 from tests.architecture.statements import all_statements
 from tests.line import COMMITTED
 

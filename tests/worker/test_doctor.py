@@ -16,10 +16,10 @@ from django.test import override_settings
 from django.utils import timezone
 
 import django_pgbus
-from django_pgbus.diagnostics.doctor import checklist as doctor
-from django_pgbus.diagnostics.doctor import project as doctor_project
-from django_pgbus.diagnostics.doctor import server, settings, workload
-from django_pgbus.diagnostics.doctor.findings import Finding, Grade, as_document
+from django_pgbus.doctor import checklist as doctor
+from django_pgbus.doctor import project as doctor_project
+from django_pgbus.doctor import server, workload
+from django_pgbus.doctor.findings import Finding, Grade, as_document
 from django_pgbus.events.models import Subscription
 from django_pgbus.models import BlockedExecution
 from django_pgbus.queues.models import Delayed, QueueState
@@ -38,7 +38,7 @@ SUBJECTS = {"configuration", "routing", "clock", "snapshots", *doctor.CHECKS}
 
 
 def test_a_healthy_system_is_one_line_for_each_check(healthy, monkeypatch):
-    monkeypatch.setattr(settings, "RULES", ())  # of a server that need not be durable
+    monkeypatch.setattr(server, "RULES", ())  # of a server that need not be durable
     message()
     out = StringIO()
     call_command("pgbus_doctor", stdout=out, no_color=True)
@@ -86,7 +86,7 @@ def test_the_worst_grade_stands_for_the_whole():
 
 
 def test_a_warning_is_no_exit_code(healthy, monkeypatch):
-    monkeypatch.setattr(settings, "RULES", ())
+    monkeypatch.setattr(server, "RULES", ())
     QueueState.objects.create(queue="default", paused_at=timezone.now())
     message()
     out = StringIO()
@@ -322,7 +322,7 @@ def test_only_recent_dead_letters_are_a_warning(healthy):
 
 
 def test_dead_workers_and_dead_letters_do_not_change_the_exit_code(healthy, monkeypatch):
-    monkeypatch.setattr(settings, "RULES", ())  # The test server is not durable.
+    monkeypatch.setattr(server, "RULES", ())  # The test server is not durable.
     worker_row(name="gone", beat_at=timezone.now() - timedelta(minutes=2))
     rows.a_dead_letter()
     out = StringIO()

@@ -4,9 +4,9 @@ import pytest
 from django.utils import timezone
 
 from django_pgbus import recurring
-from django_pgbus.diagnostics.doctor import project, schedules, server
-from django_pgbus.diagnostics.doctor.findings import Grade
-from django_pgbus.schedules import registry
+from django_pgbus.doctor import project, server
+from django_pgbus.doctor.findings import Grade
+from django_pgbus.schedules import doctor, registry
 from tests.jobs import noop
 from tests.scheduled import no_schedules_in_code, schedule_row
 from tests.worker.doctors import complaint, worker_row
@@ -21,7 +21,7 @@ def empty_registry():
 
 
 def grades():
-    found = list(schedules.check())
+    found = list(doctor.check())
     assert all(finding.remedy for finding in found if finding.where)
     return {finding.where: finding.grade for finding in found}
 
@@ -40,11 +40,11 @@ def test_late_and_failing_schedules_and_missing_tasks_fail():
     schedule_row("renamed", task="tests.jobs.gone")
     schedule_row("exits", task="tests.admin.exits.on_import")
     assert grades() == dict.fromkeys(["late", "failing", "tests.jobs.gone", "tests.admin.exits.on_import"], Grade.FAIL)
-    assert "secret" not in repr(list(schedules.check()))
+    assert "secret" not in repr(list(doctor.check()))
 
 
 def test_findings_are_limited(monkeypatch):
-    monkeypatch.setattr(schedules, "MAX_FINDINGS", 1)
+    monkeypatch.setattr(doctor, "MAX_FINDINGS", 1)
     for name in "abc":
         schedule_row(name, task=f"tests.jobs.gone_{name}", error="Error")
     assert grades() == dict.fromkeys(["c", "tests.jobs.gone_a", ""], Grade.FAIL)

@@ -11,8 +11,8 @@ from django.apps import apps
 from django.db import DatabaseError, migrations
 
 import django_pgbus.migrations
-from django_pgbus.diagnostics.doctor import schema, sequences, vacuum
-from django_pgbus.diagnostics.doctor.findings import Grade
+from django_pgbus.doctor import schema, vacuum
+from django_pgbus.doctor.findings import Grade
 from django_pgbus.models import Subscription
 from tests.sessions import execute
 from tests.streams.following import a_group, a_stream
@@ -193,7 +193,7 @@ def test_the_doctor_knows_everything_that_migrations_make_by_hand():
         name for names in schema.CHECKS.values() for name in names
     }
     assert set(re.findall(r"CREATE FUNCTION (?:%I\.)?(\w+)", text)) == set(schema.FUNCTIONS)
-    assert set(re.findall(r"CREATE SEQUENCE (\w+)", text)) == {sequences.IDS, sequences.POSITIONS}
+    assert set(re.findall(r"CREATE SEQUENCE (\w+)", text)) == {schema.IDS, schema.POSITIONS}
     assert "CREATE TRIGGER" not in text
     ours = apps.get_app_config("pgbus").get_models()
     expected = {index.name for model in ours for index in schema._expected_indexes(model)}

@@ -9,8 +9,8 @@ import pytest
 from django.db import connection
 from django.test import override_settings
 
-from django_pgbus.diagnostics.doctor import server
-from django_pgbus.diagnostics.doctor.findings import Grade
+from django_pgbus.doctor import server
+from django_pgbus.doctor.findings import Grade
 from django_pgbus.postgres.listen import Listener
 from tests.sessions import execute
 from tests.streams.following import a_stream

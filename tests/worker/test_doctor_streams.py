@@ -13,9 +13,9 @@ from django.core.management import CommandError, call_command
 from django.utils import timezone
 
 from django_pgbus import Stream, consume
-from django_pgbus.diagnostics.doctor import streams as doctor_streams
-from django_pgbus.diagnostics.doctor.findings import Grade
+from django_pgbus.doctor.findings import Grade
 from django_pgbus.models import Cursor, EntryException, RangeLease, Worker
+from django_pgbus.streams import doctor as doctor_streams
 from django_pgbus.streams import groups
 from tests.sessions import execute, until
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries, nothing

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from django.db import connection
 
-from django_pgbus.diagnostics.doctor import vacuum
-from django_pgbus.diagnostics.doctor.findings import Grade
+from django_pgbus.doctor import vacuum
+from django_pgbus.doctor.findings import Grade
 from tests.sessions import execute, sessions
 from tests.worker.doctors import complaint, complaints, flush_statistics
 from tests.worker.doctors import healthy as healthy

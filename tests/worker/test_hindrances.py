@@ -11,10 +11,10 @@ import pytest
 from django.test import Client
 from django.urls import reverse
 
-from django_pgbus.diagnostics import problems
-from django_pgbus.diagnostics.health import Status, health_report
 from django_pgbus.models import Election, StreamLog, Subscription, Worker
 from django_pgbus.postgres import stats as database_stats
+from django_pgbus.reporting import problems
+from django_pgbus.reporting.health import Status, health_report
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.admin.stream_rows import a_dead, a_group, a_stream

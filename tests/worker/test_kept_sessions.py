@@ -22,7 +22,7 @@ from django.db.backends.postgresql.base import DatabaseWrapper
 from django_pgbus import task
 from django_pgbus.tasks.execution.scope import thread_state
 from django_pgbus.worker import process
-from django_pgbus.worker.isolation import kept_sessions, liveness
+from django_pgbus.worker.isolation import kept_sessions
 from django_pgbus.worker.pools import coroutines
 from django_pgbus.worker.pools import threads as thread_pools
 from django_pgbus.worker.pools.coroutines import CoroutinePool
@@ -150,8 +150,8 @@ def clock(monkeypatch):
 
 @pytest.fixture
 def pings(monkeypatch):
-    sent, ping = [], liveness.ping
-    monkeypatch.setattr(liveness, "ping", lambda session, seconds: sent.append(session) or ping(session, LONG))
+    sent, ping = [], kept_sessions.ping
+    monkeypatch.setattr(kept_sessions, "ping", lambda session, seconds: sent.append(session) or ping(session, LONG))
     return sent
 
 

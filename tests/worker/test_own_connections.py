@@ -12,7 +12,7 @@ from django.db.backends.signals import connection_created
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.listen import Listener
 from django_pgbus.postgres.own_connection import close, own_connection
-from django_pgbus.worker.loops.connected import ConnectedLoop
+from django_pgbus.worker.loops.base import ConnectedLoop
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs
 from tests.sessions import execute, sessions, until
 

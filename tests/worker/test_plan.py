@@ -10,8 +10,8 @@ import pytest
 from django.test import override_settings
 
 from django_pgbus import task
+from django_pgbus.management.commands import runworker
 from django_pgbus.tasks.compat import InvalidTask
-from django_pgbus.worker import options
 from django_pgbus.worker.config import ProcessPlan, QueueGroupSpec, WorkerPlan, make_plan, parse_queues
 from tests.jobs import noop
 
@@ -242,30 +242,30 @@ def test_what_is_not_given_comes_from_the_settings():
     [("512M", 512 << 20), ("512MB", 512 << 20), ("512MiB", 512 << 20), ("1.5g", 3 << 29), ("100", 100), ("2K", 2048)],
 )
 def test_sizes_are_read(text, size):
-    assert options.size(text) == size
+    assert runworker.size(text) == size
 
 
 @pytest.mark.parametrize(
     ("read", "text", "sentence"),
     [
-        (options.size, "nan", "Expected an amount of memory"),
-        (options.size, "-1M", "Expected an amount of memory"),
-        (options.size, "0", "Expected an amount of memory"),
-        (options.size, "infM", "Expected an amount of memory"),
-        (options.size, "M", "Expected an amount of memory"),
-        (options.size, "12Q", "Expected an amount of memory"),
-        (options.seconds, "nan", "not negative"),
-        (options.seconds, "inf", "finite"),
-        (options.seconds, "-1", "not negative"),
-        (options.seconds, "soon", "Expected a number of seconds, got"),
-        (options.positive_seconds, "0", "above 0"),
-        (options.count, "0", "at least 1"),
-        (options.count, "1.5", "Expected a whole number, got"),
-        (options.address, "99999", "Expected a port"),
-        (options.address, "localhost", "Expected a port"),
-        (options.address, "-1", "Expected a port"),
-        (options.name, "x" * 64, "1 to 63"),
-        (options.name, "", "1 to 63"),
+        (runworker.size, "nan", "Expected an amount of memory"),
+        (runworker.size, "-1M", "Expected an amount of memory"),
+        (runworker.size, "0", "Expected an amount of memory"),
+        (runworker.size, "infM", "Expected an amount of memory"),
+        (runworker.size, "M", "Expected an amount of memory"),
+        (runworker.size, "12Q", "Expected an amount of memory"),
+        (runworker.seconds, "nan", "not negative"),
+        (runworker.seconds, "inf", "finite"),
+        (runworker.seconds, "-1", "not negative"),
+        (runworker.seconds, "soon", "Expected a number of seconds, got"),
+        (runworker.positive_seconds, "0", "above 0"),
+        (runworker.count, "0", "at least 1"),
+        (runworker.count, "1.5", "Expected a whole number, got"),
+        (runworker.address, "99999", "Expected a port"),
+        (runworker.address, "localhost", "Expected a port"),
+        (runworker.address, "-1", "Expected a port"),
+        (runworker.name, "x" * 64, "1 to 63"),
+        (runworker.name, "", "1 to 63"),
     ],
 )
 def test_options_refuse_nonsense_with_a_sentence(read, text, sentence):
@@ -274,6 +274,6 @@ def test_options_refuse_nonsense_with_a_sentence(read, text, sentence):
 
 
 def test_addresses_are_read():
-    assert options.address("8001") == ("", 8001)
-    assert options.address("127.0.0.1:8001") == ("127.0.0.1", 8001)
-    assert options.address("[::1]:8001") == ("::1", 8001)
+    assert runworker.address("8001") == ("", 8001)
+    assert runworker.address("127.0.0.1:8001") == ("127.0.0.1", 8001)
+    assert runworker.address("[::1]:8001") == ("::1", 8001)

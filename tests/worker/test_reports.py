@@ -10,8 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from django_pgbus.worker.ipc.reporter import Reporter
-from django_pgbus.worker.ipc.reports import HEADER, ReportReader, Reports
+from django_pgbus.worker.reports import HEADER, Reporter, ReportReader, Reports
 from django_pgbus.worker.supervisor.child_state import ChildState, HeldJob, TimedOut
 
 

@@ -10,10 +10,11 @@ import pytest
 from django.db import ProgrammingError, transaction
 
 from django_pgbus import recurring, schedule
-from django_pgbus.diagnostics.doctor import catalog_sql, permissions, schedules, vacuum
-from django_pgbus.diagnostics.doctor.findings import Grade
+from django_pgbus.doctor import permissions, sql, vacuum
+from django_pgbus.doctor.findings import Grade
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.sequences import advance
+from django_pgbus.schedules import doctor
 from django_pgbus.schedules.clock import rewind
 from django_pgbus.streams import logs, partitions, sweeps
 from django_pgbus.testing import fire_schedules
@@ -89,7 +90,7 @@ def test_the_grants_that_the_doctor_names_are_enough_for_schedules():
         schedule("at run time", noop, every=60, overlap="skip")
         assert len(fire_schedules(at=datetime(2090, 1, 1, tzinfo=UTC))) == 2
         rewind()
-        assert [one.grade for one in schedules.check()] == [Grade.OK]
+        assert [one.grade for one in doctor.check()] == [Grade.OK]
 
 
 def test_a_log_grows_and_is_cut_back():
@@ -181,7 +182,7 @@ def test_the_doctor_names_what_was_revoked_from_everybody(revoked, where):
 
 def test_the_doctor_counts_the_connections_of_other_roles():
     with sessions(2), as_role():
-        assert catalog_sql.CONNECTION_LIMITS.row().database_used >= 3
+        assert sql.CONNECTION_LIMITS.row().database_used >= 3
 
 
 def test_the_doctor_sees_a_snapshot_of_another_role(monkeypatch):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from django_pgbus.concurrency import slots
+from django_pgbus.limits.concurrency import slots
 from django_pgbus.tasks import lifecycle
 from tests.constrained import enqueue, one
 from tests.line import COMMITTED, state

@@ -8,10 +8,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from django_pgbus.queues import proxy_renewals
+from django_pgbus.queues import heartbeat
 from django_pgbus.tasks.execution.timeouts import HARD_MARGIN_SECONDS, TimeoutWatch
-from django_pgbus.worker.ipc.reporter import Reporter
-from django_pgbus.worker.ipc.vitals import Vitals
+from django_pgbus.worker.reports import Reporter
+from django_pgbus.worker.shared_memory import Vitals
 from django_pgbus.worker.supervisor.child_state import ChildState, HeldJob, TimedOut
 from django_pgbus.worker.supervisor.lease_renewal import Prober
 
@@ -60,10 +60,10 @@ def test_only_a_busy_process_gets_renewals(beaten, echoes, answers, is_renewed):
     ids=["never", "before the claim", "unbroken", "began too late", "interrupted"],
 )
 def test_renewals_count_only_without_a_gap(vitals, monkeypatch, renewed_at, expected):
-    monkeypatch.setattr(proxy_renewals, "series", vitals.renewals)
+    monkeypatch.setattr(heartbeat, "series", vitals.renewals)
     for moment in renewed_at:
         vitals.renewed(moment, moment + 0.1, LEASE)
-    assert proxy_renewals.last_confirmed(100, LEASE) == expected
+    assert heartbeat.last_confirmed(100, LEASE) == expected
 
 
 def test_a_hard_limit_is_published_while_its_run_lasts(vitals):

@@ -17,10 +17,11 @@ from django.db.migrations.exceptions import NodeNotFoundError
 from django.test import override_settings
 
 from django_pgbus import signals
+from django_pgbus.management.commands import runworker
 from django_pgbus.postgres.listen import Listener
-from django_pgbus.worker import django_setup, migration_wait, options, run, under_test
+from django_pgbus.worker import django_setup, migration_wait, run, under_test
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
-from django_pgbus.worker.supervisor import start_failures
+from django_pgbus.worker.supervisor import exit_codes
 from django_pgbus.worker.supervisor.child_state import ChildState
 from django_pgbus.worker.supervisor.http_health import HealthServer, SupervisorStatus
 from tests.line import COMMITTED
@@ -114,7 +115,7 @@ def ledger(*, started=False, error=None, away=False):
 
 
 def ends_until_given_up(*ledgers, code=1):
-    watch = start_failures.StartFailures(lambda: None)
+    watch = exit_codes.StartFailures(lambda: None)
     for count, books in enumerate(ledgers, 1):
         watch.ended("w", books, code, [])
         if watch.failure:
@@ -123,7 +124,7 @@ def ends_until_given_up(*ledgers, code=1):
 
 
 def test_when_failed_starts_end_the_worker():
-    most, broken, healthy = start_failures.MAX_FAILED_STARTS, ledger(error="ImportError"), ledger(started=True)
+    most, broken, healthy = exit_codes.MAX_FAILED_STARTS, ledger(error="ImportError"), ledger(started=True)
     assert ends_until_given_up(broken) == 1
     assert ends_until_given_up(*[ledger()] * most) == most
     assert ends_until_given_up(healthy, *[broken] * most) == most + 1
@@ -138,8 +139,8 @@ def test_when_failed_starts_end_the_worker():
     [(errno.ENOENT, False, True), (errno.ENOENT, True, True), (errno.EAGAIN, False, True), (errno.EAGAIN, True, False)],
 )
 def test_when_processes_that_cannot_be_created_end_the_worker(number, one_runs, gives_up):
-    watch = start_failures.StartFailures(lambda: None)
-    for _ in range(start_failures.MAX_FAILED_STARTS):
+    watch = exit_codes.StartFailures(lambda: None)
+    for _ in range(exit_codes.MAX_FAILED_STARTS):
         assert watch.failure is None
         watch.not_created("w", OSError(number, "the reason"), [ledger(started=one_runs)])
     assert ("the reason" in (watch.failure or "")) is gives_up
@@ -229,7 +230,7 @@ def test_the_health_port_listens_on_ipv6_where_the_host_has_it(monkeypatch, opti
 
     monkeypatch.setattr(TCPServer, "server_bind", bind_to_loopback)
     monkeypatch.setattr(socket, "has_dualstack_ipv6", lambda: has_ipv6)
-    server = HealthServer(options.address(option), lambda: FINE)
+    server = HealthServer(runworker.address(option), lambda: FINE)
     try:
         socket.create_connection((client, server.port), 10).close()
     finally:
@@ -240,7 +241,7 @@ def test_the_health_port_listens_on_ipv6_where_the_host_has_it(monkeypatch, opti
 @pytest.mark.parametrize("text", ["::1", "2001:db8::1", "[::1]"])
 def test_an_ipv6_address_without_a_port_is_refused(text):
     with pytest.raises(ArgumentTypeError):
-        options.address(text)
+        runworker.address(text)
 
 
 def test_a_process_with_a_stuck_loop_is_not_ready():

@@ -24,7 +24,7 @@ from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 from django_pgbus.worker.supervisor import supervisor as supervisor_module
 from django_pgbus.worker.supervisor import watchdog
 from django_pgbus.worker.supervisor.child_state import HeldJob, TimedOut
-from django_pgbus.worker.supervisor.start_failures import StartFailures
+from django_pgbus.worker.supervisor.exit_codes import StartFailures
 from django_pgbus.worker.supervisor.supervisor import Supervisor
 from tests.processes.harness import alive
 

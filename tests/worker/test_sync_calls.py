@@ -11,7 +11,7 @@ from django.contrib.auth.models import Group
 from django.db import ProgrammingError, connections
 
 from django_pgbus import task
-from django_pgbus.tasks.execution import sync_calls
+from django_pgbus.tasks.execution import awaiting
 from django_pgbus.tasks.execution.executor import HandBack
 from tests.line import state
 from tests.running import a_worker
@@ -26,8 +26,8 @@ timed_out = []
 def _fresh(monkeypatch):
     for event in (inside, gate, awaited, timed_out):
         event.clear()
-    ended = sync_calls.wait_for_running
-    monkeypatch.setattr(sync_calls, "wait_for_running", lambda calls: awaited.set() or ended(calls))
+    ended = awaiting.wait_for_running
+    monkeypatch.setattr(awaiting, "wait_for_running", lambda calls: awaited.set() or ended(calls))
     yield
     gate.set()
     asyncio.run(sync_to_async(connections.close_all)())

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 from django.db import DatabaseError, connection
 
-from django_pgbus.diagnostics.health import HealthReport, Status, age, health_report
 from django_pgbus.models import DeadLetter, Delayed, Election, Message, Subscription, Worker
 from django_pgbus.postgres import stats as database_stats
 from django_pgbus.queues import stats as queue_stats
+from django_pgbus.reporting.health import HealthReport, Status, age, health_report
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.admin.stream_rows import a_dead, a_group, a_stream

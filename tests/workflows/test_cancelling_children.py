@@ -9,11 +9,11 @@ from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import cancel
+from django_pgbus.jobs import operations
+from django_pgbus.limits.sweeps import ChildCanceller
 from django_pgbus.models import Archived, Delayed, Message
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.lifecycle import operations
-from django_pgbus.tasks.sweeps import ChildCanceller
 from tests.line import COMMITTED, claim, claim_one, give_up, make_due, put
 from tests.sessions import execute
 from tests.workflows.families import (

@@ -20,9 +20,8 @@ from django_pgbus.tasks import lifecycle, middleware, tracing
 from django_pgbus.tasks.compat import InvalidTask, TaskResultDoesNotExist, task_enqueued
 from django_pgbus.tasks.execution.executor import Executor
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
-from django_pgbus.tasks.lifecycle import chaining
 from django_pgbus.testing import run_enqueued
-from django_pgbus.workflows import chain, get_chain, ignore_previous
+from django_pgbus.workflows import advancing, chain, get_chain, ignore_previous
 from django_pgbus.workflows.chains import MAX_LINKS
 from tests import line
 from tests.running import a_worker, run_burst
@@ -218,7 +217,7 @@ def test_the_success_and_the_next_link_are_one_transaction(monkeypatch):
 
     result = chain(add, add).enqueue(0)
     success = run_unsettled()
-    monkeypatch.setattr(chaining, "enter", fail)
+    monkeypatch.setattr(advancing, "enter", fail)
     with pytest.raises(OperationalError):
         settle(success)
     assert line.state(int(result.id)) == "running"

@@ -19,8 +19,7 @@ from django_pgbus.models import Archived, DeadLetter, Message, WorkflowMessage
 from django_pgbus.models import Batch as BatchRow
 from django_pgbus.queues.sweeps import purge_archive
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.lifecycle import waking
-from django_pgbus.workflows import ChildFailed, WorkflowError, gathering
+from django_pgbus.workflows import ChildFailed, WorkflowError, gathering, waking
 from django_pgbus.workflows.calls import checked_call
 from tests import constrained
 from tests.line import COMMITTED, make_due
@@ -111,7 +110,7 @@ def test_waking_early_enqueues_nothing():
 
 def test_the_parent_finds_a_batch_that_finished_without_a_message():
     job = start(echoes(1))
-    with mock.patch("django_pgbus.checkpoints.mailbox.post"), mock.patch.object(waking, "wake_after_commit"):
+    with mock.patch("django_pgbus.workflows.mailbox.post"), mock.patch.object(waking, "wake_after_commit"):
         run()
     assert state_of(job) == {"delayed"}
     make_due(int(job.id))

@@ -9,9 +9,9 @@ import pytest
 from django.utils import timezone
 
 from django_pgbus import GiveUp, workflows
-from django_pgbus.checkpoints import sweeps
 from django_pgbus.models import Archived, BlockedExecution, StoredStep, WorkflowWait
 from django_pgbus.worker.loops.sweeps import SWEEPS
+from django_pgbus.workflows import sweeps
 from tests.sessions import execute
 from tests.workflows.scripted import run_to_end, scripted, stored
 

@@ -13,13 +13,12 @@ from django.db import transaction
 from django.utils import timezone
 
 from django_pgbus import signals, task, workflows
-from django_pgbus.checkpoints import mailbox, store
-from django_pgbus.checkpoints.models import WorkflowMessage, WorkflowWait
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.models import Delayed
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.lifecycle import waking
 from django_pgbus.worker import sql as worker_sql
+from django_pgbus.workflows import mailbox, store, waking
+from django_pgbus.workflows.models import WorkflowMessage, WorkflowWait
 from tests.constrained import enqueue
 from tests.line import long_server_uptime, state  # noqa: F401
 from tests.sessions import execute

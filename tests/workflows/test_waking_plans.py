@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 from django.db import connection
 
-from django_pgbus.checkpoints import mailbox_sql as sql
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.own_connection import BY_INDEX, PIN_PLANS
 from django_pgbus.worker import sql as worker_sql
+from django_pgbus.workflows import sql
 from tests.architecture.plans import explained
 from tests.line import COMMITTED
 from tests.sessions import sessions

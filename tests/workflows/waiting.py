@@ -7,12 +7,11 @@ from contextlib import contextmanager
 from unittest import mock
 
 from django_pgbus import task, workflows
-from django_pgbus.checkpoints import store
-from django_pgbus.checkpoints.models import WorkflowMessage, WorkflowWait
+from django_pgbus.jobs.outcomes import AwaitedStep, Rescheduled
 from django_pgbus.tasks import lifecycle, payload
-from django_pgbus.tasks.lifecycle import waking
-from django_pgbus.tasks.outcomes import AwaitedStep, Rescheduled
 from django_pgbus.testing.inline import _InlineExecutor
+from django_pgbus.workflows import store, waking
+from django_pgbus.workflows.models import WorkflowMessage, WorkflowWait
 from tests.constrained import claim_and_pick_up
 from tests.line import make_due, state
 from tests.sessions import execute

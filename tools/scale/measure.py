@@ -20,7 +20,7 @@ from django.db import connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
 
-from django_pgbus.search.scan import Scan
+from django_pgbus.reporting.scan import Scan
 from tools.scale.pages import Page, every_page
 
 TIMES: Final = 3

@@ -12,7 +12,7 @@ or `DeadLetter` in `queues/models.py`, which needs a migration.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
@@ -27,18 +27,18 @@ from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect
 from django.urls import URLPattern, path
 from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
-from django_pgbus.admin.common.criteria import criteria
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.admin.common.progress import ActionProgress, count_selection, log_bulk_action
 from django_pgbus.conf import database
-from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.postgres import retrying
 from django_pgbus.queues import stats
 from django_pgbus.queues.stats import MAX_COUNT
-from django_pgbus.search import argument_previews
+from django_pgbus.reporting.job_status import Text
+from django_pgbus.reporting.search import argument_previews
 
 JOBS_PER_TRANSACTION: Final = 1_000  # The number of jobs that an action changes in one transaction.
 MAX_LISTED_JOBS: Final = 20  # The number of jobs that a confirmation page lists by name.
@@ -321,3 +321,29 @@ def count_changed(counts: OutcomeCounts) -> int:
 
 def _batches(ids: Sequence[int]) -> Iterator[Sequence[int]]:
     return (ids[start : start + JOBS_PER_TRANSACTION] for start in range(0, len(ids), JOBS_PER_TRANSACTION))
+
+
+# --- Describe the search and filters that selected the jobs of a bulk action, for its confirmation page -----
+
+LABELS: Final[dict[str, Text]] = {
+    "q": _("Search"),
+    "state": _("State"),
+    "task": _("Task"),
+    "queue": _("Queue"),
+    "exception": _("Exception"),
+    "worker": _("Worker"),
+    "since": _("From"),
+    "until": _("To"),
+    "error_group": _("Error group"),
+    "key": _("Key"),
+}
+NOT_FILTERS: Final = frozenset({"o", "p", "all", "e", "_facets", "cursor", "below"})  # sorting and paging
+
+
+def criteria(values: Mapping[str, Any]) -> list[tuple[Text, str]]:
+    """Return a label and a value for each filter in a list's query parameters. Rarer filters keep their parameter name."""
+    return [
+        (LABELS.get(name) or formatting.printable(name), formatting.printable(value))
+        for name, value in values.items()
+        if value and name not in NOT_FILTERS
+    ]

@@ -7,10 +7,14 @@ from datetime import datetime
 from typing import Final
 
 from django.utils.formats import date_format, number_format
+from django.utils.html import format_html, format_html_join
+from django.utils.safestring import SafeString, mark_safe
 from django.utils.timezone import is_aware, localtime
-from django.utils.translation import gettext, pgettext_lazy
+from django.utils.translation import gettext, ngettext, pgettext_lazy
 
+from django_pgbus.queues.models import DeadLetter
 from django_pgbus.queues.stats import Count
+from django_pgbus.reporting.job_status import DisplayStatus
 from django_pgbus.reprs import escaped
 
 MINUTE, HOUR, DAY = 60, 3600, 86400
@@ -131,3 +135,34 @@ def printable(text: str, most: int | None = None) -> str:
         left_out = gettext("… truncated (%(number)s characters in total)") % {"number": number(len(text))}
         text = f"{text[:most]}\n{left_out}"
     return "".join(part if index % 2 else escaped(part) for index, part in enumerate(LAYOUT.split(text)))
+
+
+# --- HTML fragments and labels shared by several admin pages ------------------------------------------------
+
+
+def status_html(standing: DisplayStatus) -> SafeString:
+    """Return a coloured status label, with the reason as its tooltip."""
+    return format_html(
+        '<span class="pgbus-state pgbus-{}" title="{}">{}</span>', standing.kind.value, standing.reason, standing.state
+    )
+
+
+def path_html(path: str) -> SafeString:
+    """Return a task's dotted path as HTML that can wrap at the dots."""
+    path = printable(path)
+    parts = format_html_join(mark_safe(".<wbr>"), "{}", ((part,) for part in path.split(".")))
+    return format_html('<span class="pgbus-path" title="{}">{}</span>', path, parts)
+
+
+def topic_html(topic: str | None) -> SafeString:
+    """Return an event's topic as HTML. A row inserted without `publish` may have no topic, and gets a placeholder."""
+    if topic is None:
+        return format_html('<span class="pgbus-quiet">{}</span>', gettext("without a topic"))
+    return format_html("<code>{}</code>", printable(topic))
+
+
+def dead_letter_summary(reason: str, attempts: int) -> str:
+    """Return why a job failed permanently (became a dead letter), and after how many attempts."""
+    text = ngettext("%(reason)s, after %(number)s attempt", "%(reason)s, after %(number)s attempts", attempts)
+    label = dict(DeadLetter.Reason.choices).get(reason, reason)
+    return text % {"reason": label, "number": number(attempts)}

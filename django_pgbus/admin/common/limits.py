@@ -21,7 +21,7 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.conf import database
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.retrying import sqlstate
-from django_pgbus.postgres.time_limit import CANCELED, time_limited
+from django_pgbus.postgres.timeouts import CANCELED, time_limited
 from django_pgbus.queues.stats import MAX_COUNT
 
 if TYPE_CHECKING:

@@ -22,17 +22,16 @@ from django.utils.translation import gettext, ngettext
 
 from django_pgbus.admin.common.formatting import age, number, period, printable
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.rates.policy import Rate
-from django_pgbus.tasks import constraints
-from django_pgbus.tasks.chaining.links import hides_result
+from django_pgbus.limits import constraints, secret_keys
+from django_pgbus.limits.constraints import Constraints
+from django_pgbus.limits.rate.policy import Rate
 from django_pgbus.tasks.compat import AnyTask
-from django_pgbus.tasks.constraints import Constraints
 from django_pgbus.tasks.masking import MASK, masked, secrets_of, value_without
 from django_pgbus.tasks.middleware import without_context
 from django_pgbus.tasks.payload import decode, decode_leniently
 from django_pgbus.tasks.policy import policy_of
-from django_pgbus.tasks.redaction import secret_keys
-from django_pgbus.tasks.redaction.scrubbing import Scrubber
+from django_pgbus.tasks.scrubbing import Scrubber
+from django_pgbus.workflows.links import hides_result
 
 MAX_CHARACTERS: Final = 20_000
 MAX_SUMMARY_CHARACTERS: Final = 300

@@ -19,8 +19,9 @@ from django.contrib import messages
 from django.contrib.admin.exceptions import NotRegistered
 from django.core.exceptions import BadRequest, PermissionDenied
 from django.db.models import Model
-from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect
+from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect, QueryDict
 from django.urls import URLPattern, path
+from django.utils.timezone import is_aware, make_aware
 from django.utils.translation import gettext
 
 from django_pgbus.admin.common import formatting
@@ -31,23 +32,23 @@ from django_pgbus.admin.common.actions import (
     JobActionAdmin,
     OutcomeCounts,
     count_changed,
+    criteria,
 )
 from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
-from django_pgbus.admin.common.criteria import criteria
-from django_pgbus.admin.common.markup import path_html
+from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.common.params import clean_parameter, parse_timestamp
 from django_pgbus.admin.common.progress import ActionProgress
-from django_pgbus.admin.errors.params import aware, chosen_filters, job_filter, unsupported_filters
 from django_pgbus.admin.jobs import actions as job_actions
 from django_pgbus.admin.jobs import dead_letters
 from django_pgbus.admin.jobs.matching import MATCHING_LABELS
 from django_pgbus.admin.jobs.selection import selected_jobs
-from django_pgbus.diagnostics.job_status import Text
+from django_pgbus.jobs import stats as job_stats
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import DeadLetter, Delayed
-from django_pgbus.search import JobFilter, errors
-from django_pgbus.search.errors import GroupState
-from django_pgbus.tasks import stats as job_stats
+from django_pgbus.reporting import errors
+from django_pgbus.reporting.errors import GroupState
+from django_pgbus.reporting.job_status import Text
+from django_pgbus.reporting.search import JobFilter, parse_time
 
 COUNT_SECONDS: Final = 0.7  # How long the confirmation page counts the group's jobs.
 PART_SECONDS: Final = 2.0  # How long one request looks for jobs to change.
@@ -256,3 +257,37 @@ def described(group: errors.ErrorGroup) -> dict[str, Any]:
         "first": formatting.clock(group.first),
         "last": formatting.clock(group.last),
     }
+
+
+# --- Read the filters of the Errors page from a request -----------------------------------------------------
+
+FILTERS: Final = ("task", "queue", "exception", "since", "until")
+JOB_LIST_FILTERS: Final = ("q", "state", "worker", "error_group")  # Only the Jobs page has these.
+MAX_FILTER_LENGTH: Final = 1_000
+
+
+def chosen_filters(query: QueryDict) -> dict[str, str]:
+    """Return the filters that have a value, as the user typed them."""
+    return {name: value for name in FILTERS if (value := clean_parameter(query, name, MAX_FILTER_LENGTH))}
+
+
+def unsupported_filters(query: QueryDict) -> dict[str, str]:
+    """Return the filters of the Jobs page that this page cannot apply. Ignoring one would widen an action."""
+    return {name: value for name in JOB_LIST_FILTERS if (value := clean_parameter(query, name, MAX_FILTER_LENGTH))}
+
+
+def job_filter(chosen: Mapping[str, str], *, states: tuple[str, ...] = (), group: str = "") -> JobFilter:
+    """Return the filter for these values. Raise ValueError with a message for the user if one is invalid."""
+    try:
+        since, until = (aware(parse_time(chosen[name])) if name in chosen else None for name in ("since", "until"))
+    except ValueError:
+        raise ValueError(gettext("Enter a time such as 30m, 1h, 7d or 2025-01-31 14:00.")) from None
+    if since and until and since > until:
+        raise ValueError(gettext("The start of the time range must not be after its end."))
+    exact = {name: chosen.get(name, "") for name in ("task", "queue", "exception")}
+    return JobFilter(states=states, since=since, until=until, error_group=group, **exact)
+
+
+def aware(at: datetime) -> datetime:
+    """Return `at` with a time zone. Without USE_TZ, the database returns naive times in the current zone."""
+    return at if is_aware(at) else make_aware(at)

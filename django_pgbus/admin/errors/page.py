@@ -15,14 +15,23 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import with_statement_timeout
 from django_pgbus.admin.common.params import clean_parameter
-from django_pgbus.admin.errors.actions import ACTIONS, MODELS, NAMES, GroupActionAdmin, described, label_for_all
-from django_pgbus.admin.errors.params import chosen_filters, job_filter, unsupported_filters
+from django_pgbus.admin.errors.actions import (
+    ACTIONS,
+    MODELS,
+    NAMES,
+    GroupActionAdmin,
+    chosen_filters,
+    described,
+    job_filter,
+    label_for_all,
+    unsupported_filters,
+)
 from django_pgbus.admin.jobs.search_form import JobSearch, task_hint
 from django_pgbus.admin.jobs.tabs import tabs
-from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.queues.models import Message
-from django_pgbus.search import errors
-from django_pgbus.search.errors import ErrorGroup, ErrorGroups, GroupState
+from django_pgbus.reporting import errors
+from django_pgbus.reporting.errors import ErrorGroup, ErrorGroups, GroupState
+from django_pgbus.reporting.job_status import Text
 from django_pgbus.tasks.results import parsed_id
 
 GROUPS_PER_PAGE: Final = 50

@@ -1,9 +1,9 @@
 """
 The combined list of jobs in all states, with the reason why each job is waiting.
 
-Without a search it shows unfinished jobs and dead letters, which are loaded by id (see `tasks/stats.py`). If the query for
+Without a search it shows unfinished jobs and dead letters, which are loaded by id (see `jobs/stats.py`). If the query for
 one table times out, the page names that table and shows the others. A search or filter also covers finished jobs (see
-`django_pgbus.search`). It stops at a time limit, and the page then says how far it got and offers to continue.
+`django_pgbus.reporting.search`). It stops at a time limit, and the page then says how far it got and offers to continue.
 """
 
 from __future__ import annotations
@@ -21,32 +21,30 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting, payloads
 from django_pgbus.admin.common.base import with_statement_timeout
-from django_pgbus.admin.common.filters import parse_event_id
+from django_pgbus.admin.common.event_copies import parse_event_id
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.jobs import labels as job_labels
-from django_pgbus.admin.jobs.cells import arguments_html
+from django_pgbus.admin.jobs.cells import arguments_html, progress_bar
 from django_pgbus.admin.jobs.list_base import MODELS
 from django_pgbus.admin.jobs.matching import MATCHING_LABELS, MatchingAdmin, count_matches
-from django_pgbus.admin.jobs.progress_bar import progress_bar
 from django_pgbus.admin.jobs.search_form import InvalidSearchError, JobSearch, is_for_combined_list, task_hint
 from django_pgbus.admin.jobs.selection import ACTION_LABELS, ACTION_ORDER
 from django_pgbus.admin.jobs.tabs import ALL, QUICK_TIMEOUT_MS, tabs
 from django_pgbus.batches.models import Batch
-from django_pgbus.concurrency.models import BlockedExecution, Semaphore
-from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import SystemSnapshot, Text
 from django_pgbus.events import stats as event_stats
 from django_pgbus.events.models import Subscription
-from django_pgbus.observability import key_names
+from django_pgbus.jobs import stats
+from django_pgbus.jobs.stats import KeyUsers, ListedJob, SearchResult
+from django_pgbus.limits import secret_keys
+from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.postgres.keys import stored
 from django_pgbus.progress import store as progress
 from django_pgbus.queues.stats import Count
-from django_pgbus.search import Found, JobFilter, argument_previews, find
-from django_pgbus.tasks import stats
-from django_pgbus.tasks.redaction import secret_keys
+from django_pgbus.reporting import job_status, keys
+from django_pgbus.reporting.job_status import SystemSnapshot, Text
+from django_pgbus.reporting.search import Found, JobFilter, argument_previews, find
 from django_pgbus.tasks.results import parsed_id
-from django_pgbus.tasks.stats import KeyUsers, ListedJob, SearchResult
 
 TABLE_LABELS: Final[dict[str, Text]] = {
     stats.MESSAGES: _("ready and running jobs"),
@@ -213,7 +211,7 @@ class AllJobsAdmin(MatchingAdmin):
         user: Any = request.user
         key = secret_keys.resolve(search)
         found = stats.at_key(key, PER_PAGE)
-        if key == search and found.jobs and stored(key) in key_names.names_of(found.jobs):
+        if key == search and found.jobs and stored(key) in keys.names_of(found.jobs):
             # The key contains a sensitive value, and a match would confirm a guess. Only its encrypted reference finds it.
             return NO_KEY_MATCHES
         unique = user.has_perm("pgbus.view_uniquenesskey")
@@ -294,7 +292,7 @@ class AllJobsAdmin(MatchingAdmin):
 
 
 def _load(ids: Sequence[int], places: Sequence[str]) -> list[ListedJob]:
-    return key_names.masked_jobs(stats.jobs(ids, places)) if ids else []
+    return keys.masked_jobs(stats.jobs(ids, places)) if ids else []
 
 
 def _matches_text(matches: Count) -> str:

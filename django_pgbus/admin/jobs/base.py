@@ -20,20 +20,19 @@ from django.utils.safestring import SafeString
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common import event_payloads, formatting, payloads
-from django_pgbus.admin.jobs.chain import chain_context
+from django_pgbus.admin.common import event_copies, formatting, payloads
+from django_pgbus.admin.jobs.cells import progress_bar
 from django_pgbus.admin.jobs.event_copies import is_copy
 from django_pgbus.admin.jobs.holds import lock_rows
 from django_pgbus.admin.jobs.list_base import JobListAdmin
-from django_pgbus.admin.jobs.progress_bar import progress_bar
-from django_pgbus.admin.jobs.steps import steps_context, steps_of
 from django_pgbus.admin.jobs.timeline import timeline
+from django_pgbus.admin.jobs.workflows import chain_context, steps_context, steps_of
 from django_pgbus.batches.models import Batch
-from django_pgbus.checkpoints import stats as step_stats
-from django_pgbus.checkpoints.models import StoredStep
-from django_pgbus.concurrency.models import BlockedExecution
 from django_pgbus.conf import database
+from django_pgbus.limits.concurrency.models import BlockedExecution
 from django_pgbus.worker.models import Worker
+from django_pgbus.workflows import stats as step_stats
+from django_pgbus.workflows.models import StoredStep
 
 MAX_DESCRIPTION_CHARACTERS: Final = 200
 
@@ -175,5 +174,5 @@ def _worker_link(job: Any, worker: UUID | str) -> str:
 
 
 def _failed_attempts(job: Any) -> list[payloads.FailedAttempt]:
-    found = event_payloads.attempts if is_copy(job) else payloads.attempts
+    found = event_copies.attempts if is_copy(job) else payloads.attempts
     return found(job.errors, job.payload, job.found_task)

@@ -11,9 +11,10 @@ from django.utils.safestring import SafeString
 from django.utils.translation import gettext
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.markup import path_html
+from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.jobs.search_form import JobSearch
-from django_pgbus.diagnostics.job_status import SystemSnapshot
+from django_pgbus.progress.store import JobProgress
+from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot
 
 SHORT_ID_CHARACTERS: Final = 8
 
@@ -62,3 +63,31 @@ def arguments_html(preview: str) -> SafeString | str:
     """Return a job's masked arguments as one line, or "" if it has none."""
     text = formatting.printable(preview)
     return format_html('<code class="pgbus-arguments" title="{}">{}</code>', text, text) if text else ""
+
+
+# --- The bar that shows the progress that a job has reported ------------------------------------------------
+
+MAX_LISTED_CHARACTERS: Final = 80  # A list of jobs truncates longer progress messages.
+
+
+def progress_bar(
+    id: int, progress: JobProgress | None, status: DisplayStatus | None, *, in_list: bool = False
+) -> SafeString | str:
+    """Return the bar with its counts and message, in the colour of the job's status. Return "" if none was reported."""
+    if progress is None:
+        return ""
+    counts = gettext("%(done)s of %(total)s") % {
+        "done": formatting.number(progress.done),
+        "total": formatting.number(progress.total),
+    }
+    message = formatting.shortened(progress.message, MAX_LISTED_CHARACTERS) if in_list else progress.message
+    return format_html(
+        '<span class="pgbus-progress pgbus-job-progress pgbus-{}"><progress max="100" value="{}" aria-label="{}">'
+        '</progress> <span>{}</span> <span class="pgbus-quiet">{}</span>{}</span>',
+        status.kind.value if status else "running",
+        progress.percent,
+        gettext("Progress of job %(id)s") % {"id": id},
+        gettext("%(percent)d%%") % {"percent": progress.percent},
+        counts,
+        format_html(' <bdi class="pgbus-job-progress-message">{}</bdi>', message) if message else "",
+    )

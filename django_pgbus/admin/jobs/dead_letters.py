@@ -18,19 +18,18 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting, payloads
 from django_pgbus.admin.common.actions import ActionOutcome, JobAction
-from django_pgbus.admin.common.filters import EventFilter, EventsFilter
+from django_pgbus.admin.common.event_copies import EventFilter, EventsFilter
+from django_pgbus.admin.common.formatting import dead_letter_summary
 from django_pgbus.admin.common.lists import QueueFilter, field_filter
-from django_pgbus.admin.common.markup import dead_letter_summary
 from django_pgbus.admin.jobs.base import BaseJobAdmin
 from django_pgbus.admin.jobs.list_base import BatchFilter
 from django_pgbus.conf import database
-from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import DisplayStatus
-from django_pgbus.observability import key_names
+from django_pgbus.jobs.outcomes import AdmissionResult, KeyConflict, LimitReached
 from django_pgbus.postgres.keys import stored
 from django_pgbus.queues.models import DeadLetter
+from django_pgbus.reporting import job_status, keys
+from django_pgbus.reporting.job_status import DisplayStatus
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.outcomes import AdmissionResult, KeyConflict, LimitReached
 
 # The most error messages shown for dead letters that could not be requeued, one each. The rest are only counted.
 MAX_REPORTED_REJECTIONS: Final = 10
@@ -51,7 +50,7 @@ def _redrive(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
 def _rejection_outcomes(refused: Mapping[int, AdmissionResult]) -> Iterator[ActionOutcome]:
     """Yield an outcome with the reason for each of the first few jobs that could not be requeued, then one for the rest."""
     named = sorted(refused)[:MAX_REPORTED_REJECTIONS]
-    names = key_names.names_of(named)
+    names = keys.names_of(named)
     for id in named:
         outcome = refused[id]
         if isinstance(outcome, (KeyConflict, LimitReached)):

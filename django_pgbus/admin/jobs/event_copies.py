@@ -20,18 +20,18 @@ from django.utils.safestring import SafeString
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common import event_payloads, formatting
+from django_pgbus.admin.common import event_copies, formatting
 from django_pgbus.admin.common.actions import JobActionAdmin
 from django_pgbus.admin.common.base import PgbusAdmin
-from django_pgbus.admin.common.markup import path_html, topic_html
+from django_pgbus.admin.common.formatting import path_html, topic_html
 from django_pgbus.admin.jobs import labels as job_labels
-from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import DisplayStatus, SystemSnapshot
 from django_pgbus.events import stats
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.events.models import Subscription
 from django_pgbus.events.stats import MAX_COPIES, Copy
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot
 
 TABLES: Final[dict[str, type[Model]]] = {"line": Message, "delayed": Delayed, "dead": DeadLetter, "done": Archived}
 # Maps a field of the detail page to the fields shown instead if the job delivers an event. The result has no
@@ -96,7 +96,7 @@ def _due(copy: Copy, handler: Any) -> str:
     due = gettext("due %(time)s") % {"time": formatting.clock(copy.due_at)}
     if copy.reason != Delayed.Reason.RETRY:
         return due
-    text_values = {"attempt": event_payloads.next_attempt_label(copy.attempts, handler), "due": due}
+    text_values = {"attempt": event_copies.next_attempt_label(copy.attempts, handler), "due": due}
     return gettext("%(attempt)s, %(due)s") % text_values
 
 
@@ -114,7 +114,7 @@ class EventCopiesAdmin(JobActionAdmin):
     def event_fieldsets(self, found: Sequence[Any], obj: Any) -> list[Any]:
         """Adapt the fieldsets to a job that delivers an event: replace task fields by event fields, and drop the result."""
         once = ("counts_once",) if obj.constraints is not None else ()
-        headers = ("headers_text",) if event_payloads.headers(obj.payload, obj.found_task) else ()
+        headers = ("headers_text",) if event_copies.headers(obj.payload, obj.found_task) else ()
         event = {"fields": ("topic_text", *once, "event_text", "handler_path", "payload_text", *headers)}
         others = [
             (
@@ -177,7 +177,7 @@ class EventCopiesAdmin(JobActionAdmin):
     @admin.display(description=_("payload"))
     def payload_text(self, obj: Any) -> SafeString:
         """Return the event's payload with sensitive values masked."""
-        shown = format_html("<pre>{}</pre>", event_payloads.payload(obj.payload, obj.found_task))
+        shown = format_html("<pre>{}</pre>", event_copies.payload(obj.payload, obj.found_task))
         if obj.found_task is not None:
             return shown
         hidden = _("its values are hidden: the handler cannot be imported here")
@@ -186,7 +186,7 @@ class EventCopiesAdmin(JobActionAdmin):
     @admin.display(description=_("headers"))
     def headers_text(self, obj: Any) -> SafeString:
         """Return the event's headers with sensitive values masked."""
-        return format_html("<pre>{}</pre>", event_payloads.headers(obj.payload, obj.found_task))
+        return format_html("<pre>{}</pre>", event_copies.headers(obj.payload, obj.found_task))
 
     def event_link(self, request: HttpRequest, event: Any) -> SafeString | str:
         """Return the event id, as a link if the user may view the events page. Return "" for None."""

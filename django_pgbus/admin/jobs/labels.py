@@ -8,18 +8,18 @@ from typing import Any, Final
 
 from django.utils.translation import gettext, gettext_lazy
 
-from django_pgbus.admin.common import event_payloads, formatting, payloads
-from django_pgbus.admin.common.markup import dead_letter_summary
+from django_pgbus.admin.common import event_copies, formatting, payloads
+from django_pgbus.admin.common.formatting import dead_letter_summary
 from django_pgbus.conf import get_settings
-from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import DisplayStatus, StatusKind, SystemSnapshot
 from django_pgbus.events.handlers import handler_at
+from django_pgbus.jobs import stats
+from django_pgbus.jobs.outcomes import EXPIRED
+from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.queues.models import Archived, Delayed
-from django_pgbus.tasks import stats
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot
 from django_pgbus.tasks.lookup import task_at
-from django_pgbus.tasks.outcomes import EXPIRED
 from django_pgbus.tasks.policy import policy_of
-from django_pgbus.tasks.stats import ListedJob
 
 MAX_KEY_CHARACTERS: Final = 60
 JOB_CANCELLED: Final = gettext_lazy(
@@ -41,7 +41,7 @@ def ended(state: str, reason: str, attempts: int) -> DisplayStatus:
         case "dead":
             return job_status.describe_finished(state, dead_letter_summary(reason, attempts))
         case Archived.Outcome.SKIPPED:
-            return job_status.describe_finished(state, event_payloads.why_skipped(reason))
+            return job_status.describe_finished(state, event_copies.why_skipped(reason))
         case Archived.Outcome.DISCARDED:
             return discarded(reason)
     return job_status.describe_finished(state)

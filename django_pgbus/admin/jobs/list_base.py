@@ -14,25 +14,24 @@ from django.utils.safestring import SafeString
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.filters import EVENT_ORDERING, filter_by_event, parse_event_id, selects_event_copies
+from django_pgbus.admin.common.event_copies import EVENT_ORDERING, filter_by_event, parse_event_id, selects_event_copies
+from django_pgbus.admin.common.formatting import path_html, status_html
 from django_pgbus.admin.common.lists import LinkedValueFilter
-from django_pgbus.admin.common.markup import path_html, status_html
 from django_pgbus.admin.common.params import clean_parameter
-from django_pgbus.admin.jobs.cells import Cells, arguments_html
+from django_pgbus.admin.jobs.cells import Cells, arguments_html, progress_bar
 from django_pgbus.admin.jobs.event_copies import EventCopiesAdmin, is_copy
 from django_pgbus.admin.jobs.labels import code_at
-from django_pgbus.admin.jobs.progress_bar import progress_bar
 from django_pgbus.admin.jobs.search_form import STATE_GROUPS, JobSearch
 from django_pgbus.admin.jobs.tabs import tab_of, tabs
-from django_pgbus.concurrency.models import BlockedExecution
-from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import DisplayStatus, SystemSnapshot, Text
-from django_pgbus.observability import key_names
+from django_pgbus.jobs import stats
+from django_pgbus.limits.concurrency.models import BlockedExecution
 from django_pgbus.progress import store as progress
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
-from django_pgbus.search import argument_previews
-from django_pgbus.tasks import lifecycle, stats
+from django_pgbus.reporting import job_status, keys
+from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot, Text
+from django_pgbus.reporting.search import argument_previews
+from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.worker.models import Worker
 
@@ -74,7 +73,7 @@ class BatchFilter(LinkedValueFilter):
         Return the batch's jobs.
 
         The filter compares the batch id with a range instead of using equality, so that only the index on batch ids can
-        provide the sort order, which makes PostgreSQL choose that index (see `batches/stats_sql.py`).
+        provide the sort order, which makes PostgreSQL choose that index (see `batches/sql.py`).
         """
         id = parsed_id(value)
         return queryset.none() if id is None else queryset.filter(batch_id__range=(id, id))
@@ -205,7 +204,7 @@ class JobListAdmin(EventCopiesAdmin):
         found = {(path, of_event): code_at(path, of_event=of_event) for path, of_event in paths}
         situation = job_status.read_snapshot().with_waits(rows)
         loaded = [row for row in rows if "constraints" not in row.get_deferred_fields()]
-        masked = key_names.masked_constraints((row.pk, row.task, row.constraints) for row in loaded)
+        masked = keys.masked_constraints((row.pk, row.task, row.constraints) for row in loaded)
         reported = {} if self.model in {Delayed, BlockedExecution} else progress.read(row.pk for row in rows)
         for row in rows:
             row.progress = reported.get(row.pk)

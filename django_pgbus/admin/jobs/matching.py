@@ -30,19 +30,19 @@ from django_pgbus.admin.common.actions import (
     JobActionAdmin,
     OutcomeCounts,
     count_changed,
+    criteria,
 )
-from django_pgbus.admin.common.criteria import criteria
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
 from django_pgbus.admin.common.params import clean_parameter, parse_timestamp
 from django_pgbus.admin.common.progress import ActionProgress
 from django_pgbus.admin.jobs.search_form import STATE_LABELS, InvalidSearchError, JobSearch
 from django_pgbus.admin.jobs.selection import SelectionAdmin, selected_jobs
-from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import Text
+from django_pgbus.jobs import stats
+from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.queues.stats import MAX_COUNT, Count
-from django_pgbus.search import JobFilter, count, find
-from django_pgbus.tasks import stats
-from django_pgbus.tasks.stats import ListedJob
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job_status import Text
+from django_pgbus.reporting.search import JobFilter, count, find
 
 # The states in which an action applies to every job, so that the number of matches is the number of affected jobs.
 MATCHING_STATES: Final = {

@@ -16,8 +16,8 @@ from django.utils.text import capfirst
 from django.utils.translation import gettext, ngettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common import event_payloads, formatting, payloads
-from django_pgbus.admin.common.filters import EventFilter, EventsFilter
+from django_pgbus.admin.common import event_copies, formatting, payloads
+from django_pgbus.admin.common.event_copies import EventFilter, EventsFilter
 from django_pgbus.admin.common.limits import BoundedPaginator
 from django_pgbus.admin.common.lists import (
     FieldChoiceFilter,
@@ -33,12 +33,12 @@ from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
 from django_pgbus.admin.jobs.base import BaseJobAdmin
 from django_pgbus.admin.jobs.list_base import BatchFilter
 from django_pgbus.admin.jobs.search_form import FINISHED
-from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import DisplayStatus, StatusKind
+from django_pgbus.jobs.outcomes import EXPIRED
+from django_pgbus.jobs.stats import discard_reason
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import Archived, Delayed
-from django_pgbus.tasks.outcomes import EXPIRED
-from django_pgbus.tasks.stats import discard_reason
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job_status import DisplayStatus, StatusKind
 
 DUE_FIRST_NOTICE: Final = _("Only the jobs that are due first in each queue were searched.")
 TASK_FIELDSET: Final[Any] = (_("Task"), {"fields": ("task_path", "arguments")})
@@ -263,7 +263,7 @@ class ArchivedAdmin(BaseJobAdmin):
         if row.outcome == Archived.Outcome.DISCARDED:
             return job_status.describe_finished(row.outcome, _("The job was discarded and will not run again."))
         if row.outcome == Archived.Outcome.SKIPPED:
-            return job_status.describe_finished(row.outcome, event_payloads.why_skipped(row.note))
+            return job_status.describe_finished(row.outcome, event_copies.why_skipped(row.note))
         took = formatting.between(row.started_at, row.finished_at)
         reason = gettext("Its last run took %(age)s.") % {"age": took} if took else ""
         return job_status.describe_finished(row.outcome, reason)
@@ -287,9 +287,7 @@ class ArchivedAdmin(BaseJobAdmin):
     def note_text(self, obj: Any) -> str:
         """Return the note stored with the finished job. For a skipped job, explain why it was skipped."""
         noted = (
-            event_payloads.why_skipped(obj.note)
-            if obj.outcome == Archived.Outcome.SKIPPED
-            else job_labels.note(obj.note)
+            event_copies.why_skipped(obj.note) if obj.outcome == Archived.Outcome.SKIPPED else job_labels.note(obj.note)
         )
         return str(noted) or self.get_empty_value_display()
 

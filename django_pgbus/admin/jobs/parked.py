@@ -14,19 +14,18 @@ from django.utils.translation import gettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting, payloads
-from django_pgbus.admin.common.filters import parse_event_id
+from django_pgbus.admin.common.event_copies import parse_event_id
 from django_pgbus.admin.common.limits import MAX_SCANNED_ROWS
 from django_pgbus.admin.common.lists import ChoiceFilter, LinkedValueFilter, UnindexedQueueFilter
 from django_pgbus.admin.jobs.actions import DISCARD, RUN_NOW
 from django_pgbus.admin.jobs.base import BaseJobAdmin
 from django_pgbus.admin.jobs.list_base import BatchFilter
 from django_pgbus.admin.jobs.pages import TASK_FIELDSET
-from django_pgbus.concurrency.models import BlockedExecution, Semaphore
-from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import DisplayStatus
-from django_pgbus.observability import key_names
+from django_pgbus.limits import secret_keys
+from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
+from django_pgbus.reporting import job_status, keys
+from django_pgbus.reporting.job_status import DisplayStatus
 from django_pgbus.tasks.masking import MASK
-from django_pgbus.tasks.redaction import secret_keys
 
 MAX_KEY_CHARACTERS: Final = 60  # The change list truncates longer keys.
 MAX_SAMPLED_JOBS: Final = 50  # How many jobs of a key are read to tell whether the key contains a secret.
@@ -84,8 +83,8 @@ class KeyFilter(LinkedValueFilter):
         waiting = queryset.filter(waits_for__in=kinds, key=key)
         if key != value:
             return waiting
-        names = key_names.names_of(list(waiting.order_by().values_list("pk", flat=True)[:MAX_SAMPLED_JOBS]))
-        return waiting.none() if key_names.confirms_guess(value, names.get(key, "")) else waiting
+        names = keys.names_of(list(waiting.order_by().values_list("pk", flat=True)[:MAX_SAMPLED_JOBS]))
+        return waiting.none() if keys.confirms_guess(value, names.get(key, "")) else waiting
 
 
 class ParkedAdmin(BaseJobAdmin):

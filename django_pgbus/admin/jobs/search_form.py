@@ -15,9 +15,9 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.params import clean_parameter
-from django_pgbus.diagnostics.job_status import SystemSnapshot, Text
-from django_pgbus.search import JobFilter, parse_time
-from django_pgbus.tasks import stats
+from django_pgbus.jobs import stats
+from django_pgbus.reporting.job_status import SystemSnapshot, Text
+from django_pgbus.reporting.search import JobFilter, parse_time
 
 ALL_STATES: Final = "all"
 FINISHED: Final = "finished"

@@ -20,18 +20,17 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.actions import MAX_LISTED_JOBS, SEEN_AT_FIELD, JobAction, JobActionAdmin
-from django_pgbus.admin.common.criteria import criteria
+from django_pgbus.admin.common.actions import MAX_LISTED_JOBS, SEEN_AT_FIELD, JobAction, JobActionAdmin, criteria
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.base import BaseJobAdmin
 from django_pgbus.admin.jobs.list_base import MODELS
-from django_pgbus.diagnostics.job_status import Text
+from django_pgbus.jobs import stats
+from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.queues.stats import MAX_COUNT, pauses
-from django_pgbus.search import argument_previews
-from django_pgbus.tasks import stats
+from django_pgbus.reporting.job_status import Text
+from django_pgbus.reporting.search import argument_previews
 from django_pgbus.tasks.results import parsed_id
-from django_pgbus.tasks.stats import ListedJob
 
 ACTION_ORDER: Final = ("run_now", "hand_back", "redrive", "discard")
 ACTION_LABELS: Final[dict[str, Text]] = {

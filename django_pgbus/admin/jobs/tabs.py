@@ -12,10 +12,10 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
 from django_pgbus.admin.errors.entry import Error
-from django_pgbus.concurrency.models import BlockedExecution
-from django_pgbus.diagnostics.job_status import Text
+from django_pgbus.jobs import stats
+from django_pgbus.limits.concurrency.models import BlockedExecution
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
-from django_pgbus.tasks import stats
+from django_pgbus.reporting.job_status import Text
 
 QUICK_TIMEOUT_MS: Final = 2_000  # If counting the jobs takes longer, the tabs are shown without counts.
 ALL: Final = "all"

@@ -11,14 +11,14 @@ from django.utils.timezone import is_aware, make_naive
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common import event_payloads, formatting, payloads
+from django_pgbus.admin.common import event_copies, formatting, payloads
 from django_pgbus.admin.common.payloads import FailedAttempt
 from django_pgbus.admin.jobs import labels as job_labels
-from django_pgbus.concurrency.models import BlockedExecution
-from django_pgbus.diagnostics.job_status import Text
+from django_pgbus.jobs.document import options_in
+from django_pgbus.jobs.outcomes import EXPIRED
+from django_pgbus.limits.concurrency.models import BlockedExecution
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
-from django_pgbus.tasks.job_options import options_in
-from django_pgbus.tasks.outcomes import EXPIRED
+from django_pgbus.reporting.job_status import Text
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -140,7 +140,7 @@ def _parked(job: Any) -> Iterator[TimelineStep]:
 def _finished(job: Any) -> Iterator[TimelineStep]:
     yield from _run(job)
     skipped = job.outcome == Archived.Outcome.SKIPPED
-    note = str(event_payloads.why_skipped(job.note)) if skipped else job_labels.note(job.note)
+    note = str(event_copies.why_skipped(job.note)) if skipped else job_labels.note(job.note)
     if job.outcome == Archived.Outcome.DISCARDED:
         yield TimelineStep(at=job.finished_at, text=job_labels.discarded(job.note).state, detail=note, kind="waiting")
     else:

@@ -15,12 +15,12 @@ from django_pgbus.admin.common.sections import LoadedSections
 from django_pgbus.admin.errors.entry import Error
 from django_pgbus.brokers.models import InboxState
 from django_pgbus.brokers.stats import InboxHealth, InboxStats
-from django_pgbus.concurrency.models import BlockedExecution
-from django_pgbus.diagnostics import problems
 from django_pgbus.events.models import Subscription
+from django_pgbus.limits.concurrency.models import BlockedExecution
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues.models import DeadLetter, Message, QueueState
 from django_pgbus.queues.stats import QueueStats
+from django_pgbus.reporting import problems
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.streams.models import StreamLog
 from django_pgbus.streams.states import Alarms

@@ -14,12 +14,12 @@ from django_pgbus.admin.common.sections import LoadedSections
 from django_pgbus.admin.queues import state_of, to_segment
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.admin.workers import HEALTH_LABELS, running_count
-from django_pgbus.diagnostics import problems
-from django_pgbus.diagnostics.job_status import SystemSnapshot
-from django_pgbus.diagnostics.problems import OpenTransaction
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues.models import Message, QueueState
 from django_pgbus.queues.stats import Count, QueueStats
+from django_pgbus.reporting import problems
+from django_pgbus.reporting.job_status import SystemSnapshot
+from django_pgbus.reporting.problems import OpenTransaction
 from django_pgbus.streams.models import StreamLog
 from django_pgbus.streams.states import StreamState
 from django_pgbus.worker import stats as worker_stats

@@ -21,8 +21,8 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.conf import database
-from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, InvalidSchedule, JobNotUnique, ScheduleDoesNotExist
+from django_pgbus.reporting.job_status import Text
 from django_pgbus.schedules import operations
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.tasks.lookup import task_at

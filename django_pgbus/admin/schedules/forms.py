@@ -10,7 +10,6 @@ from django.conf import settings
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.schedules.typed_arguments import with_types_of
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidSchedule
 from django_pgbus.schedules import definition, jobs, store
@@ -21,6 +20,7 @@ from django_pgbus.tasks import payload
 from django_pgbus.tasks.compat import AnyTask, InvalidTask
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK, masked
+from django_pgbus.tasks.typed_values import PARSE_ERRORS, TYPED, from_text, to_text
 
 MISSED_CHOICES: Final = {"latest": _("Run the latest one"), "skip": _("Skip them"), "all": _("Run all of them")}
 OVERLAP_CHOICES: Final = {"allow": _("Allow"), "skip": _("Skip while the previous job is unfinished")}
@@ -198,3 +198,40 @@ class ScheduleForm(forms.Form):
         task = self.load_task()
         jobs.backend_of(task)
         definition.encode_arguments(task, self.cleaned_data["args"], self.cleaned_data["kwargs"])
+
+
+# --- Keep the types of a schedule's arguments, such as UUID and Decimal, while they are edited as JSON text -
+
+
+def with_types_of(stored: Any, edited: Any) -> Any:
+    """
+    Return `edited`, with each string converted to the type of the value at the same key or index in `stored`.
+
+    Raises ValidationError if a string is not valid for its type. Values that have no counterpart in `stored` stay plain
+    JSON.
+    """
+    if edited is stored or edited is None:  # The form has already put the stored secrets back in place of their masks.
+        return edited
+    if isinstance(stored, TYPED):
+        return _parsed(edited, stored)
+    if isinstance(stored, list) and isinstance(edited, list):
+        return [*map(with_types_of, stored, edited), *edited[len(stored) :]]
+    if isinstance(stored, dict) and isinstance(edited, dict):
+        keys = {to_text(key)[0]: key for key in stored}
+        uniform = len({type(key) for key in stored}) == 1
+        typed = {}
+        for text, value in edited.items():
+            if text in keys:
+                typed[keys[text]] = with_types_of(stored[keys[text]], value)
+            else:
+                typed[_parsed(text, next(iter(stored))) if uniform else text] = value
+        return typed
+    return edited
+
+
+def _parsed(text: Any, like: Any) -> Any:
+    try:
+        return from_text(text, to_text(like)[1])
+    except PARSE_ERRORS:
+        message = gettext("A value of type %(type)s is stored at this place. Enter a valid one, in quotation marks.")
+        raise forms.ValidationError(message % {"type": type(like).__name__}) from None

@@ -4,29 +4,46 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Final
 
-from django.contrib import admin
+from django.contrib import admin, messages
+from django.contrib.admin.models import ADDITION, CHANGE, LogEntry
 from django.contrib.admin.utils import unquote
 from django.core.exceptions import PermissionDenied
+from django.db import transaction
 from django.db.models import Q, QuerySet
-from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed
+from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect
 from django.urls import URLPattern, path
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
+from django.utils.translation import gettext, override
 from django.utils.translation import gettext_lazy as _
-from django.views.decorators.debug import sensitive_post_parameters
+from django.views.decorators.debug import sensitive_post_parameters, sensitive_variables
 
-from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common import formatting, payloads
 from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
-from django_pgbus.admin.common.markup import path_html
+from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.schedules.actions import ACTIONS, action_view, has_permission
-from django_pgbus.admin.schedules.detail import detail_context
-from django_pgbus.admin.schedules.editing import form_view
-from django_pgbus.admin.schedules.outcomes import JobLinks, last_outcome
-from django_pgbus.admin.schedules.states import STATE, SourceFilter, StateFilter, shown_state
+from django_pgbus.admin.schedules.forms import MISSED_CHOICES, OVERLAP_CHOICES, ScheduleForm, why_not_editable
+from django_pgbus.admin.schedules.states import (
+    SOURCES,
+    STATE,
+    JobLinks,
+    SourceFilter,
+    StateFilter,
+    last_outcome,
+    shown_state,
+    skip_reason,
+)
 from django_pgbus.admin.schedules.timing_words import shown_timing
-from django_pgbus.admin.schedules.upcoming import timing_of, upcoming_context
+from django_pgbus.admin.schedules.upcoming import shown_slots, timing_of, upcoming_context
+from django_pgbus.conf import database, get_settings
+from django_pgbus.exceptions import InvalidPayload, InvalidSchedule
+from django_pgbus.schedules import operations, store
+from django_pgbus.schedules.missed import read_skips
+from django_pgbus.schedules.models import Schedule
+from django_pgbus.tasks.compat import InvalidTask
+from django_pgbus.tasks.lookup import task_at
 
 METHODS = ("GET", "HEAD", "POST")
 
@@ -169,3 +186,143 @@ class ScheduleAdmin(PgbusAdmin):
     def outcome(self, obj: Any) -> Any:
         """Return the outcome of the last run, which extend_list_context() attached to the row."""
         return obj.last_outcome
+
+
+# --- The page of one schedule -------------------------------------------------------------------------------
+
+
+def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> dict[str, Any]:
+    """Return the template context for a schedule's page. The schedule must be annotated with its `state`."""
+    task, skips = task_at(schedule.task), read_skips(schedule.skips)
+    jobs = JobLinks(admin, request, [schedule.last_job_id, *(skip.job_id for skip in skips)])
+    # Mask secrets in the stored error again: the task may have declared an argument sensitive since the error was recorded.
+    schedule.error = payloads.attempts([{"traceback": schedule.error}], schedule.payload, task)[0].traceback
+    is_enabled = schedule.state not in {"paused", "removed"}
+    facts = [
+        (gettext("timing"), shown_timing(timing_of(schedule))),
+        (gettext("next run"), formatting.timestamp(schedule.next_slot) if is_enabled else formatting.EMPTY_VALUE),
+        (gettext("last run"), formatting.timestamp(schedule.last_slot) or formatting.EMPTY_VALUE),
+        (gettext("last outcome"), last_outcome(schedule, jobs)),
+        (gettext("missed slots"), MISSED_CHOICES.get(schedule.missed, schedule.missed)),
+        (gettext("maximum number of missed slots"), schedule.max_missed if schedule.missed == "all" else None),
+        (gettext("overlap"), OVERLAP_CHOICES.get(schedule.overlap, schedule.overlap)),
+        (gettext("source"), SOURCES["runtime" if schedule.declared_by is None else "code"]),
+        (gettext("queue"), schedule.queue),
+        (gettext("priority"), schedule.priority),
+        (gettext("backend"), schedule.backend),
+        (gettext("created at"), formatting.timestamp(schedule.created_at)),
+    ]
+    return {
+        "title": formatting.printable(schedule.name),
+        "crumb": formatting.printable(schedule.name),
+        "state": shown_state(schedule.state),
+        "explanation": _explanation(schedule),
+        "buttons": _buttons(admin, request, schedule),
+        "history_url": admin.url("history", schedule.pk),
+        "facts": [(label, value) for label, value in facts if value is not None],
+        "task": path_html(schedule.task),
+        "is_task_missing": task is None,
+        "arguments": payloads.arguments(schedule.payload, task),
+        "slots": shown_slots(timing_of(schedule)) if is_enabled else [],
+        "skips": [
+            {
+                "first": formatting.timestamp(skip.first),
+                "last": formatting.timestamp(skip.last),
+                "count": gettext("many") if skip.count is None else formatting.number(skip.count),
+                "reason": skip_reason(skip),
+                "job": jobs.shown(skip.job_id),
+            }
+            for skip in skips
+        ],
+        "traceback": schedule.error,
+        "error_at": formatting.timestamp(schedule.error_at),
+    }
+
+
+def _explanation(schedule: Any) -> str:
+    match schedule.state:
+        case "paused":
+            person = formatting.printable(schedule.paused_by) or gettext("an unknown user")
+            return gettext("by %(person)s, %(time)s") % {
+                "person": person,
+                "time": formatting.timestamp(schedule.paused_at),
+            }
+        case "failing":
+            return gettext("Workers cannot enqueue this schedule's job, and keep trying. See the error below.")
+        case "late":
+            return gettext("Its next run is overdue. Check that a worker with the current code is running.")
+        case "removed":
+            return gettext("No running worker declares this schedule, so it does not run.")
+    return gettext("Workers enqueue a job at each scheduled time.")
+
+
+def _buttons(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> list[dict[str, Any]]:
+    buttons: list[dict[str, Any]] = [
+        {"label": action.label, "url": admin.url(action.name, schedule.pk), "destroys": action.destroys}
+        for action in ACTIONS
+        if has_permission(request, action.permission) and action.applies_to(schedule)
+    ]
+    if has_permission(request, "change") and not why_not_editable(schedule):
+        buttons.insert(0, {"label": gettext("Edit"), "url": admin.url("edit", schedule.pk)})
+    return buttons
+
+
+# --- The view that adds or edits a schedule that is created at run time rather than declared in code --------
+
+OPTIONS: Final = ("cron", "every", "timezone", "args", "kwargs", "missed", "max_missed", "overlap")
+
+
+@sensitive_variables()
+def form_view(admin: PgbusAdmin, request: HttpRequest, schedule: Schedule | None = None) -> HttpResponse:
+    """Show, preview or save the form. The caller checks the permission."""
+    context: dict[str, Any]
+    if schedule is None:
+        title = gettext("Add schedule")
+        context = {"back": admin.url("changelist"), "needs_setting": not get_settings().SCHEDULABLE_TASKS}
+    else:
+        title = gettext("Edit schedule %(name)s") % {"name": formatting.printable(schedule.name)}
+        context = {"back": admin.url("change", schedule.pk), "refusal": why_not_editable(schedule)}
+    context |= {"title": title, "crumb": title}
+    if context.get("needs_setting") or context.get("refusal"):
+        return admin.page(request, "schedule/form.html", context)
+
+    form = ScheduleForm(request.POST if request.method == "POST" else None, schedule=schedule)
+    if form.is_valid() and "_save" in request.POST:
+        try:
+            saved = _save(request, form)
+        except (InvalidSchedule, InvalidPayload, InvalidTask) as error:
+            form.add_refusal(error)
+        else:
+            text = gettext("Saved schedule %(name)s.") % {"name": formatting.printable(saved.name)}
+            admin.message_user(request, text, messages.SUCCESS)
+            return HttpResponseRedirect(admin.url("change", saved.pk))
+    if form.timing is not None:
+        context |= {"timing": shown_timing(form.timing), "slots": shown_slots(form.timing)}
+    return admin.page(request, "schedule/form.html", {**context, "form": form})
+
+
+def _save(request: HttpRequest, form: ScheduleForm) -> Schedule:
+    """Write the schedule and its log entry, or raise InvalidSchedule and write nothing. Locks: schedules."""
+    user: Any = request.user
+    name, edited = form.cleaned_data["name"], form.schedule
+    name_is_taken = InvalidSchedule(gettext("A schedule with this name already exists."), field="name")
+    with transaction.atomic(using=database()):
+        stored = store.lock(name)
+        if edited is None and stored is not None:
+            raise name_is_taken
+        # `edited` is the schedule as it was read earlier, without a lock. The form took the task and the values of masked
+        # arguments from it, so refuse to save if the schedule has changed since.
+        if edited is not None and (stored is None or stored.definition != store.definition_of(edited)):
+            raise InvalidSchedule(gettext("The schedule was changed or deleted in the meantime. Reload the page."))
+        options = {option: form.cleaned_data[option] for option in OPTIONS}
+        created = operations.schedule(name, form.load_task(), **options).created
+        # Another transaction has just added a schedule with this name. Raising rolls back our overwrite of it.
+        if edited is None and not created:
+            raise name_is_taken
+        saved = Schedule.objects.using(database()).only("name").get(name=name)
+        # Only the labels of fields are logged, never values. Django translates the labels when it shows the entry.
+        with override(None):
+            labels = [str(form.fields[field].label) for field in form.changed_data]
+        change: list[Any] = [{"added": {}}] if created else [{"changed": {"fields": labels}}] if labels else []
+        LogEntry.objects.log_actions(user.pk, [saved], ADDITION if created else CHANGE, change)
+    return saved

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from datetime import timedelta
 from typing import Any, Final
 
@@ -13,18 +14,23 @@ from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.text import capfirst
+from django.utils.translation import gettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
-from django.utils.translation import pgettext_lazy
 
+from django_pgbus.admin.common import formatting, payloads
+from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.common.lists import ChoiceFilter
+from django_pgbus.admin.jobs.list_base import TABLES
 from django_pgbus.conf import database
-from django_pgbus.schedules import stats_sql
+from django_pgbus.jobs import stats
+from django_pgbus.schedules import sql
+from django_pgbus.schedules.missed import Skip, read_skips
 from django_pgbus.schedules.models import Schedule
 
 LATE_AFTER: Final = timedelta(minutes=1)
 ENABLED: Final = Q(paused_at__isnull=True, removed_at__isnull=True)
 
-_STORED_STATE: Final = RawSQL(stats_sql.STATE, (), output_field=CharField())  # noqa: S611
+_STORED_STATE: Final = RawSQL(sql.STATE, (), output_field=CharField())  # noqa: S611
 # The admin shows an active schedule as "late" if it is overdue. Now() is the database's clock.
 STATE: Final = Case(
     When(Exact(_STORED_STATE, "active"), next_slot__lt=Now() - LATE_AFTER, then=Value("late")),
@@ -77,3 +83,62 @@ class SourceFilter(ChoiceFilter):
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
         """Return the schedules from this source."""
         return queryset.filter(declared_by__isnull=value == "runtime") if value in SOURCES else queryset.none()
+
+
+# --- What became of a schedule's last scheduled run, and why runs were skipped ------------------------------
+
+SKIP_REASONS: Final = {
+    "missed": _("No worker enqueued it in time."),
+    "overlap": _("The previous job was unfinished."),
+    "not_unique": _("Another job held the uniqueness key."),
+    "concurrency_limit": _("The concurrency limit was reached."),
+}
+# The label of each state of a job, and the CSS class that colours it.
+JOB_STATES: Final = {
+    "ready": (_("ready"), "running"),
+    "running": (_("running"), "running"),
+    "delayed": (_("delayed"), "waiting"),
+    "parked": (_("parked"), "waiting"),
+    "succeeded": (_("succeeded"), "ready"),
+    "skipped": (_("skipped"), "stopped"),
+    "discarded": (_("discarded"), "stopped"),
+    "dead": (_("dead letter"), "lost"),
+}
+
+
+class JobLinks:
+    """The states of some jobs, read in one query, and links to them."""
+
+    def __init__(self, admin: PgbusAdmin, request: HttpRequest, ids: Iterable[int | None]) -> None:
+        self._admin, self._request = admin, request
+        self._states = {job.id: job.state for job in stats.jobs([id for id in ids if isinstance(id, int)])}
+
+    def shown(self, id: int | None) -> SafeString | str:
+        """Return a job's state and id. The id is a link if the user may see the job."""
+        if not isinstance(id, int):
+            return formatting.EMPTY_VALUE
+        name = gettext("Job %(id)s") % {"id": id}
+        if (state := self._states.get(id)) is None:
+            return format_html('{} <span class="pgbus-quiet">{}</span>', name, gettext("no longer stored"))
+        if url := self._admin.link(self._request, TABLES[state], "change", id):
+            name = format_html('<a href="{}">{}</a>', url, name)
+        label, kind = JOB_STATES[state]
+        return format_html(
+            '<span class="pgbus-state pgbus-{}">{}</span> <span class="pgbus-quiet">{}</span>', kind, label, name
+        )
+
+
+def skip_reason(skip: Skip) -> str:
+    """Return why scheduled runs were skipped. An unknown reason, stored by a newer pgbus, is shown unchanged."""
+    return str(SKIP_REASONS.get(str(skip.reason), skip.reason))
+
+
+def last_outcome(schedule: Schedule, jobs: JobLinks) -> SafeString | str:
+    """Return the schedule's error, or why its last run was skipped, or its last job."""
+    template = '<span class="pgbus-state pgbus-{}">{}</span> <span class="pgbus-quiet pgbus-error">{}</span>'
+    if schedule.error:
+        return format_html(template, "lost", gettext("error"), payloads.error_summary("", schedule.error))
+    skips = read_skips(schedule.skips)
+    if skips and skips[0].after_job_id == schedule.last_job_id:
+        return format_html(template, "waiting", gettext("skipped"), skip_reason(skips[0]))
+    return jobs.shown(schedule.last_job_id)

@@ -19,7 +19,7 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.actions import JOBS_PER_TRANSACTION, MAX_LISTED_JOBS
-from django_pgbus.admin.common.object_actions import AdminLog, UserMessage
+from django_pgbus.admin.common.objects import AdminLog, UserMessage
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.admin.streams.group_actions import (
     VIEW,
@@ -31,9 +31,9 @@ from django_pgbus.admin.streams.group_actions import (
     log_stream_change,
 )
 from django_pgbus.conf import database
-from django_pgbus.diagnostics.job_status import Text
 from django_pgbus.postgres import retrying
 from django_pgbus.queues.stats import MAX_COUNT, Count
+from django_pgbus.reporting.job_status import Text
 from django_pgbus.streams import retry_entries, stats
 from django_pgbus.streams.states import FailedEntryDetail, StreamState
 from django_pgbus.tasks.results import parsed_id

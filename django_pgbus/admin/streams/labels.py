@@ -1,4 +1,4 @@
-"""Translated labels for streams and consumer groups. `diagnostics/group_status.py` decides which status applies."""
+"""Translated labels for streams and consumer groups. `reporting/group_status.py` decides which status applies."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.diagnostics.group_status import Blocker, GroupStatus, blockers, is_followed, status_of
-from django_pgbus.diagnostics.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
+from django_pgbus.reporting.group_status import Blocker, GroupStatus, blockers, is_followed, status_of
+from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
 from django_pgbus.streams.states import GroupState, HaltReason, HeldByEntry, HeldByGap, HeldByLease, Hold, StreamState
 
 KIB: Final = 1024

@@ -6,6 +6,7 @@ A stream's page shows its consumer groups, failed entries, leases, retention and
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
@@ -20,21 +21,19 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import with_statement_timeout
-from django_pgbus.admin.common.markup import path_html
-from django_pgbus.admin.common.object_actions import ObjectAction
-from django_pgbus.admin.common.object_pages import ObjectActionAdmin
+from django_pgbus.admin.common.event_copies import mask_all_values
+from django_pgbus.admin.common.formatting import path_html
+from django_pgbus.admin.common.objects import ObjectAction, ObjectActionAdmin
 from django_pgbus.admin.common.params import clean_parameter
-from django_pgbus.admin.common.payloads import error_summary
+from django_pgbus.admin.common.payloads import MAX_CHARACTERS, error_summary, pretty
 from django_pgbus.admin.streams import labels as stream_labels
-from django_pgbus.admin.streams import payloads
 from django_pgbus.admin.streams.entry_actions import DISCARD, DISCARD_DEAD, REDRIVE, REDRIVE_DEAD
-from django_pgbus.admin.streams.group_actions import OVERRIDE, PAUSE, RESUME
-from django_pgbus.admin.streams.rewind import REWIND
-from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import StatusKind, SystemSnapshot, Text
+from django_pgbus.admin.streams.group_actions import OVERRIDE, PAUSE, RESUME, REWIND
 from django_pgbus.queues.stats import Count
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job_status import StatusKind, SystemSnapshot, Text
 from django_pgbus.streams import stats
-from django_pgbus.streams.consumers import consumer_of
+from django_pgbus.streams.consumers import Consumer, consumer_of
 from django_pgbus.streams.states import (
     EntryContent,
     FailedEntryDetail,
@@ -44,8 +43,7 @@ from django_pgbus.streams.states import (
     PartitionState,
     StreamState,
 )
-from django_pgbus.tasks.masking import MASK
-from django_pgbus.tasks.redaction.payload_keys import masked_entry_key
+from django_pgbus.tasks.masking import MASK, masked_by_key, masked_entry_key, secrets_in, without
 from django_pgbus.tasks.results import parsed_id
 
 MAX_SEARCH_LENGTH: Final = 100
@@ -313,7 +311,7 @@ class StreamsAdmin(ObjectActionAdmin):
         content = stats.content(stream.id, entry) if stream.has_log else EntryContent(payload=None, appended_at=None)
         kind, state = _state(entry)
         sensitive = consumer.sensitive if consumer else ()
-        traceback = payloads.traceback(entry.traceback, content.payload, consumer)
+        traceback = shown_traceback(entry.traceback, content.payload, consumer)
         return {
             "kind": kind.value,
             "state": state,
@@ -328,7 +326,7 @@ class StreamsAdmin(ObjectActionAdmin):
             "appended": formatting.timestamp(content.appended_at),
             "since": formatting.timestamp(entry.created_at),
             "failed_at": formatting.timestamp(entry.failed_at),
-            "payload": None if content.payload is None else payloads.payload(content.payload, consumer),
+            "payload": None if content.payload is None else payload(content.payload, consumer),
             "error": error_summary(entry.exception, traceback),
             "exception": formatting.printable(entry.exception),
             "traceback": traceback,
@@ -424,3 +422,29 @@ def _partitions(stream: StreamState, parts: Sequence[PartitionState]) -> dict[st
         "most": formatting.number(len(shown)) if len(parts) > len(shown) else "",
         "all": f"{formatting.number(len(parts))}{'+' if stream.partitions.more else ''}",
     }
+
+
+# --- Format the payload and traceback of a stream entry for display -----------------------------------------
+# The values of keys that the consumer declares as sensitive are masked at any depth. If this process cannot import the
+# consumer, its sensitive keys are unknown, so every value is masked and only the structure is shown.
+
+
+def payload(stored: str, consumer: Consumer | None) -> str:
+    """Return a payload with the values of sensitive keys masked."""
+    try:
+        body = json.loads(stored)
+        return pretty(mask_all_values(body) if consumer is None else masked_by_key(body, consumer.sensitive))
+    except (ValueError, RecursionError):
+        # Mask an unparsable payload entirely if it may contain sensitive values, because they cannot be located.
+        return MASK if consumer is None or consumer.sensitive else formatting.printable(stored, MAX_CHARACTERS)
+
+
+def shown_traceback(text: str, stored: str | None, consumer: Consumer | None) -> str:
+    """Return the traceback with the entry's sensitive values masked, since exception messages often quote them."""
+    if consumer is None or not consumer.sensitive or stored is None:
+        # No sensitive values are known, so show the traceback as stored. The worker masked secrets before storing it.
+        return formatting.printable(text, MAX_CHARACTERS)
+    try:
+        return formatting.printable(without(text, secrets_in(json.loads(stored), consumer.sensitive)), MAX_CHARACTERS)
+    except (ValueError, RecursionError):
+        return MASK

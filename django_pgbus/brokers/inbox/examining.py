@@ -19,14 +19,13 @@ from django_pgbus.brokers.transports.base import Incoming
 from django_pgbus.conf import get_settings
 from django_pgbus.events import publishing, topics
 from django_pgbus.exceptions import MessageRefused, PgbusError
-from django_pgbus.postgres.encoding import storable
 from django_pgbus.postgres.retrying import sqlstate
+from django_pgbus.postgres.values import storable
 from django_pgbus.reprs import short_repr, shorten
-from django_pgbus.tasks import middleware, tracing
+from django_pgbus.tasks import enqueueing, middleware, tracing
 from django_pgbus.tasks.backend import PgbusBackend
+from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.compat import AnyTask, InvalidTask
-from django_pgbus.tasks.enqueueing import storing
-from django_pgbus.tasks.enqueueing.calls import check_arguments
 from django_pgbus.tasks.lookup import checked_path, find_task
 from django_pgbus.tasks.payload import Payload, encode_value, prepare
 
@@ -113,7 +112,7 @@ class Examiner:
             task = task.using(**overrides)
         payload = prepare(job.args, job.kwargs)
         check_arguments(task, payload.args, payload.kwargs)
-        payload = storing.with_job_options(task, payload)
+        payload = enqueueing.with_job_options(task, payload)
         if job.context or message.headers:
             payload = payload._replace(text=self._with_context(payload.text, job.context, message))
         group = (job.task, task.queue_name, task.priority, task.run_after)

@@ -15,10 +15,10 @@ from typing import Final, NamedTuple
 from django.db import connections, transaction
 
 from django_pgbus import signals
-from django_pgbus.brokers import envelope
+from django_pgbus.brokers import envelope, sql
 from django_pgbus.brokers.config import InboxConfig, get_config
 from django_pgbus.brokers.envelope import OWN_ID_PREFIX
-from django_pgbus.brokers.inbox import dead_letters, sql
+from django_pgbus.brokers.inbox import dead_letters
 from django_pgbus.brokers.inbox.examining import (
     EntryToAppend,
     EventToPublish,
@@ -34,11 +34,11 @@ from django_pgbus.conf import database
 from django_pgbus.events import publishing
 from django_pgbus.exceptions import MessageRefused
 from django_pgbus.postgres import is_conflict, is_connection_loss
-from django_pgbus.postgres.arrays import texts
-from django_pgbus.postgres.lock_timeout import set_lock_timeout
 from django_pgbus.postgres.retrying import is_server_trouble
+from django_pgbus.postgres.timeouts import set_lock_timeout
+from django_pgbus.postgres.values import texts
 from django_pgbus.streams import appending
-from django_pgbus.tasks.enqueueing import storing
+from django_pgbus.tasks import enqueueing
 
 BATCH_SIZE: Final = 500
 # How long a transaction waits for a key or an id that another transaction holds. The halves of a failed transaction wait
@@ -202,9 +202,9 @@ def _enqueue(items: Sequence[_InboxItem]) -> list[tuple[str, str, Exception]]:
         task, payloads = jobs[0][1].task, [job.payload for _, job in jobs]
         backend, path = task.get_backend(), task.module_path
         if getattr(task, "debounce", None) is not None:
-            storing.store_many(backend, task, path, payloads)
+            enqueueing.store_many(backend, task, path, payloads)
             continue
-        results = storing.insert(backend, task, path, payloads, block=None, ignore_on_conflict=True)
+        results = enqueueing.insert(backend, task, path, payloads, block=None, ignore_on_conflict=True)
         rejected += [(id, path, one) for (id, _), one in zip(jobs, results, strict=True) if isinstance(one, Exception)]
     return rejected
 

@@ -11,12 +11,12 @@ from typing import Final, NamedTuple
 from django.core.exceptions import ImproperlyConfigured
 from django.core.serializers.json import DjangoJSONEncoder
 
+from django_pgbus.brokers import sql
 from django_pgbus.brokers.config import get_config
-from django_pgbus.brokers.inbox import sql
 from django_pgbus.brokers.transports import get_transport
 from django_pgbus.brokers.transports.base import BrokerStatus
 from django_pgbus.conf import get_settings
-from django_pgbus.postgres.encoding import storable
+from django_pgbus.postgres.values import storable
 
 MAX_ROWS: Final = 10_000
 TOTALS: Final = ("accepted", "duplicates", "rejected", "dead_lettered")

@@ -16,16 +16,17 @@ from typing import Final
 
 from django.core.management.base import CommandError
 
+from django_pgbus.jobs import stats
+from django_pgbus.jobs.outcomes import KeyConflict
+from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
-from django_pgbus.management.cli import text
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
-from django_pgbus.management.cli.bulk import reporting_progress
-from django_pgbus.management.cli.console import Terminal
+from django_pgbus.management.cli.console import Terminal, reporting_progress
 from django_pgbus.queues.stats import Count
-from django_pgbus.search import JobFilter, errors, matching_ids
-from django_pgbus.tasks import lifecycle, stats
-from django_pgbus.tasks.discovery import autodiscover
-from django_pgbus.tasks.outcomes import KeyConflict
+from django_pgbus.reporting import errors
+from django_pgbus.reporting.search import JobFilter, matching_ids
+from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks.lookup import autodiscover
 
 JOBS_PER_TRANSACTION: Final = 500
 MAX_LISTED_UNCHANGED: Final = 20
@@ -136,7 +137,7 @@ def _run(change: BulkChange, terminal: Terminal, options: Options) -> None:
     else:
         filter = _filter(change, options)
         states, ids = tuple(filter.states), _matching(terminal, filter)
-    selection = text.counted(len(ids), "job") + ("" if by_id else f" ({', '.join(states)})")
+    selection = console.counted(len(ids), "job") + ("" if by_id else f" ({', '.join(states)})")
     if ids and not options["dry_run"]:
         if not options["yes"] and (len(ids) > 1 or not by_id):
             terminal.confirm(f"{change.verb.capitalize()} {selection}?")
@@ -155,7 +156,7 @@ def _run(change: BulkChange, terminal: Terminal, options: Options) -> None:
     }
     terminal.result(document, partial(_render, change, selection))
     if unchanged := tally.outcomes["unchanged"]:
-        raise CommandError(f"Could not {change.verb} {text.counted(unchanged, 'job')}.")
+        raise CommandError(f"Could not {change.verb} {console.counted(unchanged, 'job')}.")
 
 
 def _filter(change: BulkChange, options: Options) -> JobFilter:
@@ -170,7 +171,7 @@ def _matching(terminal: Terminal, filter: JobFilter) -> list[int]:
     ids: set[int] = set()
     for batch in matching_ids(filter):
         ids.update(batch)
-        terminal.progress(f"Searching: {text.counted(len(ids), 'job')} found so far.")
+        terminal.progress(f"Searching: {console.counted(len(ids), 'job')} found so far.")
     if not ids:
         shared.explain_no_match(terminal, filter)
     return sorted(ids)  # Oldest first, so that retried jobs keep their order.
@@ -194,7 +195,7 @@ def _render(change: BulkChange, selection: str, terminal: Terminal, result: Docu
         terminal.line(f"Would {change.verb} {selection}. Nothing was changed.")
     for name, sentence in change.outcomes.items():
         if result[name]:
-            terminal.line(sentence.format(text.counted(result[name], "job")))
+            terminal.line(sentence.format(console.counted(result[name], "job")))
     for problem in result["problems"]:
         terminal.line(f"Job {problem['id']} was left unchanged: {problem['reason']}.")
 

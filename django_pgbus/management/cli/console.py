@@ -6,16 +6,20 @@ import json
 import shutil
 import sys
 import time
-from collections.abc import Callable, Iterable, Sequence
+import unicodedata
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import Any, Final
 from uuid import UUID
 
 from django.core.management.base import CommandError, OutputWrapper
+from django.utils import timezone
 
-from django_pgbus.management.cli import text
 from django_pgbus.management.cli.base import Document, UsageError
 from django_pgbus.queues.stats import Count
+from django_pgbus.reporting.health import age
+from django_pgbus.reprs import escaped as escaped
 
 CLEAR_SCREEN: Final = "\x1b[H\x1b[2J"
 CLEAR_LINE: Final = "\r\x1b[K"
@@ -41,7 +45,7 @@ class Terminal:
 
     def line(self, line: str = "") -> None:
         """Print one line of the result."""
-        self._write(self._stdout, f"{text.escaped(line)}\n")
+        self._write(self._stdout, f"{escaped(line)}\n")
 
     def block(self, lines: str) -> None:
         """Print text that has several lines. They are indented, so they cannot pass for the command's own output."""
@@ -51,7 +55,7 @@ class Terminal:
     def table(self, head: Sequence[str], rows: Iterable[Sequence[Any]]) -> None:
         """Print a table. Long cells are shortened only on a terminal, so that a pipe gets them whole."""
         columns = shutil.get_terminal_size().columns if self._stdout.isatty() else None
-        for line in text.table(head, rows, columns=columns):
+        for line in table(head, rows, columns=columns):
             self.line(line)
 
     def clear(self) -> None:
@@ -62,14 +66,14 @@ class Terminal:
     def note(self, line: str) -> None:
         """Print a line that is not part of the result."""
         self._stdout.flush()
-        self._write(self._stderr, f"{text.escaped(line)}\n")
+        self._write(self._stderr, f"{escaped(line)}\n")
 
     def progress(self, line: str) -> None:
         """Show how far a long operation is: in place on a terminal, otherwise as a line every few seconds."""
         if self._quiet:
             return
         if self._stderr.isatty():
-            self._write(self._stderr, text.escaped(line))
+            self._write(self._stderr, escaped(line))
             self._progress_shown = True
         elif time.monotonic() - self._progress_logged_at >= PROGRESS_LOG_SECONDS:
             self._progress_logged_at = time.monotonic()
@@ -85,7 +89,7 @@ class Terminal:
         """Ask a question, and raise CommandError unless the user agrees."""
         if sys.stdin is None or not sys.stdin.isatty():
             raise UsageError(f"{question} There is no terminal to ask on. Pass --yes to confirm, or --dry-run.")
-        self._write(self._stderr, f"{text.escaped(question)} [y/N] ")
+        self._write(self._stderr, f"{escaped(question)} [y/N] ")
         if sys.stdin.readline().strip().lower() not in {"y", "yes"}:
             raise CommandError("Not confirmed. Nothing was changed.")
 
@@ -101,9 +105,123 @@ class Terminal:
 def _json_value(value: Any) -> Any:
     match value:
         case datetime():
-            return text.aware(value).astimezone(UTC).isoformat()
+            return aware(value).astimezone(UTC).isoformat()
         case Count():
             return {"number": value.number, "more": value.more}
         case UUID():
             return str(value)
     raise TypeError(f"Cannot write a {type(value).__name__} as JSON.")
+
+
+# --- Format values and tables for a terminal ----------------------------------------------------------------
+# Stored text is untrusted: it may contain escape sequences.
+
+GAP: Final = "  "
+MIN_FLEXIBLE_WIDTH: Final = 24
+
+
+def width(text: str) -> int:
+    """Return how many terminal columns `text` occupies."""
+    return len(text) if text.isascii() else sum(map(_char_width, text))
+
+
+def _char_width(char: str) -> int:
+    if unicodedata.category(char) in {"Mn", "Me", "Cf"}:
+        return 0
+    return 2 if unicodedata.east_asian_width(char) in "WF" else 1
+
+
+def clipped(text: str, most: int) -> str:
+    """Return `text`, shortened with an ellipsis if it is wider than `most` columns."""
+    if width(text) <= most:
+        return text
+    used = 0
+    for index, char in enumerate(text):
+        used += _char_width(char)
+        if used >= most:
+            return f"{text[:index]}…"
+    return text
+
+
+def table(head: Sequence[str], rows: Iterable[Sequence[Any]], *, columns: int | None = None) -> list[str]:
+    """
+    Return the lines of a table. Columns without any value are left out.
+
+    A heading that starts with ">" aligns its column to the right. One that starts with "~" marks a column that may be
+    shortened to fit the table into `columns`.
+    """
+    body = [["" if cell is None else escaped(str(cell)) for cell in row] for row in rows]
+    kept = [index for index in range(len(head)) if any(row[index] for row in body)]
+    cells = [[name.lstrip(">~").upper() for name in head], *body]
+    widths = {index: max(width(row[index]) for row in cells) for index in kept}
+    flexible = [index for index in kept if head[index].startswith("~")]
+    if columns is not None and flexible:
+        for _ in range(sum(widths.values()) + len(GAP) * (len(kept) - 1) - columns):
+            widest = max(flexible, key=widths.__getitem__)
+            if widths[widest] <= MIN_FLEXIBLE_WIDTH:
+                break
+            widths[widest] -= 1
+    return [
+        GAP.join(_padded(row[index], widths[index], right=head[index].startswith(">")) for index in kept).rstrip()
+        for row in cells
+    ]
+
+
+def _padded(text: str, size: int, *, right: bool) -> str:
+    text = clipped(text, size)
+    padding = " " * (size - width(text))
+    return padding + text if right else text + padding
+
+
+def counted(number: int, noun: str, *, more: bool = False) -> str:
+    """Return "1 job" or "2,000 jobs". `more` marks the number as a lower bound."""
+    return f"{number:,}{'+' if more else ''} {noun}{'' if number == 1 and not more else 's'}"
+
+
+def aware(at: datetime) -> datetime:
+    """Return `at` with a time zone. The database returns naive times if USE_TZ is off."""
+    return at if timezone.is_aware(at) else timezone.make_aware(at)
+
+
+def timestamp(at: datetime | None) -> str:
+    """Return a time in the project's time zone, to the second."""
+    return "" if at is None else f"{timezone.localtime(aware(at)):%Y-%m-%d %H:%M:%S %Z}"
+
+
+def relative(at: datetime | None, now: datetime) -> str:
+    """Return "5 min 2 s ago" or "in 5 min 2 s"."""
+    if at is None:
+        return ""
+    seconds = (aware(at) - aware(now)).total_seconds()
+    return f"in {age(seconds)}" if seconds > 0 else f"{age(-seconds)} ago"
+
+
+def duration(seconds: float | None) -> str:
+    """Return a duration in its two largest units."""
+    return "" if seconds is None else age(seconds)
+
+
+def error_line(exception: str | None, message: str = "") -> str:
+    """Return "ValueError: bad date", given the dotted path of the exception's class."""
+    return ": ".join(filter(None, [(exception or "").rpartition(".")[2], message]))
+
+
+# --- Report the progress of a change to many jobs, and how far it got if it is cut short --------------------
+
+
+@contextmanager
+def reporting_progress(terminal: Terminal, total: Count) -> Iterator[Callable[[int], None]]:
+    """Yield a function to call with the number of jobs in each committed batch."""
+    done = 0
+
+    def advance(number: int) -> None:
+        nonlocal done
+        done += number
+        terminal.progress(f"Processed {done:,} of {total} jobs.")
+
+    try:
+        yield advance
+    except BaseException:
+        # "At least", because the batch that was cut short may have committed.
+        terminal.note(f"Stopped after at least {done:,} of {total} jobs. Their changes are kept.")
+        raise

@@ -9,11 +9,11 @@ from typing import Any, Final
 from django.core.management.base import CommandError
 
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique, PgbusError
+from django_pgbus.jobs import stats
+from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
-from django_pgbus.management.cli import text
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
-from django_pgbus.tasks import stats
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, InvalidTask, task_enqueued
 from django_pgbus.tasks.lookup import find_task
@@ -97,7 +97,7 @@ def _render(terminal: Terminal, job: Document) -> None:
     if not job["created"]:
         terminal.line(f"No new job was created: job {job['id']} has the same uniqueness or debounce key.")
         return
-    due = f", due {text.timestamp(job['due_at'])}" if job["due_at"] else ""
+    due = f", due {console.timestamp(job['due_at'])}" if job["due_at"] else ""
     terminal.line(f"Enqueued job {job['id']} in queue {job['queue']} ({job['state']}{due}).")
 
 

@@ -6,11 +6,11 @@ import time
 from argparse import ArgumentParser
 from typing import Final
 
+from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
-from django_pgbus.management.cli import text
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
-from django_pgbus.search.errors import ErrorGroup, error_groups
+from django_pgbus.reporting.errors import ErrorGroup, error_groups
 
 STATES: Final = ("dead", "delayed")
 
@@ -29,7 +29,7 @@ def _run(terminal: Terminal, options: Options) -> None:
     except ValueError as error:
         raise UsageError(str(error)) from error
     while not found.complete and time.monotonic() < deadline:
-        terminal.progress(f"Read {text.counted(found.scanned, 'job')}.")
+        terminal.progress(f"Read {console.counted(found.scanned, 'job')}.")
         found = found.merged(error_groups(filter, cursor=found.cursor))
     document = {
         "groups": [_group(group) for group in found.groups[:limit]],
@@ -42,7 +42,7 @@ def _run(terminal: Terminal, options: Options) -> None:
         return
     if not found.complete:
         terminal.note(
-            f"The counts cover only the newest {text.counted(found.scanned, 'job')}. Raise --timeout, or count the "
+            f"The counts cover only the newest {console.counted(found.scanned, 'job')}. Raise --timeout, or count the "
             f"older ones with --cursor={found.cursor}"
         )
     elif not found.groups:
@@ -69,10 +69,10 @@ def _render(terminal: Terminal, document: Document) -> None:
         if index:
             terminal.line()
         terminal.line(f"{group['count']:,} {group['state']}: {group['task']}")
-        terminal.line(f"  {text.error_line(group['exception'], group['message'])}")
+        terminal.line(f"  {console.error_line(group['exception'], group['message'])}")
         if group["location"]:
             terminal.line(f"  at {group['location']}")
-        terminal.line(f"  first {text.timestamp(group['first_at'])}, last {text.timestamp(group['last_at'])}")
+        terminal.line(f"  first {console.timestamp(group['first_at'])}, last {console.timestamp(group['last_at'])}")
         terminal.line(f"  group {group['id']}, latest job {group['job']}")
     if document["more"]:
         terminal.note("There are more groups. Raise --limit to see them.")

@@ -9,17 +9,16 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
-from django_pgbus import search
-from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import SystemSnapshot
+from django_pgbus.jobs import stats
+from django_pgbus.jobs.stats import JobDetails, ListedJob
+from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
-from django_pgbus.management.cli import text
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.observability.mcp.job_status import describe_status
-from django_pgbus.tasks import stats
-from django_pgbus.tasks.discovery import autodiscover
-from django_pgbus.tasks.stats import JobDetails, ListedJob
+from django_pgbus.reporting import job_status, search
+from django_pgbus.reporting.job_status import SystemSnapshot
+from django_pgbus.tasks.lookup import autodiscover
 
 PAGE_SIZE: Final = 2_000
 DELAYED: Final = ("delayed",)
@@ -52,7 +51,7 @@ def _run(terminal: Terminal, options: Options) -> None:
         cursor, scanned, full = found.cursor, scanned + found.scanned, len(jobs) >= limit and not soonest
         if not cursor or full or time.monotonic() >= deadline:
             break
-        terminal.progress(f"Read {text.counted(scanned, 'job')}.")
+        terminal.progress(f"Read {console.counted(scanned, 'job')}.")
     snapshot = job_status.read_snapshot().with_waits(jobs)
     document = {
         "jobs": list(_described(jobs, snapshot)),
@@ -66,8 +65,8 @@ def _run(terminal: Terminal, options: Options) -> None:
     if cursor and full:
         terminal.note(f"More jobs may match. Raise --limit, or continue with --cursor={cursor}")
     elif cursor:
-        back_to = f", back to {text.timestamp(found.covered_to)}" if found.covered_to else ""
-        terminal.note(f"Time ran out after {text.counted(scanned, 'job')}{back_to}. Continue with --cursor={cursor}")
+        back_to = f", back to {console.timestamp(found.covered_to)}" if found.covered_to else ""
+        terminal.note(f"Time ran out after {console.counted(scanned, 'job')}{back_to}. Continue with --cursor={cursor}")
     elif not jobs:
         shared.explain_no_match(terminal, filter)
 
@@ -109,8 +108,8 @@ def _render(now: datetime, terminal: Terminal, document: Document) -> None:
             (
                 (
                     *(job[field] for field in ("id", "status", "task", "queue")),
-                    text.relative(job["due_at"] or job["since"] or job["enqueued_at"], now),
-                    text.error_line(job["exception"]),
+                    console.relative(job["due_at"] or job["since"] or job["enqueued_at"], now),
+                    console.error_line(job["exception"]),
                     job["arguments"],
                 )
                 for job in document["jobs"]

@@ -5,17 +5,17 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Final
 
-from django_pgbus.concurrency import stats as concurrency_stats
+from django_pgbus.limits import secret_keys
+from django_pgbus.limits.concurrency import stats as concurrency_stats
+from django_pgbus.limits.rate import stats as rate_stats
+from django_pgbus.limits.uniqueness import stats as uniqueness_stats
+from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
-from django_pgbus.management.cli import text
 from django_pgbus.management.cli.base import Document, Options, Subcommand
 from django_pgbus.management.cli.console import Terminal
-from django_pgbus.observability import key_names
 from django_pgbus.postgres.keys import stored
 from django_pgbus.queues.stats import Count
-from django_pgbus.rates import stats as rate_stats
-from django_pgbus.tasks.redaction import secret_keys
-from django_pgbus.uniqueness import stats as uniqueness_stats
+from django_pgbus.reporting import keys as key_names
 
 MAX_KEYS: Final = rate_stats.MAX_KEYS
 HOLDERS_SHOWN: Final = 5
@@ -89,7 +89,7 @@ def _render(terminal: Terminal, locks: Document) -> None:
                 one["key"],
                 one["strategy"],
                 f"job {one['job']}" if one["job"] else f"batch {one['batch']}",
-                text.duration(one["held_seconds"]),
+                console.duration(one["held_seconds"]),
                 one["parked"],
             )
             for one in locks["unique"]
@@ -97,7 +97,7 @@ def _render(terminal: Terminal, locks: Document) -> None:
         ("~concurrency key", ">slots", ">limit", ">parked", ">longest wait", "held by jobs"): [
             (
                 *(one[field] for field in ("key", "slots", "limit", "parked")),
-                text.duration(one["longest_wait_seconds"]),
+                console.duration(one["longest_wait_seconds"]),
                 ", ".join(map(str, one["jobs"][:HOLDERS_SHOWN])) + (", …" if one["jobs"][HOLDERS_SHOWN:] else ""),
             )
             for one in locks["concurrency"]
@@ -107,7 +107,7 @@ def _render(terminal: Terminal, locks: Document) -> None:
                 one["key"],
                 one["limit"] and f"{one['limit']:,} per {one['per_seconds']:g} s",
                 one["parked"],
-                text.duration(one["next_start_seconds"]),
+                console.duration(one["next_start_seconds"]),
             )
             for one in locks["rates"]
         ],

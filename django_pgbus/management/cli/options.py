@@ -14,12 +14,13 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 from uuid import UUID
 
-from django_pgbus.management.cli import text
+from django_pgbus.jobs.stats import MAX_JOB_ID, STATES
+from django_pgbus.management.cli import console
 from django_pgbus.management.cli.base import Options, UsageError
 from django_pgbus.management.cli.console import Terminal
+from django_pgbus.reporting import errors
+from django_pgbus.reporting.search import JobFilter, parse_time
 from django_pgbus.reprs import short_repr
-from django_pgbus.search import JobFilter, errors, parse_time
-from django_pgbus.tasks.stats import MAX_JOB_ID, STATES
 from django_pgbus.worker import stats as worker_stats
 
 FILTERS: Final = ("state", "task", "queue", "since", "until", "error", "search", "worker", "group")
@@ -95,7 +96,9 @@ def job_filter(options: Options, *, allowed: Sequence[str] = tuple(STATES), defa
     values = {name: string(options, name) for name in ("task", "queue", "error", "search", "group")}
     since, until = _past(options, "since"), _past(options, "until")
     if since and until and since > until:
-        raise UsageError(f"--since must be before --until, got {text.timestamp(since)} and {text.timestamp(until)}.")
+        raise UsageError(
+            f"--since must be before --until, got {console.timestamp(since)} and {console.timestamp(until)}."
+        )
     try:
         if values["group"]:
             errors.state_of(values["group"])  # Otherwise a mistyped id would only match nothing.
@@ -151,7 +154,7 @@ def future(options: Options, name: str) -> datetime | timedelta | None:
     if match := DURATION.fullmatch(value):
         return timedelta(seconds=int(match[1]) * UNIT_SECONDS[match[2]])
     try:
-        return text.aware(datetime.fromisoformat(value))
+        return console.aware(datetime.fromisoformat(value))
     except ValueError:
         raise UsageError(
             f"--{name.replace('_', '-')} must be a duration such as 30s, 10m, 2h or 1d, or an ISO 8601 time, "

@@ -9,15 +9,14 @@ from typing import Final
 from django.core.management.base import CommandError
 
 from django_pgbus.exceptions import InvalidQueue
+from django_pgbus.jobs.purging import purge_queue, queue_contents
+from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
-from django_pgbus.management.cli import text
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
-from django_pgbus.management.cli.bulk import reporting_progress
-from django_pgbus.management.cli.console import Terminal
+from django_pgbus.management.cli.console import Terminal, reporting_progress
 from django_pgbus.queues import stats
 from django_pgbus.queues.queue import check_name
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.control.purging import purge_queue, queue_contents
 
 
 def _add_queue(parser: ArgumentParser) -> None:
@@ -76,7 +75,7 @@ def _resume(terminal: Terminal, options: Options) -> None:
 
 def _render_pause(terminal: Terminal, pause: Document) -> None:
     if pause["paused"]:
-        until = text.timestamp(pause["paused_until"]) or "it is resumed"
+        until = console.timestamp(pause["paused_until"]) or "it is resumed"
         terminal.line(f"Queue {pause['queue']} is paused until {until}. Running jobs will finish.")
     else:
         terminal.line(f"Queue {pause['queue']} was {'resumed' if pause['was_paused'] else 'not paused'}.")
@@ -96,7 +95,7 @@ def _purge(terminal: Terminal, options: Options) -> None:
     discarded = 0
     if before.purgeable and not options["dry_run"]:
         if not options["yes"]:
-            jobs = text.counted(before.purgeable.number, "job", more=before.purgeable.more)
+            jobs = console.counted(before.purgeable.number, "job", more=before.purgeable.more)
             terminal.confirm(f"Discard {jobs} in queue {name} ({before.ready} ready, {before.delayed} delayed)?")
         with reporting_progress(terminal, before.purgeable) as advance:
             for batch in purge_queue(name, before.seen_at):
@@ -116,10 +115,10 @@ def _purge(terminal: Terminal, options: Options) -> None:
 
 def _render_purge(terminal: Terminal, purge: Document) -> None:
     if purge["dry_run"]:
-        jobs = text.counted(purge["matched"].number, "job", more=purge["matched"].more)
+        jobs = console.counted(purge["matched"].number, "job", more=purge["matched"].more)
         terminal.line(f"Would discard {jobs} in queue {purge['queue']}. Nothing was changed.")
     else:
-        terminal.line(f"Discarded {text.counted(purge['discarded'], 'job')} in queue {purge['queue']}.")
+        terminal.line(f"Discarded {console.counted(purge['discarded'], 'job')} in queue {purge['queue']}.")
     if purge["running"] or purge["parked"]:
         terminal.line(
             f"Not purged: {purge['running']} running, {purge['parked']} parked. Use `pgbus cancel` for those."

@@ -5,8 +5,8 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Final
 
+from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
-from django_pgbus.management.cli import text
 from django_pgbus.management.cli.base import Document, Options, Subcommand
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.schedules import stats
@@ -55,10 +55,12 @@ def _render(terminal: Terminal, document: Document) -> None:
         (
             (
                 one["name"],
-                f"{one['cron']} ({one['timezone']})" if one["cron"] else f"every {text.duration(one['every_seconds'])}",
+                f"{one['cron']} ({one['timezone']})"
+                if one["cron"]
+                else f"every {console.duration(one['every_seconds'])}",
                 one["state"],
-                text.timestamp(one["next_run_at"]),
-                text.duration(one["late_seconds"]) if one["late_seconds"] >= 1 else "",
+                console.timestamp(one["next_run_at"]),
+                console.duration(one["late_seconds"]) if one["late_seconds"] >= 1 else "",
                 one["last_job"],
                 "" if one["task"] == one["name"] else one["task"],
             )

@@ -4,30 +4,35 @@ from __future__ import annotations
 
 import json
 from argparse import ArgumentParser
+from collections.abc import Callable
 from dataclasses import replace
+from datetime import datetime
 from functools import partial
 from typing import Any, Final
 
 from django.core.management.base import CommandError
 
-from django_pgbus.checkpoints import stats as step_stats
-from django_pgbus.concurrency import stats as concurrency_stats
-from django_pgbus.diagnostics import job_status
-from django_pgbus.management.cli import contents, steps, text
+from django_pgbus.jobs import stats
+from django_pgbus.jobs.stats import JobDetails
+from django_pgbus.limits import constraints
+from django_pgbus.limits.concurrency import stats as concurrency_stats
+from django_pgbus.limits.uniqueness import stats as uniqueness_stats
+from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.management.cli.jobs import summary
-from django_pgbus.observability import key_names
 from django_pgbus.observability.mcp.payloads import code_of
 from django_pgbus.progress import store as progress
-from django_pgbus.search.masking import code_at
-from django_pgbus.search.steps import read_steps
-from django_pgbus.tasks import constraints, stats
-from django_pgbus.tasks.discovery import autodiscover
-from django_pgbus.tasks.masking import MASK
-from django_pgbus.tasks.stats import JobDetails
-from django_pgbus.uniqueness import stats as uniqueness_stats
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting import keys as key_names
+from django_pgbus.reporting.masking import UNREADABLE, code_at, masked_payload
+from django_pgbus.reporting.steps import JobSteps, ShownStep, read_steps
+from django_pgbus.tasks.lookup import autodiscover
+from django_pgbus.tasks.masking import MASK, value_without
+from django_pgbus.tasks.scrubbing import Scrubber
+from django_pgbus.workflows import stats as step_stats
+from django_pgbus.workflows.links import hides_result
 
 
 def _declare(parser: ArgumentParser) -> None:
@@ -49,7 +54,7 @@ def _run(terminal: Terminal, options: Options) -> None:
     (job,) = key_names.masked_jobs([stored])
     code = code_of(job)
     found = read_steps(id, code_at(job.task, job.topic, job.event_id), job.payload, start=start)
-    content, scrub = contents.read(replace(job, result=found.masked_result(job.result)))
+    content, scrub = read(replace(job, result=found.masked_result(job.result)))
     keys = constraints.readable(job.constraints)
     document = {
         **summary(job, job_status.read_snapshot().with_waits([job])),
@@ -63,7 +68,7 @@ def _run(terminal: Terminal, options: Options) -> None:
         "blocked_by": _blockers(job),
         "progress": None,
         "parent": None if job.batch_id is None else step_stats.parent_of(job.batch_id),
-        **steps.document(found),
+        **steps_document(found),
         **content,
     }
     if reported := progress.read([id]).get(id):
@@ -90,7 +95,7 @@ def _render(terminal: Terminal, job: Document, *, all_errors: bool, start: int |
     facts = {
         "Arguments": _json(job["arguments"]),
         "Result": "" if job["result"] is None else _json(job["result"]),
-        "Waiting in": steps.waiting_line(job["waiting_in"]),
+        "Waiting in": waiting_line(job["waiting_in"]),
         "Blocked by job": ", ".join(map(str, job["blocked_by"])),
         "Unique key": job["unique_key"],
         "Concurrency key": job["concurrency_key"],
@@ -103,21 +108,21 @@ def _render(terminal: Terminal, job: Document, *, all_errors: bool, start: int |
         "Batch": job["batch"],
         "Topic": job["topic"],
         "Event": job["event_id"],
-        **{name.capitalize(): text.timestamp(job[f"{name}_at"]) for name in ("enqueued", "due", "started", "ended")},
+        **{name.capitalize(): console.timestamp(job[f"{name}_at"]) for name in ("enqueued", "due", "started", "ended")},
     }
     facts = {name: value for name, value in facts.items() if value}
     size = max(map(len, facts))
     for name, value in facts.items():
         terminal.line(f"{name:<{size}}  {value}")
-    steps.render(terminal, job, start)
+    render(terminal, job, start)
     for error in job["errors"] if all_errors else job["errors"][:1]:
         terminal.line()
         attempt = "An attempt" if error["attempt"] is None else f"Attempt {error['attempt']}"
-        at = f" at {text.timestamp(error['failed_at'])}" if error["failed_at"] else ""
+        at = f" at {console.timestamp(error['failed_at'])}" if error["failed_at"] else ""
         terminal.line(f"{attempt} failed{at} with {error['exception']}:")
         terminal.block(error["traceback"])
     if not all_errors and (earlier := len(job["errors"][1:])):
-        terminal.note(f"Pass --all-errors to see {text.counted(earlier, 'earlier error')}.")
+        terminal.note(f"Pass --all-errors to see {console.counted(earlier, 'earlier error')}.")
 
 
 def _json(value: Any) -> str:
@@ -127,3 +132,132 @@ def _json(value: Any) -> str:
 SHOW: Final = Subcommand(
     name="show", help="Show one job: why it waits, its arguments, result and traceback.", declare=_declare, run=_run
 )
+
+
+# ------------------------------------------------------------------------------------------------------------
+# Decode a job's arguments, result and errors in full, with sensitive values masked by the same rules as in the admin.
+
+Scrub = Callable[[str], str]
+
+
+def read(job: JobDetails) -> tuple[Document, Scrub]:
+    """Return the `arguments`, `result` and `errors` fields, and a function that masks the job's secrets in other text."""
+    arguments, scrub = _arguments(job)
+    result = None
+    if job.result is not None:
+        try:
+            result = (
+                MASK if arguments == MASK or hides_result(job.payload) else value_without(json.loads(job.result), scrub)
+            )
+        except UNREADABLE:
+            result = MASK
+    return {"arguments": arguments, "result": result, "errors": _errors(job.errors, scrub)}, scrub
+
+
+def _arguments(job: JobDetails) -> tuple[Any, Scrub]:
+    code = code_at(job.task, job.topic, job.event_id)
+    if (payload := masked_payload(code, job.payload)) is not None:
+        return payload.document, Scrubber(payload.secrets)
+    # The payload is malformed or the code is missing. Without the code, the tracebacks are shown as stored, as in the
+    # admin: the worker masked them when it stored them.
+    return MASK, (lambda text: MASK) if code.sensitive else str
+
+
+def _errors(stored: str | None, scrub: Scrub) -> list[Document]:
+    try:
+        entries = json.loads(stored or "[]")
+    except UNREADABLE:
+        return []
+    return [
+        {
+            "attempt": entry["attempt"] if isinstance(entry.get("attempt"), int) else None,
+            "exception": str(entry.get("exception") or ""),
+            "failed_at": _time(entry.get("failed_at")),
+            "traceback": scrub(str(entry.get("traceback") or "")),
+        }
+        for entry in reversed(entries if isinstance(entries, list) else [])
+        if isinstance(entry, dict)
+    ]
+
+
+def _time(stored: Any) -> datetime | None:
+    try:
+        return datetime.fromisoformat(str(stored))
+    except ValueError:
+        return None
+
+
+# --- The workflow steps in the output of `pgbus show` -------------------------------------------------------
+
+MAX_CELL_COLUMNS: Final = 100
+
+
+def steps_document(found: JobSteps) -> Document:
+    """Return the `step_count`, `steps` and `waiting_in` fields of a job."""
+    return {
+        "step_count": found.total,
+        "steps": [_step(step) for step in found.steps],
+        "waiting_in": found.waiting and _step(found.waiting),
+    }
+
+
+def _step(step: ShownStep) -> Document:
+    fields = ("number", "name", "kind", "state", "atomic", "value", "too_large", "started_at", "finished_at", "due_at")
+    batch = step.children
+    return {
+        **{name: getattr(step, name) for name in fields},
+        "key": step.key or None,
+        "children": batch
+        and {"batch": batch.id, "total": batch.total.number, "ended": batch.done.number, "failed": batch.failed.number},
+    }
+
+
+def waiting_line(step: Document | None) -> str:
+    """Return the step that a job is suspended in and what it waits for, or "" for None."""
+    return "" if step is None else f"step {step['number']}, {step['name']}: {_detail(step)}"
+
+
+def render(terminal: Terminal, job: Document, start: int | None) -> None:
+    """Print the table of steps, and the whole value of step `start`."""
+    if not (steps := job["steps"]):
+        return
+    terminal.line()
+    terminal.table(
+        (">step", "~name", "kind", "state", "started", ">took", "~value", "~details"),
+        (
+            (
+                *(step[field] for field in ("number", "name", "kind", "state")),
+                console.timestamp(step["started_at"]),
+                console.duration(step["finished_at"] and (step["finished_at"] - step["started_at"]).total_seconds()),
+                _value(step),
+                _detail(step),
+            )
+            for step in steps
+        ),
+    )
+    first, last = steps[0], steps[-1]
+    if first["number"] == start and first["value"] is not None:
+        terminal.line()
+        terminal.line(f"Value of step {start}:")
+        terminal.block(json.dumps(first["value"], indent=2, ensure_ascii=False))
+    if len(steps) < job["step_count"]:
+        terminal.note(
+            f"Steps {first['number']:,} to {last['number']:,} of {job['step_count']:,}. Pass --step N to list others."
+        )
+
+
+def _value(step: Document) -> str:
+    if step["too_large"]:
+        return f"(pass --step {step['number']})"
+    shown = "" if step["value"] is None else json.dumps(step["value"], ensure_ascii=False)
+    return console.clipped(shown, MAX_CELL_COLUMNS)
+
+
+def _detail(step: Document) -> str:
+    due = console.timestamp(step["due_at"])
+    if step["kind"] == "receive":
+        return f"message key {step['key']}, {f'timeout at {due}' if due else 'no timeout'}"
+    if batch := step["children"]:
+        failed = f", {batch['failed']:,} failed" if batch["failed"] else ""
+        return f"{batch['ended']:,} of {batch['total']:,} children ended{failed} (batch {batch['batch']})"
+    return f"until {due}" if due else ""

@@ -11,14 +11,14 @@ from typing import Final
 from django.db import connections
 
 from django_pgbus.conf import database
-from django_pgbus.diagnostics.health import health_report
+from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
-from django_pgbus.management.cli import text
 from django_pgbus.management.cli.base import Document, Options, Subcommand
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.postgres.retrying import CONNECTION_ERRORS
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import QueueStats
+from django_pgbus.reporting.health import health_report
 from django_pgbus.worker import stats as worker_stats
 from django_pgbus.worker.stats import Health, WorkerStats
 
@@ -103,7 +103,7 @@ def _queue(queue: QueueStats, workers: Sequence[WorkerStats]) -> Document:
 
 
 def _render(terminal: Terminal, status: Document) -> None:
-    terminal.line(f"{status['health']} at {text.timestamp(status['now'])}")
+    terminal.line(f"{status['health']} at {console.timestamp(status['now'])}")
     for reason in status["reasons"]:
         terminal.line(f"  {reason}")
     states = ("ready", "running", "delayed", "parked", "dead")
@@ -120,7 +120,7 @@ def _render(terminal: Terminal, status: Document) -> None:
             (
                 (
                     *(queue[field] for field in ("name", "ready", "running", "delayed", "dead")),
-                    text.duration(queue["oldest_ready_seconds"]),
+                    console.duration(queue["oldest_ready_seconds"]),
                     queue["workers"],
                     _note(queue),
                 )
@@ -137,7 +137,7 @@ def _inbox_summary(inbox: Document) -> str:
 def _note(queue: Document) -> str:
     if queue["paused"]:
         by = f" by {queue['paused_by']}" if queue["paused_by"] else ""
-        until = f" until {text.timestamp(queue['paused_until'])}" if queue["paused_until"] else ""
+        until = f" until {console.timestamp(queue['paused_until'])}" if queue["paused_until"] else ""
         return f"paused{by}{until}"
     return "no worker" if not queue["workers"] and (queue["ready"] or queue["running"] or queue["delayed"]) else ""
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Final
 
-from django_pgbus.diagnostics.running import WorkerJobs, running_jobs
+from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
-from django_pgbus.management.cli import text
 from django_pgbus.management.cli.base import Document, Options, Subcommand
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.queues.stats import Count
+from django_pgbus.reporting.running import WorkerJobs, running_jobs
 from django_pgbus.worker import stats
 from django_pgbus.worker.stats import Health, WorkerStats
 
@@ -61,7 +61,7 @@ def _render(terminal: Terminal, document: Document) -> None:
         (
             (
                 *(worker[field] for field in ("name", "health", "queues", "streams", "threads", "claimed")),
-                f"{text.duration(worker['heartbeat_seconds'])} ago",
+                f"{console.duration(worker['heartbeat_seconds'])} ago",
             )
             for worker in workers
         ),
@@ -70,7 +70,7 @@ def _render(terminal: Terminal, document: Document) -> None:
         (
             worker["name"],
             *(job[field] for field in ("id", "task", "queue")),
-            text.duration(job["seconds"]),
+            console.duration(job["seconds"]),
             "worker unresponsive" if worker["health"] == HEALTH_NAMES[Health.SILENT] else "",
         )
         for worker in workers

@@ -30,10 +30,9 @@ from django_pgbus.management.cli import (
     workers,
 )
 from django_pgbus.management.cli.base import UsageError
-from django_pgbus.management.cli.console import Terminal
-from django_pgbus.management.cli.text import escaped
+from django_pgbus.management.cli.console import Terminal, escaped
 from django_pgbus.postgres.retrying import sqlstate
-from django_pgbus.worker.database_override import restoring_database, use_database
+from django_pgbus.worker.django_setup import restoring_database, use_database
 
 SUBCOMMANDS: Final = {
     subcommand.name: subcommand

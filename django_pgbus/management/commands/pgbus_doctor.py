@@ -8,10 +8,10 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 import django_pgbus
-from django_pgbus.diagnostics.doctor.checklist import examine
-from django_pgbus.diagnostics.doctor.findings import Finding, Grade, as_document, worst
-from django_pgbus.diagnostics.doctor.streams import CannotRepair, repair_cursor
-from django_pgbus.worker.database_override import use_database
+from django_pgbus.doctor.checklist import examine
+from django_pgbus.doctor.findings import Finding, Grade, as_document, worst
+from django_pgbus.streams.doctor import CannotRepair, repair_cursor
+from django_pgbus.worker.django_setup import use_database
 
 
 class Command(BaseCommand):

@@ -8,11 +8,10 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import DEFAULT_DB_ALIAS
 
 from django_pgbus.exceptions import InvalidSchedule
-from django_pgbus.schedules.beat import plan, report
+from django_pgbus.schedules.beat import plan
 from django_pgbus.schedules.beat.celery_settings import CelerySettings
-from django_pgbus.schedules.beat.config import read_config
 from django_pgbus.schedules.beat.entries import BeatEntry, SourceError
-from django_pgbus.schedules.beat.tables import read_tables
+from django_pgbus.schedules.beat.sources import read_config, read_tables
 from django_pgbus.schedules.timing import parse_timing
 
 
@@ -59,12 +58,12 @@ class Command(BaseCommand):
                 raise CommandError(f"--map names {unused[0]!r}, but no periodic task has this task name.")
             steps = plan.translate(entries, task_paths)
             if options["print_code"]:
-                lines = report.as_code(steps, notes)
+                lines = plan.as_code(steps, notes)
             else:
                 steps = plan.compare(steps)
                 if options["apply"]:
                     plan.apply(steps)
-                lines = report.describe(steps, notes, applied=options["apply"])
+                lines = plan.describe(steps, notes, applied=options["apply"])
         except (SourceError, InvalidSchedule) as error:
             raise CommandError(str(error)) from error
         self.stdout.write("\n".join(lines))

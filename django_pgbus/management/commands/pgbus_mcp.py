@@ -7,7 +7,7 @@ from typing import Any
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError
 
-from django_pgbus.observability.mcp.extra import require
+from django_pgbus.observability.mcp import require
 
 
 class Command(BaseCommand):
@@ -25,6 +25,6 @@ class Command(BaseCommand):
             require()
         except ImproperlyConfigured as error:
             raise CommandError(str(error)) from error
-        from django_pgbus.observability.mcp.stdio import serve
+        from django_pgbus.observability.mcp.server import serve
 
         serve()

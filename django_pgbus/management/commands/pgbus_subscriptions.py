@@ -7,7 +7,7 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from django_pgbus.events import handlers, subscriptions
-from django_pgbus.worker.database_override import use_database
+from django_pgbus.worker.django_setup import use_database
 
 
 class Command(BaseCommand):

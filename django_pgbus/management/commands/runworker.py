@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import dataclasses
+import math
 import sys
-from argparse import BooleanOptionalAction
-from typing import Any
+from argparse import ArgumentTypeError, BooleanOptionalAction
+from ipaddress import IPv6Address
+from typing import Any, Final
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
-from django_pgbus.worker import options as types
 from django_pgbus.worker.config import make_plan
 from django_pgbus.worker.console import LEVELS, log_to_stderr
-from django_pgbus.worker.database_override import use_database
-from django_pgbus.worker.django_setup import leave_entry_point
+from django_pgbus.worker.django_setup import leave_entry_point, use_database
 from django_pgbus.worker.run import CannotStart, work
 
 
@@ -64,8 +64,8 @@ class Command(BaseCommand):
             help='Comma-separated inboxes from which to receive broker messages, or "" for none. Defaults to all.',
         )
         add("--exclude-queues", metavar="QUEUES", help="Comma-separated queues to exclude from every queue group.")
-        add("--threads", type=types.count, help="Number of threads for each queue group that does not specify one.")
-        add("--processes", type=types.count, help="Number of worker processes.")
+        add("--threads", type=count, help="Number of threads for each queue group that does not specify one.")
+        add("--processes", type=count, help="Number of worker processes.")
         add(
             "--burst",
             "--batch",
@@ -83,38 +83,38 @@ class Command(BaseCommand):
             "--max-jobs",
             "--max-tasks",
             metavar="N",
-            type=types.count,
+            type=count,
             help="Replace a worker process after it has run N jobs.",
         )
         add(
             "--max-memory",
             metavar="SIZE",
-            type=types.size,
+            type=size,
             help="Replace a worker process once it uses this much memory, such as 512M or 2G.",
         )
         add(
             "--max-age",
             metavar="SECONDS",
-            type=types.positive_seconds,
+            type=positive_seconds,
             help="Replace a worker process after this many seconds.",
         )
         add("--database", help="Alias of the database with the pgbus tables. Overrides the settings.")
         add(
             "--interval",
             metavar="SECONDS",
-            type=types.positive_seconds,
+            type=positive_seconds,
             help="Maximum time between two polls for new work.",
         )
         add(
             "--grace",
             metavar="SECONDS",
-            type=types.seconds,
+            type=seconds,
             help="How long running jobs may take to finish during shutdown.",
         )
         add(
             "--health-port",
             metavar="PORT",
-            type=types.address,
+            type=address,
             help="Serve GET /live and /ready on this port, on all interfaces. To use one interface, give an address "
             "such as 127.0.0.1:8001 or [::1]:8001.",
         )
@@ -122,7 +122,7 @@ class Command(BaseCommand):
             "--worker-id",
             "--name",
             metavar="NAME",
-            type=types.name,
+            type=name,
             help="Name shown on the admin's Workers page. Defaults to the host name.",
         )
 
@@ -160,3 +160,78 @@ class Command(BaseCommand):
             raise CommandError(str(error)) from error
         if code:
             raise SystemExit(code)
+
+
+# --- Argument types for the options of `runworker` ----------------------------------------------------------
+# Each parses a string or raises ArgumentTypeError.
+
+UNITS: Final = {"": 1, "B": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
+
+
+def seconds(text: str) -> float:
+    """Parse a number of seconds that may be zero."""
+    try:
+        value = float(text)
+    except ValueError:
+        raise ArgumentTypeError(f"Expected a number of seconds, got {text!r}.") from None
+    if not 0 <= value < math.inf:  # also rejects NaN
+        raise ArgumentTypeError(f"Expected a finite number of seconds that is not negative, got {text!r}.")
+    return value
+
+
+def positive_seconds(text: str) -> float:
+    """Parse a number of seconds greater than zero."""
+    if (value := seconds(text)) == 0:
+        raise ArgumentTypeError(f"Expected a number of seconds above 0, got {text!r}.")
+    return value
+
+
+def count(text: str) -> int:
+    """Parse a positive integer."""
+    try:
+        value = int(text)
+    except ValueError:
+        raise ArgumentTypeError(f"Expected a whole number, got {text!r}.") from None
+    if value < 1:
+        raise ArgumentTypeError(f"Expected a whole number of at least 1, got {value}.")
+    return value
+
+
+def size(text: str) -> int:
+    """Parse a size such as 512M, 1.5G or 300000K into bytes. The units are powers of 1024."""
+    bare = text.strip().upper().removesuffix("B").removesuffix("I")
+    unit = bare[-1:] if bare[-1:].isalpha() else ""
+    try:
+        value = float(bare.removesuffix(unit) if unit else bare)
+    except ValueError:
+        value = math.nan
+    if unit not in UNITS or not 0 < value < math.inf:
+        raise ArgumentTypeError(f"Expected an amount of memory, such as 512M or 2G, got {text!r}.")
+    return int(value * UNITS[unit])
+
+
+def address(text: str) -> tuple[str, int]:
+    """Parse "8001", "127.0.0.1:8001" or "[::1]:8001" into (host, port). An empty host means all interfaces."""
+    host, _, port = text.rpartition(":")
+    if not (port.isascii() and port.isdigit() and int(port) < 1 << 16):
+        raise ArgumentTypeError(f"Expected a port, such as 8001 or 127.0.0.1:8001, got {text!r}.")
+    if ":" in host and not (host.startswith("[") and host.endswith("]")) and not _is_ipv6(host):
+        raise ArgumentTypeError(f"Expected an IPv6 address in brackets and a port, such as [::1]:8001, got {text!r}.")
+    return host.removeprefix("[").removesuffix("]"), int(port)
+
+
+def _is_ipv6(host: str) -> bool:
+    try:
+        IPv6Address(host)
+    except ValueError:
+        return False
+    return True
+
+
+def name(text: str) -> str:
+    """Validate and return a worker name."""
+    if not 0 < len(text) < 64 or not text.isprintable():
+        raise ArgumentTypeError(
+            f"Expected a name of 1 to 63 printable characters, got {text!r} ({len(text)} characters)."
+        )
+    return text

@@ -27,7 +27,7 @@ from django.utils.http import is_same_domain
 
 from django_pgbus.conf import get_settings
 from django_pgbus.observability.access import bearer, is_token
-from django_pgbus.observability.mcp.extra import require
+from django_pgbus.observability.mcp import require
 
 # Check that the `mcp` extra is installed, so that users get instructions and not an ImportError from the imports below.
 require()

@@ -7,8 +7,8 @@ from typing import Final
 
 from django.utils.timezone import is_aware, make_aware
 
-from django_pgbus.diagnostics.health import age as age
-from django_pgbus.diagnostics.health import count_with_noun as count_with_noun
+from django_pgbus.reporting.health import age as age
+from django_pgbus.reporting.health import count_with_noun as count_with_noun
 
 MAX_TEXT_CHARACTERS: Final = 4_000
 MAX_NAME_CHARACTERS: Final = 300

@@ -1,13 +1,13 @@
-"""Describe a job's status for MCP responses. Unfinished jobs use the descriptions of `diagnostics/job_status.py`."""
+"""Describe a job's status for MCP responses. Unfinished jobs use the descriptions of `reporting/job_status.py`."""
 
 from __future__ import annotations
 
 from typing import Any, Final, NamedTuple
 
-from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import SystemSnapshot
+from django_pgbus.jobs.stats import discard_reason
 from django_pgbus.observability.mcp import formatting
-from django_pgbus.tasks.stats import discard_reason
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job_status import SystemSnapshot
 
 FINISHED_REASONS: Final = {
     "succeeded": "The job succeeded.",

@@ -19,20 +19,19 @@ from django.utils.dateparse import parse_datetime
 
 from django_pgbus.conf import get_settings
 from django_pgbus.events.handlers import Handler
+from django_pgbus.jobs.document import options_in
+from django_pgbus.jobs.stats import JobDetails
 from django_pgbus.observability.mcp import formatting
-from django_pgbus.search.masking import UNREADABLE, Code, code_at, masked_event, masked_payload
+from django_pgbus.reporting.masking import UNREADABLE, Code, code_at, masked_event, masked_payload
 from django_pgbus.streams.consumers import Consumer
-from django_pgbus.tasks.chaining.links import hides_result
 from django_pgbus.tasks.compat import AnyTask
-from django_pgbus.tasks.job_options import options_in
 from django_pgbus.tasks.masking import MASK as MASK
-from django_pgbus.tasks.masking import value_without, without
+from django_pgbus.tasks.masking import masked_by_key as masked_keys
+from django_pgbus.tasks.masking import secrets_in, value_without, without
 from django_pgbus.tasks.middleware import without_context
 from django_pgbus.tasks.policy import policy_of
-from django_pgbus.tasks.redaction.payload_keys import masked as masked_keys
-from django_pgbus.tasks.redaction.payload_keys import secrets_in
-from django_pgbus.tasks.redaction.scrubbing import Scrubber
-from django_pgbus.tasks.stats import JobDetails
+from django_pgbus.tasks.scrubbing import Scrubber
+from django_pgbus.workflows.links import hides_result
 
 REDACTED: Final = "[redacted]"
 MAX_ATTEMPTS_SHOWN: Final = 10

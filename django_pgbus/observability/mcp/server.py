@@ -4,24 +4,32 @@ from __future__ import annotations
 
 import json
 import logging
+import os
+import sys
 import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache, partial
+from io import TextIOWrapper
 from threading import BoundedSemaphore
 from typing import Any, Final
 
+import anyio
 import anyio.to_thread
-from django.db import DatabaseError
+from django.db import DatabaseError, connections, transaction
+from django.utils import translation
 from mcp.server.lowlevel import Server
+from mcp.server.stdio import stdio_server
 from mcp.types import CallToolRequestParams, CallToolResult, ListToolsResult, TextContent, ToolAnnotations
 from mcp.types import Tool as ToolListing
 
 from django_pgbus import __version__
-from django_pgbus.observability.mcp.connection import STATEMENT_TIMEOUT_MS, reading
+from django_pgbus.conf import database
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.observability.mcp.tool import Tool
 from django_pgbus.observability.mcp.tools import TOOLS
+from django_pgbus.postgres import Statement
+from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.postgres.retrying import is_connection_loss, sqlstate
 
 logger = logging.getLogger("django_pgbus")
@@ -129,3 +137,54 @@ def _listing(tool: Tool) -> ToolListing:
         output_schema=tool.output_schema,
         annotations=READ_ONLY_ANNOTATIONS,
     )
+
+
+# --- Open a dedicated, read-only database connection for each MCP tool call ---------------------------------
+# PostgreSQL rejects every write until the transaction ends. The connection is not pooled, so its settings cannot affect
+# other code, and it is closed when the call finishes.
+
+STATEMENT_TIMEOUT_MS: Final = 5_000  # used as both statement_timeout and lock_timeout
+CONNECT_TIMEOUT_SECONDS: Final = 5
+
+READ_ONLY_SESSION = Statement(
+    sql="""
+    SELECT set_config('transaction_read_only', 'on', true),
+           set_config('statement_timeout', %(milliseconds)s::text, true),
+           set_config('lock_timeout', %(milliseconds)s::text, true)
+    """
+)
+
+
+@contextmanager
+def reading() -> Iterator[None]:
+    """Run the block in a read-only transaction on a new connection, with translations turned off."""
+    alias = database()
+    before = connections[alias]
+    connection = own_connection("mcp", connect_timeout=CONNECT_TIMEOUT_SECONDS)
+    try:
+        with translation.override(None), transaction.atomic(using=alias):
+            READ_ONLY_SESSION.tuples(milliseconds=str(STATEMENT_TIMEOUT_MS))
+            yield
+    finally:
+        close(connection)
+        connections[alias] = before
+
+
+# --- Serve MCP over stdin and stdout, for a local client that starts `manage.py pgbus_mcp` itself -----------
+# Only protocol messages go to the real stdout. Anything else that pgbus, the project's code or a subprocess prints is
+# redirected to stderr.
+
+
+def serve() -> None:
+    """Run the MCP server until stdin is closed."""
+    sys.stdout.flush()
+    protocol = os.dup(1)
+    os.dup2(2, 1)
+    with open(protocol, "w", encoding="utf-8", errors="backslashreplace", newline="\n") as out:
+        anyio.run(_serve, out)
+
+
+async def _serve(out: TextIOWrapper) -> None:
+    server = build()
+    async with stdio_server(stdout=anyio.wrap_file(out)) as (questions, answers):
+        await server.run(questions, answers, server.create_initialization_options())

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from django_pgbus import signals
-from django_pgbus.postgres.encoding import storable
+from django_pgbus.postgres.values import storable
 from django_pgbus.streams import retry_entries, sql
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import leases

@@ -7,8 +7,8 @@ import contextlib
 import inspect
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextvars import Context, copy_context
-from functools import reduce
-from typing import Any, Final, Protocol
+from functools import reduce, wraps
+from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar
 
 from asgiref.sync import async_to_sync
 
@@ -20,13 +20,12 @@ from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.leases import Range, Row
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.retry_entries import RetryEntry
-from django_pgbus.tasks import payload
+from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
+from django_pgbus.tasks import payload, tracing
 from django_pgbus.tasks.execution import scope
 from django_pgbus.tasks.execution.failures import FailureDescription, Scrub, describe
 from django_pgbus.tasks.execution.reporting import report_error
-from django_pgbus.tasks.masking import MASK, without
-from django_pgbus.tasks.redaction.payload_keys import secrets_in
+from django_pgbus.tasks.masking import MASK, secrets_in, without
 
 # The SQLSTATE of a write on a read-only server, for example when the primary was demoted but the connection stayed
 # open.
@@ -160,3 +159,58 @@ def report_hook_failure(consumer: Consumer, rows: Iterable[Row], error: BaseExce
     if scrubs:
         error = describe(error, scrub=lambda text: reduce(lambda rest, scrub: scrub(rest), scrubs, text)).exc_info
     report_error(f"on_commit() of {consumer.path}", error)
+
+
+# --- Report the handling of new and retried stream entries to the tracing hooks -----------------------------
+# Entries carry no trace headers.
+
+P = ParamSpec("P")
+R = TypeVar("R")
+H = TypeVar("H", Range, RetryEntry)
+
+TRACED_OUTCOMES: Final = {
+    RetryOutcome.DONE: "succeeded",
+    RetryOutcome.RESCHEDULED: "failed",
+    RetryOutcome.DEAD: "dead",
+    RetryOutcome.WAITING: "handed_back",
+    RetryOutcome.LOST: "superseded",
+    RetryOutcome.UNKNOWN: "unknown",
+}
+
+
+def traced(handle: Callable[Concatenate[Consumer, H, P], R]) -> Callable[Concatenate[Consumer, H, P], R]:
+    """Decorate a function that handles stream entries, so that it runs inside the tracing hooks."""
+
+    @wraps(handle)
+    def wrapper(consumer: Consumer, held: H, /, *args: P.args, **kwargs: P.kwargs) -> R:
+        if not tracing.hooks:
+            return handle(consumer, held, *args, **kwargs)
+        with tracing.running(_new_span(consumer, held)) as span:
+            outcome = handle(consumer, held, *args, **kwargs)
+            _record_outcome(span, held, outcome)
+        return outcome
+
+    return wrapper
+
+
+def _new_span(consumer: Consumer, held: Range | RetryEntry) -> tracing.Running:
+    span = tracing.Running(task=consumer.path, topic=consumer.stream, group=consumer.group)
+    if isinstance(held, Range):
+        span.count, span.delivery = len(held.rows), held.reclaims + 1
+    else:
+        span.message, span.attempt = str(held.position), held.attempts
+    return span
+
+
+def _record_outcome(span: tracing.Running, held: Range | RetryEntry, outcome: Any) -> None:
+    if isinstance(held, RetryEntry) and held.backlog:
+        span.count = len(held.backlog)
+    if isinstance(outcome, RetryOutcome):
+        span.outcome = TRACED_OUTCOMES[outcome]
+        return
+    # Ignore entries with no attempts. They did not fail, but wait for an earlier entry with the same key.
+    failed = [failure for failure in outcome.failures if failure.attempts]
+    otherwise = "failed" if failed else "succeeded" if outcome.backoff is None else "snoozed"
+    span.outcome = "superseded" if outcome.lost else "unknown" if outcome.unknown else otherwise
+    if failed:
+        span.exception, span.traceback = failed[0].exception, failed[0].traceback

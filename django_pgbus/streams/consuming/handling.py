@@ -38,9 +38,9 @@ from django_pgbus.streams.consuming.calling import (
     lost_transaction,
     report_hook_failure,
     scrub_of,
+    traced,
 )
 from django_pgbus.streams.consuming.leases import EntryFailure, Range, Row
-from django_pgbus.streams.consuming.traced import traced
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.retry_entries import RetryEntry
 from django_pgbus.tasks.execution import backoff

@@ -9,8 +9,8 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidKey
 from django_pgbus.postgres.cleanup import savepoint_per_query
-from django_pgbus.postgres.encoding import first_missing, storable
 from django_pgbus.postgres.keys import key_problem, stored
+from django_pgbus.postgres.values import first_missing, storable
 from django_pgbus.streams import sql
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.calling import describe_failure, entry_of

@@ -34,10 +34,10 @@ from django_pgbus.streams.consuming.calling import (
     lost_transaction,
     report_hook_failure,
     scrub_of,
+    traced,
 )
 from django_pgbus.streams.consuming.handling import HandlerRun, LeaseLost, RangeOutcome, in_transaction
 from django_pgbus.streams.consuming.leases import Row
-from django_pgbus.streams.consuming.traced import traced
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
 from django_pgbus.tasks.execution import backoff

@@ -19,8 +19,8 @@ from django.db import transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import ConsumeRefused
-from django_pgbus.postgres.arrays import texts
 from django_pgbus.postgres.cleanup import savepoint_per_query
+from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.streams import retry_entries, sql

@@ -12,9 +12,8 @@ from django_pgbus.streams.entry import Entry
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.execution.runnable import Call, Runnable, loaders
 from django_pgbus.tasks.lookup import imported
-from django_pgbus.tasks.masking import without
+from django_pgbus.tasks.masking import secrets_in, without
 from django_pgbus.tasks.policy import Policy
-from django_pgbus.tasks.redaction.payload_keys import secrets_in
 
 
 class RunnableEntry(Runnable):

@@ -16,11 +16,12 @@ from typing import Any, Final
 from django.db import connections
 
 from django_pgbus.batches import sql
+from django_pgbus.batches.context import Block, current
 from django_pgbus.exceptions import BatchError
+from django_pgbus.jobs import outcomes
 from django_pgbus.postgres import retrying
 from django_pgbus.queues import wake
-from django_pgbus.tasks import lifecycle, outcomes
-from django_pgbus.tasks.batching.context import Block, current
+from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, DEFAULT_TASK_QUEUE_NAME, AnyTask
 from django_pgbus.tasks.payload import encode
 from django_pgbus.tasks.task import PgbusTask, unchecked

@@ -23,14 +23,17 @@ from asgiref.sync import async_to_sync, sync_to_async
 from django.db import OperationalError, transaction
 
 from django_pgbus import signals
+from django_pgbus.batches import batch
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTimeout, WorkerLost
+from django_pgbus.jobs.document import NO_OPTIONS, PLAIN_PREFIX, for_error_entry, options_in
+from django_pgbus.jobs.outcomes import DeadLettered, Success
+from django_pgbus.limits import constraints
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import constraints, tracing
-from django_pgbus.tasks.batching import batch
-from django_pgbus.tasks.execution import backoff, expiry, scope, sentry, sync_calls, threads, wrapping
+from django_pgbus.tasks import tracing
+from django_pgbus.tasks.execution import awaiting, backoff, outcomes, reporting, scope, threads, wrapping
 from django_pgbus.tasks.execution.awaiting import (
     await_uncancelled,
     await_while_leased,
@@ -47,6 +50,19 @@ from django_pgbus.tasks.execution.job_run import (
     scrub_of,
     settled_before,
 )
+from django_pgbus.tasks.execution.outcomes import (
+    Committed,
+    HandBack,
+    Outcome,
+    StepPending,
+    Superseded,
+    WorkerStopping,
+    outcome_if_cancelled,
+    outcome_if_skipped,
+    outcome_of_failure,
+    record_for_tracing,
+    snoozed,
+)
 from django_pgbus.tasks.execution.reporting import (
     asend_safely,
     masked,
@@ -55,23 +71,10 @@ from django_pgbus.tasks.execution.reporting import (
     report_failed_attempt,
     send_safely,
 )
-from django_pgbus.tasks.execution.run_outcomes import (
-    Committed,
-    HandBack,
-    Outcome,
-    Superseded,
-    outcome_if_cancelled,
-    outcome_if_skipped,
-    outcome_of_failure,
-    record_for_tracing,
-)
 from django_pgbus.tasks.execution.runnable import Call, load
 from django_pgbus.tasks.execution.running_result import history
-from django_pgbus.tasks.execution.suspension import StepPending, WorkerStopping, snoozed
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS, TimeoutWatch
-from django_pgbus.tasks.job_options import NO_OPTIONS, PLAIN_PREFIX, for_error_entry, options_in
 from django_pgbus.tasks.masking import Masked
-from django_pgbus.tasks.outcomes import DeadLettered, Success
 
 __all__ = ["START_RETRY_SECONDS", "Committed", "Executor", "HandBack", "JobRun", "Outcome", "Superseded"]
 
@@ -132,8 +135,8 @@ class Executor:
                 wrapping.attach(call, runnable)
         except BaseException as error:
             return self._failed_before_call(run, error, limit)
-        if options is not NO_OPTIONS and expiry.expires_within(call, 0.0):
-            return expiry.expire(type(self), call)
+        if options is not NO_OPTIONS and outcomes.expires_within(call, 0.0):
+            return outcomes.expire(type(self), call)
         delivery.started_at = call.began
         delivery.started = True
         return run
@@ -257,14 +260,14 @@ class Executor:
         runnable, call = run.runnable, run.call
         call.began = time.monotonic()
         positional, timeout = runnable.positional(call), runnable.policy.timeout
-        calls = sync_calls.start_recording()
+        calls = awaiting.start_recording()
         with self._watch.awaiting(run.delivery, timeout, self._on_armed):
             async with scope.stoppable(timeout):
                 try:
                     return await await_with_timeout(timeout, runnable.func(*positional, **call.kwargs))
                 finally:
                     if calls:
-                        await await_uncancelled(sync_calls.wait_for_running(calls))
+                        await await_uncancelled(awaiting.wait_for_running(calls))
 
     def _await_returned(self, run: JobRun, coroutine: Awaitable[Any]) -> Any:
         """
@@ -393,8 +396,8 @@ class Executor:
         elif delivery.attempts < limit:
             delay = None if run.returned else self._retry_delay(run, error)
             reason = "retry" if delay is not None else "gave_up"
-        if delay is not None and expiry.expires_within(call, delay):
-            return expiry.expire(type(self), call, failure, self._error_entry(run, error, failure.traceback))
+        if delay is not None and outcomes.expires_within(call, delay):
+            return outcomes.expire(type(self), call, failure, self._error_entry(run, error, failure.traceback))
         if delay is not None:
             report_failed_attempt(type(self), call, error, failure, delay)
         else:
@@ -451,7 +454,7 @@ class Executor:
     def _exhausted(self, delivery: Delivery) -> DeadLettered:
         """Return the outcome of a job that had already used all its attempts when it was claimed."""
         lost = WorkerLost(f"{delivery.task} has no attempts left, and no worker recorded its final failure.")
-        with sentry.reported_once(lost, sentry.about_job(delivery)):
+        with reporting.reported_once(lost, reporting.about_job(delivery)):
             send_safely(
                 signals.task_dead_lettered.send_robust,
                 sender=type(self),

@@ -11,15 +11,15 @@ from asgiref.sync import sync_to_async
 from django.db import DatabaseError, OperationalError, connections
 
 from django_pgbus.conf import database
+from django_pgbus.jobs.outcomes import Success
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.chaining import advancing, links
-from django_pgbus.tasks.execution import scope, unstorable
+from django_pgbus.tasks.execution import outcomes, scope
 from django_pgbus.tasks.execution.awaiting import await_uncancelled
 from django_pgbus.tasks.execution.failures import Scrub
-from django_pgbus.tasks.execution.run_outcomes import Outcome
+from django_pgbus.tasks.execution.outcomes import Outcome
 from django_pgbus.tasks.execution.runnable import Call, Runnable
-from django_pgbus.tasks.outcomes import Success
+from django_pgbus.workflows import advancing, links
 
 if TYPE_CHECKING:
     from django_pgbus.tasks.execution.executor import Executor
@@ -68,7 +68,7 @@ def encoded_result(run: JobRun, value: Any) -> str:
         return text
     except BaseException as error:
         # Encoding a lazy value or a custom mapping runs the project's code, which may raise anything.
-        problem = unstorable.bad_result(error)
+        problem = outcomes.bad_result(error)
     run.returned = True
     raise problem
 
@@ -98,10 +98,10 @@ def archived(run: JobRun, success: Success) -> bool:
     try:
         return bool(lifecycle.succeed([success], success.ended))
     except DatabaseError as error:
-        if not unstorable.is_refusal(error):
+        if not outcomes.is_refusal(error):
             raise
         run.returned = True
-        raise unstorable.refused_result(error) from None
+        raise outcomes.refused_result(error) from None
 
 
 def settled_before(run: JobRun) -> bool:

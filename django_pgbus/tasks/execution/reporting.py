@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+import contextlib
+import sys
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 from asgiref.sync import sync_to_async
 
 from django_pgbus import signals
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution import sentry
 from django_pgbus.tasks.execution.current import current_job
-from django_pgbus.tasks.execution.exception_copy import rewritten_copy
-from django_pgbus.tasks.execution.failures import FailureDescription, describe, path_of
+from django_pgbus.tasks.execution.failures import FailureDescription, describe, path_of, rewritten_copy
 from django_pgbus.tasks.execution.runnable import Call, load
 from django_pgbus.tasks.masking import MASK, Masked
 from django_pgbus.tasks.policy import policy_of
@@ -102,7 +102,7 @@ def report_dead_letter(
 ) -> None:
     """Send the signals for a job's final failure, so that it is logged once and reaches Sentry once."""
     delivery, runnable = call.delivery, call.runnable
-    with sentry.reported_once(failure.exc_info, sentry.about_job(delivery)):
+    with reported_once(failure.exc_info, about_job(delivery)):
         report_failed_attempt(sender, call, error, failure, None)
         logged_by_django = runnable is not None and bool(send_safely(runnable.send_final_failure, call))
         send_safely(
@@ -114,4 +114,66 @@ def report_dead_letter(
             traceback=failure.traceback,
             exc_info=failure.exc_info,
             logged=logged_by_django or delivery.topic is not None,
+        )
+
+
+# --- Report a final failure to Sentry exactly once, if the project has initialised it -----------------------
+# Whether log records become Sentry events depends on the version and options of its SDK: version 2 sends every ERROR,
+# version 3 none by default. This module never imports the SDK.
+
+LOGGERS: Final = frozenset({"django_pgbus", "django.tasks", "django_tasks"})
+
+
+@contextlib.contextmanager
+def reported_once(error: BaseException | None, about: Mapping[str, Any]) -> Iterator[None]:
+    """Make sure that Sentry gets exactly one event for `error`, whether or not the block logs it."""
+    sdk: Any = sys.modules.get("sentry_sdk")
+    if error is None or not hasattr(sdk, "new_scope") or not sdk.get_client().is_active():
+        yield
+        return
+    reported = False
+
+    def first_only(event: Any, hint: Any) -> Any:
+        nonlocal reported
+        if error is (hint.get("exc_info") or (None, None))[1]:
+            is_first, reported = not reported, True
+            return event if is_first else None
+        record = hint.get("log_record")
+        # Drop Sentry events made from pgbus log records that carry no exception, because they repeat this failure.
+        return None if record is not None and record.name in LOGGERS and not record.exc_info else event
+
+    with sdk.new_scope() as scope:
+        scope.add_event_processor(first_only)
+        yield
+        if not reported:
+            scope.set_extra("pgbus", dict(about))
+            sdk.capture_exception(error)
+
+
+def about_job(delivery: Delivery) -> dict[str, Any]:
+    """Return the details of a job that are attached to its Sentry event."""
+    return {"task": delivery.task, "id": delivery.id, "queue": delivery.queue, "attempt": delivery.attempts}
+
+
+def flush(seconds: float) -> None:
+    """Wait until queued events are sent. The SDK does this at exit, which os._exit() skips."""
+    sdk: Any = sys.modules.get("sentry_sdk")
+    if hasattr(sdk, "flush"):
+        sdk.flush(seconds)
+
+
+# --- Report a job that became a dead letter outside a normal run, so that the log and Sentry show it like any other
+
+
+def report_without_run(delivery: Delivery, error: BaseException, reason: str) -> None:
+    """Send `task_dead_lettered`. `error` is not masked, so it must not quote the job's arguments."""
+    with reported_once(error, about_job(delivery)):
+        signals.task_dead_lettered.send_robust(
+            sender=None,
+            delivery=delivery,
+            exception=error,
+            reason=reason,
+            traceback=describe(error).traceback,
+            exc_info=error,
+            logged=False,
         )

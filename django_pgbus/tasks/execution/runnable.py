@@ -22,7 +22,8 @@ from django.utils import timezone
 
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
-from django_pgbus.postgres.encoding import first_missing, server_encoding
+from django_pgbus.jobs.document import JobOptions
+from django_pgbus.postgres.values import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery
 from django_pgbus.signals import asend_to_each, send_to_each
 from django_pgbus.tasks import payload
@@ -37,12 +38,10 @@ from django_pgbus.tasks.compat import (
 )
 from django_pgbus.tasks.execution import running_result
 from django_pgbus.tasks.execution.current import current_job
-from django_pgbus.tasks.job_options import JobOptions
 from django_pgbus.tasks.listeners import has_effect, only_django_listens
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import secrets_of, without
-from django_pgbus.tasks.policy import Policy, policy_of
-from django_pgbus.tasks.redaction.step_names import SensitiveSteps
+from django_pgbus.tasks.policy import Policy, SensitiveSteps, policy_of
 from django_pgbus.tasks.task import with_options
 
 

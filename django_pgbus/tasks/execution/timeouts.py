@@ -39,7 +39,7 @@ class HardLimits(Protocol):
     """
     The shared memory from which the supervisor reads each job's hard limit: the time at which to kill its process.
 
-    See `worker/ipc/vitals.py`.
+    See `worker/shared_memory.py`.
     """
 
     def publish(self, key: object, held: object, due_at: float) -> None:

@@ -24,7 +24,7 @@ from django.db.backends.signals import connection_created
 from django_pgbus.postgres.cleanup import abandon, is_changed, is_left_open
 from django_pgbus.postgres.session_state import state_of
 from django_pgbus.tasks.execution.scope import outside_job, register_job_thread, thread_state
-from django_pgbus.worker.isolation import helper_threads, interception, kept_sessions, liveness
+from django_pgbus.worker.isolation import helper_threads, interception, kept_sessions
 
 
 class _ThreadConnections(threading.local):
@@ -225,7 +225,7 @@ def _put_away(connection: Any, *, idle: bool) -> bool:
 
 def _closed_by_server(connection: Any) -> bool:
     session = connection.connection
-    return session is not None and connection.vendor == "postgresql" and liveness.is_closed(session)
+    return session is not None and connection.vendor == "postgresql" and kept_sessions.is_closed(session)
 
 
 def _refresh(connection: Any, *, idle: bool) -> None:

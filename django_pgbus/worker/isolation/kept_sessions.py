@@ -13,18 +13,20 @@ from __future__ import annotations
 
 import contextlib
 import os
+import select
 import time
 from collections.abc import Callable, Iterator
 from functools import wraps
 from typing import Any, Final, NamedTuple
 
+import psycopg
 from django.db import connections
 from django.db.backends.base.base import BaseDatabaseWrapper
+from psycopg.pq import ExecStatus
 
 from django_pgbus.conf import get_settings
 from django_pgbus.postgres import cleanup
 from django_pgbus.postgres.session_state import settings_of, state_of
-from django_pgbus.worker.isolation import liveness
 
 # A session is pinged if its last use began longer ago than this. A server that vanishes in a failover does not close its
 # sockets, but a failover takes longer than this.
@@ -138,8 +140,8 @@ def _reuse(connection: Any) -> bool:
         if (
             now < kept.until
             and state.settings == settings_of(connection)  # The alias may now point at another database or role.
-            and not liveness.is_closed(session)
-            and (not needs_ping or liveness.ping(session, PING_TIMEOUT_SECONDS))
+            and not is_closed(session)
+            and (not needs_ping or ping(session, PING_TIMEOUT_SECONDS))
         ):
             state.taken_at = now
             connection.connection, connection.health_check_done = session, True
@@ -158,3 +160,39 @@ def _forget_in_child() -> None:
     """Keep a forked process from using its parent's sessions. psycopg does not close them from another process."""
     _timeouts.clear()
     _kept.clear()
+
+
+# --- Find out whether an idle database session still works --------------------------------------------------
+
+
+def is_closed(session: Any) -> bool:
+    """Return whether either side has closed the session. An idle socket becomes readable when the server closes it."""
+    return bool(session.closed) or _is_readable(session, 0)
+
+
+def ping(session: Any, seconds: float) -> bool:
+    """
+    Return whether the server answers an empty query in time. If it does not, the caller must close the session.
+
+    The query goes directly through libpq, so that no transaction begins and the wait has a limit.
+    """
+    pgconn, deadline = session.pgconn, time.monotonic() + seconds
+    answered = False
+    try:
+        pgconn.send_query(b"")
+        while True:
+            while pgconn.is_busy():
+                if not _is_readable(session, max(0.0, deadline - time.monotonic())):
+                    return False
+                pgconn.consume_input()
+            if (result := pgconn.get_result()) is None:
+                return answered
+            answered = result.status == ExecStatus.EMPTY_QUERY
+    except psycopg.Error:
+        return False
+
+
+def _is_readable(session: Any, seconds: float) -> bool:
+    socket = select.poll()
+    socket.register(session.fileno(), select.POLLIN)
+    return bool(socket.poll(seconds * 1000))

@@ -11,11 +11,19 @@ from __future__ import annotations
 import contextlib
 import random
 import threading
-from typing import ClassVar, Final
+import time
+from typing import TYPE_CHECKING, Any, ClassVar, Final
+
+from django.db import OperationalError
 
 from django_pgbus import signals
 from django_pgbus.postgres import is_connection_loss
-from django_pgbus.worker.loops.outage import Outage
+from django_pgbus.postgres.own_connection import BASE_SETTINGS, close, own_connection, prepare_statements
+from django_pgbus.postgres.stall_detection import NoAnswer
+
+if TYPE_CHECKING:
+    pass
+
 
 MAX_WAIT_SECONDS: Final = 3600.0  # the longest wait between steps; a lock rejects an infinite timeout
 FIRST_BACKOFF_SECONDS: Final = 0.1
@@ -102,3 +110,145 @@ def backoff(failures: int, *, first: float, longest: float) -> float:
     """Return an exponential backoff in seconds, capped at `longest` and reduced by up to half at random."""
     wait = min(longest, first * 2.0 ** min(failures - 1, 30))
     return wait * random.uniform(0.5, 1.0)  # noqa: S311  (jitter, not cryptography)
+
+
+# ------------------------------------------------------------------------------------------------------------
+# Signal a database outage once per process: when the first thread loses its connection, and when the last reconnects.
+
+
+class Outage:
+    """Tracks which background threads (loops) have lost their database connection. A process has one shared instance."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._disconnected: set[Loop] = set()
+        self._since = float("-inf")
+
+    def begins(self, loop: Loop, error: BaseException) -> None:
+        """
+        Record that `loop` has lost its connection, and send `database_lost` if it is the first loop to do so.
+
+        A loop that was idle may notice an outage only after it is over. So no new outage is reported for a connection
+        that was opened before the previous outage began. The exception is a connection that hung without replying,
+        because the hang has delayed the loop.
+        """
+        with self._lock:
+            unanswered = isinstance(error.__cause__ or error, NoAnswer)
+            if not self._disconnected and loop.connected_since < self._since and not unanswered:
+                return
+            first = not self._disconnected
+            self._disconnected.add(loop)
+            if first:
+                self._since = time.monotonic()
+        if first:
+            signals.database_lost.send_robust(type(loop), part=loop.part, exception=error)
+
+    def ends(self, loop: Loop) -> None:
+        """Record that `loop` has reconnected, and send `database_back` if it was the last loop to do so."""
+        with self._lock:
+            if loop not in self._disconnected:
+                return
+            self._disconnected.discard(loop)
+            last = not self._disconnected
+            seconds = time.monotonic() - self._since
+        if last:
+            signals.database_back.send_robust(type(loop), part=loop.part, seconds=seconds)
+
+    def leave(self, loop: Loop) -> None:
+        """Stop tracking a loop that no longer needs a connection and would therefore never reconnect."""
+        with self._lock:
+            self._disconnected.discard(loop)
+
+
+# --- The base class for loops that need a dedicated database connection -------------------------------------
+
+BLOCKED_AFTER_SECONDS: Final = 30.0  # a statement that runs longer makes the readiness probe fail
+
+
+class ConnectedLoop(Loop):
+    """A loop that opens its connection in its own thread, and reconnects when the connection is lost."""
+
+    def __init__(self, **options: Any) -> None:
+        super().__init__()
+        self._options = options  # connection options
+        self._connection: Any = None
+        self._session: Any = None
+
+    def step(self) -> float:
+        """Connect if necessary, then call `work()`."""
+        if self._connection is not None and self.is_cut_off:
+            self.disconnect()
+        if self._connection is None:
+            self.connect()
+        return self.work()
+
+    def connect(self) -> None:
+        """Open the connection."""
+        began = time.monotonic()
+        connection = own_connection(self.part, **self._options)
+        try:
+            connection.connect()
+            BASE_SETTINGS.hold()
+            prepare_statements(connection)
+            self.connected()
+        except BaseException:
+            close(connection)
+            raise
+        self._connection, self._session = connection, connection.connection
+        self.connected_since = began
+
+    def connected(self) -> None:
+        """Set up a newly opened connection. Subclasses override this."""
+
+    def work(self) -> float:
+        """Do one round of work and return the seconds to wait before the next."""
+        raise NotImplementedError
+
+    def on_error(self, error: BaseException) -> float:
+        """Close the connection if it was lost or the error is an OperationalError. Otherwise keep it."""
+        if self._connection is not None and (self.is_loss(error) or isinstance(error, OperationalError)):
+            self.disconnect()
+        wait = super().on_error(error)
+        if self._connection is None:
+            self.connected_since = float("inf")
+        return wait
+
+    def trouble(self) -> str | None:
+        """
+        Return why this loop is not working, or None if it is healthy.
+
+        A long-running statement counts as a problem, except in the loop that runs the maintenance sweeps, because no
+        job waits for that loop.
+        """
+        answers = getattr(self._connection, "pgbus_answers", None)
+        if answers is not None and (waited := answers.silent_for) > BLOCKED_AFTER_SECONDS and self.part != "dispatcher":
+            return f"{self.part} has waited {waited:.0f} s for a statement"
+        return super().trouble()
+
+    def is_loss(self, error: BaseException) -> bool:
+        """Return whether `error` was caused by a lost connection rather than by the statement."""
+        return is_connection_loss(error) or self.is_cut_off
+
+    @property
+    def is_cut_off(self) -> bool:
+        """
+        Return whether the database session that this loop opened has been closed or replaced.
+
+        Django reopens a closed connection automatically, but without this loop's session settings. That can happen
+        without an exception reaching the loop: if an on-commit hook loses the connection, Django only logs the error.
+        """
+        session = self._connection and self._connection.connection
+        return session is None or session is not self._session or session.closed
+
+    def disconnect(self) -> None:
+        """Close the connection. The next step opens a new one."""
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            close(connection)
+
+    def run(self) -> None:
+        """Run steps until `stop()` is called, then disconnect."""
+        try:
+            super().run()
+        finally:
+            self.disconnect()

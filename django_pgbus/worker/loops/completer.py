@@ -8,18 +8,19 @@ from collections.abc import Callable, MutableMapping, Sequence
 from typing import Any, Final, TypeVar
 
 from django_pgbus import signals
+from django_pgbus.insights.counting import Counter
 from django_pgbus.insights.recording import RunOutcome
+from django_pgbus.jobs.outcomes import EXPIRED, DeadLettered, Rescheduled, Success
 from django_pgbus.postgres.own_connection import PIN_PLANS
+from django_pgbus.progress.reporting import ProgressWriter
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.execution import final_failure, unstorable
+from django_pgbus.tasks.execution import outcomes as unstorable
+from django_pgbus.tasks.execution import reporting
 from django_pgbus.tasks.execution.executor import Committed, HandBack, Outcome, Superseded
-from django_pgbus.tasks.outcomes import EXPIRED, DeadLettered, Rescheduled, Success
-from django_pgbus.worker.ipc.reporter import Reporter
-from django_pgbus.worker.loops.connected import ConnectedLoop
-from django_pgbus.worker.loops.counting import Counter
-from django_pgbus.worker.loops.progress import ProgressWriter
+from django_pgbus.worker.loops.base import ConnectedLoop
+from django_pgbus.worker.reports import Reporter
 
 COLLECT_SECONDS: Final = 0.003
 # While jobs keep ending, the outcomes that nothing waits for are collected for this long, so that they share a statement.
@@ -281,7 +282,7 @@ class Completer(ConnectedLoop):
             discarded = written[outcome.delivery.id]
             overrides[outcome.delivery] = RunOutcome.FAILED if discarded else RunOutcome.DEAD
             if not discarded:
-                final_failure.report_dead_letter(outcome.delivery, unstorable.refused_result(refusal), "gave_up")
+                reporting.report_without_run(outcome.delivery, unstorable.refused_result(refusal), "gave_up")
         return written
 
     def _report_superseded(self, delivery: Delivery) -> None:

@@ -12,7 +12,7 @@ from django_pgbus import signals
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.own_connection import BY_INDEX
 from django_pgbus.worker import sql
-from django_pgbus.worker.loops.connected import ConnectedLoop
+from django_pgbus.worker.loops.base import ConnectedLoop
 from django_pgbus.worker.loops.sweeps import SWEEPS, Sweep
 
 # Seconds between checks of whether this process has been elected to run the maintenance.

@@ -2,7 +2,7 @@
 Decide how often a worker claims after a notification.
 
 A calm notification gets one claim. A busy one opens the *fast-poll window*, a short period in which the worker keeps
-claiming, because the producer skips its next notifications. See `queues/coalescing.py`.
+claiming, because the producer skips its next notifications. See `queues/wake.py`.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from django_pgbus.queues.coalescing import COALESCE_SECONDS
 from django_pgbus.queues.message import Delivery, Level
+from django_pgbus.queues.wake import COALESCE_SECONDS
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
 # How long the worker keeps checking for jobs after a busy notification: a little longer than the producer stays silent.

@@ -17,26 +17,23 @@ from typing import Any, Final
 from uuid import UUID
 
 from django_pgbus import signals
-from django_pgbus.idempotency import claims
+from django_pgbus.events import claims
 from django_pgbus.postgres.listen import Calm
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import is_connection_loss
-from django_pgbus.queues import delayed, features, heartbeat, sweeps, wake
+from django_pgbus.queues import delayed, heartbeat, requirements, sweeps, wake
 from django_pgbus.queues.claimer import Claimer, Floor, PollResult
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle
-from django_pgbus.worker.acquiring import try_acquire
 from django_pgbus.worker.config import ProcessPlan
-from django_pgbus.worker.ipc.reporter import Reporter
-from django_pgbus.worker.loops.cancellations import Cancellations
-from django_pgbus.worker.loops.connected import ConnectedLoop
-from django_pgbus.worker.loops.contended import ContendedJobs
+from django_pgbus.worker.loops.base import ConnectedLoop
 from django_pgbus.worker.loops.fast_poll import FastPoll, NotifiedJobs
+from django_pgbus.worker.loops.fetch_state import Cancellations, ContendedJobs, SuspectGate, try_acquire
 from django_pgbus.worker.loops.paced import PacedJobs
 from django_pgbus.worker.loops.subscriptions import SubscriptionWriter
-from django_pgbus.worker.loops.suspect_gate import SuspectGate
 from django_pgbus.worker.pools.queue_group import QueueGroup
+from django_pgbus.worker.reports import Reporter
 
 MAX_JOBS_PER_CLAIM: Final = 200
 POLL_AFTER_MOVE_SECONDS: Final = 0.05  # after delayed jobs have become ready, poll the database again this soon
@@ -88,7 +85,7 @@ class FetchLoop(ConnectedLoop):
         self._suspects = SuspectGate(held, plan.lease)
         self._may_have_work = True  # False only if the queues are known to be empty
         self._contended = ContendedJobs()
-        # The keys of the jobs that an older worker could not run and that each queue group can (see queues/features.py).
+        # The keys of the jobs that an older worker could not run and that each queue group can (see queues/requirements.py).
         self._parked_keys: dict[QueueGroup, list[str]] = {}
         self._is_turn_of_parked = False
         self._paced = PacedJobs(self.on_capacity)
@@ -293,7 +290,7 @@ class FetchLoop(ConnectedLoop):
     def _take_parked(self, group: QueueGroup, limit: int) -> None:
         """Claim jobs that an older worker could not run. They skip their queue, where that worker would find them again."""
         key = self._parked_keys[group].pop(0)
-        if features.parse_key(key)[0] in self._paused:
+        if requirements.parse_key(key)[0] in self._paused:
             return
         rows = lifecycle.promote_supported(key, limit)
         claimer = Claimer()

@@ -21,7 +21,7 @@ from typing import Any, Final
 from django.core.cache import caches
 from django.db import connections
 
-from django_pgbus.queues import proxy_renewals
+from django_pgbus.queues import heartbeat
 from django_pgbus.streams import retry_entries, sql
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import handling, leases, retries
@@ -155,7 +155,7 @@ class GroupRunner:
             item.lease.recalled = self._recalling
             self._held.add(item.lease)
             self._waiting += 1
-        proxy_renewals.report_ranges(self.consumer.name, [one for lease in self.held() for one in lease.holds])
+        heartbeat.report_ranges(self.consumer.name, [one for lease in self.held() for one in lease.holds])
         # If the lease has already expired, mark it as lost. The supervisor cannot have renewed the lease on this
         # process's behalf, because the lease has only just been reported to the supervisor.
         if time.monotonic() - item.lease.confirmed_at > item.lease.lasts:

@@ -14,12 +14,12 @@ from django_pgbus import signals
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.own_connection import PIN_PLANS, STATEMENT_TIMEOUT
 from django_pgbus.postgres.stall_detection import STALL_SECONDS
-from django_pgbus.queues import features, heartbeat, proxy_renewals
+from django_pgbus.queues import heartbeat, requirements
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.worker import sql
 from django_pgbus.worker.config import ProcessPlan
-from django_pgbus.worker.loops.connected import ConnectedLoop
+from django_pgbus.worker.loops.base import ConnectedLoop
 
 LEADER_ROLE = "dispatcher"
 
@@ -169,7 +169,7 @@ class HeartbeatLoop(ConnectedLoop):
             host=socket.gethostname()[:255],
             pid=os.getpid(),
             version=django_pgbus.__version__,
-            features=",".join(sorted(features.SUPPORTED)),
+            features=",".join(sorted(requirements.SUPPORTED)),
             queues=self._plan.queues_text,
             streams=self._streams,
             capacity=self._plan.threads,
@@ -190,7 +190,7 @@ class HeartbeatLoop(ConnectedLoop):
         lease = self._plan.lease
         cutoff = time.monotonic() - lease
         for delivery in self._held.all():
-            if proxy_renewals.last_confirmed(delivery.confirmed_at, lease) < cutoff and not delivery.superseded:
+            if heartbeat.last_confirmed(delivery.confirmed_at, lease) < cutoff and not delivery.superseded:
                 delivery.superseded = True
                 self._on_superseded(delivery)
         self._expire_stream_leases()

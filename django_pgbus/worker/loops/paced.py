@@ -12,8 +12,9 @@ from bisect import insort
 from collections.abc import Callable, Container, Sequence
 from typing import Final
 
+from django_pgbus.limits import constraints
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import constraints, lifecycle
+from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.reporting import report_error
 from django_pgbus.worker.pools.queue_group import QueueGroup
 

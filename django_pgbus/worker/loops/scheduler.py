@@ -17,8 +17,7 @@ from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.firing import Firer
 from django_pgbus.worker.config import ProcessPlan
-from django_pgbus.worker.loops.base import MAX_WAIT_SECONDS
-from django_pgbus.worker.loops.connected import ConnectedLoop
+from django_pgbus.worker.loops.base import MAX_WAIT_SECONDS, ConnectedLoop
 
 MIN_WAIT_WHEN_LOCKED_SECONDS: Final = 0.02
 SYNC_RETRY_SECONDS: Final = 0.5

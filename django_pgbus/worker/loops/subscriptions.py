@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from django_pgbus import signals
 from django_pgbus.worker import sql
-from django_pgbus.worker.loops.connected import ConnectedLoop
+from django_pgbus.worker.loops.base import ConnectedLoop
 
 DECLARE_RETRY_SECONDS: Final = 15.0  # between attempts to write the event subscriptions
 

@@ -7,19 +7,18 @@ from typing import Final, NamedTuple
 
 from django_pgbus.batches import sweeps as batches
 from django_pgbus.brokers.inbox import state as inboxes
-from django_pgbus.checkpoints import mailbox
-from django_pgbus.checkpoints import sweeps as checkpoints
-from django_pgbus.concurrency import sweeps as concurrency
-from django_pgbus.idempotency import sweeps as idempotency
+from django_pgbus.events import sweeps as idempotency
 from django_pgbus.insights import sweeps as insights
+from django_pgbus.limits import sweeps as tasks
+from django_pgbus.limits.concurrency import slots as concurrency
+from django_pgbus.limits.rate import tokens as rates
 from django_pgbus.progress import store as progress
 from django_pgbus.queues import sweeps
-from django_pgbus.rates import sweeps as rates
 from django_pgbus.schedules import sweeps as schedules
 from django_pgbus.streams import sweeps as streams
-from django_pgbus.tasks import sweeps as tasks
-from django_pgbus.tasks.lifecycle import waking
 from django_pgbus.worker import sequences, sql
+from django_pgbus.workflows import mailbox, waking
+from django_pgbus.workflows import sweeps as checkpoints
 
 
 class Sweep(NamedTuple):

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from django_pgbus.postgres.cleanup import is_left_open
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution import sync_calls
+from django_pgbus.tasks.execution import awaiting
 from django_pgbus.tasks.execution.reporting import report_error
 from django_pgbus.tasks.execution.scope import Scope, of_async_job, outside_job
 from django_pgbus.worker.isolation import helper_threads, interception, kept_sessions
@@ -108,7 +108,7 @@ class CoroutinePool:
             if self._loop is None:
                 interception.install()
                 loop = asyncio.new_event_loop()
-                sync_calls.track(loop)
+                awaiting.track(loop)
                 name = f"pgbus-{self._name}-async"
                 try:
                     outside_job(

@@ -11,10 +11,10 @@ from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks.execution.executor import START_RETRY_SECONDS, Executor, JobRun, Outcome
 from django_pgbus.tasks.execution.runnable import known
 from django_pgbus.worker import config
-from django_pgbus.worker.ipc.scoreboard import COROUTINES_PER_THREAD, MAX_BUFFERED_JOBS, Scoreboard, coroutine_cells
 from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.late_starts import replace_missed_token
 from django_pgbus.worker.pools.threads import ThreadPool
+from django_pgbus.worker.shared_memory import COROUTINES_PER_THREAD, MAX_BUFFERED_JOBS, Scoreboard, coroutine_cells
 
 # Jobs are claimed in advance and wait in a buffer. The buffer holds about this many seconds of work per thread.
 BUFFER_SECONDS: Final = 0.1

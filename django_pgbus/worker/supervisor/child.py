@@ -19,20 +19,17 @@ from typing import Any, Final
 
 from django.utils.module_loading import import_string
 
-from django_pgbus.queues import proxy_renewals
+from django_pgbus.queues import heartbeat
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.console import exit_now, log_to_stderr, write_whole_lines
-from django_pgbus.worker.database_override import use_database
-from django_pgbus.worker.django_setup import set_up
-from django_pgbus.worker.ipc.reports import ReportReader, Reports
-from django_pgbus.worker.ipc.scoreboard import Scoreboard, cells_for
-from django_pgbus.worker.ipc.vitals import Vitals
+from django_pgbus.worker.django_setup import set_up, use_database
 from django_pgbus.worker.isolation import inheritance
+from django_pgbus.worker.reports import ReportReader, Reports
+from django_pgbus.worker.shared_memory import Scoreboard, Vitals, cells_for
 from django_pgbus.worker.shutdown import STOP_SIGNALS, ShutdownStage
 from django_pgbus.worker.supervisor import process_group
 from django_pgbus.worker.supervisor.child_state import ChildState, HeldJob
-from django_pgbus.worker.supervisor.read_pacing import ReadPacing
-from django_pgbus.worker.supervisor.start_failures import reporting_errors
+from django_pgbus.worker.supervisor.exit_codes import reporting_errors
 
 MAIN: Final = "django_pgbus.worker.process.main"
 DUMP_STACKS_SIGNAL: Final = signal.SIGUSR2
@@ -281,8 +278,8 @@ def run(
         inheritance.adopt_start_method(start_method)
         inheritance.reset_signals_in_forks((*STOP_SIGNALS, PROBE_SIGNAL), DUMP_STACKS_SIGNAL)
         _answer_probes(vitals, echoes)
-        proxy_renewals.series = vitals.renewals
-        proxy_renewals.report_ranges = lambda group, leases: pipe.send(("ranges", {group: leases}))
+        heartbeat.series = vitals.renewals
+        heartbeat.report_ranges = lambda group, leases: pipe.send(("ranges", {group: leases}))
         use_database(plan.database)
         if plan.log_level is not None:
             log_to_stderr(plan.log_level)
@@ -313,3 +310,34 @@ def leave(code: int) -> None:
     timer.daemon = True
     timer.start()
     sys.exit(code)
+
+
+# --- Decide how long the supervisor lets the reports of a worker process accumulate in their pipe -----------
+# Waking the supervisor for each report would cost about as much CPU time as storing the job's outcome. It needs the reports
+# only when it checks the process or the process has exited, and it always reads them first.
+
+MIN_PAUSE_SECONDS: Final = 0.02
+MAX_PAUSE_SECONDS: Final = 0.5
+# A heartbeat is dated when its report is read, so a pause must be short compared with the heartbeat interval.
+MAX_PAUSE_IN_HEARTBEATS: Final = 0.05
+# The amount that should accumulate during a pause. It is far below the size of a pipe, because a full pipe blocks claiming.
+BYTES_PER_READ: Final = 4096
+
+
+class ReadPacing:
+    """Sets the pause after each read of one report pipe, from the rate at which the reports arrive."""
+
+    def __init__(self, beat: float, now: float) -> None:
+        self._max_pause = min(MAX_PAUSE_SECONDS, beat * MAX_PAUSE_IN_HEARTBEATS)
+        self._read_at = now
+        self.paused_until = 0.0  # until this monotonic time, reports do not wake the supervisor
+
+    def on_read(self, size: int, now: float, *, has_jobs: bool) -> None:
+        """
+        Start a pause if any bytes were read.
+
+        The pause is minimal until the process has claimed work (`has_jobs`), so that its readiness is seen at once.
+        """
+        if size:
+            pause = min(self._max_pause, (now - self._read_at) * BYTES_PER_READ / size) if has_jobs else 0.0
+            self._read_at, self.paused_until = now, now + max(MIN_PAUSE_SECONDS, pause)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
-from django_pgbus.worker.ipc.reports import ClaimedJob, ClaimReport
+from django_pgbus.worker.reports import ClaimedJob, ClaimReport
 
 STREAM_HANDLER_ID: Final = 0  # stands for a stream handler where a job id is expected; no job has the id 0
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from django_pgbus import signals
-from django_pgbus.worker.ipc.vitals import HardLimit
+from django_pgbus.worker.shared_memory import HardLimit
 from django_pgbus.worker.supervisor.child import Child
 from django_pgbus.worker.supervisor.child_state import TimedOut
 

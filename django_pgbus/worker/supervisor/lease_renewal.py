@@ -24,8 +24,8 @@ from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.streams.consuming import leases
 from django_pgbus.worker.config import ProcessPlan
-from django_pgbus.worker.ipc.vitals import Vitals
-from django_pgbus.worker.loops.connected import ConnectedLoop
+from django_pgbus.worker.loops.base import ConnectedLoop
+from django_pgbus.worker.shared_memory import Vitals
 from django_pgbus.worker.supervisor.child import Child
 from django_pgbus.worker.supervisor.child_state import HeldJob
 

@@ -11,6 +11,7 @@ This module imports only the standard library, because the guard (see `start_gua
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import os
 import resource
 import signal
@@ -18,6 +19,7 @@ import subprocess
 import sys
 import time
 import uuid
+from collections.abc import Container
 from pathlib import Path
 from typing import Final
 
@@ -110,3 +112,24 @@ def _close_guard_pipe() -> None:
 
 if __name__ == "__main__":
     end_programs(int(sys.argv[1]), None if sys.argv[3] == ORDERLY else int(sys.argv[2]))
+
+
+# --- Reap the orphans that the supervisor inherits as the first process of a container, or as a subreaper ---
+
+PR_GET_CHILD_SUBREAPER: Final = 37
+
+
+def inherits_orphans() -> bool:
+    """Return whether the kernel makes this process the parent of orphans."""
+    if sys.platform != "linux":
+        return False
+    is_subreaper = ctypes.c_int(0)
+    ctypes.CDLL(None).prctl(PR_GET_CHILD_SUBREAPER, ctypes.byref(is_subreaper), 0, 0, 0)
+    return os.getpid() == 1 or bool(is_subreaper.value)
+
+
+def reap_orphans(workers: Container[int]) -> None:
+    """Collect the exit codes of zombie processes. Stop at a worker process: multiprocessing must collect its exit code."""
+    with contextlib.suppress(ChildProcessError):
+        while (found := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)) and found.si_pid not in workers:
+            os.waitpid(found.si_pid, os.WNOHANG)

@@ -19,14 +19,13 @@ from django_pgbus.worker.config import ProcessPlan, WorkerPlan
 from django_pgbus.worker.loops.base import backoff
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage, shutdown_requests
 from django_pgbus.worker.supervisor.child import MAIN, Child
-from django_pgbus.worker.supervisor.exit_codes import SOME_FAILED, ExitReason, exit_reason
+from django_pgbus.worker.supervisor.exit_codes import SOME_FAILED, ExitReason, StartFailures, exit_reason
 from django_pgbus.worker.supervisor.hard_timeouts import HardTimeoutMonitor
 from django_pgbus.worker.supervisor.http_health import SupervisorStatus
 from django_pgbus.worker.supervisor.lease_renewal import LeaseRenewer, Prober, Renewal
+from django_pgbus.worker.supervisor.process_group import inherits_orphans, reap_orphans
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, Repairer, RepairLoop
-from django_pgbus.worker.supervisor.start_failures import StartFailures
 from django_pgbus.worker.supervisor.watchdog import Watchdog
-from django_pgbus.worker.supervisor.zombies import inherits_orphans, reap_orphans
 
 MAX_WAIT_SECONDS: Final = 1.0
 SHUTDOWN_MARGIN_SECONDS: Final = 5.0  # added to the grace period, for cancelling jobs, requeueing them and exiting

@@ -10,9 +10,8 @@ import pytest
 from django.db import DatabaseError, InternalError, OperationalError, connection, connections, transaction
 
 from django_pgbus.models import Message
-from django_pgbus.observability.mcp import connection as guard
 from django_pgbus.observability.mcp import server
-from django_pgbus.observability.mcp.connection import reading
+from django_pgbus.observability.mcp.server import reading
 from django_pgbus.observability.mcp.tool import Tool
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.tasks import lifecycle
@@ -75,7 +74,7 @@ def test_a_statement_that_takes_long_is_given_up(monkeypatch: pytest.MonkeyPatch
         """Sleep."""
         return len(execute("SELECT pg_sleep(60)"))
 
-    monkeypatch.setattr(guard, "STATEMENT_TIMEOUT_MS", 50)
+    monkeypatch.setattr(server, "STATEMENT_TIMEOUT_MS", 50)
     monkeypatch.setitem(server.TOOLS, "pgbus_sleeps", Tool.of(pgbus_sleeps))
     assert "was cancelled" in refusal("pgbus_sleeps")
 
@@ -133,7 +132,7 @@ def test_a_database_that_is_away_is_said(monkeypatch: pytest.MonkeyPatch) -> Non
     def away(*args: Any, **options: Any) -> Any:
         raise OperationalError("connection to server at 10.0.0.7 failed: password=hunter2")
 
-    monkeypatch.setattr(guard, "own_connection", away)
+    monkeypatch.setattr(server, "own_connection", away)
     assert refusal("pgbus_queues") == "The database cannot be reached."
 
 

@@ -21,7 +21,8 @@ from django.db import connection
 from mcp import Client
 from mcp.client.stdio import StdioServerParameters, stdio_client
 
-from django_pgbus.observability.mcp import asgi, extra
+from django_pgbus.observability import mcp
+from django_pgbus.observability.mcp import asgi
 from django_pgbus.observability.mcp.tools import TOOLS
 from tests.admin import rows
 from tests.admin.conftest import Places
@@ -148,7 +149,7 @@ def test_the_missing_extra_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
                 raise PackageNotFoundError(name)
             return found
 
-        monkeypatch.setattr(extra, "version", version)
+        monkeypatch.setattr(mcp, "version", version)
         with pytest.raises(CommandError, match=r'version 2; .* Run: pip install "django-pgbus\[mcp\]"'):
             call_command("pgbus_mcp", stdout=StringIO())
         with pytest.raises(ImproperlyConfigured, match="not installed" if found is None else "mcp 1.27.0 is installed"):

@@ -11,8 +11,8 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.utils import translation
 
-from django_pgbus.concurrency import stats as concurrency_stats
 from django_pgbus.insights import stats as insights
+from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.models import DeadLetter, Message, UniquenessKey
 from django_pgbus.observability.mcp.server import _listing, answer
 from django_pgbus.observability.mcp.tools import TOOLS

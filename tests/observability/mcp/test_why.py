@@ -10,7 +10,7 @@ import pytest
 from django.apps import apps
 
 from django_pgbus.models import DeadLetter, Message, UniquenessKey
-from django_pgbus.observability.mcp import actions as mcp_actions
+from django_pgbus.observability.mcp.tools import why as mcp_actions
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.line import COMMITTED

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from django_pgbus.embedded import EmbeddedPostgresError, find_binaries
-from django_pgbus.embedded.server_user import ServerUser
+from django_pgbus.embedded.binaries import ServerUser
 from tools.pooler import bouncer
 
 PATRONI_VERSION: Final = "4.1.5"

@@ -10,7 +10,8 @@ from pydantic import Field
 
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
-from django_pgbus.search import JobFilter, errors, parse_time
+from django_pgbus.reporting import errors
+from django_pgbus.reporting.search import JobFilter, parse_time
 
 Exact = Annotated[inputs.Text, Field(description="Only jobs with exactly this value.")]
 ExceptionClass = Annotated[inputs.Text, Field(description="Only this exception: its dotted path or its class name.")]

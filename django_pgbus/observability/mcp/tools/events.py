@@ -10,18 +10,17 @@ from uuid import UUID
 
 from pydantic import Field
 
-from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import SystemSnapshot
 from django_pgbus.events import stats
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.events.stats import Copy, Counts
-from django_pgbus.idempotency import stats as claim_stats
+from django_pgbus.jobs import stats as job_stats
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.observability.mcp.job_status import describe_status
 from django_pgbus.observability.mcp.tools.jobs import worker_name
 from django_pgbus.queues.stats import Count
-from django_pgbus.tasks import stats as job_stats
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.worker import stats as worker_stats
 
 Where = Literal["pending", "dead", "processed"]
@@ -125,7 +124,7 @@ def pgbus_events(
 ) -> Events:
     """List the jobs that deliver events to handlers, the subscriptions, and topics that were published without a handler."""
     situation = job_status.read_snapshot()
-    unrouted = claim_stats.unrouted(text, MAX_TOPICS)
+    unrouted = stats.unrouted(text, MAX_TOPICS)
     return Events(
         counts=stats.counts(),
         copies=_copies(LISTS[where](text, limit), situation),
@@ -173,7 +172,7 @@ def pgbus_event(
                 state="completed" if one.completed_at else "silent" if one.silent else "running",
                 until=formatting.utc(one.leased_until),
             )
-            for one in claim_stats.claims_of(event)
+            for one in stats.claims_of(event)
         ],
         payload=_payload(copies, show_payload=payloads.may_show(include_payload)),
         redaction=payloads.why_redacted(include_payload),

@@ -1,14 +1,25 @@
-"""The MCP tool that reports the overall health of pgbus."""
+"""The MCP tools that report the health of pgbus, its queues and its workers."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from typing import Annotated
+from uuid import UUID
 
-from django_pgbus.diagnostics.health import Status, health_report
-from django_pgbus.observability.mcp import formatting
-from django_pgbus.queues.stats import Count
+from pydantic import Field
+
+from django_pgbus.observability.mcp import formatting, inputs
+from django_pgbus.observability.mcp.formatting import Refused
+from django_pgbus.queues import stats
+from django_pgbus.queues.stats import Count, QueueStats
+from django_pgbus.reporting.health import Status, health_report
+from django_pgbus.worker import stats as worker_stats
+from django_pgbus.worker.stats import Health, WorkerStats
 from django_pgbus.worker.stats import Health as WorkerHealth
+
+# --- The MCP tool that reports the overall health of pgbus --------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,4 +75,158 @@ def pgbus_health() -> HealthInfo:
         oldest_transaction_seconds=formatting.rounded(found.oldest_transaction),
         relay_lag=None if found.relays is None else sum(relay.lag for relay in found.relays),
         inbox_pending=None if found.inboxes is None else sum(inbox.pending or 0 for inbox in found.inboxes),
+    )
+
+
+# --- The MCP tools that show each queue's job counts and workers --------------------------------------------
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Queue:
+    """
+    One queue.
+
+    `oldest_ready_seconds` is how long its oldest ready job has waited. `next_due_seconds` is the time until the next
+    delayed job is due, negative if it is overdue. `workers` lists the workers that currently serve the queue.
+    `paused_until` is when a timed pause ends by itself; it is null for a manual pause.
+    """
+
+    name: str
+    state: str
+    ready: Count
+    running: Count
+    delayed: Count
+    dead_letters: Count
+    oldest_ready_seconds: float | None
+    next_due_seconds: float | None
+    paused_at: datetime | None
+    paused_by: str
+    paused_until: datetime | None
+    workers: list[str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Queues:
+    """Queues, ordered by name. `more` is true if the list was truncated."""
+
+    queues: list[Queue]
+    more: bool
+
+
+def pgbus_queues(
+    text: Annotated[inputs.Text, Field(description="Only queues whose name contains this string. Empty for all.")] = "",
+    limit: inputs.Limit = 50,
+) -> Queues:
+    """List queues with their numbers of ready, running, delayed and dead jobs, their longest wait and their workers."""
+    found = [queue for queue in stats.queues() if text.lower() in queue.name.lower()]
+    workers = worker_stats.workers()
+    return Queues(queues=[_queue(queue, workers) for queue in found[:limit]], more=len(found) > limit)
+
+
+def pgbus_queue(
+    name: Annotated[
+        inputs.Text, Field(description="The queue name. Names of event queues begin with @.", min_length=1)
+    ],
+) -> Queue:
+    """Describe one queue: its job counts, whether it is paused and by whom, and which workers serve it."""
+    found = next((queue for queue in stats.queues() if queue.name == name), None)
+    if found is None:
+        raise Refused(
+            "There is no queue with this name: no job was ever enqueued to it. Use pgbus_queues to list the queues."
+        )
+    return _queue(found, worker_stats.workers())
+
+
+def _queue(queue: QueueStats, workers: Sequence[WorkerStats]) -> Queue:
+    serving = worker_stats.serving(queue.name, workers)
+    return Queue(
+        name=formatting.name(queue.name),
+        state=_state(queue, serving),
+        ready=queue.ready,
+        running=queue.running,
+        delayed=queue.delayed,
+        dead_letters=queue.dead,
+        oldest_ready_seconds=formatting.rounded(queue.oldest_ready),
+        next_due_seconds=formatting.rounded(queue.next_due),
+        paused_at=formatting.utc(queue.paused_at),
+        paused_by=formatting.name(queue.paused_by),
+        paused_until=formatting.utc(queue.paused_until),
+        workers=[formatting.name(worker.name) for worker in serving[: inputs.MAX_ROWS]],
+    )
+
+
+def _state(queue: QueueStats, serving: Sequence[WorkerStats]) -> str:
+    if queue.paused:
+        return "paused"
+    if not serving:
+        return "no worker serves it" if queue.ready or queue.delayed else "empty, no worker serves it"
+    return "working" if queue.ready or queue.running else "idle"
+
+
+# --- The MCP tool that lists worker processes ---------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WorkerInfo:
+    """
+    One worker process.
+
+    `health` is `beating` (healthy), `deaf` (polling only, not receiving notifications), `draining` (shutting down) or
+    `silent` (unresponsive). `running` counts its current jobs and `threads` is its capacity. `superseded` counts its
+    runs that have lost their lease. `last_beat_seconds` is the age of its last heartbeat; the worker counts as
+    unresponsive when that exceeds `lease_seconds`.
+    """
+
+    id: UUID
+    name: str
+    host: str
+    pid: int
+    version: str
+    health: Health
+    takes_jobs: bool
+    dispatcher: bool
+    queues: str
+    streams: str
+    running: int
+    threads: int
+    superseded: int
+    started_at: datetime
+    last_beat_seconds: float
+    lease_seconds: float
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Workers:
+    """Worker processes, ordered by name. `more` is true if the list was truncated."""
+
+    workers: list[WorkerInfo]
+    more: bool
+
+
+def pgbus_workers(limit: inputs.Limit = 50) -> Workers:
+    """List the worker processes seen in the last hour, with their health, queues, consumer groups and load."""
+    found = worker_stats.workers()
+    return Workers(
+        workers=[
+            WorkerInfo(
+                id=one.id,
+                name=formatting.name(one.name),
+                host=formatting.name(one.host),
+                pid=one.pid,
+                version=one.version,
+                health=one.health,
+                takes_jobs=one.takes_jobs,
+                dispatcher=one.dispatcher,
+                queues=formatting.name(one.queues),
+                streams=formatting.name(one.streams),
+                running=one.running,
+                threads=one.capacity,
+                superseded=one.superseded,
+                started_at=formatting.known_utc(one.started_at),
+                last_beat_seconds=round(one.silent_for, 3),
+                lease_seconds=one.lease,
+            )
+            for one in found[:limit]
+        ],
+        more=len(found) > limit,
     )

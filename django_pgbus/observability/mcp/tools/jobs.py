@@ -2,29 +2,30 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+import json
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Annotated, Any, Final, Literal
 from uuid import UUID
 
 from pydantic import Field
 
-from django_pgbus.checkpoints import stats as step_stats
-from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import SystemSnapshot
+from django_pgbus.jobs import stats
+from django_pgbus.jobs.document import options_in
+from django_pgbus.jobs.stats import DiscardReason
+from django_pgbus.limits import constraints
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.observability.mcp.job_status import describe_status
-from django_pgbus.observability.mcp.payloads import AttemptInfo
-from django_pgbus.observability.mcp.steps import StepInfo, step_info
+from django_pgbus.observability.mcp.payloads import REDACTED, AttemptInfo
 from django_pgbus.progress import store as progress
-from django_pgbus.search import JobFilter, find, parse_time
-from django_pgbus.search.keys import masked_jobs
-from django_pgbus.search.masking import code_at
-from django_pgbus.search.steps import read_steps
-from django_pgbus.tasks import constraints, stats
-from django_pgbus.tasks.job_options import options_in
-from django_pgbus.tasks.stats import DiscardReason
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job_status import SystemSnapshot
+from django_pgbus.reporting.keys import masked_jobs
+from django_pgbus.reporting.masking import code_at
+from django_pgbus.reporting.search import JobFilter, find, parse_time
+from django_pgbus.reporting.steps import ShownStep, read_steps
+from django_pgbus.workflows import stats as step_stats
 
 State = Literal["any", "ready", "running", "delayed", "parked", "succeeded", "discarded", "skipped", "dead"]
 Queue = Annotated[inputs.Text, Field(description="Only jobs in this queue. Empty for all.")]
@@ -385,3 +386,57 @@ def _one(job: stats.ListedJob, situation: SystemSnapshot, reported: progress.Job
         batch=job.batch_id,
         progress=_progress(reported, show_message=False),
     )
+
+
+# --- Describe a workflow's steps in MCP responses -----------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StepInfo:
+    """
+    One step of a workflow. `kind` is step, sleep, receive or gather. `state` is waiting, done, timed_out or failed.
+
+    `value` is a JSON string, or null if the step has none. It is redacted whenever payloads are, and so is `key`, the
+    message key of a receive. `due_at` is the end of a sleep or the timeout of a receive. `batch` holds the children of
+    a gather, whose results are in their own jobs.
+    """
+
+    number: int
+    name: str
+    kind: str
+    state: str
+    atomic: bool
+    key: str
+    value: str | None = field(repr=False)
+    started_at: datetime
+    finished_at: datetime | None
+    due_at: datetime | None
+    batch: int | None
+    children: int | None
+    children_ended: int | None
+
+
+def step_info(step: ShownStep, *, show_payload: bool) -> StepInfo:
+    """Convert a masked step, and redact its key and value unless `show_payload` is true."""
+    batch = step.children
+    return StepInfo(
+        number=step.number,
+        name=formatting.name(step.name),
+        kind=step.kind,
+        state=step.state,
+        atomic=step.atomic,
+        key=formatting.name(step.key) if show_payload or not step.key else REDACTED,
+        value=None if step.size is None else _value(step) if show_payload else REDACTED,
+        started_at=formatting.known_utc(step.started_at),
+        finished_at=formatting.utc(step.finished_at),
+        due_at=formatting.utc(step.due_at),
+        batch=None if batch is None else batch.id,
+        children=None if batch is None else batch.total.number,
+        children_ended=None if batch is None else batch.done.number,
+    )
+
+
+def _value(step: ShownStep) -> str:
+    if step.too_large:
+        return f"[omitted] {step.size:,} bytes; pass step={step.number}"
+    return formatting.safe_text(json.dumps(step.value, ensure_ascii=False))

@@ -10,7 +10,7 @@ from pydantic import Field
 
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.schedules import stats
-from django_pgbus.schedules.skips import Skip
+from django_pgbus.schedules.missed import Skip
 from django_pgbus.schedules.stats import ScheduleStats, State
 from django_pgbus.tasks.lookup import task_at
 

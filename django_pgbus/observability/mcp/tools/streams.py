@@ -8,15 +8,27 @@ from typing import Annotated, Final
 
 from pydantic import Field
 
-from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import SystemSnapshot
-from django_pgbus.observability.mcp import formatting, group_status, inputs, payloads
+from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.queues.stats import Count
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting.group_status import Blocker, GroupStatus, blockers, status_of
+from django_pgbus.reporting.group_status import is_followed as is_followed
+from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
-from django_pgbus.streams.states import FailedEntrySummary, GroupState, LeaseState, StreamState
-from django_pgbus.tasks.redaction.payload_keys import masked_entry_key
+from django_pgbus.streams.states import (
+    FailedEntrySummary,
+    GroupState,
+    HaltReason,
+    HeldByEntry,
+    HeldByGap,
+    HeldByLease,
+    Hold,
+    LeaseState,
+    StreamState,
+)
+from django_pgbus.tasks.masking import masked_entry_key
 
 MAX_ITEMS: Final = 20  # The most leased ranges of entries, and the most failed entries, returned for one stream.
 
@@ -193,12 +205,12 @@ def _stream(stream: StreamState, situation: SystemSnapshot) -> StreamInfo:
 
 def _group(stream: StreamState, group: GroupState, situation: SystemSnapshot) -> GroupInfo:
     """Convert the state of a consumer group to its MCP response."""
-    followed = group_status.is_followed(stream, group, situation)
+    followed = is_followed(stream, group, situation)
     backoff = group.backoff
     return GroupInfo(
         name=formatting.name(group.name),
         handler=formatting.name(group.handler),
-        standing=group_status.standing(group, followed=followed),
+        standing=standing(group, followed=followed),
         lag=group.lag,
         lag_seconds=formatting.rounded(group.lag_seconds),
         claimed=group.claimed,
@@ -214,7 +226,7 @@ def _group(stream: StreamState, group: GroupState, situation: SystemSnapshot) ->
         retrying=group.ready,
         running=group.running,
         dead_letters=group.dead,
-        holds=group_status.holds(group, situation),
+        holds=holds(group, situation),
     )
 
 
@@ -258,3 +270,97 @@ def _failed(
         payload=payload,
         traceback=traceback,
     )
+
+
+# --- Describe a consumer group's status in English for MCP clients ------------------------------------------
+# `reporting/group_status.py` decides the status.
+
+HALT_REASON_TEXTS: Final[dict[HaltReason, str]] = {
+    HaltReason.FENCE: "The cursor was written by a version with a different rule for which positions are final.",
+    HaltReason.EPOCH: "The cursor belongs to a different log. The database was restored elsewhere, or the log was reset.",
+    HaltReason.HEAD: "The cursor is past the end of the log. Entries were lost, possibly because a backup was restored.",
+}
+
+STATUS_LABELS: Final[dict[GroupStatus, str]] = {
+    GroupStatus.NOT_STARTED: "not started: the group gets a cursor when its first worker starts",
+    GroupStatus.HALTED: "halted",
+    GroupStatus.PAUSED: "paused",
+    GroupStatus.NO_WORKER: "no worker",
+    GroupStatus.CAUGHT_UP_NO_WORKER: "caught up, no worker",
+    GroupStatus.BACKING_OFF: "backing off",
+    GroupStatus.WORKER_UNRESPONSIVE: "worker unresponsive",
+    GroupStatus.WORKING: "working",
+    GroupStatus.BLOCKED_BY_ENTRY: "blocked by an entry",
+    GroupStatus.WAITING_FOR_TRANSACTION: "waiting for a transaction",
+    GroupStatus.BEHIND: "behind",
+    GroupStatus.CAUGHT_UP: "caught up",
+}
+
+BLOCKER_TEXTS: Final[dict[Blocker, str]] = {
+    Blocker.ACTIVE_LEASE: "Worker {worker} has been handling the entries after {low} up to {high} since {time}.",
+    Blocker.EXPIRED_LEASE: (
+        "The lease of worker {worker} on the entries after {low} up to {high} expired at {until}. "
+        "The next available worker will reclaim them."
+    ),
+    Blocker.ENTRY_RUNNING: "Entry {position} is being handled individually.",
+    Blocker.ENTRY_WAITING: "Entry {position} is waiting for its turn.",
+    Blocker.RETRY_SCHEDULED: "Entry {position} failed and will be retried at {time}.",
+    Blocker.RETRY_DUE: "Entry {position} failed and has been due for a retry since {time}.",
+    Blocker.ROLLED_BACK: "Position {position} was rolled back. The next claim will skip it.",
+    Blocker.OPEN_TRANSACTION: (
+        "Position {position} is not committed yet. The oldest transaction that could commit it belongs to process "
+        "{pid} in database {database}{who}{age}."
+    ),
+    Blocker.PREPARED_TRANSACTION: (
+        "Position {position} is not committed yet. The oldest transaction that could commit it is the prepared "
+        "transaction {name} in database {database}{age}."
+    ),
+}
+
+
+def standing(group: GroupState, *, followed: bool) -> str:
+    """Return a short label for a consumer group's status. `followed` is True if a running worker consumes for the group."""
+    return STATUS_LABELS[status_of(group, followed=followed)]
+
+
+def holds(group: GroupState, situation: SystemSnapshot) -> list[str]:
+    """
+    Return a sentence for each thing that holds a consumer group back, or one that says why the group is halted.
+
+    A group can be held back by a worker's lease on entries, by a failed entry, or by a stream position that has no
+    committed entry.
+    """
+    if group.refusal is not None:
+        advice = "Stop the group's workers and run: manage.py pgbus_doctor --repair-cursor STREAM/GROUP"
+        return [f"{HALT_REASON_TEXTS[group.refusal]} {advice}"]
+    return [
+        formatting.safe_text(BLOCKER_TEXTS[blocker].format_map(_blocker_params(hold, situation)))
+        for blocker, hold in blockers(group)
+    ]
+
+
+def _blocker_params(hold: Hold, situation: SystemSnapshot) -> dict[str, object]:
+    """Return the placeholder values for the matching sentence in `BLOCKER_TEXTS`."""
+    match hold:
+        case HeldByLease():
+            return {
+                "low": hold.low,
+                "high": hold.high,
+                "worker": situation.name_of(hold.worker),
+                "time": formatting.format_timestamp(hold.claimed_at),
+                "until": formatting.format_timestamp(hold.until),
+            }
+        case HeldByEntry():
+            return {"position": hold.position, "time": formatting.format_timestamp(hold.due_at)}
+        case HeldByGap():
+            if (writer := hold.writer) is None:
+                return {"position": hold.position}
+            who = writer.application or writer.role
+            return {
+                "position": hold.position,
+                "name": writer.gid,
+                "pid": writer.pid,
+                "database": writer.database,
+                "who": f" ({who})" if who else "",
+                "age": "" if writer.seconds is None else f", open for {formatting.age(writer.seconds)}",
+            }

@@ -7,24 +7,22 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
 
-from django_pgbus.concurrency import stats as concurrency_stats
-from django_pgbus.diagnostics import job_status
-from django_pgbus.diagnostics.job_status import SystemSnapshot
-from django_pgbus.observability.mcp import actions as mcp_actions
+from django_pgbus.jobs.stats import JobDetails
+from django_pgbus.limits import constraints
+from django_pgbus.limits.concurrency import stats as concurrency_stats
+from django_pgbus.limits.constraints import Constraints
+from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.observability.mcp import formatting, inputs, payloads
-from django_pgbus.observability.mcp.actions import SuggestedAction
 from django_pgbus.observability.mcp.job_status import describe_status
 from django_pgbus.observability.mcp.payloads import JobCode
 from django_pgbus.observability.mcp.tools.jobs import found, worker_name
 from django_pgbus.observability.mcp.tools.locks import LimitedKey, Lock, limited_key, lock_of, locked_by
-from django_pgbus.queues import features
+from django_pgbus.queues import requirements
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count
-from django_pgbus.tasks import constraints
-from django_pgbus.tasks.constraints import Constraints
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.tasks.masking import MASK
-from django_pgbus.tasks.stats import JobDetails
-from django_pgbus.uniqueness import stats as uniqueness_stats
 
 WAITING_STATES: Final = {"ready", "delayed", "parked"}
 
@@ -222,7 +220,7 @@ def _parked(context: JobFacts) -> Iterator[str]:
     if job.waits_for == "key":
         yield from _behind_lock(context)
     elif job.waits_for == "feature":
-        yield f"It needs a worker that supports {formatting.name(', '.join(sorted(features.parse_key(job.key)[1])))}."
+        yield f"It needs a worker that supports {formatting.name(', '.join(sorted(requirements.parse_key(job.key)[1])))}."
     elif job.waits_for == "rate":
         rate = context.bound.rate
         limit = f" ({rate.to:,} per {rate.per:,.10g} s when it was enqueued)" if rate else ""
@@ -348,24 +346,110 @@ def _what(code: JobCode) -> str:
 def _suggested_actions(context: JobFacts) -> Iterator[SuggestedAction]:
     job = context.job
     if context.paused and job.state in WAITING_STATES:
-        yield mcp_actions.RESUME
+        yield RESUME
     if job.state == "parked" and job.due_at is None:
         yield from _actions_for_key(context)
     if job.due_at is not None and job.due_at > job.now:
-        yield mcp_actions.RUN_NOW
+        yield RUN_NOW
     if job.state == "running" and not job.discard_requested:
-        yield mcp_actions.HAND_BACK
+        yield HAND_BACK
     if job.state in {*WAITING_STATES, "running"}:
-        yield mcp_actions.DISCARD
+        yield DISCARD
     if job.state == "dead":
-        yield mcp_actions.REDRIVE
-        yield mcp_actions.DISCARD_DEAD
+        yield REDRIVE
+        yield DISCARD_DEAD
 
 
 def _actions_for_key(context: JobFacts) -> Iterator[SuggestedAction]:
     if context.job.waits_for == "semaphore":
         if context.limit is not None and context.limit.value:
-            yield mcp_actions.RELEASE
-        yield mcp_actions.DISCARD_PARKED
+            yield RELEASE
+        yield DISCARD_PARKED
     elif context.lock is not None:
-        yield mcp_actions.DISCARD_LOCK
+        yield DISCARD_LOCK
+
+
+# --- Descriptions of the admin actions that `pgbus_why` can suggest -----------------------------------------
+# The MCP server never performs them.
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SuggestedAction:
+    """An action that an operator can take in the admin, with its page, the permission it requires and its effect."""
+
+    action: str
+    page: str
+    permission: str
+    effect: str
+
+
+RESUME: Final = SuggestedAction(
+    action="Resume",
+    page="Queues",
+    permission="pgbus.pause_queue",
+    effect="Workers start running the jobs in the queue again.",
+)
+DISCARD: Final = SuggestedAction(
+    action="Discard",
+    page="Jobs",
+    permission="pgbus.discard_job",
+    effect="The job never runs again. If it is running, it is asked to stop. Its batch, if any, counts it as failed.",
+)
+RUN_NOW: Final = SuggestedAction(
+    action="Run now",
+    page="Jobs",
+    permission="pgbus.run_job_now",
+    effect=(
+        "The job becomes due now and goes to the end of its queue. Its attempt count does not change. Concurrency "
+        "limits still apply, and a paused queue stays paused."
+    ),
+)
+HAND_BACK: Final = SuggestedAction(
+    action="Hand back",
+    page="Jobs",
+    permission="pgbus.hand_back_job",
+    effect=(
+        "The job is taken from its worker and requeued without counting an attempt. The current run can no longer "
+        "store its result, but may continue alongside the new run until its worker notices. Effects outside the "
+        "database can then happen twice."
+    ),
+)
+RELEASE: Final = SuggestedAction(
+    action="Release",
+    page="Locks",
+    permission="pgbus.release_slot",
+    effect=(
+        "Frees the key's slots that are held by jobs that are not running, so that parked jobs can start. A job "
+        "that may still be running keeps its slot unless the operator forces the release, which can exceed the "
+        "limit."
+    ),
+)
+DISCARD_PARKED: Final = SuggestedAction(
+    action="Discard parked",
+    page="Locks",
+    permission="pgbus.discard_parked",
+    effect="Discards every job that is parked (waiting) for this key. These jobs never run.",
+)
+DISCARD_LOCK: Final = SuggestedAction(
+    action="Discard the lock",
+    page="Locks",
+    permission="pgbus.discard_lock",
+    effect=(
+        "Frees the uniqueness key, so that waiting jobs can start. They may run at the same time as the job that "
+        "held it."
+    ),
+)
+REDRIVE: Final = SuggestedAction(
+    action="Redrive",
+    page="Dead letters",
+    permission="pgbus.redrive_dead_letter",
+    effect=(
+        "Requeues the job with its attempt count reset. This is rejected while another job holds its uniqueness key."
+    ),
+)
+DISCARD_DEAD: Final = SuggestedAction(
+    action="Discard",
+    page="Dead letters",
+    permission="pgbus.discard_dead_letter",
+    effect="The job never runs again.",
+)

@@ -1,0 +1,387 @@
+"""The admin pages that show each batch's progress, member jobs and callbacks."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+from django.contrib import admin
+from django.contrib.admin.utils import quote
+from django.db.models import Model, QuerySet
+from django.db.models.functions import Left
+from django.http import HttpRequest
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
+from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.base import PgbusAdmin
+from django_pgbus.admin.common.formatting import dead_letter_summary, path_html, status_html
+from django_pgbus.admin.common.lists import ChoiceFilter
+from django_pgbus.admin.common.payloads import MAX_CHARACTERS
+from django_pgbus.admin.jobs.base import MAX_DESCRIPTION_CHARACTERS
+from django_pgbus.admin.jobs.dead_letters import last_errors
+from django_pgbus.batches import stats
+from django_pgbus.batches.stats import MAX_MEMBERS, BatchStats, Member, Places
+from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
+from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
+from django_pgbus.queues.stats import Count
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
+from django_pgbus.tasks.results import parsed_id
+
+TABLES: Final[dict[str, type[Model]]] = {"line": Message, "delayed": Delayed, "parked": BlockedExecution}
+
+
+class BatchStateFilter(ChoiceFilter):
+    """Filter batches by whether they are finished. Both choices use an index."""
+
+    title = _("state")
+    parameter_name = "state"
+
+    def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, Any]]:
+        """Return the two states."""
+        return [("open", _("Not finished")), ("finished", _("Finished"))]
+
+    def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
+        """Return the batches in the selected state."""
+        if value not in {"open", "finished"}:
+            return queryset.none()
+        return queryset.filter(finished_at__isnull=value == "open")
+
+
+class BatchAdmin(PgbusAdmin):
+    """The list of batches and the detail page of a batch."""
+
+    heavy = ("description", "properties", "callbacks", "key")
+    list_display = ("number", "short_description_text", "progress", "failures", "state", "opened", "ended")
+    list_display_links = ("number",)
+    list_filter = (BatchStateFilter,)
+    search_fields = ("id",)  # Only enables the search box; get_search_results() does the search.
+    search_help_text = _("An ID")
+    sortable_by = ("number",)
+
+    # --- the list -----------------------------------------------------------------------------------------
+
+    def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
+        """Annotate each batch with the start of its description, so that the list need not load all of it."""
+        start = Left("description", MAX_DESCRIPTION_CHARACTERS + 1)
+        rows: QuerySet[Any] = super().get_queryset(request).annotate(start=start)
+        return rows
+
+    def get_ordering(self, request: HttpRequest) -> Any:
+        """Order newest first. When filtering on finished batches, order by finish time to match their index."""
+        return ("-finished_at",) if request.GET.get(str(BatchStateFilter.parameter_name)) == "finished" else ("-id",)
+
+    def get_search_results(
+        self, request: HttpRequest, queryset: QuerySet[Any], search_term: str
+    ) -> tuple[QuerySet[Any], bool]:
+        """Search by batch id."""
+        if not (term := search_term.strip()):
+            return queryset, False
+        id = parsed_id(term)
+        return queryset.none() if id is None else queryset.filter(pk=id), False
+
+    def attach_display_data(self, rows: Sequence[Any]) -> None:
+        """Store each batch's job counts and status on the batch object, for the list's columns."""
+        known = stats.progress_by_id([row.pk for row in rows])
+        for row in rows:
+            row.stats = known.get(row.pk) or _stats_from_row(row)
+            row.standing = standing(row)
+
+    @admin.display(description=_("ID"), ordering="id")
+    def number(self, obj: Any) -> str:
+        """Return the id without thousands separators, as it appears in logs."""
+        return str(obj.pk)
+
+    @admin.display(description=_("description"))
+    def short_description_text(self, obj: Any) -> str:
+        """Return the description, truncated for the list."""
+        return formatting.shortened(obj.start, MAX_DESCRIPTION_CHARACTERS) or self.get_empty_value_display()
+
+    @admin.display(description=_("progress"))
+    def progress(self, obj: Any) -> SafeString:
+        """Return a progress bar with the percentage and counts as text."""
+        done, total = obj.stats.done, obj.stats.total
+        counted = {"done": formatting.count(done), "total": formatting.count(total)}
+        return format_html(
+            '<span class="pgbus-progress pgbus-{}"><progress max="{}" value="{}" aria-label="{}"></progress>'
+            ' <span>{}</span> <span class="pgbus-quiet">{}</span></span>',
+            obj.standing.kind.value,
+            max(1, total.number),
+            done.number if total.number else 1,
+            gettext("Progress of batch %(id)s") % {"id": obj.pk},
+            gettext("%(percent)d%%") % {"percent": obj.stats.percent},
+            gettext("%(done)s of %(total)s") % counted,
+        )
+
+    @admin.display(description=_("failed"))
+    def failures(self, obj: Any) -> SafeString | str:
+        """Return the number of failed jobs in the batch, highlighted if it is not zero."""
+        failed = formatting.count(obj.stats.failed)
+        return format_html('<span class="pgbus-state pgbus-lost">{}</span>', failed) if obj.stats.failed else failed
+
+    @admin.display(description=_("state"))
+    def state(self, obj: Any) -> SafeString:
+        """Return "finished" or the number of unfinished jobs in the batch."""
+        return status_html(obj.standing)
+
+    @admin.display(description=_("created at"))
+    def opened(self, obj: Any) -> str:
+        """Return when the batch was created."""
+        return formatting.timestamp(obj.created_at)
+
+    @admin.display(description=_("finished at"))
+    def ended(self, obj: Any) -> str:
+        """Return when the batch finished, omitting the date if the batch was created on the same day."""
+        opened, finished = formatting.timestamp(obj.created_at), formatting.timestamp(obj.finished_at)
+        day, _space, time = finished.rpartition(" ")
+        return (time if opened.startswith(f"{day} ") else finished) or self.get_empty_value_display()
+
+    @admin.display(description=_("finished at"))
+    def finished(self, obj: Any) -> str:
+        """Return when the batch finished."""
+        return formatting.timestamp(obj.finished_at) or self.get_empty_value_display()
+
+    # --- one batch ----------------------------------------------------------------------------------------
+
+    def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
+        """Return the batch with its counts, its status, and the current workers and paused queues attached."""
+        obj = super().get_object(request, object_id, from_field)
+        if obj is not None:
+            self.attach_display_data([obj])
+            obj.situation = job_status.read_snapshot()
+        return obj
+
+    def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
+        """Include the uniqueness key only if there is one, and the description only if it does not fit the subtitle."""
+        described = ("described",) if obj is not None and len(obj.description) > MAX_DESCRIPTION_CHARACTERS else ()
+        key = ("key_details",) if obj is not None and obj.key else ()
+        return [(_("Batch"), {"fields": (*described, "opened", "finished", "lasted", *key, "properties_text")})]
+
+    def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
+        """Add the batch's progress, jobs and callbacks to the template context."""
+        batch: Any = context["original"]
+        places = stats.member_counts(batch.pk)
+        locks = self.link(request, Semaphore, q=batch.key) if batch.key and not batch.finished_at else ""
+        context |= {
+            "title": gettext("Batch %(id)s") % {"id": batch.pk},
+            "subtitle": formatting.shortened(batch.description, MAX_DESCRIPTION_CHARACTERS),
+            "pgbus_buttons": [{"label": _("Locks"), "url": locks}] if locks else [],
+            "pgbus_batch": {
+                "standing": batch.standing,
+                "progress": self.progress(batch),
+                "cards": list(self._cards(request, batch, places)),
+                "callbacks": list(self._callbacks(request, batch)),
+                "outstanding": self._outstanding(request, batch),
+                "failed": self._failed(request, batch),
+                "missing": missing_members_notice(batch.stats, places),
+                "most": formatting.number(MAX_MEMBERS),
+            },
+        }
+
+    @admin.display(description=_("description"))
+    def described(self, obj: Any) -> str:
+        """Return the description."""
+        return formatting.printable(obj.description, MAX_CHARACTERS)
+
+    @admin.display(description=_("duration"))
+    def lasted(self, obj: Any) -> str:
+        """Return the time from the batch's creation until it finished, or until now."""
+        if obj.finished_at:
+            return formatting.between(obj.created_at, obj.finished_at)
+        return gettext("%(age)s so far") % {"age": formatting.between(obj.created_at, obj.situation.pauses.now)}
+
+    @admin.display(description=_("uniqueness key"))
+    def key_details(self, obj: Any) -> SafeString:
+        """Return the batch's uniqueness key and whether the batch still holds it."""
+        note = (
+            gettext("key released when the batch finished")
+            if obj.finished_at
+            else gettext("held until the batch finishes")
+        )
+        return format_html(
+            '<code class="pgbus-key">{}</code> <span class="pgbus-quiet">{}</span>',
+            formatting.printable(obj.key, MAX_CHARACTERS),
+            note,
+        )
+
+    @admin.display(description=_("properties"))
+    def properties_text(self, obj: Any) -> SafeString | str:
+        """Return the properties that the batch's creator stored for its callbacks, as indented JSON."""
+        text = pretty(obj.properties)
+        return format_html("<pre>{}</pre>", text) if text != "{}" else self.get_empty_value_display()
+
+    # --- members ------------------------------------------------------------------------------------------
+
+    def _cards(self, request: HttpRequest, batch: Any, places: Places) -> Iterator[dict[str, Any]]:
+        batch_filter = {"batch": batch.pk}
+
+        def card(label: str, number: Count, model: type[Model] | None = None, **query: Any) -> dict[str, Any]:
+            url = self.link(request, model, **batch_filter, **query) if model and number else ""
+            return {"label": label, "number": formatting.count(number), "url": url}
+
+        yield card(ngettext("member", "members", batch.stats.total.number), batch.stats.total)
+        if not batch.finished_at:
+            yield card(ngettext("ready", "ready", places.ready.number), places.ready, Message, state="ready")
+            yield card(ngettext("running", "running", places.running.number), places.running, Message, state="running")
+            yield card(ngettext("delayed", "delayed", places.delayed.number), places.delayed, Delayed)
+            yield card(ngettext("parked", "parked", places.parked.number), places.parked, BlockedExecution)
+        yield card(ngettext("succeeded", "succeeded", batch.stats.succeeded.number), batch.stats.succeeded, Archived)
+        url = self.link(request, DeadLetter, **batch_filter) if places.dead else ""
+        failed = batch.stats.failed
+        yield {**card(ngettext("failed", "failed", failed.number), failed), "url": url, "alarm": bool(failed)}
+
+    def _callbacks(self, request: HttpRequest, batch: Any) -> Iterator[dict[str, Any]]:
+        """Yield the callback rows. Once the batch has finished, each row links to the jobs of its task."""
+        for callback in callbacks(batch):
+            task = callback["task"]
+            yield {**callback, "url": self.link(request, Message, q=task) if task and batch.finished_at else ""}
+
+    def _outstanding(self, request: HttpRequest, batch: Any) -> dict[str, Any]:
+        members = stats.outstanding(batch.pk, MAX_MEMBERS + 1)
+        situation = batch.situation.with_waits(members)
+        rows = [
+            {
+                "job": str(member.id),
+                "url": self.link(request, TABLES[member.place], "change", quote(member.id)),
+                "path": path_html(member.task),
+                "queue": formatting.printable(member.queue),
+                "standing": member_standing(member, situation),
+                "due": formatting.clock(situation.due_at(member)),
+                "attempts": formatting.number(member.attempts),
+            }
+            for member in members[:MAX_MEMBERS]
+        ]
+        return {"rows": rows, "more": len(members) > MAX_MEMBERS}
+
+    def _failed(self, request: HttpRequest, batch: Any) -> dict[str, Any]:
+        members = stats.dead(batch.pk, MAX_MEMBERS + 1)
+        # Load the failed jobs' last errors only for users who may view dead letters.
+        errors = last_errors([member.id for member in members]) if self.link(request, DeadLetter) else {}
+        rows = [
+            {
+                "job": str(member.id),
+                "url": self.link(request, DeadLetter, "change", quote(member.id)),
+                "path": path_html(member.task),
+                "queue": formatting.printable(member.queue),
+                "error": errors.get(member.id, ""),
+                "end": dead_letter_summary(member.reason, member.attempts),
+                "died": formatting.timestamp(member.died_at),
+            }
+            for member in members[:MAX_MEMBERS]
+        ]
+        return {"rows": rows, "more": len(members) > MAX_MEMBERS}
+
+
+def _stats_from_row(row: Any) -> BatchStats:
+    """Return the counts stored in the batch's own row. Used if the batch was deleted after that row was read."""
+    return BatchStats(id=row.pk, total=Count(row.total), succeeded=Count(row.succeeded), failed=Count(row.failed))
+
+
+# --- Labels that describe the status of a batch, of the jobs in it (its members) and of its callbacks -------
+
+MAX_CALLBACKS: Final = 20  # The most callbacks that a batch's page lists. Only a manually edited batch has more.
+MAX_DELAY_SECONDS: Final = 10**9
+
+
+def standing(batch: Any) -> DisplayStatus:
+    """Return the status of a batch: finished, about to finish, or how many of its jobs are unfinished."""
+    total, failed, outstanding = batch.stats.total, batch.stats.failed, batch.stats.outstanding
+    if batch.finished_at:
+        numbers = {"failed": formatting.count(failed), "total": formatting.count(total)}
+        if failed:
+            text = ngettext("The batch's only member failed.", "%(failed)s of %(total)s members failed.", total.number)
+            return DisplayStatus(kind=StatusKind.LOST, state=_("finished"), reason=text % numbers)
+        text = ngettext("The batch's only member succeeded.", "All %(total)s members succeeded.", total.number)
+        reason: Text = text % numbers if total else _("The batch had no members.")
+        return DisplayStatus(kind=StatusKind.READY, state=_("finished"), reason=reason)
+    if not outstanding:
+        reason = _("All members have ended. A worker will finish the batch within seconds.")
+        return DisplayStatus(kind=StatusKind.RUNNING, state=_("about to finish"), reason=reason)
+    state = ngettext("%(number)s outstanding", "%(number)s outstanding", outstanding.number)
+    reason = _("The batch finishes and enqueues its callbacks when its last member ends.")
+    return DisplayStatus(
+        kind=StatusKind.RUNNING, state=state % {"number": formatting.count(outstanding)}, reason=reason
+    )
+
+
+def member_standing(member: Member, situation: SystemSnapshot) -> DisplayStatus:
+    """Return the status of an unfinished job in a batch."""
+    row: Any = member
+    match member.place:
+        case "delayed":
+            return job_status.describe_delayed(row, situation)
+        case "parked":
+            return job_status.describe_parked(row, situation)
+    return job_status.describe_queued(row, situation)
+
+
+def missing_members_notice(found: BatchStats, places: Places) -> str:
+    """
+    Return a notice if some of the batch's failed jobs have since been requeued (redriven), discarded or removed.
+
+    Return "" if there are none, or if there were too many failed jobs to count exactly.
+    """
+    number = found.failed.number - places.dead.number
+    if number <= 0 or found.failed.more or places.dead.more:
+        return ""
+    text = ngettext(
+        "%(number)s failed member is no longer a dead letter because it was redriven, discarded or removed. A "
+        "redriven job is not counted in this batch again.",
+        "%(number)s failed members are no longer dead letters because they were redriven, discarded or removed."
+        " A redriven job is not counted in this batch again.",
+        number,
+    )
+    return text % {"number": formatting.number(number)}
+
+
+def callbacks(batch: Any) -> Iterator[dict[str, Any]]:
+    """Yield a table row for each of the batch's callbacks."""
+    try:
+        stored = json.loads(batch.callbacks)
+    except (ValueError, RecursionError):  # The column was edited manually and is not valid JSON.
+        stored = {}
+    known = stored.items() if isinstance(stored, dict) else ()
+    for event, callback in list(known)[:MAX_CALLBACKS]:
+        one = callback if isinstance(callback, dict) else {}
+        later = one.get("due_in")
+        when, may_be_enqueued = _when(str(event), batch)
+        yield {
+            "event": formatting.shortened(str(event), MAX_DESCRIPTION_CHARACTERS),
+            "task": str(one.get("task", "")),
+            "path": path_html(str(one.get("task", ""))),
+            "queue": formatting.printable(str(one.get("queue", ""))),
+            "when": when,
+            "later": formatting.age(later)
+            if may_be_enqueued and isinstance(later, (int, float)) and 0 < later < MAX_DELAY_SECONDS
+            else "",
+        }
+
+
+def _when(event: str, batch: Any) -> tuple[str, bool]:
+    """Return a label for when the callback is enqueued (or why it is not), and False if it will never be enqueued."""
+    match event, batch.finished_at is not None, bool(batch.stats.failed):
+        case ("on_finish", True, _) | ("on_success", True, False) | ("on_failure", True, True):
+            return gettext("enqueued when the batch finished"), True
+        case ("on_success", _, True):
+            return gettext("not enqueued: a member failed"), False
+        case ("on_failure", True, False):
+            return gettext("not enqueued: no member failed"), False
+        case ("on_finish", False, _) | ("on_failure", False, True):
+            return gettext("when the last member has ended"), True
+        case ("on_success", False, False):
+            return gettext("when the last member has ended, if none fails"), True
+        case ("on_failure", False, False):
+            return gettext("when the last member has ended, if any fails"), True
+    return "", False
+
+
+def pretty(text: str) -> str:
+    """Return the JSON indented, or unchanged if it cannot be parsed."""
+    with contextlib.suppress(ValueError, RecursionError):
+        text = json.dumps(json.loads(text), indent=2, ensure_ascii=False)
+    return formatting.printable(text, MAX_CHARACTERS)

@@ -1,0 +1,146 @@
+"""Admin pages and actions for objects that have no detail page, such as keys and consumer groups."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Any, ClassVar
+from urllib.parse import urlencode
+
+from django.contrib import messages
+from django.contrib.admin.models import CHANGE, LogEntry
+from django.core.exceptions import PermissionDenied
+from django.db.models import Model
+from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect, QueryDict
+from django.urls import URLPattern, path
+
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.reporting.job_status import Text
+
+# --- The base class of admin actions on objects that have no detail page, such as a key or a subscription ---
+
+UserMessage = tuple[str, int]  # A message for the user, and its django.contrib.messages level.
+
+
+@dataclass(frozen=True, slots=True)
+class AdminLog:
+    """Write admin log entries on behalf of a user."""
+
+    user: Any
+
+    @property
+    def by(self) -> str:
+        """Return the user's username."""
+        return str(self.user.get_username())
+
+    def __call__(self, about: Model, text: str) -> None:
+        """Write one log entry about the object."""
+        LogEntry.objects.log_actions(self.user.pk, [about], CHANGE, text)
+
+
+class ObjectAction(ABC):
+    """
+    An admin action on an object that is identified by the query string, such as a key or a consumer group.
+
+    The view calls `find` to load the object and `ask` to build the confirmation page. When that page is submitted, the
+    view checks the form with `confirmed` and calls `carry_out`.
+    """
+
+    name: ClassVar[str]
+    permissions: ClassVar[tuple[str, ...]]
+    label: ClassVar[Text]
+    gone: ClassVar[Text]  # The message shown when `find` returns None.
+
+    @abstractmethod
+    def find(self, query: QueryDict) -> Any:
+        """Return the object to act on, or None if it no longer exists."""
+
+    @abstractmethod
+    def ask(self, found: Any) -> dict[str, Any]:
+        """Return the template context of the confirmation page."""
+
+    @abstractmethod
+    def carry_out(self, found: Any, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
+        """Run the action, log it, and yield the messages for the user."""
+
+    def confirmed(self, form: QueryDict) -> bool:
+        """Return whether the form was submitted from the confirmation page."""
+        return form.get("post") == "yes"
+
+    def key(self, found: Any) -> str:
+        """Return the key to display on the confirmation page."""
+        return str(found.name or found.key)
+
+    def template(self, found: Any) -> str:
+        """Return the template name of the confirmation page."""
+        return "confirm.html"
+
+
+# --- The base class of admin pages with actions on objects that have no detail page, such as a key or a subscription
+
+
+class ObjectActionAdmin(PgbusAdmin):
+    """A single admin page with a confirmation view per action. The query string identifies the action's object."""
+
+    object_actions: ClassVar[tuple[ObjectAction, ...]] = ()
+
+    def get_urls(self) -> list[URLPattern]:
+        """Return the URLs of the page and its actions. Keys may contain any character, so they are not part of the path."""
+        wrap, name = self.admin_site.admin_view, self.opts.model_name
+        return [
+            path("", wrap(self.changelist_view), name=f"pgbus_{name}_changelist"),
+            *(
+                path(f"{action.name}/", wrap(self._view(action)), name=f"pgbus_{name}_{action.name}")
+                for action in self.object_actions
+            ),
+        ]
+
+    def may(self, request: HttpRequest, action: ObjectAction) -> bool:
+        """Return whether the user has all permissions that the action requires, including the view permission."""
+        return self.has_all(request, *action.permissions)
+
+    def has_all(self, request: HttpRequest, *permissions: str) -> bool:
+        """Return whether the user has all of these permissions."""
+        user: Any = request.user
+        return bool(user.has_perms(permissions))
+
+    def action_url(self, action: ObjectAction, **query: Any) -> str:
+        """Return the URL of an action's confirmation page."""
+        return f"{self.url(action.name)}?{urlencode(query)}"
+
+    def home(self, request: HttpRequest) -> str:
+        """Return the URL to redirect to after an action."""
+        return self.url("changelist")
+
+    def _view(self, action: ObjectAction) -> Callable[..., HttpResponse]:
+        def view(request: HttpRequest) -> HttpResponse:
+            return self._handle_action(request, action)
+
+        return view
+
+    @with_statement_timeout
+    def _handle_action(self, request: HttpRequest, action: ObjectAction) -> HttpResponse:
+        if not self.may(request, action):
+            raise PermissionDenied
+        if request.method not in {"GET", "HEAD", "POST"}:
+            return HttpResponseNotAllowed(["GET", "HEAD", "POST"])
+        found = action.find(request.GET)
+        if found is None:
+            self.message_user(request, str(action.gone), messages.WARNING)
+        elif request.method == "POST" and action.confirmed(request.POST):
+            for text, level in action.carry_out(found, request.POST, AdminLog(request.user)):
+                self.message_user(request, text, level)
+        else:
+            return self._confirmation_page(request, action, found)
+        return HttpResponseRedirect(self.home(request))
+
+    def _confirmation_page(self, request: HttpRequest, action: ObjectAction, found: Any) -> HttpResponse:
+        context = {
+            "crumb": action.label,
+            "key": formatting.printable(action.key(found)),
+            "back": self.home(request),
+            **action.ask(found),
+        }
+        return self.page(request, action.template(found), context)

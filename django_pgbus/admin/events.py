@@ -1,0 +1,321 @@
+"""
+The Events page.
+
+It shows pending, failed and processed events, subscriptions, topics that no handler subscribes to, and idempotency
+claims (the records that keep a handler from processing an event twice).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any, ClassVar, Final
+from uuid import UUID
+
+from django.contrib import messages
+from django.contrib.admin.utils import quote
+from django.core.exceptions import PermissionDenied
+from django.db import transaction
+from django.db.models import Model
+from django.http import HttpRequest, HttpResponse, QueryDict
+from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.base import with_statement_timeout
+from django_pgbus.admin.common.event_copies import parse_event_id, why_skipped
+from django_pgbus.admin.common.formatting import path_html
+from django_pgbus.admin.common.objects import AdminLog, ObjectAction, ObjectActionAdmin, UserMessage
+from django_pgbus.admin.common.params import clean_parameter
+from django_pgbus.admin.jobs.dead_letters import last_errors
+from django_pgbus.admin.jobs.event_copies import copy_rows, visible
+from django_pgbus.conf import database
+from django_pgbus.events import stats, subscriptions
+from django_pgbus.events.handlers import handler_at
+from django_pgbus.events.models import Subscription
+from django_pgbus.events.stats import ClaimStats, Copy, Counts, Skipped, SubscriptionStats
+from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
+from django_pgbus.queues.stats import Count
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job_status import SystemSnapshot, Text
+from django_pgbus.worker import stats as worker_stats
+
+# --- The admin action that unsubscribes a handler from one topic pattern ------------------------------------
+
+
+class Unbind(ObjectAction):
+    """Remove the subscription of one handler to one pattern."""
+
+    name = "unbind"
+    permissions = ("pgbus.view_subscription", "pgbus.unbind_subscription")
+    label: ClassVar[Text] = _("Unbind")
+    gone: ClassVar[Text] = _("Nothing was changed: this handler is no longer subscribed to this pattern.")
+
+    def find(self, query: QueryDict) -> Subscription | None:
+        """Return the subscription, or None if it no longer exists."""
+        handler, pattern = query.get("handler", ""), query.get("pattern", "")
+        if "\x00" in handler + pattern:
+            return None
+        rows = Subscription.objects.using(database())
+        return rows.filter(handler=handler, pattern=pattern).first()
+
+    def key(self, found: Any) -> str:
+        """Return an empty string, because the confirmation's title already names the handler and pattern."""
+        return ""
+
+    def ask(self, found: Subscription) -> dict[str, Any]:
+        """Return the context of the confirmation page."""
+        named = _named(found)
+        return {
+            "title": gettext("Unbind %(handler)s from %(pattern)s?") % named,
+            "warning": gettext(
+                "This handler will no longer receive new events through the pattern %(pattern)s. Events that were already "
+                "published are still delivered. Remove the subscription from your code too, or the next worker that "
+                "starts will create it again."
+            )
+            % named,
+            "button": _("Unbind"),
+            "destroys": True,
+        }
+
+    def carry_out(self, found: Subscription, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
+        """Remove the subscription and write the admin log entry in one transaction."""
+        named = _named(found)
+        with transaction.atomic(using=database()):
+            removed = subscriptions.unbind(found.handler, found.pattern, by=log.by)
+            if removed:
+                log(found, gettext("Unbound from %(pattern)s.") % named)
+        if removed:
+            yield gettext("Handler %(handler)s was unbound from %(pattern)s.") % named, messages.SUCCESS
+        else:
+            yield str(self.gone), messages.WARNING
+
+
+UNBIND: Final = Unbind()
+
+
+def _named(found: Subscription) -> dict[str, str]:
+    return {"handler": formatting.printable(found.handler), "pattern": formatting.printable(found.pattern)}
+
+
+# --- The Events page ----------------------------------------------------------------------------------------
+
+MAX_ROWS: Final = 15  # The most rows in each table of this page. The job lists show the rest.
+MAX_SEARCH_LENGTH: Final = 300
+VIEW_CLAIMS: Final = "pgbus.view_processedevent"
+SKIP_REASON_LABELS: Final = {
+    "completed": _("already handled"),
+    "cached": _("already handled (cached)"),
+    "owned": _("being handled"),
+}
+
+
+class EventsAdmin(ObjectActionAdmin):
+    """The Events page. A section that lists jobs is shown only to users who may view the matching job lists."""
+
+    object_actions = (UNBIND,)
+
+    @with_statement_timeout
+    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
+        """Show all events, the results of a search, or a single event if the search term is an event id."""
+        if not self.has_view_permission(request):
+            raise PermissionDenied
+        search = clean_parameter(request.GET, "q", MAX_SEARCH_LENGTH)
+        now = job_status.read_snapshot()
+        event = parse_event_id(search)
+        found = self._list_context(request, search, now) if event is None else self._event_context(request, event, now)
+        context = {
+            "title": _("Events"),
+            "search": formatting.printable(search),
+            "all_url": self.url("changelist"),
+            "reach": formatting.number(stats.MAX_SEARCHED_ROWS) if search and event is None else "",
+            **found,
+        }
+        return self.page(request, "events.html", {**context, **(extra_context or {})})
+
+    def _event_context(self, request: HttpRequest, event: UUID, now: SystemSnapshot) -> dict[str, Any]:
+        """
+        Return the context for one event: its jobs (one per handler) and its idempotency claims.
+
+        A claim records that an idempotent handler is processing or has processed the event.
+        """
+        copies = visible(self, request, stats.copies(event, stats.MAX_COPIES + 1))
+        shown = copies[: stats.MAX_COPIES]
+        more = len(copies) > len(shown)
+        claims = stats.claims_of(event) if self.has_all(request, VIEW_CLAIMS) else None
+        return {
+            "event": str(event),
+            "copies": {
+                "rows": self._rows(request, shown, now),
+                "most": formatting.number(len(shown)) if more else "",
+                "lists": [],
+            },
+            "claims": None if claims is None else {"rows": [self._claim(request, claim, now) for claim in claims]},
+        }
+
+    def _list_context(self, request: HttpRequest, search: str, now: SystemSnapshot) -> dict[str, Any]:
+        """Return the context for every section that the user may view."""
+        pending = dead = processed = None
+        if self._can_view(request, Message, Delayed):
+            lists = [(_("Jobs"), Message), (_("Delayed jobs"), Delayed)]
+            pending = self._section(request, stats.pending(search, MAX_ROWS + 1), now, lists)
+        if self._can_view(request, DeadLetter):
+            dead = self._section(request, stats.dead(search, MAX_ROWS + 1), now, [(_("Dead letters"), DeadLetter)])
+        if self._can_view(request, Archived):
+            lists = [(_("Finished jobs"), Archived)]
+            processed = self._section(request, stats.processed(search, MAX_ROWS + 1), now, lists)
+        unrouted = stats.unrouted(search, stats.MAX_TOPICS + 1)
+        # The numbers of events that handlers skipped as duplicates. These counts cannot be filtered by a search term, so
+        # they are hidden during a search.
+        skipped = [] if search else [one for one in stats.skipped() if one.number]
+        return {
+            "cards": [] if search else list(self._cards(request, stats.counts(), skipped)),
+            "pending": pending,
+            "dead": dead,
+            "processed": processed,
+            "claims": self._claims(request, search, now),
+            "subscriptions": self._subscriptions(request, search, now),
+            "unhandled": self._unhandled(unrouted),
+            "skipped": [
+                {
+                    "reason": SKIP_REASON_LABELS.get(one.reason, one.reason),
+                    "why": why_skipped(one.reason),
+                    "number": formatting.count(one.number),
+                    "last": formatting.clock(one.last_at),
+                }
+                for one in skipped
+            ],
+        }
+
+    # --- copies -------------------------------------------------------------------------------------------
+
+    def _can_view(self, request: HttpRequest, *models: type[Model]) -> bool:
+        return all(self.link(request, model) for model in models)
+
+    def _section(
+        self, request: HttpRequest, copies: list[Copy], now: SystemSnapshot, lists: Sequence[tuple[Any, type[Model]]]
+    ) -> dict[str, Any]:
+        return {
+            "rows": self._rows(request, copies[:MAX_ROWS], now),
+            "most": formatting.number(MAX_ROWS) if len(copies) > MAX_ROWS else "",
+            "lists": [{"label": label, "url": self.link(request, model, kind="events")} for label, model in lists],
+        }
+
+    def _rows(self, request: HttpRequest, copies: list[Copy], now: SystemSnapshot) -> list[dict[str, Any]]:
+        rows = copy_rows(self, request, copies, now)
+        errors = last_errors([copy.id for copy in copies if copy.place == "dead"])
+        for row, copy in zip(rows, copies, strict=True):
+            row["error"] = errors.get(copy.id, "")
+        return rows
+
+    def _cards(self, request: HttpRequest, counts: Counts, skipped: Sequence[Skipped]) -> Iterator[dict[str, Any]]:
+        def card(label: Any, number: Count, model: type[Model], *, alarm: bool = False, **query: str) -> dict[str, Any]:
+            url = self.link(request, model, kind="events", **query) if number else ""
+            return {"label": label, "number": formatting.count(number), "url": url, "alarm": alarm and bool(number)}
+
+        yield card(ngettext("ready", "ready", counts.ready.number), counts.ready, Message, state="ready")
+        yield card(ngettext("running", "running", counts.running.number), counts.running, Message, state="running")
+        yield card(ngettext("delayed", "delayed", counts.delayed.number), counts.delayed, Delayed)
+        yield card(ngettext("dead letter", "dead letters", counts.dead.number), counts.dead, DeadLetter, alarm=True)
+        yield card(ngettext("processed", "processed", counts.processed.number), counts.processed, Archived)
+        total = sum((one.number for one in skipped), Count(0))
+        skips = ngettext("skipped", "skipped", total.number)
+        yield {"label": skips, "number": formatting.count(total), "url": "#skipped" if total else ""}
+
+    # --- claims -------------------------------------------------------------------------------------------
+
+    def _claims(self, request: HttpRequest, search: str, now: SystemSnapshot) -> dict[str, Any] | None:
+        if not self.has_all(request, VIEW_CLAIMS):
+            return None
+        counts = stats.counters()
+        found = stats.claims(search, MAX_ROWS + 1)
+        return {
+            "rows": [self._claim(request, claim, now) for claim in found[:MAX_ROWS]],
+            "most": formatting.number(MAX_ROWS) if len(found) > MAX_ROWS else "",
+            "running": formatting.count(counts.running),
+            "silent": formatting.count(counts.silent),
+            "completed": formatting.count(counts.completed),
+        }
+
+    def _claim(self, request: HttpRequest, claim: ClaimStats, now: SystemSnapshot) -> dict[str, Any]:
+        """Return the row for an idempotency claim: the record that a handler is processing or has processed an event."""
+        if claim.completed_at is not None:
+            kind, state = "ready", gettext("completed %(time)s") % {"time": formatting.clock(claim.completed_at)}
+        elif claim.silent:
+            kind, state = (
+                "lost",
+                gettext("unresponsive since %(time)s") % {"time": formatting.clock(claim.leased_until)},
+            )
+        elif claim.leased_until is None or claim.leased_until < now.pauses.now:
+            # The worker has not renewed its lease on the event in time, but it is not yet reported as unresponsive: after
+            # PostgreSQL restarts, workers get one lease period to renew their leases.
+            kind, state = (
+                "waiting",
+                gettext("lease not renewed since %(time)s") % {"time": formatting.clock(claim.leased_until)},
+            )
+        else:
+            text = gettext("running, leased until %(time)s")
+            kind, state = "running", text % {"time": formatting.clock(claim.leased_until)}
+        return {
+            "path": path_html(claim.handler),
+            "event": str(claim.event_id),
+            "event_url": self.link(request, Subscription, q=claim.event_id),
+            "kind": kind,
+            "state": state,
+            "job": str(claim.message_id),
+            # Link to the page for running jobs, which redirects if the job has since moved to another table.
+            "url": self.link(request, Message, "change", quote(claim.message_id)),
+            "claimed": formatting.clock(claim.claimed_at),
+        }
+
+    # --- subscriptions ------------------------------------------------------------------------------------
+
+    def _subscriptions(self, request: HttpRequest, search: str, now: SystemSnapshot) -> dict[str, Any]:
+        found = stats.subscriptions(search, stats.MAX_SUBSCRIPTIONS + 1)
+        may_unbind = self.may(request, UNBIND)
+        shown = found[: stats.MAX_SUBSCRIPTIONS]
+        return {
+            "rows": [self._subscription(one, now, may_unbind=may_unbind) for one in shown],
+            "may_unbind": may_unbind,
+            "most": formatting.number(len(shown)) if len(found) > len(shown) else "",
+        }
+
+    def _subscription(self, one: SubscriptionStats, now: SystemSnapshot, *, may_unbind: bool) -> dict[str, Any]:
+        return {
+            "pattern": formatting.printable(one.pattern),
+            "path": path_html(one.handler),
+            "name": formatting.printable(one.handler),
+            "importable": handler_at(one.handler) is not None,
+            "idempotent": one.idempotent,
+            "queue": formatting.printable(one.queue),
+            "serving": _serving(one.queue, now),
+            "declared": formatting.timestamp(one.declared_at),
+            "unbind_url": self.action_url(UNBIND, handler=one.handler, pattern=one.pattern) if may_unbind else "",
+        }
+
+    # --- topics with no handler ---------------------------------------------------------------------------
+
+    def _unhandled(self, found: list[stats.UnroutedTopic]) -> dict[str, Any]:
+        shown = found[: stats.MAX_TOPICS]
+        handled = stats.handled(one.topic for one in shown)
+        return {
+            "rows": [
+                {
+                    "topic": formatting.printable(one.topic),
+                    "number": formatting.count(one.number),
+                    "last": formatting.clock(one.last_at),
+                    "handled": one.topic in handled,
+                }
+                for one in shown
+            ],
+            "most": formatting.number(len(shown)) if len(found) > len(shown) else "",
+        }
+
+
+def _serving(queue: str, now: SystemSnapshot) -> dict[str, str]:
+    """Return the label and colour that show whether the queue is paused, served by a worker, or not served."""
+    if queue in now.pauses.queues:
+        return {"kind": "waiting", "state": gettext("paused")}
+    workers = worker_stats.serving(queue, now.workers)
+    if not workers:
+        return {"kind": "lost", "state": gettext("no worker")}
+    return {"kind": "ready", "state": gettext("served")}

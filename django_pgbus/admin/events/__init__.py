@@ -1,1 +1,0 @@
-"""The admin page for events and subscriptions."""

@@ -1,1 +1,0 @@
-"""The admin page with throughput, latency and failure charts."""

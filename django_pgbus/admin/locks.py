@@ -1,0 +1,512 @@
+"""The locks page: uniqueness, concurrency and rate keys, the jobs that hold or wait for them, and action buttons."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import Any, Final
+
+from django.contrib import messages
+from django.contrib.admin.utils import quote
+from django.core.exceptions import PermissionDenied
+from django.db import transaction
+from django.db.models import Model
+from django.http import HttpRequest, HttpResponse, QueryDict
+from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus import concurrency
+from django_pgbus.admin.common import formatting, payloads
+from django_pgbus.admin.common.base import with_statement_timeout
+from django_pgbus.admin.common.objects import AdminLog, ObjectAction, ObjectActionAdmin, UserMessage
+from django_pgbus.admin.common.params import parse_timestamp
+from django_pgbus.batches.models import Batch
+from django_pgbus.conf import database
+from django_pgbus.limits import secret_keys
+from django_pgbus.limits.concurrency import stats as concurrency_stats
+from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
+from django_pgbus.limits.concurrency.stats import ConcurrencyTotals, KeyStats
+from django_pgbus.limits.rate import stats
+from django_pgbus.limits.uniqueness import keys as unique_keys
+from django_pgbus.limits.uniqueness import stats as uniqueness_stats
+from django_pgbus.limits.uniqueness.models import UniquenessKey
+from django_pgbus.limits.uniqueness.stats import LockStats
+from django_pgbus.postgres import retrying
+from django_pgbus.postgres.keys import StoredKey, key_problem, stored
+from django_pgbus.queues.models import Delayed, Message
+from django_pgbus.queues.stats import Count
+from django_pgbus.reporting import keys as key_names
+from django_pgbus.reporting.job_status import Text
+from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks.results import parsed_id
+
+# --- The section of the locks page that lists rate limits ---------------------------------------------------
+
+
+def section(search: str, parked_url: Callable[[str], str], max_key_characters: int) -> dict[str, Any]:
+    """Return the template context of the section. `parked_url` builds the link to the jobs waiting for a key."""
+    wanted = None
+    if search:
+        resolved = secret_keys.resolve(search)
+        wanted = [] if key_problem(resolved) else sorted({resolved, stored(resolved)})
+    keys = stats.keys(wanted)
+    masked = key_names.names_of([key.sample for key in keys if key.sample is not None])
+    rows = []
+    for key in keys:
+        name = masked.get(key.key, key.name)
+        if not (key.rate or key.waiting) or key_names.confirms_guess(search, name):
+            continue
+        rows.append(
+            {
+                "key": formatting.shortened(name or key.key, max_key_characters),
+                "limit": payloads.rate_in_words(key.rate) if key.rate else "",
+                "next": _next_start(key.next_in),
+                "waiting": formatting.count(key.waiting),
+                "waiting_url": parked_url(secret_keys.reference(key.key, name)) if key.waiting else "",
+            }
+        )
+    return {"rows": rows, "most": formatting.number(stats.MAX_KEYS) if len(rows) >= stats.MAX_KEYS else ""}
+
+
+def _next_start(seconds: float) -> str:
+    if seconds < 1:
+        return gettext("within a second")
+    return gettext("in %(age)s") % {"age": formatting.age(seconds)}
+
+
+# ------------------------------------------------------------------------------------------------------------
+# Admin actions on one key: release its concurrency slots, discard the jobs waiting for them, or free a uniqueness key.
+#
+# A key may contain any character, so it is passed in the confirmation page's query string instead of its path. Hidden
+# form fields record what the operator saw, so that jobs that arrive later are not affected.
+
+
+class Release(ObjectAction):
+    """
+    Release the slots of a concurrency key.
+
+    A running job loses its slot only if the confirmation page showed that same run of the job to the operator.
+    """
+
+    name = "release"
+    permissions = ("pgbus.view_semaphore", "pgbus.release_slot")
+    label = _("Release")
+    gone = _("Nothing was changed: no job holds a concurrency slot of this key any more.")
+
+    def find(self, query: QueryDict) -> KeyStats | None:
+        """Return the key's statistics if any of its slots is held."""
+        found = _concurrency_key(query)
+        return found if found and found.slots else None
+
+    def ask(self, found: KeyStats) -> dict[str, Any]:
+        """Return the confirmation texts, with a stronger warning if a job that holds a slot is running."""
+        slots, running = found.slots.number, len(found.leased)
+        number = {"number": formatting.count(found.slots)}
+        button = ngettext("Release %(number)s slot", "Release %(number)s slots", slots) % number
+        if not running:
+            return {
+                "title": ngettext("Release %(number)s slot?", "Release %(number)s slots?", slots) % number,
+                "warning": _(
+                    "None of the jobs that hold a slot of this key is running. The slots will be released, and parked "
+                    "jobs will take them, up to the limit. A job that loses its slot must acquire a new one before it "
+                    "runs again, and is parked if none is free."
+                ),
+                "button": button,
+            }
+        return {
+            "title": ngettext(
+                "Release %(number)s slot although a job is running?",
+                "Release %(number)s slots although jobs are running?",
+                slots,
+            )
+            % number,
+            "warning": ngettext(
+                "%(number)s job that holds a slot of this key is probably still running: its lease has not expired. "
+                "If you release the slot, another job will start alongside it. The running job will be asked to stop "
+                "and its result will be ignored, but it may keep working until notified. It will be requeued and run "
+                "again from the start.",
+                "%(number)s jobs that hold slots of this key are probably still running: their leases have not "
+                "expired. If you release the slots, other jobs will start alongside them. The running jobs will be "
+                "asked to stop and their results will be ignored, but they may keep working until notified. They will"
+                " be requeued and run again from the start.",
+                running,
+            )
+            % {"number": formatting.number(running)},
+            "stern": True,
+            "destroys": True,
+            "button": button,
+            "hidden": [("running", ",".join(sorted(found.leased)))],
+        }
+
+    def carry_out(self, found: KeyStats, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
+        """Release the slots and report the count. Runs that the confirmation page did not show keep their slots."""
+        shown = _parse_deliveries(form.get("running", ""))
+        kept = [run for run in _parse_deliveries(",".join(found.leased)) if run not in shown]
+
+        def transition() -> int:
+            with transaction.atomic(using=database()):
+                freed: int = concurrency.release(StoredKey(found.key), even_running=bool(shown), only=shown)
+                if freed:
+                    log(
+                        Semaphore(key=secret_keys.reference(found.key, found.name), name=found.name),
+                        _released_message(freed),
+                    )
+                return freed
+
+        freed = retrying(transition)
+        if freed or not kept:
+            yield _released_message(freed), messages.SUCCESS if freed else messages.WARNING
+        if kept:
+            text = ngettext(
+                "%(number)s running job was not listed when you confirmed and keeps its slot.",
+                "%(number)s running jobs were not listed when you confirmed and keep their slots.",
+                len(kept),
+            )
+            yield text % {"number": formatting.number(len(kept))}, messages.WARNING
+
+
+class DiscardParked(ObjectAction):
+    """Discard the jobs that wait for a slot of a concurrency key, except those newer than the confirmation page."""
+
+    name = "discard_parked"
+    permissions = ("pgbus.view_semaphore", "pgbus.discard_parked")
+    label = _("Discard parked")
+    gone = _("Nothing was changed: no job is parked for this key any more.")
+
+    def find(self, query: QueryDict) -> KeyStats | None:
+        """Return the key's statistics if any job is waiting for one of its slots."""
+        found = _concurrency_key(query)
+        return found if found and found.parked else None
+
+    def ask(self, found: KeyStats) -> dict[str, Any]:
+        """Return the confirmation texts, which include the number of waiting jobs."""
+        number = {"number": formatting.count(found.parked)}
+        many = found.parked.number
+        return {
+            "title": ngettext("Discard %(number)s parked job?", "Discard %(number)s parked jobs?", many) % number,
+            "warning": ngettext(
+                "%(number)s job parked for this key will be discarded and moved to the finished jobs without running."
+                " Jobs that hold a slot, and jobs enqueued after this page was opened, are not affected.",
+                "%(number)s jobs parked for this key will be discarded and moved to the finished jobs without "
+                "running. Jobs that hold a slot, and jobs enqueued after this page was opened, are not affected.",
+                many,
+            )
+            % number,
+            "button": ngettext("Discard %(number)s parked job", "Discard %(number)s parked jobs", many) % number,
+            "destroys": True,
+            "hidden": [("up_to", found.highest), ("seen_at", found.seen_at)],
+        }
+
+    def confirmed(self, form: QueryDict) -> bool:
+        """Also require the form's `up_to` field to be valid. It holds the id of the newest job to discard."""
+        return super().confirmed(form) and parsed_id(form.get("up_to", "")) is not None
+
+    def carry_out(self, found: KeyStats, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
+        """Discard the jobs. That takes several transactions, so write one admin log entry before and one after."""
+        up_to, seen_at = parsed_id(form.get("up_to", "")), _time(form.get("seen_at", ""))
+        about = Semaphore(key=secret_keys.reference(found.key, found.name), name=found.name)
+        log(about, gettext("Started discarding the parked jobs up to job %(id)s.") % {"id": up_to})
+        done = concurrency.discard_parked(StoredKey(found.key), up_to=up_to, seen_at=seen_at)
+        text = ngettext("%(number)s parked job was discarded.", "%(number)s parked jobs were discarded.", done)
+        text %= {"number": formatting.number(done)}
+        log(about, text)
+        yield text, messages.SUCCESS if done else messages.WARNING
+
+
+class DiscardLock(ObjectAction):
+    """Release a uniqueness key if the job or batch shown to the operator still holds it. The job or batch is unchanged."""
+
+    name = "discard_lock"
+    permissions = ("pgbus.view_uniquenesskey", "pgbus.discard_lock")
+    label = _("Discard lock")
+    gone = _("Nothing was changed: the job or batch does not hold this lock any more.")
+
+    def find(self, query: QueryDict) -> LockStats | None:
+        """Return the lock if the job or batch named in the query string still holds it."""
+        key = secret_keys.resolve(query.get("key", ""))
+        found = None if key_problem(key) else uniqueness_stats.lock(key)
+        held = [found] if found and str(found.message) == query.get("job") else []
+        return next(iter(key_names.masked_locks(held, query.get("key", ""))), None)
+
+    def ask(self, found: LockStats) -> dict[str, Any]:
+        """Return the confirmation texts, which warn that the work may be done twice."""
+        job = {"id": found.message}
+        title = gettext("Discard the lock of job %(id)s?")
+        if found.of_batch:
+            title = gettext("Discard the lock of batch %(id)s?")
+            warning = gettext(
+                "Batch %(id)s will continue unchanged. Once its uniqueness key is free, another batch with this key can"
+                " run at the same time, so the same work may be done twice. This cannot be undone."
+            )
+        elif found.strategy == UniquenessKey.Strategy.WHILE_EXECUTING:
+            warning = gettext(
+                "Job %(id)s will continue unchanged. Once its uniqueness key is free, another job with this key can run"
+                " at the same time, so the same work may be done twice. This cannot be undone."
+            )
+        else:
+            warning = gettext(
+                "Job %(id)s will continue unchanged. Once its uniqueness key is free, the same job can be enqueued "
+                "again, so it may exist twice. This cannot be undone."
+            )
+        return {
+            "title": title % job,
+            "warning": warning % job,
+            "button": _("Discard lock"),
+            "destroys": True,
+        }
+
+    def carry_out(self, found: LockStats, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
+        """Release the key. After the commit, jobs that were waiting for it can move to their queue."""
+        job = {"id": found.message}
+        log_text = gettext("The lock that job %(id)s held was discarded.")
+        done = gettext("The lock of job %(id)s was discarded.")
+        gone = gettext("Job %(id)s did not hold the lock any more.")
+        if found.of_batch:
+            log_text = gettext("The lock that batch %(id)s held was discarded.")
+            done = gettext("The lock of batch %(id)s was discarded.")
+            gone = gettext("Batch %(id)s did not hold the lock any more.")
+
+        def transition() -> bool:
+            with transaction.atomic(using=database()):
+                held = unique_keys.discard_lock(StoredKey(found.key), found.message)
+                if held:
+                    log(
+                        UniquenessKey(key=secret_keys.reference(found.key, found.name), name=found.name), log_text % job
+                    )
+                    let_in = partial(lifecycle.let_in, (), [found.key])
+                    transaction.on_commit(let_in, using=database(), robust=True)
+                return held
+
+        if retrying(transition):
+            yield done % job, messages.SUCCESS
+        else:
+            yield gone % job, messages.WARNING
+
+
+RELEASE: Final = Release()
+DISCARD_PARKED: Final = DiscardParked()
+DISCARD_LOCK: Final = DiscardLock()
+LOCK_ACTIONS: Final[tuple[ObjectAction, ...]] = (RELEASE, DISCARD_PARKED, DISCARD_LOCK)
+
+
+def _concurrency_key(query: QueryDict) -> KeyStats | None:
+    key = secret_keys.resolve(query.get("key", ""))
+    found = None if key_problem(key) else concurrency_stats.key(key)
+    return next(iter(key_names.masked_limits([found] if found else [], query.get("key", ""))), None)
+
+
+def _parse_deliveries(text: str) -> frozenset[tuple[int, int]]:
+    """Parse "id:delivery,..." into pairs, skipping invalid items. The delivery number identifies one run of the job."""
+    pairs = (part.partition(":") for part in text.split(","))
+    return frozenset((int(id), int(delivery)) for id, _, delivery in pairs if parsed_id(id) and parsed_id(delivery))
+
+
+def _time(text: str) -> str | None:
+    """Normalize a timestamp string for PostgreSQL, or return None if it is invalid."""
+    found = parse_timestamp(text)
+    return None if found is None else found.isoformat()
+
+
+def _released_message(number: int) -> str:
+    text = ngettext("%(number)s slot was released.", "%(number)s slots were released.", number)
+    return text % {"number": formatting.number(number)}
+
+
+# --- The locks page: uniqueness, concurrency and rate keys, the jobs that hold or wait for them, and action buttons
+
+MAX_KEY_CHARACTERS: Final = 120  # The tables truncate longer keys. Confirmation pages show the whole key.
+VIEW_LIMITED: Final = "pgbus.view_semaphore"
+VIEW_UNIQUE: Final = "pgbus.view_uniquenesskey"
+HOLDER_STATES: Final[dict[str, tuple[type[Model] | None, Text]]] = {
+    "running": (Message, _("running")),
+    "line": (Message, _("ready")),
+    "delayed": (Delayed, _("delayed")),
+    "parked": (BlockedExecution, _("parked")),
+    "batch": (Batch, _("not finished")),
+    "": (None, _("no longer exists: its uniqueness key will be released within a minute")),
+}
+
+
+class LocksAdmin(ObjectActionAdmin):
+    """A single page for uniqueness keys and limits. Each of the two sections requires its own view permission."""
+
+    object_actions = LOCK_ACTIONS
+
+    def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
+        """Return whether the user may view at least one of the sections."""
+        return self.has_all(request, VIEW_LIMITED) or self.has_all(request, VIEW_UNIQUE)
+
+    @with_statement_timeout
+    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
+        """Render the locks page, restricted to the searched key if there is one."""
+        if not self.has_view_permission(request):
+            raise PermissionDenied
+        search = request.GET.get("q", "")
+        context = {
+            "title": _("Locks"),
+            "search": formatting.printable(search),
+            "all_url": self.url("changelist"),
+            "unique": self._unique(request, search) if self.has_all(request, VIEW_UNIQUE) else None,
+            "limited": self._limited(request, search) if self.has_all(request, VIEW_LIMITED) else None,
+            "rates": self._rates(request, search) if self.has_all(request, VIEW_LIMITED) else None,
+        }
+        return self.page(request, "locks.html", {**context, **(extra_context or {})})
+
+    # --- uniqueness ---------------------------------------------------------------------------------------
+
+    def _unique(self, request: HttpRequest, search: str) -> dict[str, Any]:
+        locks = key_names.masked_locks(uniqueness_stats.locks(secret_keys.resolve(search)), search)
+        total = uniqueness_stats.total()
+        waiting = concurrency_stats.waiting_for([lock.key for lock in locks])
+        may_discard = self.may(request, DISCARD_LOCK)
+        return {
+            "total": formatting.count(total),
+            "rows": [
+                self._unique_row(request, lock, waiting.get(lock.key, Count(0)), may_discard=may_discard)
+                for lock in locks
+            ],
+            "may_discard": may_discard,
+            "most": formatting.number(len(locks)) if not search and total.number > len(locks) else "",
+        }
+
+    def _unique_row(
+        self, request: HttpRequest, lock: LockStats, waiting: Count, *, may_discard: bool
+    ) -> dict[str, Any]:
+        model, place = HOLDER_STATES[lock.place]
+        reference = secret_keys.reference(lock.key, lock.name)
+        return {
+            "key": formatting.shortened(lock.name or lock.key, MAX_KEY_CHARACTERS),
+            "strategy": _label(lock.strategy),
+            "queue": formatting.printable(lock.queue),
+            "job": lock.message,
+            "holder": (gettext("batch %(id)s") if lock.of_batch else gettext("job %(id)s")) % {"id": lock.message},
+            "job_url": self.link(request, model, "change", quote(lock.message)) if model else "",
+            "place": place,
+            "age": formatting.age(lock.held_for),
+            "since": formatting.timestamp(lock.created_at),
+            "waiting": formatting.count(waiting) if waiting else "",
+            "waiting_url": self._parked_url(request, "key", reference) if waiting else "",
+            "discard_url": self.action_url(DISCARD_LOCK, key=reference, job=lock.message) if may_discard else "",
+        }
+
+    # --- concurrency --------------------------------------------------------------------------------------
+
+    def _limited(self, request: HttpRequest, search: str) -> dict[str, Any]:
+        totals = concurrency_stats.totals()
+        if not search:
+            keys = concurrency_stats.busiest()
+        else:
+            resolved = secret_keys.resolve(search)
+            wanted = [] if key_problem(resolved) else sorted({resolved, stored(resolved)})
+            keys = [key for key in concurrency_stats.describe_keys(wanted) if key.slots or key.parked]
+        keys = key_names.masked_limits(keys, search)
+        may_release, may_discard = self.may(request, RELEASE), self.may(request, DISCARD_PARKED)
+        rows = [self._limited_row(request, key, release=may_release, discard=may_discard) for key in keys]
+        most = concurrency_stats.MAX_KEYS
+        return {
+            "cards": list(self._cards(request, totals)),
+            "rows": rows,
+            "may_decide": may_release or may_discard,
+            "most": formatting.number(most) if len(rows) >= most else "",
+        }
+
+    def _cards(self, request: HttpRequest, totals: ConcurrencyTotals) -> Iterator[dict[str, Any]]:
+        oldest = totals.parked.oldest
+        for_keys = totals.parked_for_keys.number
+        note = ""
+        if for_keys:
+            note = gettext("and %(number)s waiting for a uniqueness key") % {"number": formatting.count(for_keys)}
+        yield {
+            "number": formatting.count(totals.parked.number),
+            "label": ngettext("parked job", "parked jobs", totals.parked.number.number),
+            "note": note,
+            "url": self.link(request, BlockedExecution, waits_for="semaphore") if totals.parked.number else "",
+        }
+        yield {"number": "" if oldest is None else formatting.age(oldest), "label": _("oldest wait")}
+        yield {
+            "number": formatting.count(totals.slots),
+            "label": ngettext("slot held", "slots held", totals.slots.number),
+        }
+        at_limit = ngettext("key at its limit", "keys at their limit", totals.at_limit.number)
+        yield {"number": formatting.count(totals.at_limit), "label": at_limit}
+
+    def _limited_row(self, request: HttpRequest, key: KeyStats, *, release: bool, discard: bool) -> dict[str, Any]:
+        """Return the template row for a concurrency key. `release` and `discard` say which actions the user may run."""
+        reference = secret_keys.reference(key.key, key.name)
+        of_key = {"key": reference}
+        more = key.slots.number - len(key.holders)
+        return {
+            "key": formatting.shortened(key.name or key.key, MAX_KEY_CHARACTERS),
+            "slots": formatting.count(key.slots),
+            "capacity": "?" if key.capacity is None else formatting.number(key.capacity),
+            "at_limit": key.at_limit,
+            "leases": list(_leases(key)),
+            "holders": [
+                {
+                    "job": holder.message,
+                    "url": self.link(request, Message if holder.in_line else Delayed, "change", quote(holder.message)),
+                }
+                for holder in key.holders
+            ],
+            "more": formatting.number(more) if more > 0 else "",
+            "locked": _locked(key),
+            "parked": formatting.count(key.parked),
+            "parked_url": self._parked_url(request, "semaphore", reference) if key.parked else "",
+            "not_due": formatting.number(key.not_due) if key.not_due else "",
+            "oldest": "" if key.oldest is None else formatting.age(key.oldest),
+            "release_url": self.action_url(RELEASE, **of_key) if release and key.slots else "",
+            "discard_url": self.action_url(DISCARD_PARKED, **of_key) if discard and key.parked else "",
+        }
+
+    def _rates(self, request: HttpRequest, search: str) -> dict[str, Any]:
+        return section(search, lambda key: self._parked_url(request, "rate", key), MAX_KEY_CHARACTERS)
+
+    def _parked_url(self, request: HttpRequest, waits_for: str, key: str) -> str:
+        return self.link(request, BlockedExecution, waits_for=waits_for, key=key)
+
+
+def _label(strategy: str) -> str:
+    return str(dict(UniquenessKey.Strategy.choices).get(strategy, strategy))
+
+
+def _leases(key: KeyStats) -> Iterator[dict[str, Any]]:
+    """Yield a label and a colour for each state of the jobs that hold the key's slots: running, waiting or unresponsive."""
+    number = {"number": formatting.number(key.beating), "time": formatting.clock(key.beating_until)}
+    if key.beating == 1:
+        yield {"kind": "running", "text": gettext("running, leased until %(time)s") % number}
+    elif key.beating:
+        yield {"kind": "running", "text": gettext("%(number)s running, leased until %(time)s") % number}
+    if key.waiting:
+        text = ngettext("waiting", "%(number)s waiting", key.waiting)
+        yield {"kind": "waiting", "text": text % {"number": formatting.number(key.waiting)}}
+    if key.silent:
+        number = {"number": formatting.number(key.silent), "time": formatting.clock(key.silent_since)}
+        if key.silent_since is None:
+            text = ngettext("unresponsive", "%(number)s unresponsive", key.silent)
+        else:
+            text = ngettext("unresponsive since %(time)s", "%(number)s unresponsive since %(time)s", key.silent)
+        yield {"kind": "lost", "text": text % number}
+    if not key.slots:
+        yield {"kind": "quiet", "text": gettext("no holder")}
+
+
+def _locked(key: KeyStats) -> str:
+    """Return a notice about the database session whose open transaction locks the key, or "" if there is none."""
+    if (backend := key.backend) is None:
+        return ""
+    named = {
+        "pid": backend.pid,
+        "application": formatting.printable(backend.application),
+        "time": formatting.clock(backend.since),
+    }
+    if not backend.since:
+        text = gettext(
+            "Locked by database session %(pid)s (%(application)s). No job can take a concurrency slot until that "
+            "session's transaction ends."
+        )
+    else:
+        text = gettext(
+            "Locked by database session %(pid)s (%(application)s) since %(time)s. No job can take a concurrency "
+            "slot until that session's transaction ends."
+        )
+    return text % named

@@ -1,1 +1,0 @@
-"""The admin page for uniqueness keys and concurrency limits."""

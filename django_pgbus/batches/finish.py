@@ -1,0 +1,227 @@
+"""
+Create, reopen and finish batches.
+
+The state of a batch's jobs changes in `lifecycle/`, which updates the batch's counts and calls `finish` after the commit.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import asdict, dataclass, field
+from datetime import timedelta
+from functools import partial
+from typing import Any, Final
+
+from django.db import connections, transaction
+
+from django_pgbus import signals
+from django_pgbus.batches import counts, sql
+from django_pgbus.conf import database
+from django_pgbus.jobs import document as job_options
+from django_pgbus.jobs.outcomes import KeyConflict
+from django_pgbus.limits.uniqueness import keys
+from django_pgbus.postgres import is_connection_loss, retrying
+from django_pgbus.postgres.keys import shown, stored
+from django_pgbus.queues import delayed
+from django_pgbus.tasks import middleware, tracing
+from django_pgbus.workflows import mailbox, store
+
+# The most times that one call of `finish` checks whether its batches have ended. A periodic sweep finishes any that are
+# left.
+MAX_ROUNDS: Final = 100
+CALLBACK_NAMES: Final = ("on_finish", "on_success", "on_failure")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Callback:
+    """The stored form of a task that is enqueued when a batch ends. `due_in` is its delay in seconds."""
+
+    task: str
+    queue: str
+    priority: int
+    backend: str
+    due_in: float = 0.0
+    options: dict[str, float] = field(default_factory=dict)  # see jobs/document.py
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NewBatch:
+    """A batch to be stored. `properties` is JSON, and `key` is the uniqueness key as the caller gave it."""
+
+    description: str = ""
+    properties: str = "{}"
+    callbacks: dict[str, Callback] = field(default_factory=dict)
+    key: str | None = None
+    context: str = field(default="", repr=False)  # the middleware context of the callbacks, as JSON
+
+
+def open_batch(new: NewBatch) -> int | KeyConflict:
+    """
+    Store a batch in the caller's transaction and return its id.
+
+    If another job or batch holds its uniqueness key, store nothing and return a value that names that job or batch.
+
+    If another open transaction has taken the key, this waits for that transaction. Locks: none.
+    """
+    with transaction.atomic(using=database()):
+        callbacks = json.dumps({event: _as_stored(callback, new.context) for event, callback in new.callbacks.items()})
+        name = "" if new.key is None else new.key
+        id: int = sql.OPEN.tuples(
+            description=new.description, properties=new.properties, callbacks=callbacks, key=name
+        )[0][0]
+        if new.key is None or keys.hold(stored(new.key), shown(new.key), id):
+            return id
+        transaction.set_rollback(True, using=database())
+    return KeyConflict(key=new.key, holder=keys.holders([stored(new.key)]).get(stored(new.key)))
+
+
+def _as_stored(callback: Callback, context: str) -> dict[str, Any]:
+    """Return a callback as a dict. It includes the context and tracing headers, because another process enqueues it."""
+    members = asdict(callback)
+    if not callback.options:
+        del members[job_options.KEY]
+    if context:
+        members[middleware.KEY] = context
+    if not tracing.hooks:
+        return members
+    about = tracing.Sending(operation="create", destination=callback.queue, task=callback.task)
+    with tracing.sending(about):
+        pass
+    headers = tracing.kept(about.headers)
+    return {**members, tracing.KEY: headers} if headers else members
+
+
+def reopen(id: int) -> bool:
+    """
+    Prevent a batch from finishing until the caller's transaction ends. Return False if it is finished or deleted.
+
+    This waits only for a transaction that is currently finishing the batch. Locks: batches (shared).
+    """
+    return bool(sql.REOPEN.tuples(id=id))
+
+
+def finish(ids: Iterable[int]) -> tuple[int, list[str], list[str]]:
+    """
+    Finish each of these batches that has no outstanding jobs.
+
+    Return their number, the freed uniqueness keys, and the message keys of the workflows that wait for them.
+
+    Each batch is finished in a separate transaction, which also enqueues its callbacks. The counts are checked again
+    afterwards, because a worker that ended a job meanwhile found the batch locked and did not try to finish it.
+
+    Locks: batches (skipping), batch_counts, uniqueness_keys.
+    """
+    pending_ids = set(ids)
+    finished, freed, to_wake = 0, [], []
+    for _ in range(MAX_ROUNDS):
+        unfinished = [one for one in counts.totals(pending_ids) if one.finished_at is None] if pending_ids else []
+        ended = [one.id for one in unfinished if not one.outstanding]
+        to_merge = [one.id for one in unfinished if one.outstanding and one.rows > counts.FOLD_THRESHOLD_ROWS]
+        if not (ended or to_merge):
+            break
+        locked = False
+        for id in (*ended, *to_merge):
+            try:
+                row, found, got_lock = _finish_one(id)
+            except Exception as error:
+                if is_connection_loss(error):
+                    raise
+                pending_ids.discard(id)  # Leave it to the next sweep, and continue with the other batches.
+                signals.batch_not_finished.send_robust(sender=None, id=id, exception=error)
+                continue
+            locked |= got_lock
+            freed += found
+            if row is not None:
+                finished += 1
+                if row.awaited:
+                    to_wake.append(store.wake_key(id))
+                signals.batch_finished.send_robust(
+                    sender=None, id=row.id, total=row.total, succeeded=row.succeeded, failed=row.failed
+                )
+        if not locked:
+            break  # Other processes have locked all these batches, and will check them again.
+        pending_ids &= {one.id for one in unfinished}
+    return finished, freed, to_wake
+
+
+@contextmanager
+def read_committed() -> Iterator[None]:
+    """
+    Begin a READ COMMITTED transaction, whatever isolation level the project uses.
+
+    A statement after the lock must see everything committed before it. An older snapshot could miss a newly added job, and
+    the batch would finish without that job.
+    """
+    outermost = not connections[database()].in_atomic_block
+    with transaction.atomic(using=database()):
+        if outermost:
+            sql.READ_COMMITTED.count()
+        yield
+
+
+def _finish_one(id: int) -> tuple[Any, list[str], bool]:
+    """Try to finish a batch. Return its row (None if unfinished), the released keys, and whether the lock was acquired."""
+
+    def transition() -> tuple[Any, list[str], bool]:
+        with read_committed():
+            if not counts.lock_unfinished([id]):
+                return None, [], False
+            if counts.fold(id).outstanding:
+                return None, [], True
+            row = counts.finish(id)
+            freed = keys.free([id])
+            _enqueue_callbacks(row)
+            if row.awaited:
+                mailbox.post(store.wake_key(id))
+            return row, freed, True
+
+    return retrying(transition)
+
+
+def _enqueue_callbacks(row: Any) -> None:
+    """Enqueue the callbacks that apply to the finished batch in `row`, passing each a summary of the batch."""
+    ended = {"on_finish": True, "on_success": not row.failed, "on_failure": bool(row.failed)}
+    argument = {
+        "id": row.id,
+        "description": row.description,
+        "properties": json.loads(row.properties),
+        "total": row.total,
+        "succeeded": row.succeeded,
+        "failed": row.failed,
+    }
+    payload = json.dumps({"args": [argument], "kwargs": {}}, ensure_ascii=False)
+    for event, callback in json.loads(row.callbacks).items():
+        if ended.get(event):
+            document = job_options.carried(payload, callback.get(job_options.KEY, {}))
+            document = middleware.carried(document, callback.get(middleware.KEY, ""))
+            delayed.send(
+                callback["queue"],
+                callback["priority"],
+                callback["task"],
+                callback["backend"],
+                [tracing.carried(document, callback.get(tracing.KEY, {}))],
+                timedelta(seconds=callback["due_in"]),
+            )
+
+
+def count_lost(ids: Iterable[int]) -> list[int]:
+    """
+    Count the missing jobs of these batches as failed. Return the ids of the batches that appeared to miss jobs.
+
+    Jobs go missing only through manual SQL or a partial restore. Each batch is checked again under its lock, in a second
+    statement. Locks: batches (skipping).
+    """
+    suspected = counts.missing_members(sorted(ids))
+
+    def transition(id: int) -> int:
+        with read_committed():
+            missing = counts.missing_members(counts.lock_unfinished([id]))
+            counts.lost(missing)
+            return missing.get(id, 0)
+
+    for id in suspected:
+        if missing := retrying(partial(transition, id)):
+            signals.batch_repaired.send_robust(sender=None, id=id, count=missing)
+    return list(suspected)

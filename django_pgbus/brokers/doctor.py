@@ -1,0 +1,292 @@
+"""
+The check of `pgbus_doctor` for brokers, and for the relays and inboxes that use them.
+
+This is the only diagnostic that contacts a broker. It asks only about streams and subscriptions that exist, because
+`Transport.status()` creates missing ones.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import Final
+
+from django_pgbus.brokers import stats
+from django_pgbus.brokers.config import BrokerConfig, BrokerSubscription, get_config
+from django_pgbus.brokers.stats import InboxHealth
+from django_pgbus.brokers.transports import BrokerStatus, Transport, get_transport
+from django_pgbus.conf import get_settings
+from django_pgbus.doctor.findings import Finding, Findings, Grade
+from django_pgbus.exceptions import BrokerUnavailable
+from django_pgbus.reporting.health import age
+
+SUBJECT: Final = "brokers"
+MAX_TIMEOUT_SECONDS: Final = 5.0
+MIN_REPLICAS: Final = 3  # the smallest number that keeps a quorum when one server fails
+MAX_SUBSCRIPTIONS: Final = 100  # The doctor reads the backlog of at most this many subscriptions per broker.
+NEARLY_FULL: Final = 0.8  # the share of a retention limit at which a backlog is in danger
+REWIND: Final = (
+    "The number includes messages for other databases, so nothing may be missing. If something is, rewind the sending "
+    "relays. The inbox skips the messages that it already has."
+)
+RESEND: Final = "Rewind the sending relays to before the loss. The inbox skips the messages that it already has."
+RAISE_LIMITS: Final = "Start the inbox's workers, or raise the limit with `nats stream edit`."
+
+
+def check() -> Findings:
+    """Check every broker, inbox and relay."""
+    if not get_settings().BROKERS:
+        yield Finding(Grade.OK, SUBJECT, "none configured")
+        return
+    for broker in get_config().brokers.values():
+        yield from _broker(broker)
+    yield from _inboxes()
+    yield from _relayed_streams()
+
+
+def _warn(text: str, remedy: str, where: str) -> Finding:
+    return Finding(Grade.WARN, SUBJECT, text, remedy, where)
+
+
+def _fail(text: str, remedy: str, where: str) -> Finding:
+    return Finding(Grade.FAIL, SUBJECT, text, remedy, where)
+
+
+# --- what the broker reports ----------------------------------------------------------------------------
+
+
+def _broker(broker: BrokerConfig) -> Findings:
+    alias = broker.alias
+    try:
+        with _transport(broker) as transport:
+            yield from _examine(broker, transport)
+    except BrokerUnavailable as error:
+        yield _fail(
+            f"broker {alias!r} is unavailable: {_without_secrets(str(error), broker)}",
+            "Check SERVERS, the credentials, and that a majority of the servers is running. Relays wait until then.",
+            alias,
+        )
+    except NotImplementedError:
+        yield _warn(f"broker {alias!r} was not checked", "Implement subscriptions() in its transport.", alias)
+    except Exception as error:  # The message of an unexpected error could contain a credential.
+        yield _fail(f"broker {alias!r} could not be checked ({type(error).__name__})", "Check its TRANSPORT.", alias)
+
+
+@contextmanager
+def _transport(broker: BrokerConfig) -> Iterator[Transport]:
+    """Yield a transport that waits at most `MAX_TIMEOUT_SECONDS` for each answer."""
+    shared = get_transport(broker.alias)
+    if broker.timeout <= MAX_TIMEOUT_SECONDS:
+        yield shared
+    else:
+        with closing(type(shared)(replace(broker, timeout=MAX_TIMEOUT_SECONDS))) as impatient:
+            yield impatient
+
+
+def _without_secrets(text: str, broker: BrokerConfig) -> str:
+    for secret in filter(None, (broker.password, broker.token)):
+        text = text.replace(secret, "***")
+    return text
+
+
+def _examine(broker: BrokerConfig, transport: Transport) -> Findings:
+    subscriptions = transport.subscriptions()
+    if subscriptions is None:
+        yield _warn(
+            f"broker {broker.alias!r} answers, but has no stream {broker.stream!r} yet",
+            "Start a worker. The first relay or inbox that uses the broker creates the stream. If it existed "
+            "before, its unread messages are lost: rewind the sending relays.",
+            broker.alias,
+        )
+        return
+    status = transport.status()
+    found = [*_replicas(broker, status), *_retention(broker, status), *_id_retention(broker, status)]
+    ours = {
+        one.config.subscription.name: one.read_sequence for one in stats.inboxes() if one.config.broker == broker.alias
+    }
+    targets = _targets(broker)
+    for name, subjects in targets.items():
+        if not all(any(one.takes(subject) for one in subscriptions) for subject in subjects):
+            found.append(
+                _warn(
+                    f"no inbox on broker {broker.alias!r} reads the messages for {name!r}",
+                    "Check the name against the receiving project's ORIGIN, and start a worker with an inbox there. "
+                    "The broker deletes unread messages at its retention limits.",
+                    name,
+                )
+            )
+    sent = [subject for subjects in targets.values() for subject in subjects]
+    relevant = [one for one in subscriptions if one.name in ours or any(map(one.takes, sent))]
+    for subscription in relevant[:MAX_SUBSCRIPTIONS]:
+        found += _backlog(subscription, transport.status(subscription).since(ours.get(subscription.name, 0)))
+    yield from found
+    if not found:
+        kept = "forever" if status.max_age is None else f"for {age(status.max_age)}"
+        text = f"broker {broker.alias!r} has {status.replicas} replicas and {status.messages:,} message(s), kept {kept}"
+        yield Finding(Grade.OK, SUBJECT, text, where=broker.alias)
+
+
+def _targets(broker: BrokerConfig) -> dict[str, list[str]]:
+    """Return the subjects that this project sends to, by database or subject. Computed subjects are unknown."""
+    targets: dict[str, list[str]] = {}
+    for remote in get_config().remotes.values():
+        if remote.broker == broker.alias:
+            for shard, database in enumerate(remote.owners):
+                targets.setdefault(database, []).append(f"{broker.prefix}.{database}.jobs.{shard}")
+    for relay in stats.declared_relays():
+        if relay.broker == broker.alias and (subject := relay.default_subject()):
+            targets.setdefault(relay.to or subject, []).append(subject)
+    return targets
+
+
+def _replicas(broker: BrokerConfig, status: BrokerStatus) -> Findings:
+    if status.replicas < max(MIN_REPLICAS, broker.replicas):
+        yield _warn(
+            f"the stream of broker {broker.alias!r} has {status.replicas} replica(s); "
+            f"expected at least {max(MIN_REPLICAS, broker.replicas)}",
+            f"With fewer than {MIN_REPLICAS}, one failed server stops the stream or loses messages. Raise the number with "
+            "`nats stream edit --replicas`: REPLICAS applies only when the stream is created.",
+            broker.alias,
+        )
+
+
+def _retention(broker: BrokerConfig, status: BrokerStatus) -> Findings:
+    """Report stream options that delete messages whether or not an inbox has read them."""
+    alias = broker.alias
+    if status.needs_subscription:
+        yield _warn(
+            f"broker {alias!r} deletes a message at once if no inbox has subscribed to it yet",
+            "Use a stream with the retention policy 'limits' instead of 'interest'.",
+            alias,
+        )
+    if status.max_age is not None and (not broker.max_age or status.max_age < broker.max_age):
+        yield _warn(
+            f"broker {alias!r} deletes messages after {age(status.max_age)}, read or not, which is sooner than MAX_AGE",
+            "Raise the limit with `nats stream edit --max-age`: MAX_AGE applies only when the stream is created.",
+            alias,
+        )
+    if status.is_volatile:
+        yield _warn(
+            f"broker {alias!r} confirms messages that are only in memory, so a restart can lose them",
+            "Use a stream with file storage and the default persist mode.",
+            alias,
+        )
+    if status.max_messages_per_subject:
+        yield _warn(
+            f"broker {alias!r} deletes a subject's oldest messages, read or not, above "
+            f"{status.max_messages_per_subject:,}, and inboxes cannot notice that",
+            "Remove the limit with `nats stream edit --max-msgs-per-subject=-1`.",
+            alias,
+        )
+    for unit, used, limit in _size_limits(status):
+        if status.discards_old:
+            yield _warn(
+                f"broker {alias!r} deletes its oldest messages, read or not, above {limit:,} {unit} (now {used:,})",
+                "Remove the limit, or run `nats stream edit --discard new`, so that relays wait while the stream is full.",
+                alias,
+            )
+        elif used >= NEARLY_FULL * limit:
+            yield _warn(
+                f"broker {alias!r} holds {used:,} of at most {limit:,} {unit}; relays wait while it is full",
+                "Raise the limit or lower the maximum age with `nats stream edit`.",
+                alias,
+            )
+
+
+def _size_limits(status: BrokerStatus) -> Sequence[tuple[str, int, int]]:
+    limits = (("messages", status.messages, status.max_messages), ("bytes", status.bytes, status.max_bytes))
+    return [(unit, used, limit) for unit, used, limit in limits if limit is not None]
+
+
+def _id_retention(broker: BrokerConfig, status: BrokerStatus) -> Findings:
+    config = get_config()
+    has_inbox = any(inbox.broker == broker.alias for inbox in config.inboxes.values())
+    if has_inbox and (status.max_age is None or config.inbox_retention < status.max_age):
+        kept = "without an age limit" if status.max_age is None else f"for {age(status.max_age)}"
+        yield _warn(
+            f"INBOX_RETENTION is {age(config.inbox_retention)}, but broker {broker.alias!r} keeps messages {kept}",
+            "Keep ids longer than messages. Otherwise, a message that is delivered again can run twice.",
+            "INBOX_RETENTION",
+        )
+
+
+def _backlog(subscription: BrokerSubscription, status: BrokerStatus) -> Findings:
+    name, waiting = subscription.name, (status.pending or 0) + (status.unacknowledged or 0)
+    if status.is_ahead:
+        yield _fail(
+            f"inbox {name!r} is ahead of the broker's stream, which has lost messages, and would skip new ones",
+            f"Start the inbox's workers, which correct its position. {RESEND}",
+            name,
+        )
+    elif status.dropped_unread and not status.is_waiting:  # An inbox that is running reports its own losses.
+        yield _warn(
+            f"the broker may have deleted up to {status.dropped_unread:,} message(s) that inbox {name!r} had not read",
+            REWIND,
+            name,
+        )
+    elif waiting and _oldest_is_unread(status) and _is_nearly_expired(status):
+        yield _warn(
+            f"inbox {name!r} has {waiting:,} unread message(s), and the oldest may expire soon", RAISE_LIMITS, name
+        )
+
+
+def _oldest_is_unread(status: BrokerStatus) -> bool:
+    """Return whether the subscription may still need one of the oldest fifth of the stored messages."""
+    return (status.acknowledged_floor or 0) < status.first_sequence + (1 - NEARLY_FULL) * status.messages
+
+
+def _is_nearly_expired(status: BrokerStatus) -> bool:
+    if status.max_age is None or status.first_stored_at is None:
+        return False
+    return (datetime.now(UTC) - status.first_stored_at).total_seconds() >= NEARLY_FULL * status.max_age
+
+
+# --- what the database reports --------------------------------------------------------------------------
+
+
+def _inboxes() -> Findings:
+    for inbox in stats.inboxes():
+        if inbox.lost:
+            yield _warn(
+                f"inbox {inbox.name!r} may have missed messages, because the broker lost data (noticed in the last day)",
+                RESEND,
+                inbox.name,
+            )
+        if inbox.dropped:
+            yield _warn(
+                f"inbox {inbox.name!r} may have missed up to {inbox.dropped:,} message(s) that the broker deleted "
+                "(noticed in the last day)",
+                REWIND,
+                inbox.name,
+            )
+        if inbox.health is InboxHealth.NO_WORKER:
+            since = "" if inbox.report_age is None else f" for {age(inbox.report_age)}"
+            yield _fail(
+                f"no worker has read inbox {inbox.name!r}{since}",
+                "Start `manage.py runworker`. If it has --inboxes, include this inbox.",
+                inbox.name,
+            )
+        elif inbox.health is InboxHealth.FAILING:
+            yield _fail(
+                f"the workers of inbox {inbox.name!r} cannot use the broker: {inbox.error}",
+                "Check the broker, and the network and credentials of the workers' hosts.",
+                inbox.name,
+            )
+        else:
+            yield Finding(Grade.OK, SUBJECT, f"a worker reads inbox {inbox.name!r}", where=inbox.name)
+
+
+def _relayed_streams() -> Findings:
+    """Compare with this project's INBOX_RETENTION, since the receivers' setting cannot be read from here."""
+    ids_kept = get_config().inbox_retention
+    for name, stream in {one.relay.stream: one.stream for one in stats.relays()}.items():
+        if stream is not None and (stream.retention is None or stream.retention.total_seconds() > ids_kept):
+            kept = "forever" if stream.retention is None else f"for {age(stream.retention.total_seconds())}"
+            yield _warn(
+                f"the relayed stream {name!r} keeps entries {kept}, but INBOX_RETENTION is {age(ids_kept)}",
+                "A relay that is rewound further than the receivers' INBOX_RETENTION repeats effects there. Shorten the "
+                "stream's retention, or raise INBOX_RETENTION in every database.",
+                name,
+            )

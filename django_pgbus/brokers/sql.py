@@ -1,0 +1,122 @@
+"""The statements of inboxes and relays."""
+
+from django_pgbus.postgres import Statement
+
+# --- The statements of inboxes ------------------------------------------------------------------------------
+
+# Returns the ids that are new. An insert waits for an open transaction that has inserted the same id, so two batches
+# with common ids would deadlock unless both insert in the same order.
+RECORD = Statement(
+    sql="""
+    INSERT INTO pgbus_inbox_messages (inbox, message_id, received_at)
+    SELECT %(inbox)s::text, received.id, statement_timestamp()
+    FROM unnest(%(ids)s::text[]) AS received (id)
+    ORDER BY received.id COLLATE "C"
+    ON CONFLICT DO NOTHING
+    RETURNING message_id
+    """
+)
+
+DEAD_LETTER = Statement(
+    sql="""
+    INSERT INTO pgbus_dead_letters (queue, task, backend, payload, attempts, errors, reason)
+    SELECT %(queue)s::text, %(task)s::text, %(backend)s::text, refused.payload::json, 1,
+           jsonb_build_array(jsonb_build_object(
+               'exception', %(exception)s::text,
+               'traceback', %(exception)s::text || ': ' || refused.reason,
+               'attempt', 1,
+               'started_at', statement_timestamp(),
+               'failed_at', statement_timestamp())),
+           'gave_up'
+    FROM unnest(%(payloads)s::text[], %(reasons)s::text[]) WITH ORDINALITY AS refused (payload, reason, ordinal)
+    ORDER BY refused.ordinal
+    RETURNING id
+    """
+)
+
+# The first caller's identity is kept. `is_new` holds until a worker has reported an answer from the broker.
+IDENTIFY = Statement(
+    sql="""
+    INSERT INTO pgbus_inboxes AS state (name, identity, updated_at, status)
+    VALUES (%(name)s::text, gen_random_uuid(), NULL, '{}')
+    ON CONFLICT (name) DO UPDATE
+    SET identity = coalesce(state.identity, excluded.identity)
+    RETURNING state.identity::text AS identity, state.contacted_at IS NULL AS is_new,
+              coalesce(state.status ->> 'last_broker_id', '') AS last_broker_id,
+              coalesce((state.status ->> 'read_sequence')::bigint, 0) AS read_sequence,
+              coalesce(state.status ->> 'last_fetched', '') AS last_fetched
+    """,
+    locks=("inboxes",),
+)
+
+# `status` is NULL if the broker has not answered since the last update. `failing_for` is NULL if it is available.
+# The member `lost_at` of the stored status is when a worker last found that the broker had lost data.
+SAVE_STATE = Statement(
+    sql="""
+    INSERT INTO pgbus_inboxes AS state (name, updated_at, contacted_at, received_at, error, failing_since, accepted,
+                                        duplicates, rejected, dead_lettered, dropped, dropped_at, status)
+    VALUES (%(name)s::text, statement_timestamp(),
+            statement_timestamp() - make_interval(secs => %(contacted_ago)s::float8),
+            statement_timestamp() - make_interval(secs => %(received_ago)s::float8),
+            %(error)s::text,
+            statement_timestamp() - make_interval(secs => %(failing_for)s::float8),
+            %(accepted)s::bigint, %(duplicates)s::bigint, %(rejected)s::bigint, %(dead_lettered)s::bigint,
+            %(dropped)s::bigint, CASE WHEN %(dropped)s::bigint > 0 THEN statement_timestamp() END,
+            coalesce(%(status)s::text::jsonb, '{}')
+            || jsonb_strip_nulls(jsonb_build_object(
+                'lost_at', statement_timestamp() - make_interval(secs => %(lost_ago)s::float8))))
+    ON CONFLICT (name) DO UPDATE
+    SET updated_at = excluded.updated_at,
+        contacted_at = greatest(state.contacted_at, excluded.contacted_at),
+        received_at = greatest(state.received_at, excluded.received_at),
+        error = excluded.error,
+        failing_since = CASE WHEN excluded.error <> '' THEN least(state.failing_since, excluded.failing_since) END,
+        accepted = state.accepted + excluded.accepted,
+        duplicates = state.duplicates + excluded.duplicates,
+        rejected = state.rejected + excluded.rejected,
+        dead_lettered = state.dead_lettered + excluded.dead_lettered,
+        dropped = coalesce(nullif(excluded.dropped, 0), state.dropped),
+        dropped_at = coalesce(excluded.dropped_at, state.dropped_at),
+        status = coalesce(%(status)s::text::jsonb, state.status)
+                 || jsonb_strip_nulls(jsonb_build_object(
+                     'lost_at', greatest((state.status ->> 'lost_at')::timestamptz,
+                                         (excluded.status ->> 'lost_at')::timestamptz)))
+    """,
+    locks=("inboxes",),
+)
+
+PURGE = Statement(
+    sql="""
+    DELETE FROM pgbus_inbox_messages
+    WHERE ctid = ANY (ARRAY(
+        SELECT old.ctid
+        FROM pgbus_inbox_messages AS old
+        WHERE old.received_at < statement_timestamp() - make_interval(secs => %(age)s::float8)
+        ORDER BY old.received_at
+        LIMIT %(limit)s::int
+        FOR UPDATE SKIP LOCKED
+    ))
+    """,
+    locks=("inbox_messages",),
+)
+
+
+# --- The SQL for `stats.py` ---------------------------------------------------------------------------------
+
+# Reads the last report of each named inbox. Ages use the database's clock, which also set the timestamps. A loss
+# of messages is reported for a day, since nothing records that an operator has repaired it.
+INBOXES = Statement(
+    sql="""
+    SELECT inbox.name, inbox.error, inbox.accepted, inbox.duplicates, inbox.rejected, inbox.dead_lettered,
+           (inbox.status ->> 'pending')::bigint + coalesce((inbox.status ->> 'unacknowledged')::bigint, 0) AS pending,
+           CASE WHEN inbox.dropped_at > statement_timestamp() - interval '1 day' THEN inbox.dropped ELSE 0 END AS dropped,
+           coalesce((inbox.status ->> 'lost_at')::timestamptz > statement_timestamp() - interval '1 day', false) AS lost,
+           coalesce((inbox.status ->> 'read_sequence')::bigint, 0) AS read_sequence,
+           extract(epoch FROM statement_timestamp() - inbox.updated_at)::float8 AS report_age,
+           extract(epoch FROM statement_timestamp() - inbox.contacted_at)::float8 AS contact_age,
+           extract(epoch FROM statement_timestamp() - inbox.received_at)::float8 AS message_age,
+           extract(epoch FROM statement_timestamp() - inbox.failing_since)::float8 AS failing_for
+    FROM pgbus_inboxes AS inbox
+    WHERE inbox.name = ANY(%(names)s::text[])
+    """
+)

@@ -1,0 +1,83 @@
+"""
+List and run the checks of `pgbus_doctor`, which finds problems that could keep jobs from running.
+
+Django's system checks run first, since they find most problems without a worker. The other checks inspect the live
+database. They are read-only, independent of each other, and limited in rows and time. A check that raises an exception
+is reported as a finding, and the remaining checks still run.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from django.db import DatabaseError, connections
+
+from django_pgbus.brokers import doctor
+from django_pgbus.conf import database
+from django_pgbus.doctor import permissions, project, schema, server, vacuum, workload
+from django_pgbus.doctor.findings import Check, Finding, Findings, Grade
+from django_pgbus.postgres.own_connection import STATEMENT_TIMEOUT, close, own_connection
+from django_pgbus.schedules import doctor as schedules
+from django_pgbus.streams import doctor as doctor_streams
+from django_pgbus.workflows import doctor as workflows
+
+STATEMENT_TIMEOUT_SECONDS: Final = 5.0  # The timeout for each SQL statement that a check runs.
+
+CHECKS: Final[dict[str, Check]] = {
+    "database": server.server,
+    "settings": server.configuration,
+    "schema": schema.migrations,
+    "tables": schema.tables,
+    "sequences": schema.sequence_values,
+    "permissions": permissions.check,
+    "notifications": server.notifications,
+    "connections": server.connection_limits,
+    "workers": workload.workers,
+    "heartbeats": workload.heartbeats,
+    "queues": workload.queues,
+    "features": workload.required_features,
+    "dead letters": workload.dead_letters,
+    "tasks": workload.tasks,
+    "events": workload.events,
+    "workflows": workflows.check,
+    "schedules": schedules.check,
+    "streams": doctor_streams.check,
+    "brokers": doctor.check,
+    "autovacuum": vacuum.tables,
+    "transactions": vacuum.transactions,
+}
+
+
+def examine() -> Findings:
+    """Run all checks in order and yield their findings."""
+    yield from _run_check("configuration", project.configuration)
+    yield from _run_check("routing", project.routing)
+    alias = database()
+    before = connections[alias]
+    connection = own_connection("doctor")
+    try:
+        connection.connect()
+        STATEMENT_TIMEOUT.hold(milliseconds=str(int(STATEMENT_TIMEOUT_SECONDS * 1000)))
+    except Exception as error:
+        yield Finding(
+            Grade.FAIL, "database", f"cannot connect to alias {alias!r}: {_first_line(error)}", "Check DATABASES."
+        )
+    else:
+        for subject, check in CHECKS.items():
+            yield from _run_check(subject, check)
+    finally:
+        close(connection)
+        connections[alias] = before
+
+
+def _run_check(subject: str, check: Check) -> Findings:
+    try:
+        yield from check()
+    except Exception as error:
+        grade = Grade.WARN if isinstance(error, DatabaseError) else Grade.FAIL
+        yield Finding(grade, subject, f"the check could not run: {_first_line(error)}")
+
+
+def _first_line(error: Exception) -> str:
+    lines = str(error).strip().splitlines()
+    return lines[0] if lines else repr(error)

@@ -1,0 +1,94 @@
+"""The checks of `pgbus_doctor` for the project's settings and database routers. They need no database connection."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import Any, Final
+
+from django.apps import apps
+from django.conf import settings as project
+from django.core import checks
+from django.core.checks import CheckMessage
+from django.db import connections, router
+
+from django_pgbus.conf import database, get_settings
+from django_pgbus.doctor.findings import Finding, Findings, Grade
+from django_pgbus.schedules import registry
+
+# System check warnings that the doctor reports as failures. Missing migrations (W010) are only a warning in the system
+# checks, so that `migrate` can run, but workers need the migrations.
+FAILING_WARNINGS: Final = {"pgbus.W010"}
+APP_LABEL: Final = "pgbus"
+MAX_MODELS_LISTED: Final = 5  # The most models that one finding names.
+
+
+def configuration() -> Findings:
+    """Run Django's system checks for pgbus settings, database aliases and tasks."""
+    # Import the modules that declare schedules, because the system checks see only those that have been imported.
+    registry.autodiscover(send_signal=False)
+    yield from from_system_checks("configuration", checks.run_checks(), "the system checks found no issues")
+
+
+def from_system_checks(subject: str, messages: list[CheckMessage], ok_text: str) -> Findings:
+    """Yield a finding for each pgbus system check message, or one OK finding with the text `ok_text` if there are none."""
+    ours = [message for message in messages if (message.id or "").startswith("pgbus.") and not message.is_silenced()]
+    for message in ours:
+        bad = message.is_serious() or message.id in FAILING_WARNINGS
+        grade = Grade.FAIL if bad else Grade.WARN if message.level >= checks.WARNING else Grade.OK
+        yield Finding(grade, subject, f"{message.msg} ({message.id})", str(message.hint or ""), str(message.id))
+    if not ours:
+        yield Finding(Grade.OK, subject, ok_text)
+
+
+def routing() -> Findings:
+    """Check that all pgbus models are read and written on one database alias, also in tests."""
+    found = [*_misrouted_models(), *_second_test_database()]
+    yield from found
+    if not found:
+        yield Finding(Grade.OK, "routing", f"all models are read and written on alias {database()!r}")
+
+
+def _misrouted_models() -> Findings:
+    alias = database()
+    # Compare the other models with Message, whose routing the system checks already verify.
+    first = _route(apps.get_model(APP_LABEL, "Message"))
+    elsewhere: defaultdict[tuple[str, str], list[str]] = defaultdict(list)
+    for model in apps.get_app_config(APP_LABEL).get_models():
+        if (route := _route(model)) not in {first, (alias, alias)}:
+            elsewhere[route].append(model._meta.object_name or "")
+    for (reads, writes), models in sorted(elsewhere.items()):
+        more = f" and {len(models) - MAX_MODELS_LISTED} more" if len(models) > MAX_MODELS_LISTED else ""
+        yield Finding(
+            Grade.FAIL,
+            "routing",
+            f"{', '.join(models[:MAX_MODELS_LISTED])}{more} are read on {reads!r} and written on {writes!r}, "
+            f"the others on {alias!r}",
+            "Put 'django_pgbus.routers.PgbusRouter' first in DATABASE_ROUTERS. All pgbus tables must be in one "
+            "database.",
+            models[0],
+        )
+
+
+def _route(model: Any) -> tuple[str, str]:
+    return router.db_for_read(model), router.db_for_write(model)
+
+
+def _second_test_database() -> Findings:
+    """
+    Warn if Django would create a separate test database for the LISTEN_DATABASE alias.
+
+    PostgreSQL delivers notifications only within one database, so a worker listening there would receive none.
+    """
+    alias, listen = database(), get_settings().LISTEN_DATABASE
+    if listen is None or listen == alias or listen not in project.DATABASES:
+        return
+    mirror = project.DATABASES[listen].get("TEST", {}).get("MIRROR")
+    same = connections[alias].creation.test_db_signature() == connections[listen].creation.test_db_signature()
+    if mirror != alias and not same:
+        yield Finding(
+            Grade.WARN,
+            "routing",
+            f"in tests Django creates a second database for alias {listen!r}, which receives no notifications",
+            f"Set DATABASES[{listen!r}]['TEST'] = {{'MIRROR': {alias!r}}}.",
+            listen,
+        )

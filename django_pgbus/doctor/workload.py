@@ -1,0 +1,247 @@
+"""The checks of `pgbus_doctor` on workers, waiting jobs, their code, and dead letters."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable
+from typing import Final
+
+import django_pgbus
+from django_pgbus.doctor import sql
+from django_pgbus.doctor.findings import Finding, Findings, Grade
+from django_pgbus.events import subscriptions
+from django_pgbus.limits import parked
+from django_pgbus.queues import requirements
+from django_pgbus.queues import stats as queue_stats
+from django_pgbus.tasks.execution.runnable import kind_of, load_path
+from django_pgbus.worker import stats as worker_stats
+from django_pgbus.worker.config import QueueGroupSpec, parse_queues
+from django_pgbus.worker.stats import Health
+
+MAX_BACKLOG_COUNT: Final = 10_000
+# How many of each job table's oldest rows are checked for tasks that cannot be imported.
+TASK_SAMPLE_ROWS: Final = 10_000
+RECENT_SECONDS: Final = 3600.0  # Dead letters are a warning for this long, as on the admin's overview.
+MAX_FINDINGS: Final = 20  # The most tasks that are reported as not importable.
+
+
+# --- workers ------------------------------------------------------------------------------------------
+
+
+def workers() -> Findings:
+    """Check that all running workers receive notifications and run the same version of pgbus as this process."""
+    running = sql.LIVE_WORKERS.rows()
+    polling_only = [worker.name for worker in running if worker.listening is False]
+    if polling_only:
+        yield Finding(
+            Grade.WARN,
+            "workers",
+            f"not receiving notifications, polling only: {', '.join(polling_only)}",
+            "See the notifications check above.",
+            polling_only[0],
+        )
+    names: defaultdict[str, set[str]] = defaultdict(set)
+    for worker in running:
+        names[worker.version].add(worker.name)
+    mixed = len(names) > 1 or (names and django_pgbus.__version__ not in names)
+    if mixed:
+        found = ", ".join(f"{version} ({_abbreviated_list(sorted(names[version]))})" for version in sorted(names))
+        yield Finding(
+            Grade.WARN,
+            "workers",
+            f"run pgbus {found}; this code has {django_pgbus.__version__}",
+            "This is expected during a deployment. Afterwards, restart the workers that run the old version.",
+            min(names.keys() - {django_pgbus.__version__}),
+        )
+    if not polling_only and not mixed:
+        yield Finding(Grade.OK, "workers", f"{len(running)} running{f', all of version {min(names)}' if names else ''}")
+
+
+def heartbeats() -> Findings:
+    """Warn of workers that stopped without shutting down. `queues()` fails if that leaves jobs without a worker."""
+    dead = [worker for worker in worker_stats.workers() if worker.health is Health.SILENT]
+    if not dead:
+        yield Finding(Grade.OK, "heartbeats", "no worker is unresponsive")
+        return
+    names = [
+        f"{worker.name} (process {worker.pid} on {worker.host}, {worker.silent_for:,.0f} s ago)" for worker in dead
+    ]
+    yield Finding(
+        Grade.WARN,
+        "heartbeats",
+        f"{len(dead)} worker(s) stopped sending heartbeats: {_abbreviated_list(names)}",
+        "Check whether the process was killed, hangs or lost its database connection. Running workers requeue its jobs, "
+        "and remove it from the list after an hour.",
+        dead[0].name,
+    )
+
+
+# --- queues -------------------------------------------------------------------------------------------
+
+
+def queues() -> Findings:
+    """Check that every queue with jobs has a worker, and point out queue names that look like typos."""
+    backlogs = sql.BACKLOGS.rows(counted=MAX_BACKLOG_COUNT)
+    running = sql.LIVE_WORKERS.rows()
+    queue_groups = [group for worker in running for group in _queue_groups(worker.queues)]
+    known = {name for group in queue_groups for name in group.names}
+    known |= {row.queue for row in backlogs if _served(row.queue, queue_groups)}
+    served = 0
+    for row in backlogs:
+        jobs = f"{row.jobs:,}{'+' if row.jobs == MAX_BACKLOG_COUNT else ''} job(s)"
+        if row.paused_at is not None:
+            yield Finding(
+                Grade.WARN,
+                "queues",
+                f"{row.queue!r} is paused{f' by {row.paused_by}' if row.paused_by else ''}, {jobs} waiting",
+                f"The pause ends at {row.paused_until:%Y-%m-%d %H:%M:%S%z}. Resume it earlier on the admin's Queues page."
+                if row.paused_until
+                else "Resume it on the Queues page of the admin.",
+                row.queue,
+            )
+        elif _served(row.queue, queue_groups):
+            served += 1
+        elif near := sorted(name for name in known if looks_like(row.queue, name)):
+            yield Finding(
+                Grade.FAIL,
+                "queues",
+                f"{row.queue!r} has {jobs} and no running worker; did you mean {near[0]!r}, which has one?",
+                f"Correct the queue_name of the task, or the --queues of the worker. Until then: manage.py runworker "
+                f"--queues {row.queue!r}",
+                row.queue,
+            )
+        else:
+            yield Finding(
+                Grade.FAIL,
+                "queues",
+                f"{row.queue!r} has {jobs} and no running worker",
+                f"Start one: manage.py runworker --queues {row.queue!r}",
+                row.queue,
+            )
+    if running or not backlogs:
+        yield Finding(Grade.OK, "queues", f"{len(running)} running worker(s), serving {served} queue(s) with jobs")
+
+
+def required_features() -> Findings:
+    """Check that a running worker can take the jobs that were parked because another worker lacks their features."""
+    keys = parked.awaited_keys(requirements.WAITS_FOR, "", MAX_FINDINGS)
+    if not keys:
+        yield Finding(Grade.OK, "features", "no job waits for a newer worker")
+    running = worker_stats.workers() if keys else []
+    for key in keys:
+        queue, required = requirements.parse_key(key)
+        able = sum(required.issubset(worker.features) for worker in worker_stats.serving(queue, running))
+        yield Finding(
+            Grade.WARN if able else Grade.FAIL,
+            "features",
+            f"jobs in {queue!r} require {', '.join(sorted(required))}, which {able or 'none'} of its workers support",
+            "Upgrade django-pgbus on every worker of this queue. The jobs wait without using attempts.",
+            queue,
+        )
+
+
+def dead_letters() -> Findings:
+    """Count the dead letters, and warn of recent ones. They never fail the check, because they keep no job from running."""
+    found = sorted((queue for queue in queue_stats.queues() if queue.dead), key=lambda queue: -queue.dead.number)
+    if not found:
+        yield Finding(Grade.OK, "dead letters", "none")
+        return
+    recent = queue_stats.recent_dead_letters(RECENT_SECONDS)
+    by_queue = _abbreviated_list([f"{queue.dead} in {queue.name!r}" for queue in found])
+    text = f"{queue_stats.totals(found).dead} in total ({by_queue}), {recent if recent else 'none'} from the last hour"
+    if recent:
+        remedy = "Read their errors on the admin's Dead letters page, fix the cause, then redrive or discard them."
+        yield Finding(Grade.WARN, "dead letters", text, remedy)
+    else:
+        yield Finding(Grade.OK, "dead letters", text)
+
+
+def _served(queue: str, queue_groups: Iterable[QueueGroupSpec]) -> bool:
+    return any(group.serves(queue) for group in queue_groups)
+
+
+def _queue_groups(text: str) -> tuple[QueueGroupSpec, ...]:
+    try:
+        return parse_queues(text, threads=1)
+    except ValueError:
+        # The worker's --queues value cannot be parsed. It may run a version of pgbus with a different syntax.
+        return ()
+
+
+def looks_like(one: str, other: str) -> bool:
+    """Return whether two names differ by one added, missing or wrong letter, or by two swapped adjacent letters."""
+    if one == other or abs(len(one) - len(other)) > 1 or _without_digits(one) == _without_digits(other):
+        return False  # Names that differ only in digits, such as shard1 and shard2, are not typos.
+    start = next((at for at, (a, b) in enumerate(zip(one, other, strict=False)) if a != b), min(len(one), len(other)))
+    left, right = one[start:], other[start:]
+    swapped = left[:2] == right[1::-1] and left[2:] == right[2:]
+    return left[1:] == right[1:] or left[1:] == right or left == right[1:] or swapped
+
+
+def _without_digits(name: str) -> str:
+    return "".join(letter for letter in name if not letter.isdigit())
+
+
+# --- code ---------------------------------------------------------------------------------------------
+
+
+def tasks() -> Findings:
+    """Check that this process can import the task or handler of each waiting job."""
+    rows = sql.TASKS.rows(rows=TASK_SAMPLE_ROWS)
+    unknown: dict[str, BaseException] = {}
+    waiting: defaultdict[str, int] = defaultdict(int)
+    for row in rows:
+        waiting[row.task] += row.jobs
+        try:
+            load_path(row.task, kind_of(row.topic))
+        except (Exception, SystemExit) as error:  # Importing runs the project's code, which can raise anything.
+            unknown[row.task] = error
+    for path, reason in list(unknown.items())[:MAX_FINDINGS]:
+        yield Finding(
+            Grade.FAIL,
+            "tasks",
+            f"{path} has {waiting[path]:,}{_bounded(waiting[path])} waiting job(s) and cannot be imported: "
+            f"{_first_line(reason)}",
+            "Deploy the code that defines it, or discard these jobs. Until then, every attempt fails.",
+            path,
+        )
+    if len(unknown) > MAX_FINDINGS:
+        rest = list(unknown)[MAX_FINDINGS:]
+        yield Finding(
+            Grade.FAIL,
+            "tasks",
+            f"{len(rest)} more tasks cannot be imported; they have {sum(waiting[path] for path in rest):,} "
+            "waiting job(s)",
+            "Fix the tasks above, then run pgbus_doctor again.",
+        )
+    if not unknown:
+        yield Finding(Grade.OK, "tasks", f"all {len(waiting)} task(s) with waiting jobs can be imported")
+
+
+def _bounded(jobs: int) -> str:
+    return " or more" if jobs >= TASK_SAMPLE_ROWS else ""
+
+
+def events() -> Findings:
+    """Check that every event handler that is subscribed in the database exists in this code."""
+    paths = {row.handler for row in subscriptions.stored()}
+    unknown = subscriptions.unknown(paths)
+    for path in unknown:
+        yield Finding(
+            Grade.WARN,
+            "events",
+            f"{path} is subscribed, but does not exist in this code",
+            f"If no other service defines it: manage.py pgbus_subscriptions --unbind {path}",
+            path,
+        )
+    if not unknown:
+        yield Finding(Grade.OK, "events", f"all {len(paths)} subscribed handler(s) exist in this code")
+
+
+def _first_line(error: BaseException) -> str:
+    lines = str(error).strip().splitlines()
+    return lines[0] if lines else repr(error)
+
+
+def _abbreviated_list(names: list[str], most: int = 5) -> str:
+    return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")

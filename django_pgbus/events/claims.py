@@ -1,0 +1,181 @@
+"""Take, renew, complete and release idempotency claims. `tasks.lifecycle` calls these wrappers around `sql.py`."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections import OrderedDict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+from uuid import UUID
+
+from django_pgbus.conf import get_settings
+from django_pgbus.events import sql
+from django_pgbus.queues import heartbeat
+from django_pgbus.queues.message import Delivery, token_arrays
+
+# Identifies an idempotency claim: (event id, dotted path of the handler).
+Key = tuple[UUID, str]
+
+MAX_CACHED_CLAIMS: Final = 10_000
+CACHE_TTL_SECONDS: Final = 300.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EventClaim:
+    """
+    The state of an idempotency claim: the row that records that a handler is handling, or has handled, an event.
+
+    message, delivery: the id of the job that holds the claim, and the number that identifies its run.
+    age: seconds since the claim was completed or, if it is pending, since it was taken.
+    remaining: seconds for which the claim is certain to stay valid.
+    silent: True if the claim is pending and the leases of both the claim and its job have expired.
+    has_message: True if the holding job is running or will run. False if the job is gone or an operator asked to discard
+        it, because it may then never handle the event.
+    """
+
+    event: UUID
+    handler: str
+    message: int
+    delivery: int
+    completed: bool
+    age: float
+    remaining: float
+    silent: bool
+    has_message: bool
+
+    @property
+    def key(self) -> Key:
+        """Return the (event id, handler path) pair that identifies the claim."""
+        return self.event, self.handler
+
+
+class CompletedCache:
+    """
+    An in-memory cache of recently completed claims. It saves queries, and correctness does not depend on it.
+
+    Pending claims are never cached, because they can be released or taken over at any time. An entry records the PostgreSQL
+    server that it came from, and is ignored for jobs fetched from another server, because a failover can lose the commit
+    that completed the claim.
+    """
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._until: OrderedDict[tuple[Key, str | None], float] = OrderedDict()
+
+    def add(self, deliveries: Iterable[Delivery]) -> None:
+        """Remember that these jobs have handled their events. Call this only after the completed claims are committed."""
+        now = time.monotonic()
+        until = now + CACHE_TTL_SECONDS
+        with self._lock:
+            for delivery in deliveries:
+                key = key_of(delivery), delivery.server
+                self._until[key] = until
+                self._until.move_to_end(key)
+            # The oldest entry is first. Drop expired ones too, or a worker would grow until the cache is full.
+            while self._until and (len(self._until) > MAX_CACHED_CLAIMS or next(iter(self._until.values())) <= now):
+                self._until.popitem(last=False)
+
+    def __contains__(self, delivery: Delivery) -> bool:
+        return self._until.get((key_of(delivery), delivery.server), 0.0) > time.monotonic()
+
+    def __len__(self) -> int:
+        return len(self._until)
+
+    def clear(self) -> None:
+        """Empty the cache."""
+        with self._lock:
+            self._until.clear()
+
+
+completed: Final = CompletedCache()
+
+
+def key_of(delivery: Delivery) -> Key:
+    """Return the (event id, handler path) pair that identifies the idempotency claim that this job needs."""
+    assert delivery.event is not None
+    return delivery.event, delivery.task
+
+
+def find(keys: Iterable[Key]) -> dict[Key, EventClaim]:
+    """Return the existing claims for these (event id, handler path) pairs. Takes no lock."""
+    if not (unique_keys := sorted(set(keys))):
+        return {}
+    rows = sql.FIND.tuples(
+        events=[event for event, _ in unique_keys], handlers=[handler for _, handler in unique_keys], lease=_lease()
+    )
+    names = EventClaim.__slots__
+    found = [EventClaim(**dict(zip(names, row, strict=True))) for row in rows]
+    return {claim.key: claim for claim in found}
+
+
+def take(deliveries: Sequence[Delivery]) -> set[int]:
+    """
+    Take the idempotency claims for handlers that are about to run, and return the ids of the jobs that got theirs.
+
+    An expired claim is taken over by only one job. If several of the jobs request the same claim, the first gets it.
+
+    Locks: processed_events.
+    """
+    if not deliveries:
+        return set()
+    return {id for (id,) in sql.TAKE.tuples(**_claim_arrays(deliveries), lease=_lease())}
+
+
+def complete(deliveries: Sequence[Delivery]) -> set[int]:
+    """
+    Mark the idempotency claims of these jobs as completed, and return the ids of the jobs that still held their claim.
+
+    Locks: processed_events.
+    """
+    return {id for (id,) in sql.COMPLETE.tuples(**_claim_arrays(deliveries))} if deliveries else set()
+
+
+def release(pairs: Sequence[tuple[int, int]]) -> set[int]:
+    """
+    Delete the pending claims of these (job id, delivery number) pairs, and return the ids of the jobs that had one.
+
+    The delivery number identifies one run of a job. Completed claims, and claims held by another run, are left unchanged.
+
+    Locks: processed_events.
+    """
+    return {id for (id,) in sql.RELEASE.tuples(**_holder_arrays(pairs))} if pairs else set()
+
+
+def renew_leases(deliveries: Sequence[Delivery]) -> None:
+    """
+    Extend the leases on the idempotency claims of running handlers. The heartbeat calls this after it renews their jobs.
+
+    Handlers that have already returned are skipped, because their claims are about to be completed or released.
+
+    Locks: processed_events (SKIP LOCKED).
+    """
+    if running := [d for d in deliveries if d.event is not None and not d.ended]:
+        sql.RENEW_LEASES.count(**token_arrays(running), lease=_lease())
+
+
+heartbeat.on_renewed.append(renew_leases)
+
+
+def count_skipped(skipped: Iterable[tuple[str, str]]) -> None:
+    """Count jobs that were skipped as duplicates of an event, given as (reason, handler path) pairs. Locks: none."""
+    if rows := list(skipped):
+        sql.COUNT_SKIPPED.count(reasons=[reason for reason, _ in rows], handlers=[handler for _, handler in rows])
+
+
+def _holder_arrays(pairs: Sequence[tuple[int, int]]) -> dict[str, list[int]]:
+    return {"ids": [id for id, _ in pairs], "deliveries": [delivery for _, delivery in pairs]}
+
+
+def _claim_arrays(deliveries: Sequence[Delivery]) -> dict[str, list[Any]]:
+    return {
+        "events": [delivery.event for delivery in deliveries],
+        "handlers": [delivery.task for delivery in deliveries],
+        "ids": [delivery.id for delivery in deliveries],
+        "deliveries": [delivery.delivery for delivery in deliveries],
+    }
+
+
+def _lease() -> str:
+    return f"{get_settings().VISIBILITY_TIMEOUT} seconds"

@@ -1,0 +1,79 @@
+"""The metrics of events and idempotent handlers."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from django_pgbus.events import stats
+from django_pgbus.observability.families import Metric, MetricKind, Readings, Section
+
+# --- Metrics for the jobs that deliver events to handlers ---------------------------------------------------
+
+COPIES: Final = Metric(
+    "pgbus_event_copies",
+    "Jobs that deliver an event to a handler, by state: ready, running, delayed or dead.",
+    ("state",),
+    bounded=True,
+)
+
+
+def read_events(readings: Readings) -> None:
+    """Count the event jobs in each state."""
+    counts = stats.counts()
+    for state in ("ready", "running", "delayed", "dead"):
+        readings.set(COPIES, getattr(counts, state), state)
+
+
+EVENTS_SECTION: Final = Section(name="events", title="Events", metrics=(COPIES,), read=read_events)
+
+
+# --- Metrics for idempotency claims, for handler jobs skipped as duplicates, and for events that matched no handler
+# A claim is the record that keeps an idempotent handler from processing an event twice.
+
+CLAIMS: Final = Metric(
+    "pgbus_event_claims",
+    "Claims that idempotent handlers hold on events, by state: running, silent (the worker is unresponsive) or "
+    "completed.",
+    ("state",),
+    bounded=True,
+)
+SKIPPED: Final = Metric(
+    "pgbus_events_skipped_total",
+    "Event deliveries that were skipped as duplicates, by reason.",
+    ("reason",),
+    MetricKind.COUNTER,
+    bounded=True,
+)
+UNROUTED: Final = Metric(
+    "pgbus_events_unrouted",
+    "Events published without a subscribed handler, for topics seen within ARCHIVE_RETENTION. Decreases when a "
+    "topic's record is deleted.",
+    bounded=True,
+)
+EVENT_COUNT: Final = Metric(
+    "pgbus_event_count",
+    "Events for which no handler ran. Status is `skipped` (with a reason), or `unrouted` if no handler was subscribed.",
+    ("status", "reason"),
+    bounded=True,
+)
+
+
+def read_idempotency(readings: Readings) -> None:
+    """Count the idempotency claims, the handler jobs skipped as duplicates, and the events that matched no handler."""
+    counts = stats.counters()
+    for state in ("running", "silent", "completed"):
+        readings.set(CLAIMS, getattr(counts, state), state)
+    by_reason, unrouted = stats.skipped_and_unrouted()
+    for skipped in by_reason:
+        readings.set(SKIPPED, skipped.number, skipped.reason)
+        readings.set(EVENT_COUNT, skipped.number, "skipped", skipped.reason)
+    readings.set(UNROUTED, unrouted)
+    readings.set(EVENT_COUNT, unrouted, "unrouted", "no_handler")
+
+
+IDEMPOTENCY_SECTION: Final = Section(
+    name="idempotency",
+    title="Idempotency claims and unhandled events",
+    metrics=(CLAIMS, SKIPPED, UNROUTED, EVENT_COUNT),
+    read=read_idempotency,
+)

@@ -1,0 +1,49 @@
+"""Periodic cleanup of idempotency claims and event counts. Each call handles a limited number of rows."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from django_pgbus.conf import get_settings
+from django_pgbus.events import sql
+
+MAX_ROWS: Final = 1000
+MAX_MERGED_ROWS: Final = 10_000
+
+
+def purge_claims() -> int:
+    """
+    Delete claims that were completed more than `IDEMPOTENCY_TTL` ago, and return the number deleted.
+
+    A claim is kept while a job or dead letter exists for the same event and handler.
+
+    Locks: processed_events (SKIP LOCKED).
+    """
+    return sql.PURGE_CLAIMS.count(age=f"{get_settings().IDEMPOTENCY_TTL} seconds", limit=MAX_ROWS)
+
+
+def purge_orphaned() -> int:
+    """
+    Delete pending claims that expired more than `IDEMPOTENCY_TTL` ago and whose job no longer exists.
+
+    Return the number deleted. Locks: processed_events (SKIP LOCKED).
+    """
+    return sql.PURGE_ORPHANED.count(age=f"{get_settings().IDEMPOTENCY_TTL} seconds", limit=MAX_ROWS)
+
+
+def sum_counts() -> int:
+    """
+    Merge the `EventCount` rows that have the same status, reason and name, and return the number of rows merged.
+
+    Locks: event_counts (SKIP LOCKED).
+    """
+    return int(sql.SUM_COUNTS.row(limit=MAX_ROWS, rows=MAX_MERGED_ROWS).rows)
+
+
+def purge_counts() -> int:
+    """
+    Delete the counts of topics that matched no handler and were last published more than `ARCHIVE_RETENTION` ago.
+
+    Return the number of rows deleted. Locks: event_counts (SKIP LOCKED).
+    """
+    return sql.PURGE_COUNTS.count(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=MAX_ROWS)

@@ -1,0 +1,34 @@
+"""
+The features that plug into the job core, and the modules through which they do.
+
+The core imports no feature. As the admin finds each app's `admin` module, it finds a feature's modules by their names, when
+it first needs them.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+from importlib import import_module
+from importlib.util import find_spec
+from types import ModuleType
+from typing import Final
+
+# The packages below `django_pgbus`. Their hooks run in this order, which is the order in which they lock their tables.
+FEATURES: Final = (
+    "limits",
+    "events",
+    "batches",
+    "workflows",
+    "progress",
+    "insights",
+    "schedules",
+    "streams",
+    "brokers",
+)
+
+
+@cache
+def modules(name: str) -> tuple[ModuleType, ...]:
+    """Import and return the module called `name` of every feature that has one."""
+    paths = (f"django_pgbus.{feature}.{name}" for feature in FEATURES)
+    return tuple(import_module(path) for path in paths if find_spec(path))

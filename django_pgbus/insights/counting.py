@@ -1,0 +1,100 @@
+"""Count job outcomes for the run statistics and write the sums periodically. Errors here never block storing outcomes."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Mapping
+from typing import Final
+
+from django_pgbus import signals
+from django_pgbus.insights.recording import RunOutcome, Tally
+from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
+from django_pgbus.postgres import is_conflict, is_connection_loss
+from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks.execution.executor import Committed, HandBack, Outcome, Superseded
+
+PART: Final = "counting of runs"
+FIRST_WRITE_SECONDS: Final = 1.0  # delay between the first run after an idle period and the write that records it
+RETRY_SECONDS: Final = 60.0  # delay after a failed write; the table may not have been migrated yet
+
+RUN_OUTCOMES: Final = {
+    Success: RunOutcome.SUCCEEDED,
+    Committed: RunOutcome.SUCCEEDED,
+    Rescheduled: RunOutcome.FAILED,
+    DeadLettered: RunOutcome.DEAD,
+    Superseded: RunOutcome.SUPERSEDED,
+    HandBack: RunOutcome.HANDED_BACK,
+}
+SNOOZED: Final = RunOutcome.SNOOZED
+
+
+class Counter:
+    """This process's unwritten run statistics. The thread that stores job outcomes writes them on its connection."""
+
+    def __init__(self, interval: float) -> None:
+        """`interval` is the minimum number of seconds between two writes."""
+        self._interval = max(interval, FIRST_WRITE_SECONDS)
+        self._tally = Tally()
+        self._due = 0.0  # monotonic time of the next write
+        self._written_at = float("-inf")
+        self.flush_requested = False  # set at shutdown, to write without waiting
+
+    def count(self, outcomes: Iterable[Outcome], overrides: Mapping[Delivery, RunOutcome | None]) -> None:
+        """Add job outcomes to the statistics. `overrides` maps a job to another category, or to None to leave it out."""
+        if not self._tally:
+            self._due = max(self._written_at + self._interval, time.monotonic() + FIRST_WRITE_SECONDS)
+        add = self._tally.add
+        for outcome in outcomes:
+            delivery = outcome.delivery
+            run_outcome = overrides[delivery] if delivery in overrides else run_outcome_of(outcome)
+            if run_outcome is not None:
+                add(delivery, run_outcome, None if _has_not_run(outcome) else outcome.ran_for)
+
+    @property
+    def has_unwritten(self) -> bool:
+        """Return whether there are counts that have not been written."""
+        return bool(self._tally)
+
+    def write_if_due(self) -> float:
+        """Write the counts if they are due, and return the seconds until the next write. A lost connection is re-raised."""
+        if not self._tally:
+            self.flush_requested = False
+            return float("inf")
+        now = time.monotonic()
+        if now < self._due and not self.flush_requested:
+            return self._due - now
+        # Clear the shutdown's request to flush the statistics before writing them. Shutdown then waits for only one
+        # write, even if it fails.
+        self.flush_requested = False
+        self._due = now + self._interval
+        try:
+            self._tally.write()
+        except Exception as error:
+            if is_connection_loss(error):
+                raise
+            if not is_conflict(error):  # A lock conflict is not reported. The next write retries.
+                self._due = now + RETRY_SECONDS
+                signals.loop_failed.send_robust(sender=type(self), part=PART, exception=error)
+        else:
+            self._written_at = now
+        return self._interval
+
+
+def run_outcome_of(outcome: Outcome) -> RunOutcome:
+    """Return the category under which the run statistics count an outcome."""
+    kind = type(outcome)
+    return SNOOZED if kind is Rescheduled and outcome.reason == "snoozed" else RUN_OUTCOMES[kind]  # type: ignore[union-attr]
+
+
+def count_at_once(outcome: Outcome) -> None:
+    """Count one outcome that the supervisor stored on behalf of a worker process. An error is reported, not raised."""
+    tally = Tally()
+    tally.add(outcome.delivery, run_outcome_of(outcome), None if _has_not_run(outcome) else outcome.ran_for)
+    try:
+        tally.write()
+    except Exception as error:
+        signals.loop_failed.send_robust(sender=Counter, part=PART, exception=error)
+
+
+def _has_not_run(outcome: Outcome) -> bool:
+    return type(outcome) is DeadLettered and outcome.not_run

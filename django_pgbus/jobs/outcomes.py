@@ -1,0 +1,287 @@
+"""The values that a job's transitions take and return."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Final, Protocol
+from uuid import UUID
+
+from django_pgbus.limits.constraints import NO_CONSTRAINTS, Constraints
+from django_pgbus.queues import wake
+from django_pgbus.queues.message import Delivery
+
+# --- The values that the functions of `tasks.lifecycle` take and return -------------------------------------
+
+# The `reason` of a `DeadLettered` outcome whose job expired before it could start. It is also stored in the `note`
+# column of the job's archive row.
+EXPIRED: Final = "expired"
+
+
+# Not frozen, for speed: one instance is created per job.
+@dataclass(slots=True, kw_only=True)
+class NewJob:
+    """A job to enqueue. `payload` holds the encoded arguments, and `due` is either a timestamp or a delay from now."""
+
+    task: str
+    payload: str = field(repr=False)
+    queue: str
+    priority: int = 0
+    backend: str = "default"
+    due: datetime | timedelta | None = None
+    constraints: Constraints = NO_CONSTRAINTS
+    batch: int | None = None  # id of the batch that the job is a member of
+    id: int | None = None  # set if the job's id was allocated in advance
+
+
+# Not frozen, for speed: one instance is created per job.
+@dataclass(slots=True)
+class Enqueued:
+    """The permanent id of an enqueued job, and its enqueue time by the database's clock."""
+
+    id: int
+    enqueued_at: datetime
+
+
+# Not frozen, for speed: one instance is created per job, and a frozen dataclass takes over twice as long to create.
+@dataclass(slots=True)
+class Success:
+    """A successful run. `result` is the encoded return value, `ran_for` is in seconds, `ended` is a monotonic time."""
+
+    delivery: Delivery
+    result: str = field(repr=False)
+    ran_for: float
+    ended: float
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AwaitedStep:
+    """The step at which a workflow is suspended, and the key of the messages that wake it, if any."""
+
+    step: str
+    key: str | None = field(default=None, repr=False)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Rescheduled:
+    """A run whose job runs again after `delay` seconds. `reason` is "retry" if it failed, or "snoozed"."""
+
+    delivery: Delivery
+    delay: float
+    reason: str
+    error: str | None
+    ran_for: float
+    ended: float
+    wait: AwaitedStep | None = None  # set if the job is a suspended workflow
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeadLettered:
+    """
+    A job to dead-letter. `not_run` is True if this attempt never started, so that it must not be counted.
+
+    With the reason `EXPIRED`, the job is archived as discarded instead.
+    """
+
+    delivery: Delivery
+    reason: str
+    error: str | None
+    ran_for: float
+    ended: float
+    not_run: bool = False
+
+
+@dataclass(slots=True, kw_only=True)
+class HeldMessage:
+    """The supervisor's record of a job that one of its worker processes has claimed."""
+
+    id: int
+    delivery: int
+    # When the worker claimed the job. Together with `delivery`, the number of the claim, it identifies the claim (see
+    # `Token`). If it is None, `delivery` alone does.
+    claimed_at: int | None = None
+    started: bool = False
+    suspect: bool = False
+    running: bool | None = None  # whether the job was running when the process exited; None if unknown
+    started_at: float = 0.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KeyConflict:
+    """
+    A job was rejected because its uniqueness key is held.
+
+    `holder` is the id of the job or batch that holds the key, or None if the holder finished before it could be read.
+    """
+
+    key: str
+    holder: int | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LimitReached:
+    """A job was rejected because `to` jobs, the limit, already hold or wait for a slot of its concurrency key."""
+
+    key: str
+    to: int
+
+
+AdmissionResult = Enqueued | KeyConflict | LimitReached
+
+
+@dataclass(slots=True, kw_only=True)
+class PickedUp:
+    """
+    The result of acquiring the locks that claimed jobs need before they run. Only the jobs in `taken` may run.
+
+    The locks are concurrency slots, uniqueness keys, and the claims that let an idempotent handler process an event once.
+
+    parked: moved to the parked jobs, to wait for a slot or key.
+    dropped: discarded because another job holds the uniqueness key.
+    lost: no longer leased to this process.
+    contested: blocked for now, usually by another transaction's lock. The worker tries again later.
+    skipped: archived because another job has handled the same event or is handling it.
+    waiting: rescheduled because an earlier delivery of the same event may still be running.
+    """
+
+    taken: list[Delivery] = field(default_factory=list)
+    parked: list[Delivery] = field(default_factory=list)
+    dropped: list[Delivery] = field(default_factory=list)
+    lost: list[Delivery] = field(default_factory=list)
+    contested: list[Delivery] = field(default_factory=list)
+    skipped: list[Delivery] = field(default_factory=list)
+    waiting: list[Delivery] = field(default_factory=list)
+
+    @property
+    def gone(self) -> list[Delivery]:
+        """Return the claimed jobs that this process no longer holds."""
+        return [*self.parked, *self.dropped, *self.lost, *self.skipped, *self.waiting]
+
+    def add(self, more: PickedUp) -> None:
+        """Append the jobs of another `PickedUp` to the lists of this one."""
+        for name in self.__slots__:
+            getattr(self, name).extend(getattr(more, name))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Redriven:
+    """
+    The result of redriving (re-enqueueing) dead letters.
+
+    ids: the jobs that were enqueued again.
+    refused: for each job that remains a dead letter, the uniqueness key or limit that rejected it.
+    members: {job id: batch id} for redriven jobs that were in a batch. The batch still counts them as failed.
+    """
+
+    ids: list[int]
+    refused: dict[int, AdmissionResult]
+    members: dict[int, int] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Discarded:
+    """
+    The result of discarding jobs.
+
+    settled: jobs that were archived as discarded.
+    marked: running jobs, which only got a discard request.
+    gone: jobs that had already finished or do not exist.
+    """
+
+    settled: frozenset[int]
+    marked: frozenset[int]
+    gone: frozenset[int]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunNow:
+    """
+    The result of running jobs ahead of their due time.
+
+    in_line: jobs that are now ready.
+    parked: jobs that are now due, but need a slot or a uniqueness key first.
+    left: jobs that were not waiting for a due time, and are unchanged.
+    """
+
+    in_line: frozenset[int]
+    parked: frozenset[int]
+    left: frozenset[int]
+
+
+# --- Types for the rows that the lifecycle's statements return ----------------------------------------------
+# `Statement.rows()` returns named tuples. These protocols declare their columns for the type checker and cost nothing at
+# run time. Keep them in step with the statements that their docstrings name.
+
+
+class ReadyRow(Protocol):
+    """A job that has just become ready, as returned by RUN_NOW, REDRIVE, REQUEUE_EXPIRED and PROMOTE."""
+
+    id: int
+    queue: str
+    priority: int
+    suspect: bool
+    position: int
+
+
+class RequeuedRow(ReadyRow, Protocol):
+    """A claimed job that was put back in its queue, as returned by REQUEUE."""
+
+    constrained: bool
+    event_id: UUID | None
+
+
+class DiscardedRow(Protocol):
+    """A job that was archived as discarded, as returned by DISCARD_READY, DISCARD_DELAYED and DISCARD_MARKED."""
+
+    id: int
+    delivery: int
+    constrained: bool
+    batch_id: int | None
+    event_id: UUID | None
+    is_parent: bool  # whether the job is a workflow with child jobs; not returned by DISCARD_MARKED
+
+
+class LeaseStateRow(Protocol):
+    """The state of a job's lease, as returned by LEASE_STATES."""
+
+    id: int
+    delivery: int
+    started: bool
+    leased: bool
+    lease_expired: bool | None  # whether the lease has expired; may be None if there is no lease
+
+
+class StoredJobRow(Protocol):
+    """The columns that all job tables share, as returned by LOCK_DEAD. JSON columns are not decoded."""
+
+    id: int
+    queue: str
+    priority: int
+    task: str
+    backend: str
+    payload: str
+    delivery: int
+    errors: str | None
+    constraints: str | None
+    enqueued_at: datetime
+    batch_id: int | None
+    event_id: UUID | None
+    topic: str | None
+
+
+class FoundJobRow(StoredJobRow, Protocol):
+    """A job and its state, from whichever table holds it, as returned by FIND."""
+
+    state: str  # ready, running, delayed, parked, succeeded, discarded, skipped or dead
+    attempts: int
+    started_at: datetime | None
+    finished_at: datetime | None
+    result: str | None
+    worker: UUID | None
+    note: str  # depends on `state`: why the job is delayed or dead, what it waits for, or the note archived with it
+
+
+def notify_ready(rows: Iterable[ReadyRow]) -> None:
+    """Notify workers of these jobs after the caller's transaction commits."""
+    wake.wake_after_commit((row.queue, row.priority, row.suspect, row.position) for row in rows)

@@ -1,0 +1,246 @@
+"""
+Read-only queries that list and count jobs in every state. Filters and text search are in `django_pgbus.reporting.search`.
+
+Each function runs a fixed number of queries and reads a bounded number of rows. Pages are keyed by id, so they do not
+shift when jobs are added or removed. A *place* is the table that holds a job: `line` (ready or running), `delayed`,
+`parked` (waiting for a concurrency slot or uniqueness key), `dead` or `done`. Callers pass the places that the user has
+permission to see.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Final, Literal
+from uuid import UUID
+
+from django_pgbus.jobs import sql
+from django_pgbus.jobs.outcomes import EXPIRED
+from django_pgbus.postgres.keys import key_problem, stored
+from django_pgbus.queues import stats as queue_stats
+from django_pgbus.queues.stats import MAX_COUNT, Count
+
+DiscardReason = Literal["cancelled", "expired", "other"]
+
+MESSAGES: Final = "line"
+DELAYED: Final = "delayed"
+PARKED: Final = "parked"
+DEAD: Final = "dead"
+DONE: Final = "done"
+OPEN: Final = (MESSAGES, DELAYED, PARKED, DEAD)  # every job table except the archive
+PLACES: Final = (*OPEN, DONE)
+STATES: Final = {
+    "ready": MESSAGES,
+    "running": MESSAGES,
+    "delayed": DELAYED,
+    "parked": PARKED,
+    "succeeded": DONE,
+    "discarded": DONE,
+    "skipped": DONE,
+    "dead": DEAD,
+}
+MAX_JOB_ID: Final = 2**63 - 1
+MAX_PAGE_SIZE: Final = 50
+MAX_RECENT_ROWS: Final = 50_000  # archive rows that `recently_discarded()` scans
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ListedJob:
+    """
+    One row of a job list, with the fields needed to describe the job's status.
+
+    since: when the job entered its current state; None for a delayed job.
+    reason: why the job is delayed or was dead-lettered, or the note that was archived with it.
+    exception, traceback: the class path and the end of the traceback of the last failed attempt; None for an archived job.
+    own_max_attempts: the attempt limit that `using()` set, if the job is delayed and has failed before.
+    """
+
+    id: int
+    place: str
+    state: str
+    queue: str
+    priority: int
+    task: str
+    attempts: int
+    batch_id: int | None
+    event_id: UUID | None
+    topic: str | None
+    enqueued_at: datetime
+    since: datetime | None
+    due_at: datetime | None
+    reason: str
+    waits_for: str
+    key: str
+    constraints: str | None
+    suspect: bool
+    discard_requested: bool
+    leased_until: datetime | None
+    worker: UUID | None
+    exception: str | None
+    traceback: str | None = field(repr=False)
+    own_max_attempts: str | None = None
+
+    def __str__(self) -> str:
+        return f"{self.task} #{self.id}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SearchResult:
+    """The ids of the jobs that were found, in descending order."""
+
+    ids: Sequence[int] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobDetails:
+    """
+    All stored data of one job. `place` is `line`, `delayed`, `parked`, `done` or `dead`.
+
+    `payload`, `constraints`, `errors` and `result` are raw JSON. The repr omits the arguments. `now` is the database's
+    current time.
+    """
+
+    place: str
+    state: str
+    id: int
+    queue: str
+    priority: int
+    task: str
+    backend: str
+    delivery: int
+    attempts: int
+    batch_id: int | None
+    event_id: UUID | None
+    topic: str | None
+    enqueued_at: datetime
+    payload: str = field(repr=False)
+    constraints: str | None
+    errors: str | None = field(repr=False)
+    position: int
+    suspect: bool
+    discard_requested: bool
+    leased_until: datetime | None
+    worker: UUID | None
+    since: datetime | None
+    due_at: datetime | None
+    reason: str
+    waits_for: str
+    key: str
+    semaphore: str | None
+    result: str | None = field(repr=False)
+    started_at: datetime | None
+    ended_at: datetime | None
+    now: datetime
+
+    @property
+    def of_event(self) -> bool:
+        """Return whether the job handles an event or a stream entry, rather than running a task."""
+        return self.event_id is not None or self.topic is not None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KeyUsers:
+    """The ids of the jobs and batches that hold or wait for one concurrency or uniqueness key."""
+
+    parked: tuple[int, ...] = ()
+    slots: tuple[int, ...] = ()
+    locks: tuple[int, ...] = ()
+    batches: tuple[int, ...] = ()
+
+    @property
+    def jobs(self) -> set[int]:
+        """Return the ids of all the jobs, without the batches."""
+        return {*self.parked, *self.slots, *self.locks}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobCounts:
+    """The number of jobs in each state. Each count is capped separately."""
+
+    ready: Count
+    running: Count
+    delayed: Count
+    retrying: Count
+    parked: Count
+    dead: Count
+    finished: Count
+
+
+def newest(places: Sequence[str], limit: int, below: int = MAX_JOB_ID) -> SearchResult:
+    """Find the newest `limit` jobs in these tables (`places`) whose ids are less than `below`."""
+    return SearchResult(ids=[id for (id,) in sql.NEWEST.tuples(places=list(places), below=below, limit=limit)])
+
+
+def at_key(key: str, limit: int) -> KeyUsers:
+    """
+    Return the jobs and batches that hold or wait for a concurrency or uniqueness key, up to `limit` of each kind.
+
+    `key` can be the key as the application gave it, or its stored form.
+    """
+    if key_problem(key):
+        return KeyUsers()
+    found: dict[str, list[int]] = {"parked": [], "slot": [], "lock": [], "batch": []}
+    for how, id in sql.AT_KEYS.tuples(keys=sorted({key, stored(key)}), limit=limit):
+        found[how].append(id)
+    return KeyUsers(
+        parked=tuple(found["parked"]),
+        slots=tuple(found["slot"]),
+        locks=tuple(found["lock"]),
+        batches=tuple(found["batch"]),
+    )
+
+
+def jobs(ids: Sequence[int], places: Sequence[str] = PLACES) -> list[ListedJob]:
+    """Return the jobs with these ids, highest id first. Jobs outside the tables named in `places` are omitted."""
+    return [ListedJob(**row._asdict()) for row in sql.JOBS.rows(ids=list(ids), places=list(places))]
+
+
+def job(id: int) -> JobDetails | None:
+    """Return the details of one job, or None if it does not exist."""
+    row = sql.JOB.row(id=id)
+    return None if row is None else JobDetails(**row._asdict())
+
+
+def counts() -> JobCounts:
+    """Return the number of jobs in each state."""
+    of_queues = queue_stats.totals(queue_stats.queues())
+    retrying = sum((delays.retrying for delays in queue_stats.delays().values()), Count(0))
+    row = sql.COUNTS.row(limit=MAX_COUNT)
+    return JobCounts(
+        ready=of_queues.ready,
+        running=of_queues.running,
+        delayed=of_queues.delayed,
+        retrying=retrying,
+        parked=_count(row.parked),
+        dead=of_queues.dead,
+        finished=_count(row.finished),
+    )
+
+
+def discard_reason(state: str, note: str) -> DiscardReason | None:
+    """
+    Return why a job was discarded, or None if it was not. `note` is the note that was archived with it.
+
+    `cancel()` and an operator's discard leave no note. The "other" jobs are duplicates and discarded dead letters.
+    """
+    if state != "discarded":
+        return None
+    if note == EXPIRED:
+        return "expired"
+    return "other" if note else "cancelled"
+
+
+def recently_discarded(seconds: float) -> dict[DiscardReason, Count]:
+    """Return how many jobs were discarded in the last `seconds`, by reason. Scans at most `MAX_RECENT_ROWS` jobs."""
+    row = sql.RECENTLY_DISCARDED.row(seconds=seconds, limit=MAX_RECENT_ROWS)
+    more = row.scanned == MAX_RECENT_ROWS
+    return {
+        "cancelled": Count(row.cancelled, more),
+        "expired": Count(row.expired, more),
+        "other": Count(row.other, more),
+    }
+
+
+def _count(number: int) -> Count:
+    return Count(min(number, MAX_COUNT), number > MAX_COUNT)

@@ -1,0 +1,18 @@
+"""
+Concurrency limits: at most N jobs with the same key run at once, and the others wait ("are parked") for a free slot.
+
+A limit of N has N slots, and a job needs one of them to run. Each held slot is a database row, so there is no counter
+that could drift. A job holds its slot from the time it is admitted to its queue until it ends, including retries and
+backoff. While the job runs, the slot also has a lease.
+
+A job without a slot is parked: the complete job is stored in `pgbus_blocked_executions`. When a slot is free, the parked
+job with the highest priority (the oldest, among equals) is promoted, which moves it to its queue. Parked jobs never
+expire. They stay until they are promoted or an operator discards them.
+
+With `on_conflict="block"`, enqueuing never waits for a lock. The job is parked in the caller's transaction, and the
+caller checks for a free slot after the commit. Every transaction that locked a semaphore (the row that represents a
+concurrency key) also checks again after its own commit, so no free slot is missed.
+
+The limit is checked twice: during promotion, under the semaphore's lock, and again just before the job runs. A job that
+has lost its slot is parked again. As a result, at most N runs of a key hold a valid lease at any time.
+"""

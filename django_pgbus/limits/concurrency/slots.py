@@ -1,0 +1,408 @@
+"""
+Find, assign, lease and free concurrency slots. `tasks.lifecycle` combines these steps into transactions.
+
+A concurrency key has one semaphore row, which a transaction locks to assign slots, and one slot row for each job that
+holds a slot. A job that waits for a slot is "parked". To "promote" it is to give it a slot and move it to its queue.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict, deque
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import count, groupby, islice
+from typing import Any, Final, NamedTuple
+
+from django.db import connections, transaction
+
+from django_pgbus import signals
+from django_pgbus.conf import database, get_settings
+from django_pgbus.limits import sql
+from django_pgbus.postgres import is_connection_loss
+from django_pgbus.postgres.timeouts import all_or_each
+from django_pgbus.queues import heartbeat
+from django_pgbus.queues.message import Delivery, token_arrays
+
+# The most concurrency keys whose free slots are assigned in one transaction.
+MAX_KEYS_PER_PROMOTION: Final = 500
+# The most waiting jobs that one transaction moves to their queues for each concurrency key.
+MAX_JOBS_PER_KEY: Final = 100
+# The most jobs that one sql.PROMOTE statement moves. It is small because the statement searches its arrays for every job.
+MAX_ROWS_PER_STATEMENT: Final = 500
+# A transaction takes advisory locks to show other transactions which concurrency keys it is inserting rows for. It takes
+# at most this many, because PostgreSQL's lock table is small, and all sessions share it.
+MAX_ADVISORY_LOCKS: Final = 100
+# The limit passed to SQL for a task that no longer declares one: PostgreSQL's largest integer.
+UNLIMITED: Final = 2**31 - 1
+# Slots are assigned in rounds of one transaction each. Stop after this many consecutive rounds that saw a free slot but
+# moved no job. Another transaction then has the keys locked, and it assigns their free slots after its commit.
+MAX_EMPTY_ROUNDS: Final = 3
+# The most rounds of slot assignment for one group of keys. A periodic sweep handles any jobs that still wait.
+MAX_ROUNDS: Final = 20
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeclaredLimit:
+    """
+    The concurrency limit to apply to a job. For a job that waits for a slot, it is the limit in the running code.
+
+    name: the readable form of the concurrency key, if the stored key is a hash or contains a secret. Otherwise empty.
+    to: how many jobs with this key may run at once. None if the task's limit was removed after the job was enqueued. The
+        job then moves to its queue without a slot.
+    duration: the seconds for which a running job may miss its heartbeats before it loses its slot.
+    constraints: set only if `to` is None. It is the job's constraints without the limit, as JSON to store with the job.
+    """
+
+    name: str
+    to: int | None
+    duration: float
+    constraints: str | None = None
+
+    @property
+    def capacity(self) -> int:
+        """
+        Return the limit to store in the key's semaphore row.
+
+        The column cannot be NULL, so a removed limit is stored as 1. That value restricts no job, because slots are
+        assigned by `to`.
+        """
+        return self.to or 1
+
+
+# A function that returns a waiting job's current limit, given its task's path and its stored constraints (JSON).
+LimitLookup = Callable[[str, str], DeclaredLimit]
+
+
+class SlotSnapshot(NamedTuple):
+    """A slot at the time it was read: the id of its job, and the end of its lease as a PostgreSQL timestamp string."""
+
+    message: int
+    leased_until: str | None
+
+
+# --- assigning slots ----------------------------------------------------------------------------------
+
+
+class PromotableKey(NamedTuple):
+    """A concurrency key with a free slot and a job waiting for it. `created` is True if the key has a `Semaphore` row."""
+
+    terms: DeclaredLimit
+    created: bool
+
+
+def find_promotable(keys: Sequence[str], get_limit: LimitLookup) -> dict[str, PromotableKey]:
+    """Return the concurrency keys that have both a free slot and a due job that is waiting for one. Takes no lock."""
+    found: dict[str, PromotableKey] = {}
+    for key, task, constraints, held, created in sql.FIND_PROMOTABLE.tuples(keys=sorted(keys)):
+        terms = get_limit(task, constraints)
+        if terms.to is None or held < terms.to:
+            found[key] = PromotableKey(terms, created)
+    return found
+
+
+def promote(promotable: Mapping[str, PromotableKey], get_limit: LimitLookup) -> list[Any]:
+    """
+    Give free slots to the next jobs waiting for these keys, move the jobs to their queues, and return the new rows.
+
+    Semaphores that another transaction has locked or is creating are skipped, because that transaction checks for free
+    slots after its commit. Free slots are counted in a separate statement after the lock is taken. A count in the locking
+    statement would use a snapshot from before the lock.
+
+    Locks: semaphores (SKIP LOCKED), blocked_executions (SKIP LOCKED).
+    """
+
+    def transition(keys: Sequence[str], wait: str | None) -> list[Any]:
+        if missing := _missing([key for key in keys if not promotable[key].created]):
+            _create(
+                {key: promotable[key].terms for key, _ in sql.TRY_TO_CREATE.tuples(keys=missing, lock_timeout=wait)}
+            )
+        locked = dict(sql.LOCK_FREE.tuples(keys=list(keys)))
+        return _promote_locked(locked, promotable, get_limit) if locked else []
+
+    return [row for _, rows in all_or_each(sorted(promotable), transition) for row in rows or ()]
+
+
+def promote_until_full(keys: Iterable[str], get_limit: LimitLookup) -> list[Any]:
+    """
+    Move the jobs waiting for these concurrency keys to their queues while slots are free, and return the new rows.
+
+    Takes the same locks as `promote`.
+    """
+    wanted = sorted(set(keys))
+    rows: list[Any] = []
+    for start in range(0, len(wanted), MAX_KEYS_PER_PROMOTION):
+        rows += _promote_all(wanted[start : start + MAX_KEYS_PER_PROMOTION], get_limit)
+    return rows
+
+
+def _promote_all(keys: Sequence[str], get_limit: LimitLookup) -> list[Any]:
+    """Assign the free slots of these keys in rounds of one transaction each, and return the rows of the queued jobs."""
+    rows: list[Any] = []
+    empty_rounds = 0
+    for _ in range(MAX_ROUNDS):
+        promotable = find_promotable(keys, get_limit)
+        if not promotable or empty_rounds == MAX_EMPTY_ROUNDS:
+            break
+        try:
+            moved = promote(promotable, get_limit)
+        except Exception as error:
+            if is_connection_loss(error) or connections[database()].in_atomic_block:
+                raise
+            # Assigning slots failed for at least one key, which rolled back the others too. Retry each key separately,
+            # so that the other keys still make progress.
+            moved = _one_by_one(promotable, get_limit)
+        empty_rounds = 0 if moved else empty_rounds + 1
+        rows += moved
+    return rows
+
+
+def _one_by_one(promotable: Mapping[str, PromotableKey], get_limit: LimitLookup) -> list[Any]:
+    """Assign each key's free slots in a separate transaction. If one key fails, send a signal and go on to the next."""
+    rows: list[Any] = []
+    for key, promotable_key in promotable.items():
+        try:
+            rows += promote({key: promotable_key}, get_limit)
+        except Exception as error:
+            if is_connection_loss(error):
+                raise
+            signals.promotion_failed.send_robust(sender=None, key=key, exception=error)
+    return rows
+
+
+class _Assignment(NamedTuple):
+    """A waiting job that is about to move to its queue, and the slot that it gets."""
+
+    job_id: int
+    ordinal: int | None = None  # the slot's number; None if the task no longer has a limit, so the job needs no slot
+    duration: float | None = None  # the length of the slot's lease, in seconds
+    constraints: str | None = None  # JSON that replaces the job's stored constraints if its limit was removed
+
+
+def _promote_locked(
+    locked: dict[str, int], promotable: Mapping[str, PromotableKey], get_limit: LimitLookup
+) -> list[Any]:
+    """
+    Give the free slots of these keys to waiting jobs, move those jobs to their queues, and return their new rows.
+
+    `locked` maps each key whose semaphore row the caller has locked to the capacity stored in that row. Jobs get slots by
+    priority, and then oldest first. Each job is checked against the limit that its task declares in the running code, and
+    the stored capacity is updated if it differs.
+    """
+    limits = [promotable[key].terms.to or UNLIMITED for key in locked]
+    candidates = sql.CANDIDATES.rows(keys=list(locked), limits=limits, at_once=MAX_JOBS_PER_KEY)
+    candidates.sort(key=lambda candidate: (candidate.key, -candidate.priority, candidate.id))
+    chosen: list[_Assignment] = []
+    declared: dict[str, int] = {}  # each key's limit in the running code
+    for key, group in groupby(candidates, lambda candidate: candidate.key):
+        waiting = list(group)
+        held = set(waiting[0].ordinals)  # Every row of a key lists the same slot numbers in use.
+        slots_in_use = len(held)
+        free = _free_ordinals(held)
+        for candidate in waiting:
+            terms = get_limit(candidate.task, candidate.constraints)
+            if terms.to is None:
+                chosen.append(_Assignment(candidate.id, constraints=terms.constraints))
+                continue
+            declared[key] = terms.to
+            if slots_in_use >= terms.to:
+                break  # This job is next in order. Later jobs must not overtake it, even if their limit is higher.
+            chosen.append(_Assignment(candidate.id, ordinal=next(free), duration=terms.duration))
+            slots_in_use += 1
+    if changed := {key: to for key, to in declared.items() if locked[key] != to}:
+        sql.SET_CAPACITY.count(keys=list(changed), capacities=list(changed.values()))
+    rows: list[Any] = []
+    for start in range(0, len(chosen), MAX_ROWS_PER_STATEMENT):
+        ids, ordinals, durations, constraints = map(
+            list, zip(*chosen[start : start + MAX_ROWS_PER_STATEMENT], strict=True)
+        )
+        rows += sql.PROMOTE.rows(ids=ids, ordinals=ordinals, durations=durations, constraints=constraints)
+    return rows
+
+
+def _held(keys: Iterable[str]) -> dict[str, set[int]]:
+    """Return the slot numbers in use for each of these concurrency keys."""
+    held: dict[str, set[int]] = defaultdict(set)
+    for key, ordinal in sql.HELD.tuples(keys=list(keys)):
+        held[key].add(ordinal)
+    return held
+
+
+def _free_ordinals(held: set[int]) -> Iterator[int]:
+    """
+    Return an endless iterator over the slot numbers that are not in `held`, in ascending order from 1.
+
+    While fewer slots are held than the limit allows, the lowest free number is never above the limit.
+    """
+    return (ordinal for ordinal in count(1) if ordinal not in held)
+
+
+def _missing(keys: Sequence[str]) -> list[str]:
+    """Return the concurrency keys that have no semaphore row yet."""
+    return [key for (key,) in sql.MISSING.tuples(keys=sorted(keys))] if keys else []
+
+
+def _create(missing: Mapping[str, DeclaredLimit]) -> None:
+    if missing:
+        sql.CREATE.count(
+            keys=list(missing),
+            names=[terms.name for terms in missing.values()],
+            capacities=[terms.capacity for terms in missing.values()],
+        )
+
+
+def reserve(wanted: Sequence[str], terms: Mapping[str, DeclaredLimit]) -> dict[str, deque[int]]:
+    """
+    Return free slot numbers for each concurrency key in `wanted`.
+
+    A key gets one number for each time that it appears in `wanted`, as far as its limit allows.
+
+    Jobs that are already waiting for a slot count towards the limit, so that a new job cannot overtake them. The
+    semaphores stay locked until the caller's transaction ends. Other transactions that reserve the same key wait until
+    then.
+
+    `terms` holds the limits of jobs that are being enqueued, so `to` is never None here.
+
+    Locks: semaphores.
+    """
+    keys = sorted(set(wanted))
+    while True:
+        if missing := _missing(keys):
+            sql.WAIT_TO_CREATE.tuples(keys=missing, most=MAX_ADVISORY_LOCKS)
+            _create({key: terms[key] for key in missing})
+        locked = dict(sql.LOCK.tuples(keys=keys))
+        if len(locked) == len(keys):
+            break  # All rows are locked. If one is missing, a cleanup has just deleted it, and the loop recreates it.
+    if changed := {key: to for key in keys if (to := terms[key].capacity) != locked[key]}:
+        sql.SET_CAPACITY.count(keys=list(changed), capacities=list(changed.values()))
+    held = _held(keys)
+    limits = [terms[key].capacity for key in keys]
+    parked = dict(sql.PARKED_BEFORE.tuples(keys=keys, limits=limits))
+    free: dict[str, deque[int]] = {}
+    for key, times in Counter(wanted).items():
+        available = terms[key].capacity - (len(held[key]) + parked.get(key, 0))
+        free[key] = deque(islice(_free_ordinals(held[key]), max(0, min(times, available))))
+    return free
+
+
+# --- leases of running jobs ---------------------------------------------------------------------------
+
+
+def min_lease_seconds() -> float:
+    """Return the minimum length of a slot's lease in seconds: one job lease plus one heartbeat interval."""
+    settings = get_settings()
+    return settings.VISIBILITY_TIMEOUT + settings.beat_interval
+
+
+def start_leases(ids: Sequence[int]) -> set[int]:
+    """
+    Start the slot leases of jobs that are about to run, and return the ids of the jobs that have a slot.
+
+    Locks: semaphore_slots.
+    """
+    return {id for (id,) in sql.START_LEASES.tuples(ids=list(ids), least=min_lease_seconds())} if ids else set()
+
+
+def renew_leases(deliveries: Sequence[Delivery]) -> None:
+    """
+    Renew the slot leases of jobs whose own leases the heartbeat has just renewed.
+
+    Locks: semaphore_slots (SKIP LOCKED).
+    """
+    tasks = [delivery for delivery in deliveries if delivery.event is None]  # Event handlers never hold slots.
+    if tasks:
+        sql.RENEW.count(**token_arrays(tasks), least=min_lease_seconds())
+
+
+# Make every heartbeat renew slot leases along with job leases. This is a callback, registered at import, because `queues`
+# is a lower layer and must not import `concurrency`.
+heartbeat.on_renewed.append(renew_leases)
+
+
+def stop_leases(ids: Sequence[int]) -> None:
+    """
+    Clear the slot leases of jobs that are waiting to run again.
+
+    The jobs keep their slots. A waiting job gets no heartbeats, so a lease would expire and free the slot.
+
+    Locks: semaphore_slots.
+    """
+    if ids:
+        sql.STOP_LEASES.count(ids=list(ids))
+
+
+# --- freeing ------------------------------------------------------------------------------------------
+
+
+def free(ids: Sequence[int]) -> list[str]:
+    """Free the concurrency slots that these jobs hold, and return the slots' keys. Locks: semaphore_slots."""
+    return [key for (key,) in sql.FREE.tuples(ids=list(ids))] if ids else []
+
+
+def free_if_unchanged(seen: Sequence[SlotSnapshot]) -> list[tuple[int, str]]:
+    """
+    Free the slots whose lease has not changed since they were read, and return (job id, key) pairs.
+
+    Locks: semaphore_slots.
+    """
+    if not seen:
+        return []
+    rows: list[Any] = sql.FREE_IF_UNCHANGED.tuples(
+        ids=[slot.message for slot in seen], leases=[slot.leased_until for slot in seen]
+    )
+    return rows
+
+
+def expired(limit: int) -> list[SlotSnapshot]:
+    """Return the slots whose lease has expired because their running job has missed its heartbeats."""
+    lease = f"{get_settings().VISIBILITY_TIMEOUT} seconds"
+    return [SlotSnapshot(*row) for row in sql.FIND_EXPIRED.tuples(lease=lease, limit=limit)]
+
+
+def of_key(key: str, limit: int) -> list[SlotSnapshot]:
+    """Return up to `limit` held slots of a key."""
+    return [SlotSnapshot(*row) for row in sql.OF_KEY.tuples(key=key, limit=limit)]
+
+
+# --- Periodic cleanup of semaphores and slots ---------------------------------------------------------------
+# The sweeps that also move jobs are in `limits/sweeps.py`.
+
+MAX_ROWS: Final = 1000
+
+
+def delete_unused_semaphores(after: str) -> tuple[str, int, list[str]]:
+    """
+    Delete the rows of unused concurrency keys (semaphores) whose key sorts after `after`.
+
+    Return the next value for `after` ("" to start over), the number deleted, and the keys that were locked. The caller
+    must check those keys for free slots after the commit, because other transactions skipped them while they were locked.
+    Deleting is safe, because a semaphore is created again when it is needed.
+
+    Locks: semaphores (SKIP LOCKED).
+    """
+    scanned = sql.UNUSED.rows(after=after, limit=MAX_ROWS)
+    keys = [row.key for row in scanned if not row.awaited]
+    count, locked = 0, []
+    if keys:
+        with transaction.atomic(using=database()):
+            locked = [key for key, _ in sql.LOCK_FREE.tuples(keys=keys)]
+            count = sql.DELETE_UNUSED.count(keys=locked) if locked else 0
+    return scanned[-1].key if len(scanned) == MAX_ROWS else "", count, locked
+
+
+def reap_slots(after: int) -> tuple[int, set[str]]:
+    """
+    Free slots whose job no longer exists. Return the next value for `after` (0 to start over) and the slots' keys.
+
+    Only a database restore or a manual DELETE leaves such a slot behind. Each slot is locked first, and a second
+    statement then checks again that its job is missing.
+
+    Locks: semaphore_slots (SKIP LOCKED).
+    """
+    scanned = sql.UNOWNED.rows(after=after, limit=MAX_ROWS)
+    unowned = [row.message_id for row in scanned if row.unowned]
+    freed: set[str] = set()
+    if unowned:
+        with transaction.atomic(using=database()):
+            locked = [id for (id,) in sql.LOCK_UNOWNED.tuples(ids=unowned)]
+            freed = {key for (key,) in sql.REAP.tuples(ids=locked)} if locked else set()
+    return scanned[-1].message_id if len(scanned) == MAX_ROWS else 0, freed

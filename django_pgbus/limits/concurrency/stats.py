@@ -1,0 +1,239 @@
+"""
+Read-only statistics about concurrency limits, for the admin, the metrics and the MCP tools.
+
+A parked job is one that waits for a concurrency slot or a uniqueness key. Counting stops at one million parked jobs or
+slots, and the returned `Count` shows whether there are more. A list of keys inspects at most `MAX_INSPECTED_PER_KEY`
+slots per key, while `key()` inspects all slots of its key. Each function runs a fixed number of queries, regardless of
+the amount of data.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from enum import StrEnum
+from typing import Any, Final, NamedTuple
+
+from django_pgbus.conf import get_settings
+from django_pgbus.limits.concurrency import stats_sql
+from django_pgbus.limits.concurrency.policy import MAX_LIMIT
+from django_pgbus.queues.stats import Count
+
+MAX_COUNT: Final = 1_000_000
+# At most this many waiting jobs are read to find the longest wait. By default, `parked()` also stops counting here.
+MAX_SCAN_ROWS: Final = 100_000
+MAX_KEYS: Final = 100
+# The most slots, and the most waiting jobs, that are read in detail for each concurrency key in a list of keys.
+MAX_INSPECTED_PER_KEY: Final = 1_000
+MAX_HOLDERS: Final = 20  # the most slot-holding jobs that are listed for one concurrency key
+# Counting stops at this number, both for the jobs that wait for one uniqueness key and for the jobs ahead of a given
+# job.
+MAX_WAITERS: Final = 10_000
+
+
+class Lease(StrEnum):
+    """The state of the job that holds a concurrency slot."""
+
+    BEATING = "beating"  # the job is running, and its worker keeps renewing the lease
+    WAITING = "waiting"  # the job waits for a worker or for its next attempt, so it needs no lease
+    SILENT = "silent"  # the job has started, but the lease of the slot or of the job has expired
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Parked:
+    """A count of jobs waiting for a slot or a uniqueness key. `oldest` is the longest wait of a due job, in seconds."""
+
+    number: Count
+    oldest: float | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ConcurrencyTotals:
+    """Totals over all keys. `parked` counts jobs waiting for a slot, `parked_for_keys` jobs waiting for a uniqueness key."""
+
+    parked: Parked
+    parked_for_keys: Parked
+    parked_for_rates: Parked
+    slots: Count
+    at_limit: Count
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SlotHolder:
+    """A job that holds a slot. `in_line` is True if the job is ready or running, and False if it is delayed."""
+
+    message: int
+    lease: Lease
+    in_line: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Backend:
+    """
+    The database session whose open transaction has locked the row of a concurrency key.
+
+    `since` is the start of that transaction, or None if our database role is not allowed to see it.
+    """
+
+    pid: int
+    application: str
+    since: datetime | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KeyStats:
+    """
+    The current state of one concurrency key: its slots, the jobs that hold them, and the jobs waiting ("parked") for one.
+
+    capacity: the limit, or None if the key has no semaphore row.
+    beating, waiting, silent: the number of slot holders in each `Lease` state.
+    leased: the runs with a valid lease, as "job id:delivery number". `release()` skips them unless `even_running` is set.
+    not_due: the number of parked jobs that are scheduled for later.
+    highest: the highest id among the parked jobs.
+    oldest: the longest wait of a parked job, in seconds.
+    seen_at: the database time of this snapshot, as a PostgreSQL timestamp string.
+    """
+
+    key: str
+    name: str
+    capacity: int | None
+    slots: Count
+    beating: int
+    waiting: int
+    silent: int
+    beating_until: datetime | None
+    silent_since: datetime | None
+    leased: frozenset[str]
+    parked: Count
+    not_due: int
+    highest: int | None
+    oldest: float | None
+    seen_at: str
+    holders: Sequence[SlotHolder]
+    backend: Backend | None
+
+    @property
+    def at_limit(self) -> bool:
+        """Return whether all slots of the key are taken."""
+        return self.capacity is not None and self.slots.number >= self.capacity
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SlotStats:
+    """The slot that one job holds. `leased_until` is None unless the job is running."""
+
+    key: str
+    ordinal: int
+    taken_at: datetime
+    leased_until: datetime | None
+
+
+class ParkedByKind(NamedTuple):
+    """The parked jobs, by what they wait for."""
+
+    semaphore: Parked
+    key: Parked
+    rate: Parked
+    feature: Parked
+
+
+def parked(limit: int = MAX_SCAN_ROWS) -> ParkedByKind:
+    """Return the counts of parked jobs, each capped at `limit`."""
+    rows = stats_sql.PARKED.rows(limit=limit, reach=MAX_SCAN_ROWS)
+    return ParkedByKind(**{row.waits_for: Parked(number=_count(row.number, limit), oldest=row.oldest) for row in rows})
+
+
+def totals() -> ConcurrencyTotals:
+    """Return the totals over all concurrency keys."""
+    for_slots, for_keys, for_rates, _ = parked(MAX_COUNT)
+    row = stats_sql.SLOTS.row(limit=MAX_COUNT)
+    return ConcurrencyTotals(
+        parked=for_slots,
+        parked_for_keys=for_keys,
+        parked_for_rates=for_rates,
+        slots=_count(row.held, MAX_COUNT),
+        at_limit=Count(row.at_limit, row.held > MAX_COUNT),
+    )
+
+
+def busiest(most: int = MAX_KEYS) -> list[KeyStats]:
+    """
+    Return the concurrency keys with the most jobs waiting for a slot. Ties go to the key with more held slots.
+
+    If more than one million jobs are waiting, only the first million in key order are considered.
+    """
+    return describe_keys([row.key for row in stats_sql.BUSIEST.rows(limit=MAX_COUNT, most=most)])
+
+
+def key(stored: str) -> KeyStats | None:
+    """
+    Return the statistics of a concurrency key, or None if no job holds or waits for one of its slots.
+
+    `stored` is the key as the database holds it, which may be a hash of the original key.
+    """
+    (found,) = describe_keys([stored], MAX_LIMIT)
+    return found if found.slots or found.parked else None
+
+
+def describe_keys(stored: Sequence[str], max_inspected: int = MAX_INSPECTED_PER_KEY) -> list[KeyStats]:
+    """
+    Return the statistics of these keys in the given order, including unused keys.
+
+    At most `max_inspected` slots and waiting jobs are inspected in detail for each key.
+    """
+    lease = f"{get_settings().VISIBILITY_TIMEOUT} seconds"
+    holders: dict[str, list[SlotHolder]] = defaultdict(list)
+    for row in stats_sql.HOLDERS.rows(keys=list(stored), each=MAX_HOLDERS, lease=lease):
+        holders[row.key].append(SlotHolder(message=row.message_id, lease=Lease(row.lease), in_line=row.in_line))
+    rows = stats_sql.KEYS.rows(keys=list(stored), limit=MAX_COUNT, looked_at=max_inspected, lease=lease)
+    return [_key(row, holders[row.key]) for row in rows]
+
+
+def waiting_for(unique_keys: Sequence[str]) -> dict[str, Count]:
+    """Return the number of jobs waiting for each of these uniqueness keys. Keys that no job waits for are omitted."""
+    rows = stats_sql.WAITING_FOR.rows(keys=list(unique_keys), each=MAX_WAITERS)
+    return {row.key: _count(row.number, MAX_WAITERS) for row in rows}
+
+
+def slot_of(message: int) -> SlotStats | None:
+    """Return the slot that a job holds, or None if the job has no slot."""
+    row = stats_sql.SLOT.row(message=message)
+    return None if row is None else SlotStats(**row._asdict())
+
+
+def ahead(waits_for: str, key: str, priority: int, id: int) -> Count:
+    """Return how many due jobs wait for the same concurrency or uniqueness key and will get it before this job."""
+    row = stats_sql.AHEAD.row(waits_for=waits_for, key=key, priority=priority, id=id, limit=MAX_WAITERS)
+    return _count(row.number, MAX_WAITERS)
+
+
+def _key(row: Any, holders: Sequence[SlotHolder]) -> KeyStats:
+    locked = None
+    if row.pid is not None:
+        locked = Backend(pid=row.pid, application=row.application_name or "", since=row.xact_start)
+    return KeyStats(
+        key=row.key,
+        name=row.name,
+        capacity=row.capacity,
+        slots=_count(row.slots, MAX_COUNT),
+        beating=row.beating,
+        waiting=row.waiting,
+        silent=row.silent,
+        beating_until=row.beating_until,
+        silent_since=row.silent_since,
+        leased=frozenset(row.leased or ()),
+        parked=_count(row.parked, MAX_COUNT),
+        not_due=row.not_due,
+        highest=row.highest,
+        oldest=row.oldest,
+        seen_at=row.seen_at,
+        holders=tuple(holders),
+        backend=locked,
+    )
+
+
+def _count(number: int, most: int) -> Count:
+    """Turn the result of a count with `LIMIT most + 1` into a `Count` that shows whether there are more rows."""
+    return Count(min(number, most), number > most)

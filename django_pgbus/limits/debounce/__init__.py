@@ -1,0 +1,11 @@
+"""
+Debouncing: merge the calls of a task that share a key into one delayed job.
+
+The key is a column of the job's row in `pgbus_delayed`, with a unique index. No other job table has that column, so the
+key ends when the job leaves the table, and a job that returns for a retry has none. Workers need no code for it.
+
+    policy.py   `Debounce`, the options that a task declares
+    sql.py      the statement that inserts or updates the job
+
+`limits/debounce/storing.py` runs the statement, and `limits/debounce/storing.py` computes keys and results.
+"""

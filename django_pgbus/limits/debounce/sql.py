@@ -1,0 +1,59 @@
+"""The SQL statement that stores debounced calls."""
+
+from django_pgbus.postgres import Statement
+
+# Inserts one delayed job per key, or updates the job that already waits with that key. The keys must be distinct. They
+# are taken in ascending order, so two callers that pass many keys cannot deadlock.
+#
+# An updated row stays locked until the caller's transaction ends. MOVE_DUE skips it, so the job cannot run before the
+# caller's changes are visible. If MOVE_DUE has deleted the row first, nothing conflicts and a new job is inserted.
+#
+# Overlapping transactions could keep the row locked forever. The first call after `at_most` therefore also retires the
+# key by appending the job's id, so that later calls insert a new job. `enqueued_at` is the time of the first call.
+#
+# greatest() keeps a call that has waited for the lock from moving the due time back. least() ignores a NULL `at_most`.
+# The payload of a job that expires starts with its due time (see jobs/document.py), which must move too.
+DEBOUNCE = Statement(
+    sql="""
+    WITH asked AS (
+        SELECT nextval('pgbus_task_id') AS id, one.key, one.payload, one.constraints
+        FROM unnest(%(keys)s::text[], %(payloads)s::text[], %(constraints)s::text[]) AS one (key, payload, constraints)
+    ), stored AS (
+        INSERT INTO pgbus_delayed AS waiting (id, queue, priority, task, backend, payload, constraints, due_at, reason,
+                                              debounce_key)
+        SELECT id, %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text, payload::json,
+               constraints::json, statement_timestamp() + %(wait)s::interval, 'debounced', key
+        FROM asked
+        ORDER BY key
+        ON CONFLICT (debounce_key) WHERE debounce_key IS NOT NULL DO UPDATE
+        SET queue = excluded.queue,
+            priority = excluded.priority,
+            backend = excluded.backend,
+            constraints = excluded.constraints,
+            (due_at, payload) = (
+                SELECT moved.due_at,
+                       regexp_replace(
+                           excluded.payload::text,
+                           '^[{]"options":[{]"due_in":[^,]+',
+                           '{"options":{"due_in":' || extract(epoch FROM moved.due_at - waiting.enqueued_at)
+                       )::json
+                FROM least(greatest(waiting.due_at, excluded.due_at), waiting.enqueued_at + %(at_most)s::interval)
+                     AS moved (due_at)
+            ),
+            debounce_key = CASE
+                WHEN waiting.enqueued_at + %(at_most)s::interval <= statement_timestamp()
+                THEN waiting.debounce_key || '/' || waiting.id
+                ELSE waiting.debounce_key
+            END
+        RETURNING waiting.id, split_part(waiting.debounce_key, '/', 1) AS key, waiting.enqueued_at, waiting.due_at
+    )
+    SELECT stored.key,
+           stored.id,
+           stored.enqueued_at,
+           stored.id = asked.id AS is_new,
+           extract(epoch FROM stored.due_at - statement_timestamp())::float8 AS due_in
+    FROM stored
+    JOIN asked ON asked.key = stored.key
+    """,
+    locks=("delayed",),
+)

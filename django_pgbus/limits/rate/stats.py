@@ -1,0 +1,51 @@
+"""Read-only figures about rate limits, for the admin."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from django_pgbus.limits.rate import sql
+from django_pgbus.limits.rate.policy import Rate
+from django_pgbus.queues.stats import Count
+
+MAX_KEYS: Final = 100
+MAX_COUNTED_PER_KEY: Final = 10_000
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RateStats:
+    """
+    The current state of one rate limit key.
+
+    rate: the limit that was last applied to the key, or None if none has been yet.
+    next_in: the seconds until the next token that no job has taken.
+    sample: the id of a waiting job, whose arguments tell which parts of the key are sensitive.
+    """
+
+    key: str
+    name: str
+    rate: Rate | None
+    next_in: float
+    waiting: Count
+    sample: int | None
+
+
+def keys(wanted: Sequence[str] | None = None) -> list[RateStats]:
+    """Return the given rate keys, or up to `MAX_KEYS` keys in use. Those with the most waiting jobs come first."""
+    rows = sql.KEYS.rows(keys=None if wanted is None else list(wanted), limit=MAX_KEYS, each=MAX_COUNTED_PER_KEY)
+    found = []
+    for row in rows:
+        rate = None if row.starts is None else Rate(to=row.starts, per=row.period, burst=row.burst)
+        found.append(
+            RateStats(
+                key=row.key,
+                name=row.name,
+                rate=rate,
+                next_in=0.0 if rate is None else rate.token_at(row.next_in, 0.0),
+                waiting=Count(min(row.number, MAX_COUNTED_PER_KEY), row.number > MAX_COUNTED_PER_KEY),
+                sample=row.sample,
+            )
+        )
+    return found

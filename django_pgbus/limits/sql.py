@@ -1,0 +1,738 @@
+"""
+The SQL statements of concurrency limits. Each statement declares the tables whose rows it locks.
+
+- `semaphores`: create, lock and delete semaphore rows.
+- `parking`: park jobs, and find, promote and discard parked jobs.
+- `slots`: read, lease and free slots.
+
+Lock waits:
+
+- A promotion (moving waiting jobs to their queues) skips a locked semaphore. The transaction that holds the lock checks
+  for free slots after its commit.
+- An enqueue with `on_conflict` "discard" or "raise" needs an immediate answer. It waits for the semaphore and holds the
+  lock until its transaction ends.
+- Ending a job deletes the job's slot. That waits at most for a heartbeat, or for a worker that is starting the job.
+
+A statement that revokes a slot checks in its WHERE clause that the slot's lease has not changed since it was read.
+Starting the job changes the lease, so either the slot is kept or the worker notices that the slot is gone.
+
+`= ANY (ARRAY[one])` and `OFFSET 0` only steer the planner. See `Statement` for the reason.
+"""
+
+from django_pgbus.postgres import Statement
+
+# --- Statements for jobs that wait for a concurrency slot or a uniqueness key: park, find, promote and discard them
+
+# For each concurrency key, read the waiting job that is next to get a slot, and the number of held slots, without
+# locking. Jobs of paused queues are ignored. `due_at` is NULL in all matching rows, and appears in ORDER BY only to
+# match the index.
+FIND_PROMOTABLE = Statement(
+    sql="""
+    SELECT wanted.key, best.task, best.constraints::text AS constraints, held.slots,
+           EXISTS (SELECT 1 FROM pgbus_semaphores AS semaphore WHERE semaphore.key = wanted.key OFFSET 0) AS created
+    FROM unnest(%(keys)s::text[]) AS wanted (key)
+    CROSS JOIN LATERAL (
+        SELECT blocked.task, blocked.constraints
+        FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.waits_for = 'semaphore'
+          AND blocked.key = wanted.key
+          AND blocked.due_at IS NULL
+          AND NOT EXISTS (
+              SELECT 1
+              FROM pgbus_queue_states AS state
+              WHERE state.queue = blocked.queue
+                AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
+          )
+        ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
+        LIMIT 1
+    ) AS best
+    CROSS JOIN LATERAL (
+        SELECT count(*) AS slots
+        FROM pgbus_semaphore_slots AS slot
+        WHERE slot.key = wanted.key
+    ) AS held
+    ORDER BY wanted.key
+    """
+)
+
+# List the distinct keys that due jobs wait for, using a loose index scan. The collation and the condition on the length
+# select the index `pgbus_blocked_awaited`.
+AWAITED_KEYS = Statement(
+    sql="""
+    WITH RECURSIVE waited AS (
+        (
+            SELECT blocked.key, 1 AS nth
+            FROM pgbus_blocked_executions AS blocked
+            WHERE blocked.waits_for = %(waits_for)s::text
+              AND blocked.key COLLATE "C" > %(after)s::text
+              AND blocked.due_at IS NULL
+              AND length(blocked.key) > 0
+            ORDER BY blocked.key COLLATE "C"
+            LIMIT 1
+        )
+        UNION ALL
+        SELECT following.key, waited.nth + 1
+        FROM waited
+        CROSS JOIN LATERAL (
+            SELECT blocked.key
+            FROM pgbus_blocked_executions AS blocked
+            WHERE blocked.waits_for = %(waits_for)s::text
+              AND blocked.key COLLATE "C" > waited.key
+              AND blocked.due_at IS NULL
+              AND length(blocked.key) > 0
+            ORDER BY blocked.key COLLATE "C"
+            LIMIT 1
+        ) AS following
+        WHERE waited.nth < %(limit)s::int
+    )
+    SELECT waited.key
+    FROM waited
+    ORDER BY waited.key COLLATE "C"
+    LIMIT %(limit)s::int
+    """
+)
+
+# Count the waiting jobs that get a slot before a newly enqueued job. Counting stops at the key's limit.
+PARKED_BEFORE = Statement(
+    sql="""
+    SELECT wanted.key, count(parked.id) AS parked
+    FROM unnest(%(keys)s::text[], %(limits)s::int[]) AS wanted (key, most)
+    CROSS JOIN LATERAL (
+        SELECT blocked.id
+        FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.waits_for = 'semaphore'
+          AND blocked.key = wanted.key
+          AND blocked.due_at IS NULL
+        ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
+        LIMIT wanted.most
+    ) AS parked
+    GROUP BY wanted.key
+    """
+)
+
+# Lock the waiting jobs that are next to get a slot of each concurrency key, and read the slot numbers in use. Run this
+# after locking the semaphores, so that the statement's snapshot includes every slot that was assigned before the lock.
+CANDIDATES = Statement(
+    sql="""
+    SELECT wanted.key, held.ordinals, best.id, best.priority, best.task, best.constraints::text AS constraints
+    FROM unnest(%(keys)s::text[], %(limits)s::int[]) AS wanted (key, most)
+    CROSS JOIN LATERAL (
+        SELECT coalesce(array_agg(slot.ordinal), '{}') AS ordinals
+        FROM pgbus_semaphore_slots AS slot
+        WHERE slot.key = wanted.key
+    ) AS held
+    CROSS JOIN LATERAL (
+        SELECT blocked.id, blocked.task, blocked.constraints, blocked.priority
+        FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.waits_for = 'semaphore'
+          AND blocked.key = wanted.key
+          AND blocked.due_at IS NULL
+          AND NOT EXISTS (
+              SELECT 1
+              FROM pgbus_queue_states AS state
+              WHERE state.queue = blocked.queue
+                AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
+          )
+        ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
+        LIMIT greatest(0, least(%(at_once)s::int, wanted.most - cardinality(held.ordinals)))
+        FOR UPDATE OF blocked SKIP LOCKED
+    ) AS best
+    """,
+    locks=("blocked_executions",),
+)
+
+# Move jobs that waited for a slot or a uniqueness key to the messages table, and create a slot for each job that is
+# given a slot number. `constraints` replaces the stored constraints of a job whose task no longer declares a limit.
+PROMOTE = Statement(
+    sql="""
+    WITH gone AS (
+        DELETE FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.id = ANY (%(ids)s::bigint[])
+        RETURNING blocked.id, blocked.queue, blocked.priority, blocked.task, blocked.backend, blocked.payload,
+                  blocked.delivery, blocked.attempts, blocked.errors, blocked.batch_id,
+                  blocked.event_id, blocked.topic, blocked.enqueued_at, blocked.suspect, blocked.key,
+                  blocked.constraints, array_position(%(ids)s::bigint[], blocked.id) AS nth
+    ), slot AS (
+        INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration)
+        SELECT id, key, (%(ordinals)s::int[])[nth], (%(durations)s::float8[])[nth]
+        FROM gone
+        WHERE (%(ordinals)s::int[])[nth] IS NOT NULL
+        ON CONFLICT DO NOTHING -- above READ COMMITTED, a conflict then raises a serialization failure (40001)
+    )
+    INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints,
+                                batch_id, event_id, topic, enqueued_at, suspect)
+    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors,
+           coalesce((%(constraints)s::text[])[nth]::json, constraints), batch_id, event_id, topic, enqueued_at, suspect
+    FROM gone
+    ORDER BY nth
+    RETURNING id, queue, priority, suspect, position
+    """,
+    locks=("blocked_executions",),
+)
+
+# Move claimed jobs to `pgbus_blocked_executions`, to wait for a slot or a uniqueness key. No attempt is counted. A job
+# is archived as discarded instead if an operator asked to discard it, or if `dropped` gives a reason to drop it.
+PARK = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT message.id, held.waits_for, held.key, held.semaphore, held.due_in, held.raised, held.dropped,
+               held.deadline
+        FROM pgbus_messages AS message
+        JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(waits_for)s::text[],
+                    %(keys)s::text[], %(semaphores)s::text[], %(due_in)s::float8[], %(raised)s::int[],
+                    %(dropped)s::text[], %(deadlines)s::float8[])
+             AS held (id, delivery, claimed_at, waits_for, key, semaphore, due_in, raised, dropped, deadline)
+             ON held.id = message.id
+        WHERE message.id = ANY (%(ids)s::bigint[])
+          AND (message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))
+          AND message.leased_until IS NOT NULL
+        ORDER BY message.id
+        FOR UPDATE OF message
+    ), gone AS (
+        DELETE FROM pgbus_messages AS message
+        USING mine
+        WHERE message.id = ANY (ARRAY[mine.id])
+        RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
+                  message.delivery, message.attempts - 1 AS attempts, message.errors, message.constraints,
+                  message.batch_id, message.event_id, message.topic,
+                  message.enqueued_at, message.suspect, message.worker, message.claimed_at,
+                  message.discard_requested OR mine.dropped <> '' AS discarded,
+                  mine.waits_for, mine.key, mine.semaphore, mine.due_in, mine.raised, mine.dropped, mine.deadline
+    ), parked AS (
+        INSERT INTO pgbus_blocked_executions (id, queue, priority, task, backend, payload, delivery, attempts, errors,
+                                              constraints, batch_id,
+                                              event_id, topic, enqueued_at, suspect, waits_for, key, semaphore, due_at,
+                                              deadline)
+        SELECT id, queue, priority, task, backend, payload, delivery + raised, attempts, errors, constraints,
+               batch_id, event_id, topic, enqueued_at, suspect AND due_in IS NULL, waits_for, key, semaphore,
+               statement_timestamp() + make_interval(secs => due_in), deadline
+        FROM gone
+        WHERE NOT discarded
+    ), settled AS (
+        INSERT INTO pgbus_archive (id, queue, priority, task, backend, payload, delivery, attempts, errors,
+                                   constraints, batch_id, event_id, topic, enqueued_at, outcome, note, worker,
+                                   started_at)
+        SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
+               event_id, topic, enqueued_at,
+               'discarded', dropped, worker, claimed_at
+        FROM gone
+        WHERE discarded
+    )
+    SELECT id, discarded, batch_id
+    FROM gone
+    """,
+    locks=("messages",),
+    again=("messages",),
+)
+
+# Mark waiting jobs as due once their scheduled time has passed, so that they can get a slot or a uniqueness key. Their
+# waiting time is measured from the scheduled time. Only the returned rows are locked.
+MAKE_DUE = Statement(
+    sql="""
+    WITH due AS (
+        SELECT candidate.id
+        FROM unnest(%(queues)s::text[]) AS mine (queue)
+        CROSS JOIN LATERAL (
+            SELECT waiting.id
+            FROM pgbus_blocked_executions AS waiting
+            WHERE waiting.queue = mine.queue
+              AND waiting.due_at <= statement_timestamp()
+            ORDER BY waiting.due_at
+            LIMIT %(limit)s::int
+            FOR UPDATE SKIP LOCKED
+        ) AS candidate
+        LIMIT %(limit)s::int
+    )
+    UPDATE pgbus_blocked_executions AS blocked
+    SET due_at = NULL,
+        parked_at = blocked.due_at
+    WHERE blocked.id = ANY (ARRAY(SELECT id FROM due))
+    RETURNING blocked.waits_for, blocked.key
+    """,
+    locks=("blocked_executions",),
+)
+
+# Mark jobs that wait for a slot or a uniqueness key as due ahead of their scheduled time, at an operator's request.
+MAKE_DUE_NOW = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT waiting.id
+        FROM pgbus_blocked_executions AS waiting
+        WHERE waiting.id = ANY (%(ids)s::bigint[])
+          AND waiting.due_at IS NOT NULL
+        ORDER BY waiting.id
+        FOR UPDATE OF waiting
+    )
+    UPDATE pgbus_blocked_executions AS blocked
+    SET due_at = NULL,
+        parked_at = statement_timestamp()
+    WHERE blocked.id = ANY (ARRAY(SELECT id FROM mine))
+    RETURNING blocked.id, blocked.waits_for, blocked.key
+    """,
+    locks=("blocked_executions",),
+)
+
+FIND_DUE_QUEUES = Statement(
+    sql="""
+    WITH RECURSIVE used AS (
+        (
+            SELECT queue
+            FROM pgbus_blocked_executions
+            WHERE due_at IS NOT NULL
+            ORDER BY queue
+            LIMIT 1
+        )
+        UNION ALL
+        SELECT following.queue
+        FROM used
+        CROSS JOIN LATERAL (
+            SELECT blocked.queue
+            FROM pgbus_blocked_executions AS blocked
+            WHERE blocked.queue > used.queue
+              AND blocked.due_at IS NOT NULL
+            ORDER BY blocked.queue
+            LIMIT 1
+        ) AS following
+    )
+    SELECT queue
+    FROM used
+    LIMIT 10000
+    """
+)
+
+HAS_WAITERS = Statement(
+    sql="""
+    SELECT wanted.key
+    FROM unnest(%(keys)s::text[]) AS wanted (key)
+    WHERE EXISTS (
+        SELECT 1
+        FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.waits_for = 'key'
+          AND blocked.key = wanted.key
+          AND blocked.due_at IS NULL
+        OFFSET 0
+    )
+    ORDER BY wanted.key
+    """
+)
+
+# Lock the next waiting job for each uniqueness key. The same transaction then either moves the job to its queue or makes
+# it wait for a concurrency slot.
+NEXT_FOR_KEY = Statement(
+    sql="""
+    SELECT wanted.key, best.id, best.semaphore
+    FROM unnest(%(keys)s::text[]) AS wanted (key)
+    CROSS JOIN LATERAL (
+        SELECT blocked.id, blocked.semaphore
+        FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.waits_for = 'key'
+          AND blocked.key = wanted.key
+          AND blocked.due_at IS NULL
+          AND NOT EXISTS (
+              SELECT 1
+              FROM pgbus_queue_states AS state
+              WHERE state.queue = blocked.queue
+                AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
+          )
+        ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
+        LIMIT 1
+        FOR UPDATE OF blocked SKIP LOCKED
+    ) AS best
+    ORDER BY best.id
+    """,
+    locks=("blocked_executions",),
+)
+
+POINT_TO_SEMAPHORE = Statement(
+    sql="""
+    UPDATE pgbus_blocked_executions AS blocked
+    SET waits_for = 'semaphore',
+        key = blocked.semaphore
+    WHERE blocked.id = ANY (%(ids)s::bigint[])
+      AND blocked.semaphore IS NOT NULL
+    """,
+    locks=("blocked_executions",),
+)
+
+# Lock the jobs that wait for one concurrency or uniqueness key, so that an operator can discard them. `up_to` and
+# `seen_at` exclude jobs that began to wait after the operator saw the confirmation page.
+PARKED_OF_KEY = Statement(
+    sql="""
+    SELECT blocked.id
+    FROM pgbus_blocked_executions AS blocked
+    WHERE blocked.waits_for = %(waits_for)s::text
+      AND blocked.key = %(key)s::text
+      AND blocked.id <= %(up_to)s::bigint
+      AND (%(seen_at)s::timestamptz IS NULL OR blocked.parked_at <= %(seen_at)s::timestamptz)
+    ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
+    LIMIT %(limit)s::int
+    FOR UPDATE SKIP LOCKED
+    """,
+    locks=("blocked_executions",),
+)
+
+DISCARD = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT blocked.id
+        FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.id = ANY (%(ids)s::bigint[])
+        ORDER BY blocked.id
+        FOR UPDATE OF blocked
+    ), gone AS (
+        DELETE FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.id = ANY (ARRAY(SELECT id FROM mine))
+        RETURNING blocked.id, blocked.queue, blocked.priority, blocked.task, blocked.backend, blocked.payload,
+                  blocked.delivery, blocked.attempts, blocked.errors, blocked.constraints, blocked.batch_id,
+                  blocked.event_id, blocked.topic, blocked.enqueued_at
+    )
+    INSERT INTO pgbus_archive (id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints,
+                               batch_id, event_id, topic, enqueued_at, outcome)
+    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
+           event_id, topic, enqueued_at, 'discarded'
+    FROM gone
+    RETURNING id, batch_id,
+              EXISTS (
+                  SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
+              ) AS is_parent
+    """,
+    locks=("blocked_executions",),
+)
+
+# Two queries for a WITH RECURSIVE clause. Together they tell whether any parked job is due, without reading the others.
+FIRST_PARKED_JOBS = """scheduled AS ( -- the first scheduled parked job of each queue, by a loose index scan
+        (SELECT queue, due_at FROM pgbus_blocked_executions WHERE due_at IS NOT NULL ORDER BY queue, due_at LIMIT 1)
+        UNION ALL
+        SELECT following.queue, following.due_at
+        FROM scheduled
+        CROSS JOIN LATERAL (
+            SELECT blocked.queue, blocked.due_at
+            FROM pgbus_blocked_executions AS blocked
+            WHERE blocked.queue > scheduled.queue
+              AND blocked.due_at IS NOT NULL
+            ORDER BY blocked.queue, blocked.due_at
+            LIMIT 1
+        ) AS following
+    ), awaited AS ( -- the first entry of the index pgbus_blocked_awaited
+        SELECT key
+        FROM pgbus_blocked_executions
+        WHERE due_at IS NULL
+          AND length(key) > 0
+        ORDER BY waits_for, key COLLATE "C"
+        LIMIT 1
+    )"""
+
+
+# --- Statements that create, lock and delete semaphore rows -------------------------------------------------
+
+MISSING = Statement(
+    sql="""
+    SELECT wanted.key
+    FROM unnest(%(keys)s::text[]) AS wanted (key)
+    WHERE NOT EXISTS (SELECT 1 FROM pgbus_semaphores AS semaphore WHERE semaphore.key = wanted.key OFFSET 0)
+    ORDER BY wanted.key
+    """
+)
+
+# Take an advisory lock on each concurrency key whose semaphore row is about to be inserted. Other transactions can then
+# skip the key, which SKIP LOCKED cannot do for an uncommitted INSERT. A transaction locks only its first `most` keys,
+# because tens of thousands of locks would fill PostgreSQL's lock table. For further keys, the INSERT itself waits. The
+# number of locks is kept in the setting `pgbus.announced`, so a rollback resets the number when it releases the locks.
+WAIT_TO_CREATE = Statement(
+    sql="""
+    WITH before AS MATERIALIZED (
+        SELECT coalesce(nullif(current_setting('pgbus.announced', true), ''), '0')::int AS announced
+    )
+    SELECT pg_advisory_xact_lock(hashtextextended(missing.key, 20618)),
+           set_config('pgbus.announced', missing.announced::text, true)
+    FROM (
+        SELECT wanted.key, before.announced + wanted.nth AS announced
+        FROM before
+        CROSS JOIN unnest(%(keys)s::text[]) WITH ORDINALITY AS wanted (key, nth)
+        WHERE before.announced + wanted.nth <= %(most)s::int
+        ORDER BY wanted.key
+        OFFSET 0
+    ) AS missing
+    """
+)
+
+# Take the same advisory locks as WAIT_TO_CREATE without waiting, and return the keys that were locked. `lock_timeout`
+# limits how long the following INSERT waits for a transaction that is creating the same semaphore
+# without an advisory lock.
+TRY_TO_CREATE = Statement(
+    sql="""
+    SELECT missing.key, set_config('lock_timeout', coalesce(%(lock_timeout)s::text, current_setting('lock_timeout')), true)
+    FROM (
+        SELECT wanted.key
+        FROM unnest(%(keys)s::text[]) AS wanted (key)
+        ORDER BY wanted.key
+        OFFSET 0
+    ) AS missing
+    WHERE pg_try_advisory_xact_lock(hashtextextended(missing.key, 20618))
+    """
+)
+
+CREATE = Statement(
+    sql="""
+    INSERT INTO pgbus_semaphores (key, name, capacity)
+    SELECT wanted.key, wanted.name, wanted.capacity
+    FROM unnest(%(keys)s::text[], %(names)s::text[], %(capacities)s::int[]) AS wanted (key, name, capacity)
+    ORDER BY wanted.key
+    ON CONFLICT (key) DO NOTHING
+    """
+)
+
+LOCK = Statement(
+    sql="""
+    SELECT semaphore.key, semaphore.capacity
+    FROM pgbus_semaphores AS semaphore
+    WHERE semaphore.key = ANY (%(keys)s::text[])
+    ORDER BY semaphore.key
+    FOR UPDATE
+    """,
+    locks=("semaphores",),
+)
+
+LOCK_FREE = Statement(
+    sql="""
+    SELECT semaphore.key, semaphore.capacity
+    FROM pgbus_semaphores AS semaphore
+    WHERE semaphore.key = ANY (%(keys)s::text[])
+    ORDER BY semaphore.key
+    FOR UPDATE SKIP LOCKED
+    """,
+    locks=("semaphores",),
+)
+
+SET_CAPACITY = Statement(
+    sql="""
+    UPDATE pgbus_semaphores AS semaphore
+    SET capacity = (%(capacities)s::int[])[array_position(%(keys)s::text[], semaphore.key)]
+    WHERE semaphore.key = ANY (%(keys)s::text[])
+      AND semaphore.capacity <> (%(capacities)s::int[])[array_position(%(keys)s::text[], semaphore.key)]
+    """,
+    locks=("semaphores",),
+    again=("semaphores",),
+)
+
+# Read a page of semaphores that have no slot, and flag those that a job is parked for. Filtering those out instead would
+# read the semaphores of all scheduled jobs in one statement.
+UNUSED = Statement(
+    sql="""
+    SELECT semaphore.key,
+           EXISTS (
+               SELECT 1
+               FROM pgbus_blocked_executions AS blocked
+               WHERE blocked.waits_for = 'semaphore'
+                 AND blocked.key = semaphore.key
+               OFFSET 0
+           ) AS awaited
+    FROM pgbus_semaphores AS semaphore
+    WHERE semaphore.key > %(after)s::text
+      AND NOT EXISTS (SELECT 1 FROM pgbus_semaphore_slots AS slot WHERE slot.key = semaphore.key OFFSET 0)
+    ORDER BY semaphore.key
+    LIMIT %(limit)s::int
+    """
+)
+
+DELETE_UNUSED = Statement(
+    sql="""
+    DELETE FROM pgbus_semaphores AS semaphore
+    WHERE semaphore.key = ANY (%(keys)s::text[])
+      AND NOT EXISTS (SELECT 1 FROM pgbus_semaphore_slots AS slot WHERE slot.key = semaphore.key OFFSET 0)
+      AND NOT EXISTS (
+          SELECT 1
+          FROM pgbus_blocked_executions AS blocked
+          WHERE blocked.waits_for = 'semaphore'
+            AND blocked.key = semaphore.key
+          OFFSET 0
+      )
+    """,
+    locks=("semaphores",),
+)
+
+
+# --- Statements that read, lease and free concurrency slots -------------------------------------------------
+
+HELD = Statement(
+    sql="""
+    SELECT slot.key, slot.ordinal
+    FROM pgbus_semaphore_slots AS slot
+    WHERE slot.key = ANY (%(keys)s::text[])
+    """
+)
+
+# Start the slot leases of jobs that are about to run. A job that is missing from the result has lost its slot and must
+# not run.
+START_LEASES = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT slot.message_id
+        FROM pgbus_semaphore_slots AS slot
+        WHERE slot.message_id = ANY (%(ids)s::bigint[])
+        ORDER BY slot.message_id
+        FOR UPDATE OF slot
+    )
+    UPDATE pgbus_semaphore_slots AS slot
+    SET leased_until = statement_timestamp() + make_interval(secs => greatest(slot.duration, %(least)s::float8))
+    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
+    RETURNING slot.message_id
+    """,
+    locks=("semaphore_slots",),
+)
+
+# Renew the slot leases of the jobs whose own leases the heartbeat has just renewed. Locked slots are skipped, so the
+# heartbeat never waits.
+RENEW = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT slot.message_id
+        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[])
+             AS held (id, delivery, claimed_at)
+        JOIN pgbus_messages AS message ON message.id = ANY (ARRAY[held.id])
+        JOIN pgbus_semaphore_slots AS slot ON slot.message_id = ANY (ARRAY[held.id])
+        WHERE (message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))
+          AND message.leased_until > statement_timestamp()
+          AND num_nonnulls(slot.leased_until) = 1 -- with IS NOT NULL, the planner might scan the index of all leased slots
+        FOR NO KEY UPDATE OF slot SKIP LOCKED
+    )
+    UPDATE pgbus_semaphore_slots AS slot
+    SET leased_until = statement_timestamp() + make_interval(secs => greatest(slot.duration, %(least)s::float8))
+    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
+    """,
+    locks=("semaphore_slots",),
+)
+
+# Clear the slot leases of jobs that wait for a worker or for their next attempt. A waiting job gets no heartbeats, so a
+# lease would expire and free the slot.
+STOP_LEASES = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT slot.message_id
+        FROM pgbus_semaphore_slots AS slot
+        WHERE slot.message_id = ANY (%(ids)s::bigint[])
+        ORDER BY slot.message_id
+        FOR UPDATE OF slot
+    )
+    UPDATE pgbus_semaphore_slots AS slot
+    SET leased_until = NULL
+    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
+    """,
+    locks=("semaphore_slots",),
+    again=("semaphore_slots",),
+)
+
+# Delete the concurrency slots of jobs that have ended or have left their queue to wait. This does not need a lock on the
+# concurrency key's row.
+FREE = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT slot.message_id
+        FROM pgbus_semaphore_slots AS slot
+        WHERE slot.message_id = ANY (%(ids)s::bigint[])
+        ORDER BY slot.message_id
+        FOR UPDATE OF slot
+    )
+    DELETE FROM pgbus_semaphore_slots AS slot
+    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
+    RETURNING slot.key
+    """,
+    locks=("semaphore_slots",),
+    again=("semaphore_slots",),
+)
+
+# Delete slots whose lease is unchanged since the caller read it. The caller has already locked each job that had a lease.
+# If a worker started the job or a heartbeat arrived in the meantime, the lease differs and the slot is kept.
+FREE_IF_UNCHANGED = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT slot.message_id
+        FROM pgbus_semaphore_slots AS slot
+        JOIN unnest(%(ids)s::bigint[], %(leases)s::timestamptz[]) AS seen (message_id, leased_until)
+          ON seen.message_id = slot.message_id
+        WHERE slot.leased_until IS NOT DISTINCT FROM seen.leased_until
+          AND slot.message_id = ANY (%(ids)s::bigint[])
+          AND NOT EXISTS (
+              SELECT 1
+              FROM pgbus_messages AS message
+              WHERE message.id = slot.message_id
+                AND message.leased_until IS NOT NULL
+              OFFSET 0
+          )
+        ORDER BY slot.message_id
+        FOR UPDATE OF slot
+    )
+    DELETE FROM pgbus_semaphore_slots AS slot
+    WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
+    RETURNING slot.message_id, slot.key
+    """,
+    locks=("semaphore_slots",),
+)
+
+# Find slots whose lease has expired, which suggests that the worker has died. No slot is returned during the first lease
+# period after PostgreSQL starts, so that workers have time to reconnect.
+FIND_EXPIRED = Statement(
+    sql="""
+    SELECT slot.message_id, slot.leased_until::text AS leased_until
+    FROM pgbus_semaphore_slots AS slot
+    WHERE slot.leased_until < statement_timestamp()
+      AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval
+    ORDER BY slot.leased_until
+    LIMIT %(limit)s::int
+    """
+)
+
+OF_KEY = Statement(
+    sql="""
+    SELECT slot.message_id, slot.leased_until::text AS leased_until
+    FROM pgbus_semaphore_slots AS slot
+    WHERE slot.key = %(key)s::text
+    ORDER BY slot.message_id + 0 -- `+ 0` stops the planner from scanning all slots in primary key order
+    LIMIT %(limit)s::int
+    """
+)
+
+# Read a page of slots and flag those whose job no longer exists. The statement uses a single snapshot, so it cannot miss
+# a job that is moving between tables. A job in `pgbus_blocked_executions` holds a slot only while it waits for a rate
+# limit.
+UNOWNED = Statement(
+    sql="""
+    SELECT looked.message_id, looked.leased_until::text AS leased_until,
+           NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = looked.message_id OFFSET 0)
+           AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = looked.message_id OFFSET 0)
+           AND (SELECT blocked.waits_for FROM pgbus_blocked_executions AS blocked WHERE blocked.id = looked.message_id)
+               IS DISTINCT FROM 'rate' AS unowned
+    FROM (
+        SELECT slot.message_id, slot.leased_until
+        FROM pgbus_semaphore_slots AS slot
+        WHERE slot.message_id > %(after)s::bigint
+        ORDER BY slot.message_id
+        LIMIT %(limit)s::int
+    ) AS looked
+    ORDER BY looked.message_id
+    """
+)
+
+LOCK_UNOWNED = Statement(
+    sql="""
+    SELECT slot.message_id
+    FROM pgbus_semaphore_slots AS slot
+    WHERE slot.message_id = ANY (%(ids)s::bigint[])
+    ORDER BY slot.message_id
+    FOR UPDATE SKIP LOCKED
+    """,
+    locks=("semaphore_slots",),
+)
+
+REAP = Statement(
+    sql="""
+    DELETE FROM pgbus_semaphore_slots AS slot
+    WHERE slot.message_id = ANY (%(ids)s::bigint[])
+      AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = slot.message_id OFFSET 0)
+      AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = slot.message_id OFFSET 0)
+      AND (SELECT blocked.waits_for FROM pgbus_blocked_executions AS blocked WHERE blocked.id = slot.message_id)
+          IS DISTINCT FROM 'rate'
+    RETURNING slot.key
+    """,
+    locks=("semaphore_slots",),
+)

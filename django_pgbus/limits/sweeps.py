@@ -1,0 +1,197 @@
+"""
+Periodic sweeps that unblock waiting jobs and clean up concurrency slots, uniqueness keys and batches.
+
+A job that waits for a concurrency slot or a uniqueness key is *parked*. It is normally *promoted* (moved to its queue)
+right after the commit that frees the slot or key. These sweeps catch up if a process died between the two steps. Each
+sweep does a bounded amount of work and is safe to run in two processes at once. A sweep remembers where it stopped only
+so that its next run can continue there.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from django_pgbus.batches import counts
+from django_pgbus.conf import get_settings
+from django_pgbus.jobs import sql as tasks_sql
+from django_pgbus.limits import parked, sql
+from django_pgbus.limits.concurrency.slots import delete_unused_semaphores, reap_slots
+from django_pgbus.limits.rate import tokens
+from django_pgbus.limits.uniqueness.keys import reap_keys
+from django_pgbus.postgres import retrying
+from django_pgbus.queues.sweeps import move_overdue
+from django_pgbus.tasks import lifecycle
+from django_pgbus.workflows import store
+
+IDS_PER_PAGE: Final = 500  # slots or batches per statement
+KEYS_PER_PAGE: Final = 1000  # keys per statement
+MAX_PAGES: Final = 10  # pages of keys, slots or batches per sweep
+
+
+class PromotionSweep:
+    """
+    Unblocks jobs that should be able to run.
+
+    It moves due delayed jobs to their queues, requeues jobs whose concurrency slot has an expired lease, and queues
+    waiting jobs whose slot or uniqueness key is free, or that expired while they waited for a rate limit.
+
+    If there is nothing to check, the sweep costs one statement. Parked jobs that are not due need no check.
+    """
+
+    def __init__(self) -> None:
+        self._after = {"semaphore": "", "key": "", "rate": ""}
+
+    def sweep(self) -> int:
+        """
+        Run the sweep, and return how many jobs it moved to a queue. Each step runs in a separate transaction.
+
+        Locks: messages (skipping), delayed (skipping), semaphores (skipping), semaphore_slots,
+        blocked_executions (skipping), uniqueness_keys, levels.
+        """
+        found = tasks_sql.ANY_WAITING.row(lease=f"{get_settings().VISIBILITY_TIMEOUT} seconds")
+        count = move_overdue() if found.delayed else 0
+        count += lifecycle.presume_dead(IDS_PER_PAGE) if found.silent else 0
+        if found.parked:
+            self._make_due()
+            count += lifecycle.release_expired()
+            count += self._promote("semaphore") + self._promote("key") + self._promote("rate")
+        return count
+
+    @staticmethod
+    def _make_due() -> None:
+        queues = [row.queue for row in sql.FIND_DUE_QUEUES.rows()]
+        lifecycle.let_in(*retrying(lambda: parked.make_due(queues)))
+
+    def _promote(self, waits_for: str) -> int:
+        count = 0
+        for _ in range(MAX_PAGES):
+            keys = parked.awaited_keys(waits_for, self._after[waits_for], KEYS_PER_PAGE)
+            self._after[waits_for] = keys[-1] if len(keys) == KEYS_PER_PAGE else ""
+            if waits_for == "rate":
+                count += lifecycle.release_keys(tokens.unplanned(keys))
+            else:
+                count += lifecycle.let_in(keys) if waits_for == "semaphore" else lifecycle.let_in((), keys)
+            if len(keys) < KEYS_PER_PAGE:
+                break
+        return count
+
+
+class SlotReaper:
+    """Frees the concurrency slots of jobs that no longer exist, and queues the jobs that wait for those slots."""
+
+    def __init__(self) -> None:
+        self._after = 0
+
+    def reap(self) -> int:
+        """
+        Free the next concurrency slots whose jobs no longer exist, and return how many keys gained a free slot.
+
+        Locks: semaphore_slots (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
+        """
+        count = 0
+        for _ in range(MAX_PAGES):
+            self._after, keys = reap_slots(self._after)
+            count += len(keys)
+            lifecycle.let_in(keys)
+            if not self._after:
+                break
+        return count
+
+
+class KeyReaper:
+    """Frees the uniqueness keys of jobs that no longer exist, and queues the jobs that wait for those keys."""
+
+    def __init__(self) -> None:
+        self._after = ""
+
+    def reap(self) -> int:
+        """
+        Free the next uniqueness keys whose jobs no longer exist, and return the count.
+
+        Locks: uniqueness_keys (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
+        """
+        count = 0
+        for _ in range(MAX_PAGES):
+            self._after, keys = reap_keys(self._after)
+            count += len(keys)
+            lifecycle.let_in((), keys)
+            if not self._after:
+                break
+        return count
+
+
+class BatchFinisher:
+    """Finishes batches that are still open although all their jobs have ended. Missing jobs are counted as failed."""
+
+    def __init__(self) -> None:
+        self._after = 0
+
+    def sweep(self) -> int:
+        """
+        Check the next unfinished batches, and return how many were finished, each in a separate transaction.
+
+        Locks: batches (skipping), batch_counts, uniqueness_keys.
+        """
+        count = 0
+        for _ in range(MAX_PAGES):
+            ids = counts.unfinished(self._after, IDS_PER_PAGE)
+            self._after = ids[-1] if len(ids) == IDS_PER_PAGE else 0
+            count += lifecycle.finish_batches(ids) + lifecycle.repair_batches(ids)
+            if not self._after:
+                break
+        return count
+
+
+class ChildCanceller:
+    """Cancels the children of discarded workflows, in case the process that discarded the parent did not get to them."""
+
+    def __init__(self) -> None:
+        self._after = 0
+
+    def sweep(self) -> int:
+        """
+        Check the parents of the next unfinished batches, and return how many jobs were cancelled in separate transactions.
+
+        Locks: messages, delayed, semaphore_slots, blocked_executions, uniqueness_keys, processed_events; then the same as
+        `lifecycle.let_in` and `lifecycle.finish_batches`.
+        """
+        count = 0
+        for _ in range(MAX_PAGES):
+            ids = counts.unfinished(self._after, IDS_PER_PAGE)
+            self._after = ids[-1] if len(ids) == IDS_PER_PAGE else 0
+            if parents := store.discarded_parents(ids):
+                count += lifecycle.cancel_children(parents)
+            if not self._after:
+                break
+        return count
+
+
+def free_batch_keys() -> int:
+    """
+    Free the uniqueness keys of finished or missing batches, and return the count.
+
+    Locks: uniqueness_keys (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
+    """
+    freed = [key for (key,) in tasks_sql.FREE_BATCH_KEYS.tuples(limit=KEYS_PER_PAGE)]
+    lifecycle.let_in((), freed)
+    return len(freed)
+
+
+class SemaphoreReaper:
+    """Deletes the semaphores (one row per concurrency key) that no job holds or waits for."""
+
+    def __init__(self) -> None:
+        self._after = ""
+
+    def forget(self) -> int:
+        """
+        Delete the next rows of concurrency keys (semaphores) that no job uses, and return the count.
+
+        Afterwards, queue any jobs that wait for a semaphore that this sweep locked. Another process that tried to queue
+        them meanwhile has skipped the locked row.
+
+        Locks: semaphores (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
+        """
+        self._after, count, locked = delete_unused_semaphores(self._after)
+        lifecycle.let_in_after_commit(locked)
+        return count

@@ -1,0 +1,278 @@
+"""
+The SQL statements of uniqueness keys. Each statement declares the tables whose rows it locks.
+
+Taking a key waits for any open transaction that is taking or freeing the same key, because the result depends on whether
+that transaction commits. Keys are taken and freed in ascending order, which prevents deadlocks between transactions that
+handle several keys. The cleanup sweep skips locked rows.
+
+`= ANY (ARRAY[one])` and `OFFSET 0` only steer the planner. See `Statement` for the reason.
+"""
+
+from django_pgbus.postgres import Statement
+
+# Take keys for jobs that are about to run. DISTINCT ON keeps one request per key, because ON CONFLICT cannot change a
+# row twice in one statement. If the key's row already names the same job, the job gets the key. Such a row is left by an
+# earlier run of the job, or was inserted by RESERVE.
+TAKE = Statement(
+    sql="""
+    INSERT INTO pgbus_uniqueness_keys AS held (key, name, message_id, delivery, strategy, queue)
+    SELECT DISTINCT ON (wanted.key)
+           wanted.key, wanted.name, wanted.message_id, wanted.delivery, 'while_executing', wanted.queue
+    FROM unnest(%(keys)s::text[], %(names)s::text[], %(ids)s::bigint[], %(deliveries)s::int[], %(queues)s::text[])
+         WITH ORDINALITY AS wanted (key, name, message_id, delivery, queue, nth)
+    LEFT JOIN LATERAL (
+        SELECT one.key, one.message_id FROM pgbus_uniqueness_keys AS one WHERE one.key = wanted.key OFFSET 0
+    ) AS own ON own.message_id = wanted.message_id
+    ORDER BY wanted.key, own.key IS NULL, wanted.nth
+    ON CONFLICT (key) DO UPDATE
+    SET delivery = excluded.delivery,
+        created_at = statement_timestamp()
+    WHERE held.message_id = excluded.message_id
+      AND held.strategy = 'while_executing'
+    RETURNING held.message_id
+    """,
+    locks=("uniqueness_keys",),
+)
+
+# Take a uniqueness key for a batch of jobs. The batch holds the key from its creation until it finishes.
+HOLD = Statement(
+    sql="""
+    INSERT INTO pgbus_uniqueness_keys (key, name, message_id, strategy, queue)
+    VALUES (%(key)s::text, %(name)s::text, %(holder)s::bigint, 'until_finished', '')
+    ON CONFLICT (key) DO NOTHING
+    RETURNING key
+    """
+)
+
+HOLDERS = Statement(
+    sql="""
+    SELECT held.key, held.message_id
+    FROM pgbus_uniqueness_keys AS held
+    WHERE held.key = ANY (%(keys)s::text[])
+    """
+)
+
+# Free all keys of the jobs that have ended (`ids`). For jobs that will run again (`waiting`), free only the
+# `while_executing` keys.
+FREE = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT held.key
+        FROM pgbus_uniqueness_keys AS held
+        WHERE held.message_id = ANY (%(ids)s::bigint[] || %(waiting)s::bigint[])
+          AND (held.strategy = 'while_executing' OR held.message_id = ANY (%(ids)s::bigint[]))
+        ORDER BY held.key || '' -- `|| ''` stops a session with sorting disabled from scanning the whole key index
+        FOR UPDATE OF held
+    )
+    DELETE FROM pgbus_uniqueness_keys AS held
+    WHERE held.key = ANY (ARRAY(SELECT key FROM mine))
+    RETURNING held.key
+    """,
+    locks=("uniqueness_keys",),
+)
+
+# Reserve uniqueness keys for jobs that waited for them and are now queued, but that no worker has claimed yet. A
+# reservation is a row with a NULL `delivery`.
+RESERVE = Statement(
+    sql="""
+    INSERT INTO pgbus_uniqueness_keys (key, message_id, strategy, queue)
+    SELECT wanted.key, message.id, 'while_executing', message.queue
+    FROM unnest(%(keys)s::text[], %(ids)s::bigint[]) AS wanted (key, id)
+    CROSS JOIN LATERAL (SELECT one.id, one.queue FROM pgbus_messages AS one WHERE one.id = wanted.id OFFSET 0) AS message
+    ORDER BY wanted.key
+    ON CONFLICT (key) DO NOTHING
+    """
+)
+
+# --- keys whose holder has lost its lease -------------------------------------------------------------
+
+# Find `while_executing` keys whose run has no valid lease: the job was deleted, requeued or claimed again, or its lease
+# expired. A reservation stays valid for one lease period, provided that its job exists and its queue is not paused.
+FIND_EXPIRED = Statement(
+    sql="""
+    SELECT held.key, held.message_id, held.delivery
+    FROM pgbus_uniqueness_keys AS held
+    WHERE held.key = ANY (%(keys)s::text[])
+      AND held.strategy = 'while_executing'
+      AND NOT (
+          held.delivery IS NULL
+          AND held.created_at > statement_timestamp() - %(lease)s::interval
+          AND EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = held.message_id OFFSET 0)
+          AND NOT EXISTS (
+              SELECT 1
+              FROM pgbus_queue_states AS state
+              WHERE state.queue = held.queue
+                AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
+          )
+      )
+      AND NOT EXISTS (
+          SELECT 1
+          FROM pgbus_messages AS message
+          WHERE message.id = held.message_id
+            AND message.delivery = held.delivery
+            AND message.leased_until IS NOT NULL
+            AND (message.leased_until >= statement_timestamp()
+                 OR statement_timestamp() <= pg_postmaster_start_time() + %(lease)s::interval)
+          OFFSET 0
+      )
+    ORDER BY held.key
+    """
+)
+
+# Free the keys that FIND_EXPIRED found. The caller has already locked the jobs, so their leases cannot be renewed. As a
+# safeguard, this statement checks the leases again.
+REVOKE = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT held.key
+        FROM pgbus_uniqueness_keys AS held
+        JOIN unnest(%(keys)s::text[], %(ids)s::bigint[], %(deliveries)s::int[]) AS silent (key, message_id, delivery)
+          ON silent.key = held.key
+        WHERE held.key = ANY (%(keys)s::text[])
+          AND held.message_id = ANY (ARRAY[silent.message_id])
+          AND held.delivery IS NOT DISTINCT FROM silent.delivery
+          AND held.strategy = 'while_executing'
+          AND NOT EXISTS (
+              SELECT 1
+              FROM pgbus_messages AS message
+              WHERE message.id = held.message_id
+                AND message.delivery = held.delivery
+                AND message.leased_until IS NOT NULL
+              OFFSET 0
+          )
+        ORDER BY held.key
+        FOR UPDATE OF held SKIP LOCKED
+    )
+    DELETE FROM pgbus_uniqueness_keys AS held
+    WHERE held.key = ANY (ARRAY(SELECT key FROM mine))
+    RETURNING held.key
+    """,
+    locks=("uniqueness_keys",),
+)
+
+# --- keys whose job no longer exists ------------------------------------------------------------------
+
+# Read a page of keys and flag those whose job no longer exists. The statement uses a single snapshot, so it cannot miss a
+# job that is moving between tables.
+UNOWNED = Statement(
+    sql="""
+    SELECT looked.key,
+           looked.strategy <> 'until_finished'
+           AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = looked.message_id OFFSET 0)
+           AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = looked.message_id OFFSET 0)
+           AND NOT EXISTS (
+               SELECT 1 FROM pgbus_blocked_executions AS blocked WHERE blocked.id = looked.message_id OFFSET 0
+           )
+           AS unowned
+    FROM (
+        SELECT held.key, held.message_id, held.strategy
+        FROM pgbus_uniqueness_keys AS held
+        WHERE held.key > %(after)s::text
+        ORDER BY held.key
+        LIMIT %(limit)s::int
+    ) AS looked
+    ORDER BY looked.key
+    """
+)
+
+LOCK_UNOWNED = Statement(
+    sql="""
+    SELECT held.key
+    FROM pgbus_uniqueness_keys AS held
+    WHERE held.key = ANY (%(keys)s::text[])
+    ORDER BY held.key
+    FOR UPDATE SKIP LOCKED
+    """,
+    locks=("uniqueness_keys",),
+)
+
+# Run this after LOCK_UNOWNED, so that it checks the jobs again with a fresh snapshot. A retried dead letter or a new job
+# may have taken the key since it was first read.
+REAP = Statement(
+    sql="""
+    DELETE FROM pgbus_uniqueness_keys AS held
+    WHERE held.key = ANY (%(keys)s::text[])
+      AND held.strategy <> 'until_finished'
+      AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = held.message_id OFFSET 0)
+      AND NOT EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = held.message_id OFFSET 0)
+      AND NOT EXISTS (SELECT 1 FROM pgbus_blocked_executions AS blocked WHERE blocked.id = held.message_id OFFSET 0)
+    RETURNING held.key
+    """,
+    locks=("uniqueness_keys",),
+)
+
+# --- admin action -------------------------------------------------------------------------------------
+
+DISCARD_LOCK = Statement(
+    sql="""
+    DELETE FROM pgbus_uniqueness_keys AS held
+    WHERE held.key = %(key)s::text
+      AND held.message_id = %(id)s::bigint
+    RETURNING held.key
+    """,
+    locks=("uniqueness_keys",),
+)
+
+
+# --- The read-only statements behind `stats.py` -------------------------------------------------------------
+# Each reads a bounded number of rows.
+
+TOTAL = Statement(
+    sql="""
+    SELECT count(*) AS number
+    FROM (
+        SELECT held.key
+        FROM pgbus_uniqueness_keys AS held
+        ORDER BY held.key
+        LIMIT %(limit)s::int + 1
+    ) AS counted
+    """
+)
+
+OLDEST = Statement(
+    sql="""
+    SELECT held.key
+    FROM pgbus_uniqueness_keys AS held
+    ORDER BY held.created_at, held.key
+    LIMIT %(most)s::int
+    """
+)
+
+# Read keys together with the state of the job or unfinished batch that holds each key. The statement uses a single
+# snapshot, so it cannot miss a job that is moving between tables.
+KEYS = Statement(
+    sql="""
+    SELECT held.key, held.name, held.strategy, held.queue, held.message_id, held.created_at,
+           extract(epoch FROM statement_timestamp() - held.created_at)::float8 AS held_for,
+           CASE
+               WHEN held.strategy = 'until_finished'
+               THEN CASE
+                   WHEN EXISTS (
+                       SELECT 1
+                       FROM pgbus_batches AS batch
+                       WHERE batch.id = held.message_id
+                         AND batch.finished_at IS NULL
+                   )
+                   THEN 'batch'
+                   ELSE ''
+               END
+               WHEN EXISTS (
+                   SELECT 1
+                   FROM pgbus_messages AS message
+                   WHERE message.id = held.message_id
+                     AND message.leased_until IS NOT NULL
+               )
+               THEN 'running'
+               WHEN EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = held.message_id)
+               THEN 'line'
+               WHEN EXISTS (SELECT 1 FROM pgbus_delayed AS delayed WHERE delayed.id = held.message_id)
+               THEN 'delayed'
+               WHEN EXISTS (SELECT 1 FROM pgbus_blocked_executions AS blocked WHERE blocked.id = held.message_id)
+               THEN 'parked'
+               ELSE ''
+           END AS place
+    FROM pgbus_uniqueness_keys AS held
+    WHERE held.key = ANY (%(keys)s::text[])
+    ORDER BY held.created_at, held.key
+    """
+)

@@ -1,0 +1,81 @@
+"""
+Read-only statistics about uniqueness keys, for the admin, the metrics and the MCP tools.
+
+Counting stops at one million keys, and the returned `Count` shows whether there are more. Each function runs a fixed
+number of queries.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Final
+
+from django_pgbus.limits.uniqueness import sql
+from django_pgbus.postgres.keys import key_problem, stored
+from django_pgbus.queues.stats import Count
+
+MAX_COUNT: Final = 1_000_000
+QUICK_COUNT_LIMIT: Final = 100_000  # a smaller `limit` for `total()`, for callers that need a fast answer
+MAX_KEYS: Final = 100
+UNTIL_FINISHED: Final = "until_finished"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LockStats:
+    """
+    A uniqueness key and the job or batch that currently holds it.
+
+    name: the original key, if `key` is a hash.
+    held_for: seconds since the key was taken.
+    place: the state of the holder: "line" (a ready job), "running", "delayed", "parked", or "batch" (an unfinished
+        batch). It is empty if the holder no longer exists. A sweep frees such a key within a minute.
+    """
+
+    key: str
+    name: str
+    strategy: str
+    queue: str
+    message: int
+    created_at: datetime
+    held_for: float
+    place: str
+
+    @property
+    def of_batch(self) -> bool:
+        """Return whether a batch holds the key. If so, `message` is the id of the batch."""
+        return self.strategy == UNTIL_FINISHED
+
+
+def total(limit: int | None = None) -> Count:
+    """Return the number of held keys. Counting stops at `limit`."""
+    most = MAX_COUNT if limit is None else limit
+    number = sql.TOTAL.row(limit=most).number
+    return Count(min(number, most), number > most)
+
+
+def locks(search: str = "", most: int = MAX_KEYS) -> list[LockStats]:
+    """Return the keys that have been held longest, or only the key whose original or stored form equals `search`."""
+    if not search:
+        wanted = [row.key for row in sql.OLDEST.rows(most=most)]
+    else:
+        wanted = [] if key_problem(search) else [search, stored(search)]
+    return [_lock(row) for row in sql.KEYS.rows(keys=wanted)]
+
+
+def lock(key: str) -> LockStats | None:
+    """Return the details of a uniqueness key, or None if it is not held. Pass the key as stored, which may be a hash."""
+    return next((_lock(row) for row in sql.KEYS.rows(keys=[key])), None)
+
+
+def _lock(row: Any) -> LockStats:
+    return LockStats(
+        key=row.key,
+        name=row.name,
+        strategy=row.strategy,
+        queue=row.queue,
+        message=row.message_id,
+        created_at=row.created_at,
+        held_for=row.held_for,
+        place=row.place,
+    )

@@ -1,0 +1,92 @@
+"""Limit how long a statement waits for locks, or runs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import Final, TypeVar
+
+from django.db import OperationalError, connections, transaction
+
+from django_pgbus.conf import database
+from django_pgbus.postgres import sql
+from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, retrying, sqlstate
+from django_pgbus.postgres.statement import Statement
+
+# --- Run transactions with a short `lock_timeout`, so that a long application transaction cannot block a worker
+
+Item = TypeVar("Item")
+T = TypeVar("T")
+# A function that updates the given items in one transaction. Its second argument is the `lock_timeout` to set.
+Transition = Callable[[Sequence[Item], str | None], T]
+
+BATCH_LOCK_TIMEOUT = "100ms"  # the `lock_timeout` when all items are updated in one transaction
+# The `lock_timeout` for retrying each item separately, after the update of all items timed out.
+ITEM_LOCK_TIMEOUT = "1ms"
+
+
+def set_lock_timeout(lock_timeout: str | None) -> None:
+    """Set `lock_timeout` for the rest of this transaction. None leaves it unchanged. Locks: none."""
+    sql.SET_LOCK_TIMEOUT.tuples(lock_timeout=lock_timeout)
+
+
+def all_or_each(items: Sequence[Item], transition: Transition[Item, T]) -> Iterator[tuple[Sequence[Item], T | None]]:
+    """
+    Run `transition` on all items in one transaction or, if that times out on a lock, on each item separately.
+
+    Yield (items, result) after each transaction ends. A result of None means that another transaction holds a lock that
+    the item needs, and that nothing was changed.
+    """
+    done = _unless_blocked(items, transition, BATCH_LOCK_TIMEOUT)
+    if done is not None or len(items) == 1:
+        yield items, done
+        return
+    for item in items:
+        yield [item], _unless_blocked([item], transition, ITEM_LOCK_TIMEOUT)
+
+
+def _unless_blocked(items: Sequence[Item], transition: Transition[Item, T], lock_timeout: str) -> T | None:
+    # Inside the caller's transaction, as in a project's tests, leave `lock_timeout` unchanged.
+    wait = None if connections[database()].in_atomic_block else lock_timeout
+
+    def try_once() -> T | None:
+        try:
+            with transaction.atomic(using=database()):
+                return transition(items, wait)
+        except OperationalError as error:
+            if wait is not None and sqlstate(error) == LOCK_NOT_AVAILABLE:
+                return None
+            raise
+
+    return retrying(try_once)
+
+
+# --- A temporary `statement_timeout` for the queries of the admin and of monitoring tools -------------------
+
+CANCELED: Final = "57014"  # the SQLSTATE of a statement that was cancelled or timed out
+
+# Set `statement_timeout` for this transaction, unless the project has configured a shorter one.
+LIMIT_TIME = Statement(
+    sql="""
+    SELECT setting AS before,
+           set_config('statement_timeout',
+                      CASE WHEN setting::int BETWEEN 1 AND %(most)s::int THEN setting ELSE %(most)s::text END,
+                      true) AS now
+    FROM pg_settings
+    WHERE name = 'statement_timeout'
+    """
+)
+RESTORE_TIME = Statement(sql="SELECT set_config('statement_timeout', %(before)s::text, true) AS now")
+
+
+@contextmanager
+def time_limited(milliseconds: int) -> Iterator[None]:
+    """
+    Limit each statement in the block to `milliseconds`.
+
+    Use this inside a transaction. After an error, rolling back the transaction or savepoint restores the previous
+    timeout.
+    """
+    before = LIMIT_TIME.row(most=milliseconds).before
+    yield
+    RESTORE_TIME.row(before=before)  # Restore the timeout, because the caller's transaction may continue.

@@ -1,0 +1,171 @@
+"""Report and read the progress of a job. `django_pgbus.progress` describes how it is stored."""
+
+from __future__ import annotations
+
+import operator
+import time
+from collections.abc import Iterable
+from typing import Any, Final
+
+from asgiref.sync import sync_to_async
+from django.db import connections, transaction
+from django.utils.functional import Promise
+
+from django_pgbus import signals
+from django_pgbus.conf import database
+from django_pgbus.postgres import is_connection_loss
+from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
+from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, set_lock_timeout
+from django_pgbus.postgres.values import storable
+from django_pgbus.progress import store
+from django_pgbus.progress.store import JobProgress as JobProgress
+from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.message import Delivery, ProgressReport
+from django_pgbus.reprs import short_repr
+from django_pgbus.tasks import results
+from django_pgbus.tasks.backend import is_foreign
+from django_pgbus.tasks.compat import AnyTaskResult, TaskResult
+from django_pgbus.tasks.execution import threads
+from django_pgbus.tasks.execution.runnable import Call, known
+from django_pgbus.tasks.masking import MASK
+
+MAX_COUNT: Final = 2**63 - 1
+MAX_MESSAGE_LENGTH: Final = 500
+# Secrets are masked before a message is shortened, because the start of a secret might not be recognized on its own.
+MAX_SCRUBBED_LENGTH: Final = 10_000
+
+
+def report_progress(done: int, total: int, message: str = "") -> None:
+    """
+    Report that the running job has finished `done` of `total` steps. Outside a job, only check the arguments.
+
+    This writes to memory, so it can be called in a tight loop. The worker stores the latest report about once a second,
+    and when the job ends. The message is shortened to 500 characters, and sensitive arguments in it are masked.
+    """
+    if type(done) is not int or not 0 <= done <= MAX_COUNT:
+        done = _checked_count("done", done)
+    if type(total) is not int or not 0 <= total <= MAX_COUNT:
+        total = _checked_count("total", total)
+    if type(message) is not str:
+        message = _checked_message(message)
+    if (job := threads.calling_job()) is not None:
+        job.progress = ProgressReport(done, total, message)
+
+
+async def areport_progress(done: int, total: int, message: str = "") -> None:
+    """See report_progress(), which never blocks and is also safe to call from async code."""
+    report_progress(done, total, message)
+
+
+def get_progress(result_or_id: AnyTaskResult | str | int) -> JobProgress | None:
+    """
+    Return the progress that a running or finished job last reported.
+
+    Return None if the job is unknown, is waiting to run or to be retried, or has reported nothing in its latest attempt.
+    """
+    if isinstance(result_or_id, TaskResult) and is_foreign(result_or_id):
+        return None
+    id = results.job_id_of(result_or_id)
+    return None if id is None else store.read([id]).get(id)
+
+
+async def aget_progress(result_or_id: AnyTaskResult | str | int) -> JobProgress | None:
+    """See get_progress()."""
+    return await sync_to_async(get_progress, thread_sensitive=True)(result_or_id)
+
+
+def store_reports(deliveries: Iterable[Delivery]) -> None:
+    """Store the latest progress report of each of these jobs, unless it is already stored. Locks: progress."""
+    reports = {one: report for one in deliveries if (report := one.progress) is not None and not report.stored}
+    if not reports:
+        return
+    cleaned = {
+        one: ProgressReport(report.done, report.total, _storable_message(one, report.message))
+        for one, report in reports.items()
+    }
+    # Limit the wait for locks, because the worker thread that stores progress also stores the outcomes of jobs. Inside
+    # a test's transaction, leave `lock_timeout` unchanged.
+    lock_timeout = None if connections[database()].in_atomic_block else BATCH_LOCK_TIMEOUT
+    with transaction.atomic(using=database()):
+        set_lock_timeout(lock_timeout)
+        store.write(cleaned)
+    for report in reports.values():
+        report.stored = True
+
+
+def _storable_message(delivery: Delivery, message: str) -> str:
+    message = storable(_without_secrets(delivery, message[:MAX_SCRUBBED_LENGTH]))
+    return message if len(message) <= MAX_MESSAGE_LENGTH else f"{message[: MAX_MESSAGE_LENGTH - 3]}..."
+
+
+def _without_secrets(delivery: Delivery, message: str) -> str:
+    """Mask the job's sensitive arguments in the message. Mask the whole message if they cannot be determined."""
+    if not message:
+        return message
+    if (runnable := known(delivery)) is None:
+        return MASK
+    if not runnable.policy.sensitive:
+        return message
+    # Decode the arguments again, because the task may be changing its own copy in another thread.
+    call = Call(delivery, runnable, 0.0)
+    try:
+        runnable.open(call, "")
+        return runnable.scrubbed(message, call)
+    except Exception:
+        return MASK
+
+
+def _checked_count(name: str, value: Any) -> int:
+    if isinstance(value, bool) or not hasattr(value, "__index__"):
+        raise TypeError(f"{name} must be an integer, got {type(value).__name__}.")
+    count = operator.index(value)
+    if not 0 <= count <= MAX_COUNT:
+        raise ValueError(f"{name} must be between 0 and {MAX_COUNT}, got {short_repr(count)}.")
+    return count
+
+
+def _checked_message(message: object) -> str:
+    if not isinstance(message, (str, Promise)):
+        raise TypeError(f"message must be a string, got {type(message).__name__}.")
+    return str(message)  # A lazy translation is resolved here, in the job's language.
+
+
+# --- Store the progress that this process's jobs report -----------------------------------------------------
+# Errors here never block storing outcomes.
+
+PART: Final = "storing of progress"
+INTERVAL_SECONDS: Final = 1.0
+REPORT_ERRORS_SECONDS: Final = 60.0  # the shortest time between two logged errors
+
+
+class ProgressWriter:
+    """
+    Stores the progress that jobs report.
+
+    It uses the connection of the thread that stores job outcomes, not the job's own connection. Progress is therefore
+    visible even while the job's transaction is open.
+    """
+
+    def __init__(self, held: HeldDeliveries) -> None:
+        self._held = held
+        self._due = 0.0  # monotonic time of the next write
+        self._quiet_until = 0.0
+
+    def write_if_due(self) -> float:
+        """Store the new progress reports of running jobs if it is time, and return the seconds until the next write."""
+        now = time.monotonic()
+        if now >= self._due:
+            self._due = now + INTERVAL_SECONDS
+            self.write(self._held.all())
+        return self._due - now
+
+    def write(self, deliveries: Iterable[Delivery]) -> None:
+        """Store these jobs' new progress reports. Re-raise a lost connection, and only log any other error."""
+        try:
+            store_reports(deliveries)
+        except Exception as error:
+            if is_connection_loss(error):
+                raise
+            if sqlstate(error) != LOCK_NOT_AVAILABLE and (now := time.monotonic()) >= self._quiet_until:
+                self._quiet_until = now + REPORT_ERRORS_SECONDS
+                signals.loop_failed.send_robust(sender=type(self), part=PART, exception=error)

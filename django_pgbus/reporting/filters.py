@@ -1,0 +1,122 @@
+"""The conditions of a job search, validated before any query runs."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from typing import Final
+from uuid import UUID
+
+from django.utils.dateparse import parse_datetime
+from django.utils.timezone import is_aware, make_aware
+
+from django_pgbus.jobs.stats import STATES
+from django_pgbus.postgres.keys import key_problem
+from django_pgbus.reporting import sql
+from django_pgbus.reprs import short_repr
+
+MAX_CHARACTERS: Final = 1_000
+MAX_AGE_DAYS: Final = 36_500
+_SECONDS: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400, "w": 604_800}
+_AGE: Final = re.compile(r"([0-9]{1,12}(?:\.[0-9]{1,6})?) ?([smhdw])")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobFilter:
+    """
+    The conditions that a job must all meet. Empty fields match every job. Raises ValueError for invalid values.
+
+    states: any of `tasks.stats.STATES`.
+    task, queue: the exact task path and queue name.
+    exception: the class of the last failed attempt, as a dotted path or a bare class name.
+    worker: the id of the worker that runs the job or that ended it.
+    since, until: when the job entered its state; `since` is inclusive and `until` exclusive. For a delayed job this is
+        its last failure, or else the time it was enqueued.
+    text: the job's id, or part of its task path, topic, event id, keys, arguments or error messages. Ignores case.
+        `name=value` and `"name": value` match the whole name and the whole value.
+    name: part of the task path or topic. Ignores case and, unlike `text`, reads no payloads.
+    error_group: the id of an error group.
+    """
+
+    states: Sequence[str] = ()
+    task: str = ""
+    queue: str = ""
+    exception: str = ""
+    worker: UUID | str | None = None
+    since: datetime | None = None
+    until: datetime | None = None
+    text: str = field(default="", repr=False)  # An operator may paste a secret, and error trackers send reprs.
+    name: str = ""
+    error_group: str = ""
+
+    def __post_init__(self) -> None:
+        for name in ("task", "queue", "exception", "text", "name", "error_group"):
+            _check_string(name, getattr(self, name))
+        since, until = _aware("since", self.since), _aware("until", self.until)
+        if since and until and since > until:
+            raise ValueError(f"since must not be later than until, got {since.isoformat()} and {until.isoformat()}.")
+        cleaned = {"states": _states(self.states), "worker": _worker(self.worker), "text": self.text.strip()}
+        for name, value in {**cleaned, "since": since, "until": until}.items():
+            object.__setattr__(self, name, value)
+
+
+def parse_time(text: str) -> datetime:
+    """
+    Return the time that an age ("30m", "1h", "7d") or an ISO 8601 date or time stands for, or raise ValueError.
+
+    An age counts back from the database's clock. A time without an offset is in the current time zone.
+    """
+    cleaned = text.strip() if isinstance(text, str) and len(text) <= MAX_CHARACTERS else ""
+    if age := _AGE.fullmatch(cleaned):
+        seconds = float(age[1]) * _SECONDS[age[2]]
+        if seconds > MAX_AGE_DAYS * _SECONDS["d"]:
+            raise ValueError(f"Expected an age of at most {MAX_AGE_DAYS} days, got {short_repr(text)}.")
+        return datetime.fromtimestamp(sql.NOW.row().epoch - seconds, UTC)
+    try:
+        parsed = _aware("The time", parse_datetime(cleaned))
+    except ValueError:
+        parsed = None
+    if parsed is None:
+        raise ValueError(
+            f"Expected an age such as 30m, 1h or 7d, or an ISO 8601 time such as 2030-01-31T14:00, got {short_repr(text)}."
+        )
+    return parsed
+
+
+def _check_string(name: str, value: object) -> None:
+    if value != "" and (problem := key_problem(value)):
+        raise ValueError(f"{name} {problem}.")
+    if (length := len(str(value))) > MAX_CHARACTERS:
+        raise ValueError(f"{name} must have at most {MAX_CHARACTERS:,} characters, got {length:,}.")
+
+
+def _states(given: object) -> tuple[str, ...]:
+    if isinstance(given, str) or not isinstance(given, Iterable):
+        raise ValueError(f"states must be a sequence of states, such as ('dead',), got {short_repr(given)}.")
+    states = list(given)
+    for state in states:
+        if not isinstance(state, str) or state not in STATES:
+            raise ValueError(f"Unknown state {short_repr(state)}: expected one of {', '.join(STATES)}.")
+    return tuple(dict.fromkeys(states))
+
+
+def _worker(given: object) -> UUID | None:
+    if given is None or given == "":
+        return None
+    try:
+        return UUID(str(given))
+    except ValueError:
+        raise ValueError(f"worker must be a worker's id (a UUID), got {short_repr(given)}.") from None
+
+
+def _aware(name: str, given: object) -> datetime | None:
+    if given is None:
+        return None
+    if not isinstance(given, datetime):
+        raise ValueError(f"{name} must be a datetime, got {type(given).__name__}.")
+    try:
+        return (given if is_aware(given) else make_aware(given)).astimezone(UTC)
+    except OverflowError:
+        raise ValueError(f"{name} must be within the years 1 to 9999 in UTC, got {given.isoformat()}.") from None

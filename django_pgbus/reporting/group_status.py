@@ -1,0 +1,105 @@
+"""
+Decide what state a consumer group is in, and what blocks it.
+
+The admin and the MCP server both use these decisions. Each supplies its own wording: the admin's is translated, and
+the MCP server's is always English.
+"""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+
+from django_pgbus.reporting.job_status import SystemSnapshot
+from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByGap, HeldByLease, Hold, StreamState
+
+
+class GroupStatus(Enum):
+    """The state of a consumer group. If several apply, the first one listed is used."""
+
+    NOT_STARTED = auto()  # The group has no cursor (its saved position in the stream) yet.
+    HALTED = auto()  # The group's saved position does not match the stream's table.
+    PAUSED = auto()
+    NO_WORKER = auto()  # Entries are waiting, and no worker consumes the group.
+    CAUGHT_UP_NO_WORKER = auto()
+    BACKING_OFF = auto()  # The handler raised TryLater and has not succeeded since.
+    WORKER_UNRESPONSIVE = auto()  # The lease of the worker that claimed the oldest entries has expired.
+    WORKING = auto()
+    BLOCKED_BY_ENTRY = auto()
+    WAITING_FOR_TRANSACTION = auto()
+    BEHIND = auto()
+    CAUGHT_UP = auto()
+
+
+class Blocker(Enum):
+    """
+    What keeps a consumer group's saved position in the stream from advancing.
+
+    That can be a worker's lease on some entries, a failed entry, or a position that has no committed entry.
+    """
+
+    ACTIVE_LEASE = auto()
+    EXPIRED_LEASE = auto()
+    ENTRY_RUNNING = auto()
+    ENTRY_WAITING = auto()  # The entry has not been attempted yet, because it waits for an earlier entry.
+    RETRY_SCHEDULED = auto()
+    RETRY_DUE = auto()
+    # A stream position has no entry and no open transaction can still commit one, so the consumer group will skip it.
+    ROLLED_BACK = auto()
+    OPEN_TRANSACTION = auto()
+    PREPARED_TRANSACTION = auto()
+
+
+def is_followed(stream: StreamState, group: GroupState, situation: SystemSnapshot) -> bool:
+    """Return True if a running worker is configured to consume the group."""
+    name = f", {stream.name}/{group.name}, "
+    return any(worker.takes_jobs and name in f", {worker.streams}, " for worker in situation.workers)
+
+
+def status_of(group: GroupState, *, followed: bool) -> GroupStatus:
+    """Return the state of the group. `followed` is the result of `is_followed()`."""
+    if not group.begun:
+        return GroupStatus.NOT_STARTED
+    if group.refusal is not None:
+        return GroupStatus.HALTED
+    if group.paused:
+        return GroupStatus.PAUSED
+    has_active_lease = bool(group.leases) and not group.has_expired_lease
+    if not followed and not has_active_lease:
+        return GroupStatus.NO_WORKER if group.lag else GroupStatus.CAUGHT_UP_NO_WORKER
+    if group.backoff is not None:
+        return GroupStatus.BACKING_OFF
+    match group.holds:
+        case (HeldByLease(expired=True), *_rest):
+            return GroupStatus.WORKER_UNRESPONSIVE
+        case (HeldByLease(), *_rest):
+            return GroupStatus.WORKING
+        case (HeldByEntry(), *_rest):
+            return GroupStatus.BLOCKED_BY_ENTRY
+        case (HeldByGap(proven=False), *_rest):
+            return GroupStatus.WAITING_FOR_TRANSACTION
+    return GroupStatus.BEHIND if group.lag else GroupStatus.CAUGHT_UP
+
+
+def blockers(group: GroupState) -> list[tuple[Blocker, Hold]]:
+    """Return what blocks the group, lowest position first. A halted or unstarted group has no blockers."""
+    if group.refusal is not None or not group.begun:
+        return []
+    found = [(_blocker(hold), hold) for hold in group.holds]
+    # Entries that were handed back after TryLater are stored as an expired lease, but no worker has failed.
+    return [(blocker, hold) for blocker, hold in found if group.backoff is None or blocker is not Blocker.EXPIRED_LEASE]
+
+
+def _blocker(hold: Hold) -> Blocker:
+    match hold:
+        case HeldByLease():
+            return Blocker.EXPIRED_LEASE if hold.expired else Blocker.ACTIVE_LEASE
+        case HeldByEntry():
+            if hold.running:
+                return Blocker.ENTRY_RUNNING
+            if not hold.attempts:
+                return Blocker.ENTRY_WAITING
+            return Blocker.RETRY_DUE if hold.due else Blocker.RETRY_SCHEDULED
+        case HeldByGap():
+            if hold.proven or hold.writer is None:
+                return Blocker.ROLLED_BACK
+            return Blocker.PREPARED_TRANSACTION if hold.writer.gid else Blocker.OPEN_TRANSACTION

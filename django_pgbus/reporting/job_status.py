@@ -1,0 +1,392 @@
+"""
+Describe the status of a job and explain why it is waiting.
+
+The admin and the MCP server both use these descriptions. They are computed from the job's row, the paused queues and
+the registered workers.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+from enum import StrEnum
+from typing import Any, Final, Protocol
+from uuid import UUID
+
+from django.utils.functional import Promise
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus.conf import get_settings
+from django_pgbus.queues import stats as queue_stats
+from django_pgbus.queues.stats import Pauses
+from django_pgbus.worker import stats
+from django_pgbus.worker.config import parse_queues
+from django_pgbus.worker.stats import Health, WorkerStats
+from django_pgbus.workflows import stats as step_stats
+
+Text = str | Promise
+
+# A receive() without a timeout is stored with a due time about thirty years ahead.
+NEVER_DUE: Final = timedelta(days=25 * 365)
+
+
+class StatusKind(StrEnum):
+    """The broad category of a status. The admin uses it to choose a colour."""
+
+    READY = "ready"
+    RUNNING = "running"
+    WAITING = "waiting"  # The job waits for its due time, an operator or a worker.
+    LOST = "lost"  # The job needs attention, for example because its worker is unresponsive.
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DisplayStatus:
+    """The status of a job: a short `state` label, a one-sentence `reason`, and a `command` that fixes it, if any."""
+
+    kind: StatusKind
+    state: Text
+    reason: Text
+    command: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SystemSnapshot:
+    """
+    A snapshot of the paused queues and the workers, which the status of every job depends on.
+
+    `waits` maps the id of a suspended workflow to the kind of step that it waits in. `with_waits()` fills it.
+    """
+
+    pauses: Pauses
+    workers: Sequence[WorkerStats]
+    waits: Mapping[int, str] = field(default_factory=dict)
+
+    def with_waits(self, jobs: Iterable[Any]) -> SystemSnapshot:
+        """Return a copy that knows which of these jobs are suspended workflows. This takes at most one query."""
+        ids = [job.id for job in jobs if _may_be_suspended(job)]
+        return replace(self, waits=step_stats.waiting_kinds(ids)) if ids else self
+
+    def waits_without_timeout(self, job: Any) -> bool:
+        """Return whether the job waits for its children, or for a message without a timeout. Its due time is internal."""
+        kind = self.waits.get(job.id)
+        if kind is None or job.due_at is None:
+            return False
+        if kind == "gather":
+            return bool(job.due_at > self.pauses.now)
+        return kind == "receive" and job.due_at - self.pauses.now > NEVER_DUE
+
+    def due_at(self, job: Any) -> datetime | None:
+        """Return the due time to show for a job, or None if it has none or waits without a timeout."""
+        return None if self.waits_without_timeout(job) else job.due_at
+
+    def name_of(self, worker: UUID | str | None) -> str:
+        """Return the worker's name, or its id if the worker is no longer registered."""
+        known = self.worker(worker)
+        return known.name if known else str(worker or "")
+
+    def worker(self, id: UUID | str | None) -> WorkerStats | None:
+        """Return the worker with this id, or None if it is not registered."""
+        return next((known for known in self.workers if str(known.id) == str(id)), None)
+
+    def unserved(self, queues: Iterable[str]) -> list[str]:
+        """Return those of the queues that no running worker serves."""
+        return [queue for queue in queues if not stats.serving(queue, self.workers)]
+
+
+class LeasedJobRow(Protocol):
+    """The fields needed from a running job."""
+
+    @property
+    def queue(self) -> str:
+        """Return the name of the job's queue."""
+
+    @property
+    def discard_requested(self) -> bool:
+        """Return whether the job was cancelled or discarded while it was running."""
+
+    @property
+    def leased_until(self) -> datetime | None:
+        """Return when the job's lease expires."""
+
+    @property
+    def worker(self) -> UUID | None:
+        """Return the id of the worker that claimed the job."""
+
+
+class QueuedJobRow(Protocol):
+    """The fields needed from a ready or running job."""
+
+    queue: str
+    suspect: bool
+    discard_requested: bool
+    leased_until: datetime | None
+    worker: UUID | None
+
+
+class DelayedJobRow(Protocol):
+    """The fields needed from a delayed job."""
+
+    id: int
+    queue: str
+    due_at: datetime
+    reason: str
+    attempts: int
+
+
+class ParkedJobRow(Protocol):
+    """The fields needed from a job that waits for a concurrency slot or a uniqueness key."""
+
+    id: int
+    queue: str
+    waits_for: str
+    due_at: datetime | None
+
+
+def read_snapshot() -> SystemSnapshot:
+    """Read the paused queues and the workers, using two queries."""
+    return SystemSnapshot(pauses=queue_stats.pauses(), workers=stats.workers())
+
+
+def _may_be_suspended(job: Any) -> bool:
+    """Return whether a job is snoozed, or parked until it is due, as a snoozed job with a concurrency limit is."""
+    return getattr(job, "due_at", None) is not None and getattr(job, "reason", "") in {"snoozed", ""}
+
+
+LEASE_EXPIRED: Final = _("Worker %(worker)s stopped responding. The job will be requeued and run again.")
+LEASE_EXPIRED_UNSERVED: Final = _(
+    "Worker %(worker)s stopped responding, and no other worker serves queue %(queue)s. The job will run again "
+    "as soon as one does."
+)
+LEASE_EXPIRED_PAUSED: Final = _(
+    "Worker %(worker)s stopped responding, and queue %(queue)s is paused. The job will not run again until the pause ends."
+)
+HEARTBEAT_MISSED: Final = _(
+    "Worker %(worker)s stopped sending heartbeats, so the job may no longer be running. Unless its lease is renewed, "
+    "the job will be requeued."
+)
+LEASE_EXPIRED_DISCARDED: Final = _(
+    "Worker %(worker)s stopped responding. The job will be discarded and will not run again."
+)
+DISCARD_REQUESTED: Final = _(
+    "Discard requested, but the job is still running on worker %(worker)s. A sync task stops only if it checks "
+    "is_cancelled() or was cancelled with force. If the job finishes without noticing, it counts as succeeded."
+)
+RUNNING_ON_WORKER: Final = _("The job is running on worker %(worker)s.")
+PAUSED: Final = _("Queue %(queue)s is paused. Workers will not take its jobs until the pause ends.")
+NO_WORKER: Final = _("No worker is running.")
+NOT_SERVED: Final = _("No running worker serves queue %(queue)s.")
+RERUN_IN_ISOLATION: Final = _(
+    "The process running this job exited or stopped responding. The job will be rerun in isolation."
+)
+WAITING_FOR_WORKER: Final = _("The job is waiting for the next free worker.")
+SCHEDULED: Final = _("The job is scheduled for a later time.")
+RETRY: Final = _("The last attempt failed. The job will be retried when it is due.")
+SNOOZED: Final = _("The job asked to run later. Snoozing does not count as an attempt.")
+OWNED: Final = _(
+    "The handler may still be running for an earlier delivery of this event. The job waits until that "
+    "delivery's lease expires, which does not count as an attempt."
+)
+DEBOUNCED: Final = _(
+    "The job is debounced. Until it is due, another call with the same key replaces its arguments and may postpone it."
+)
+OVERDUE: Final = _("The job is due, but no worker is running to move it to its queue.")
+DUE: Final = _("The job is due and will be moved to its queue shortly.")
+
+PARKED_IN_PAUSED_QUEUE: Final = _("Queue %(queue)s is paused. The job stays parked until the queue is resumed.")
+PARKED_UNTIL_DUE: Final = _(
+    "The job is parked until it is due. It will then request the concurrency slot or uniqueness key that it needs."
+)
+PARKED_FOR_RATE: Final = _(
+    "The rate limit for this job's key has been reached. Parked jobs start in order of priority, oldest first."
+)
+PARKED_FOR_SLOT: Final = _(
+    "The concurrency limit for this job's key has been reached. Parked jobs get free slots in order of "
+    "priority, oldest first."
+)
+PARKED_FOR_KEY: Final = _(
+    "A running job or a batch holds this job's uniqueness key. The job will run after the key is released."
+)
+PARKED_FOR_FEATURE: Final = _(
+    "The job requires a feature that a worker of its queue lacks. It will run on a newer worker, and has used no attempt."
+)
+
+TASK_NOT_FOUND: Final = _(
+    "The task cannot be imported. It was renamed or removed, or is not deployed on this server yet. If the "
+    "worker cannot import it either, each run counts as a failed attempt."
+)
+
+DELAY_REASONS: Final = {
+    "scheduled": SCHEDULED,
+    "retry": RETRY,
+    "snoozed": SNOOZED,
+    "owned": OWNED,
+    "debounced": DEBOUNCED,
+}
+DELAY_LABELS: Final = {
+    "scheduled": _("scheduled"),
+    "retry": _("retrying"),
+    "snoozed": _("snoozed"),
+    "owned": _("waiting for an earlier delivery"),
+    "debounced": _("debounced"),
+}
+
+WORKFLOW_WAITS: Final[dict[str, tuple[Text, Text]]] = {
+    "sleep": (_("sleeping"), _("The workflow is sleeping. It holds no thread and uses no attempt.")),
+    "receive": (
+        _("waiting for a message"),
+        _("The workflow continues when a message arrives or its timeout ends."),
+    ),
+    "gather": (_("waiting for children"), _("The workflow continues when its child jobs have ended.")),
+}
+
+FINISHED_LABELS: Final[dict[str, tuple[StatusKind, Text]]] = {
+    "succeeded": (StatusKind.READY, _("succeeded")),
+    # A job skipped as a duplicate is shown like a success: the event that it delivers was handled by another job or an
+    # earlier run.
+    "skipped": (StatusKind.READY, _("skipped")),
+    "discarded": (StatusKind.WAITING, _("discarded")),
+    "dead": (StatusKind.LOST, _("dead")),
+}
+
+
+def describe_job(job: Any, now: SystemSnapshot) -> DisplayStatus:
+    """Return the status of a job in any state. For a finished job, the caller must supply the reason."""
+    match job.state:
+        case "ready" | "running":
+            return describe_queued(job, now)
+        case "delayed":
+            return describe_delayed(job, now)
+        case "parked":
+            return describe_parked(job, now)
+    return describe_finished(job.state)
+
+
+def describe_finished(state: str, reason: Text = "") -> DisplayStatus:
+    """Return the status of a finished job."""
+    kind, label = FINISHED_LABELS.get(state, (StatusKind.READY, state))
+    return DisplayStatus(kind=kind, state=label, reason=reason)
+
+
+def describe_queued(job: QueuedJobRow, now: SystemSnapshot) -> DisplayStatus:
+    """Return the status of a ready or running job."""
+    if job.leased_until is not None:
+        return describe_running(job, now)
+    if job.queue in now.pauses.queues:
+        return DisplayStatus(kind=StatusKind.WAITING, state=_("queue paused"), reason=PAUSED % {"queue": job.queue})
+    if unserved := _unserved_reason(job.queue, now):
+        return DisplayStatus(
+            kind=StatusKind.WAITING, state=_("no worker"), reason=unserved, command=runworker_command(job.queue, now)
+        )
+    return DisplayStatus(
+        kind=StatusKind.READY, state=_("ready"), reason=RERUN_IN_ISOLATION if job.suspect else WAITING_FOR_WORKER
+    )
+
+
+def describe_running(job: LeasedJobRow, now: SystemSnapshot) -> DisplayStatus:
+    """Return the status of a job that a worker has claimed."""
+    names = {"worker": now.name_of(job.worker), "queue": job.queue}
+    if is_abandoned(job, now):
+        return _abandoned_status(job, names, now)
+    if job.discard_requested:
+        return DisplayStatus(kind=StatusKind.RUNNING, state=_("discarding"), reason=DISCARD_REQUESTED % names)
+    return DisplayStatus(kind=StatusKind.RUNNING, state=_("running"), reason=RUNNING_ON_WORKER % names)
+
+
+def is_abandoned(job: LeasedJobRow, now: SystemSnapshot) -> bool:
+    """Return whether a claimed job's lease has expired or its worker is unresponsive, whichever happens first."""
+    if job.leased_until is None:
+        return False
+    worker = now.worker(job.worker)
+    return job.leased_until < now.pauses.now or (worker is not None and worker.health is Health.SILENT)
+
+
+def describe_delayed(job: DelayedJobRow, now: SystemSnapshot) -> DisplayStatus:
+    """Return the status of a delayed job."""
+    if job.due_at > now.pauses.now:
+        if suspended := _describe_suspended(job.id, now):
+            return suspended
+        state = DELAY_LABELS.get(job.reason, job.reason)
+        return DisplayStatus(kind=StatusKind.WAITING, state=state, reason=DELAY_REASONS.get(job.reason, ""))
+    if not any(worker.takes_jobs for worker in now.workers):
+        return DisplayStatus(
+            kind=StatusKind.LOST, state=_("overdue"), reason=OVERDUE, command=runworker_command(job.queue, now)
+        )
+    return DisplayStatus(kind=StatusKind.READY, state=_("due"), reason=DUE)
+
+
+def describe_parked(job: ParkedJobRow, now: SystemSnapshot) -> DisplayStatus:
+    """Return the status of a job that waits for a concurrency slot or a uniqueness key."""
+    if job.due_at is not None:
+        if job.due_at > now.pauses.now:
+            if suspended := _describe_suspended(job.id, now):
+                return suspended
+            return DisplayStatus(kind=StatusKind.WAITING, state=_("not due yet"), reason=PARKED_UNTIL_DUE)
+        if not any(worker.takes_jobs for worker in now.workers):
+            return DisplayStatus(
+                kind=StatusKind.LOST, state=_("overdue"), reason=OVERDUE, command=runworker_command(job.queue, now)
+            )
+        return DisplayStatus(kind=StatusKind.READY, state=_("due"), reason=DUE)
+    if job.queue in now.pauses.queues:
+        return DisplayStatus(
+            kind=StatusKind.WAITING, state=_("queue paused"), reason=PARKED_IN_PAUSED_QUEUE % {"queue": job.queue}
+        )
+    if job.waits_for == "feature":
+        return DisplayStatus(kind=StatusKind.WAITING, state=_("waiting for a newer worker"), reason=PARKED_FOR_FEATURE)
+    if job.waits_for == "rate":
+        return DisplayStatus(kind=StatusKind.WAITING, state=_("waiting for its rate limit"), reason=PARKED_FOR_RATE)
+    if job.waits_for == "key":
+        return DisplayStatus(kind=StatusKind.WAITING, state=_("waiting for its key"), reason=PARKED_FOR_KEY)
+    return DisplayStatus(kind=StatusKind.WAITING, state=_("waiting for a slot"), reason=PARKED_FOR_SLOT)
+
+
+def flag_missing_task(standing: DisplayStatus, *, has_code: bool) -> DisplayStatus:
+    """Replace a ready status with "task not found" if the job's task cannot be imported."""
+    if has_code or standing.kind is not StatusKind.READY:
+        return standing
+    return replace(standing, kind=StatusKind.LOST, state=_("task not found"), reason=TASK_NOT_FOUND)
+
+
+def runworker_command(queue: str, now: SystemSnapshot) -> str:
+    """
+    Return the command that starts a worker for `queue`.
+
+    Omit --queues if no worker is running and a worker started without it would serve the queue.
+    """
+    if not any(worker.takes_jobs for worker in now.workers):
+        served_by_default = any(
+            queue_group.serves(queue) for queue_group in parse_queues(get_settings().QUEUES, threads=1)
+        )
+        if served_by_default:
+            return "manage.py runworker"
+    return f"manage.py runworker --queues {shlex.quote(queue)}"
+
+
+def _describe_suspended(id: int, now: SystemSnapshot) -> DisplayStatus | None:
+    if (texts := WORKFLOW_WAITS.get(now.waits.get(id, ""))) is None:
+        return None
+    return DisplayStatus(kind=StatusKind.WAITING, state=texts[0], reason=texts[1])
+
+
+def _abandoned_status(job: LeasedJobRow, names: dict[str, str], now: SystemSnapshot) -> DisplayStatus:
+    """Return the status of a claimed job whose worker stopped responding."""
+    state = _("worker unresponsive")
+    if job.discard_requested:
+        return DisplayStatus(kind=StatusKind.LOST, state=state, reason=LEASE_EXPIRED_DISCARDED % names)
+    if job.leased_until is not None and job.leased_until >= now.pauses.now:
+        # The worker may be alive: its supervisor renews the leases while a C call holds the GIL.
+        return DisplayStatus(kind=StatusKind.LOST, state=state, reason=HEARTBEAT_MISSED % names)
+    if job.queue in now.pauses.queues:
+        return DisplayStatus(kind=StatusKind.LOST, state=state, reason=LEASE_EXPIRED_PAUSED % names)
+    if now.unserved([job.queue]):
+        command = runworker_command(job.queue, now)
+        return DisplayStatus(kind=StatusKind.LOST, state=state, reason=LEASE_EXPIRED_UNSERVED % names, command=command)
+    return DisplayStatus(kind=StatusKind.LOST, state=state, reason=LEASE_EXPIRED % names)
+
+
+def _unserved_reason(queue: str, now: SystemSnapshot) -> Text:
+    """Return a message if no running worker serves `queue`, otherwise an empty string."""
+    if not any(worker.takes_jobs for worker in now.workers):
+        return NO_WORKER
+    return "" if stats.serving(queue, now.workers) else NOT_SERVED % {"queue": queue}

@@ -1,0 +1,142 @@
+"""
+Mask sensitive arguments in the names of a job's uniqueness, concurrency and rate keys.
+
+A job stores the masked name of its key when it is enqueued. Jobs enqueued by version 0.1.0, or before their task
+declared the argument sensitive, have no masked name. This module computes it from their arguments.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+from django.apps import apps
+
+from django_pgbus.conf import database
+from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.limits import constraints, secret_keys
+from django_pgbus.limits.concurrency.stats import KeyStats
+from django_pgbus.limits.secret_keys import masked_key
+from django_pgbus.limits.uniqueness.stats import LockStats
+from django_pgbus.tasks.compat import AnyTask
+from django_pgbus.tasks.lookup import task_at
+from django_pgbus.tasks.masking import MASK, secrets_of
+from django_pgbus.tasks.payload import decode_leniently
+from django_pgbus.tasks.policy import policy_of
+
+if TYPE_CHECKING:
+    from django_pgbus.jobs.stats import JobDetails, ListedJob
+
+
+J = TypeVar("J", "ListedJob", "JobDetails")
+
+# The models of all tables that can contain a job. They are listed by name and not imported, because a project's asgi.py
+# imports this module (through the MCP server) before Django is set up.
+JOB_MODELS: Final = ("Message", "Delayed", "BlockedExecution", "DeadLetter", "Archived")
+
+
+def masked_constraints(jobs: Iterable[tuple[int, str, str | None]]) -> dict[int, str | None]:
+    """
+    Mask sensitive arguments in the uniqueness and concurrency key names of jobs.
+
+    Each job is given as (id, task path, constraints), where `constraints` is the JSON column that stores its keys.
+
+    Return {id: masked constraints} for the jobs that changed. Makes one query if any task has sensitive arguments.
+    """
+    bound = [(id, path, constraints.readable(text)) for id, path, text in jobs if text is not None]
+    tasks = {path: task_at(path) for path in {path for _, path, carried in bound if carried.needs_admission}}
+    sensitive = {path: task for path, task in tasks.items() if task is not None and policy_of(task).sensitive}
+    payloads = dict(_columns([id for id, path, _ in bound if path in sensitive], "id", "payload"))
+    changed = {}
+    for id, path, carried in bound:
+        if path in sensitive:
+            secrets = _secrets(sensitive[path], payloads.get(id, ""))
+            masked = replace(
+                carried,
+                unique=_masked(carried.unique, secrets),
+                limit=_masked(carried.limit, secrets),
+                rate=_masked(carried.rate, secrets),
+            )
+            if masked != carried:
+                changed[id] = masked.text()
+    return changed
+
+
+def masked_jobs(jobs: Sequence[J]) -> list[J]:
+    """Return the jobs with sensitive arguments masked in the names of their uniqueness and concurrency keys."""
+    changed = masked_constraints((job.id, job.task, job.constraints) for job in jobs)
+    return [replace(job, constraints=changed[job.id]) if job.id in changed else job for job in jobs]
+
+
+def names_of(ids: Collection[int]) -> dict[str, str]:
+    """Return {stored key: masked name} for the keys of these jobs that contain a secret. Makes at most two queries."""
+    jobs = _columns(ids, "id", "task", "constraints")
+    texts = {id: text for id, _, text in jobs} | masked_constraints(jobs)
+    carried = [constraints.readable(text) for text in texts.values()]
+    return {
+        part.key: part.name
+        for one in carried
+        for part in (one.unique, one.limit, one.rate)
+        if part and MASK in part.name
+    }
+
+
+def _columns(ids: Collection[int], *columns: str) -> list[Any]:
+    if not ids:
+        return []
+    models: Sequence[Any] = [apps.get_model("pgbus", name) for name in JOB_MODELS]
+    first, *rest = (model.objects.using(database()).filter(pk__in=ids).values_list(*columns) for model in models)
+    return list(first.union(*rest, all=True))
+
+
+def _secrets(task: AnyTask, payload: str) -> list[Any] | None:
+    try:
+        return secrets_of(task, *decode_leniently(payload))
+    except InvalidPayload:
+        return None
+
+
+def _masked(part: Any, secrets: list[Any] | None) -> Any:
+    """
+    Return a job's uniqueness key or concurrency limit (`part`) with the values in `secrets` masked in its name.
+
+    `secrets` is None if the job's arguments could not be decoded. The whole name is then masked.
+    """
+    if part is None:
+        return None
+    name = part.name or part.key
+    masked = MASK if secrets is None else masked_key(name, secrets)
+    return part if masked == name else replace(part, name=masked)
+
+
+# --- Mask sensitive arguments in uniqueness and concurrency keys before the admin or the MCP server shows them
+
+
+def confirms_guess(search: str, name: str) -> bool:
+    """
+    Return whether showing the key called `name` as a result for the user's text `search` would confirm a guessed secret.
+
+    Only the encrypted reference may find a key that contains a sensitive value.
+    """
+    return bool(search) and MASK in name and secret_keys.resolve(search) == search
+
+
+def masked_locks(locks: Sequence[LockStats], search: str = "") -> list[LockStats]:
+    """Return the uniqueness keys with sensitive arguments masked, except those that would confirm `search` as a guess."""
+    names = names_of([lock.message for lock in locks if not lock.of_batch and MASK not in lock.name])
+    masked = [replace(lock, name=names.get(lock.key, lock.name)) for lock in locks]
+    return [lock for lock in masked if not confirms_guess(search, lock.name)]
+
+
+def masked_limits(keys: Sequence[KeyStats], search: str = "") -> list[KeyStats]:
+    """
+    Return the concurrency keys with sensitive arguments masked, except those that would confirm `search` as a guess.
+
+    The values to mask come from two jobs per key: the first that holds a slot, and the last that waits for one.
+    """
+    unmasked = [key for key in keys if MASK not in key.name]
+    ids = [key.holders[0].message for key in unmasked if key.holders] + [key.highest for key in unmasked if key.highest]
+    names = names_of(ids)
+    masked = [replace(key, name=names.get(key.key, key.name)) for key in keys]
+    return [key for key in masked if not confirms_guess(search, key.name)]

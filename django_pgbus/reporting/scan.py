@@ -1,0 +1,200 @@
+"""
+Read the job tables from the highest id down, in steps that are bounded by rows, bytes and time.
+
+No index covers the filters, because every job would pay for it. Where an existing index can name all possible matches in
+a table (the running jobs, or a period of the archive, dead letters or parked jobs), the scan reads only those rows.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+from time import monotonic
+from typing import Any, Final
+
+from django.db import OperationalError, transaction
+
+from django_pgbus.conf import database
+from django_pgbus.jobs.stats import DEAD, DELAYED, DONE, MAX_JOB_ID, MESSAGES, PARKED, STATES
+from django_pgbus.postgres.timeouts import CANCELED, time_limited
+from django_pgbus.postgres.values import first_missing
+from django_pgbus.queues import stats as queue_stats
+from django_pgbus.reporting import errors, sql
+from django_pgbus.reporting.filters import JobFilter
+from django_pgbus.reporting.search_text import Matcher
+
+FIRST_STEP_ROWS: Final = 2_000
+MAX_STEP_ROWS: Final = 100_000
+MIN_STEP_ROWS: Final = 20
+STEP_SECONDS: Final = 0.15  # Steps grow or shrink to take about this long, so that a scan ends close to its deadline.
+MAX_FETCHED_ROWS: Final = 1_000  # per step of a text search
+MAX_FETCHED_BYTES: Final = 4 * 1024 * 1024
+MAX_INDEXED_ROWS: Final = 200_000  # A table with this many jobs in the period is scanned by id instead.
+STEP_TIMEOUT_MS: Final = 1_000
+SMALLEST_STEP_TIMEOUT_MS: Final = 3_000
+COMMIT_MARGIN: Final = timedelta(seconds=1)  # how long before its commit a job may have been given its timestamp
+INDEXED_BY_TIME: Final = (PARKED, DONE, DEAD)
+
+
+class Scan:
+    """
+    A search in progress. All jobs with an id of at least `before` have been covered.
+
+    `scanned` is the number of those jobs, and `covered_to` the time at which the last of them was enqueued. After a `run()`
+    that found all it wanted, both also include the rest of its last step.
+    """
+
+    def __init__(self, filter: JobFilter, before: int = MAX_JOB_ID) -> None:
+        self.filter = filter
+        self.before = before
+        self.scanned = 0
+        self.covered_to: datetime | None = None
+        self.matcher = Matcher(filter.text) if filter.text else None
+        self.states = list(filter.states or STATES)
+        if filter.worker is not None:  # Jobs that wait have no worker.
+            self.states = [state for state in self.states if state not in ("ready", DELAYED, PARKED)]
+        if filter.error_group:
+            self.states = [state for state in self.states if state == errors.job_state_of(filter.error_group)]
+        self.places = sorted({STATES[state] for state in self.states})
+        # No row can contain a character that the database's encoding lacks, and sending one would be an error.
+        exact = filter.task + filter.queue + filter.exception + filter.name + filter.error_group
+        self.complete = self._impossible = not self.places or first_missing(exact) is not None
+        self._reach = FIRST_STEP_ROWS
+        self._among: dict[str, list[int]] | None = None  # by table, the only ids that can match, in ascending order
+        self._among_at: datetime | None = None
+
+    def run(self, wanted: int, seconds: float, steps: int | None = None) -> list[int]:
+        """Return the ids of the next `wanted` matches, or of those found in `seconds` or `steps`. Always makes progress."""
+        deadline = monotonic() + seconds
+        found: list[int] = []
+        start, timeout, taken = self.before, STEP_TIMEOUT_MS, 0
+        while not self.complete:
+            try:
+                with transaction.atomic(using=database()), time_limited(timeout):
+                    while not self.complete and len(found) < wanted:
+                        found += self._step(wanted - len(found))
+                        taken += 1
+                        if monotonic() >= deadline or taken == steps:
+                            break
+                break
+            except OperationalError as error:
+                if getattr(error.__cause__, "sqlstate", None) != CANCELED:
+                    raise
+                # The payloads are much larger than the previous ones, or the server is busy.
+                self._reach, self._among = MIN_STEP_ROWS, self._among or {}
+                if self.before != start:
+                    break
+                if timeout == SMALLEST_STEP_TIMEOUT_MS:
+                    raise
+                timeout = SMALLEST_STEP_TIMEOUT_MS
+        return found
+
+    def exact_match(self) -> int | None:
+        """Return the id that the search text spells, if that job exists and meets the other filters."""
+        id = self.matcher.id if self.matcher else None
+        if id is None or id == MAX_JOB_ID or self._impossible:
+            return None
+        return id if self._in_error_group(self._candidates(id, id + 1, 1, self._restrictions({}, 0))) else None
+
+    def _step(self, wanted: int) -> list[int]:
+        """Cover the next range of ids, or the part of it that holds `wanted` matches."""
+        among = self._indexed_ids()
+        started, reach = monotonic(), self._reach
+        ids = self._restrictions(among, reach)
+        # The window must end where the ids passed to it end, even if it is not full because some of those jobs are gone.
+        floor = max(
+            (one[end - reach] for one in among.values() if (end := bisect_left(one, self.before)) > reach), default=0
+        )
+        window = sql.WINDOW.row(places=self.places, low=floor, before=self.before, reach=reach, **ids)
+        low = floor if window.number < reach else window.low
+        limit = MAX_FETCHED_ROWS if self.matcher or self.filter.error_group else min(wanted, MAX_STEP_ROWS)
+        rows = self._candidates(low, self.before, limit, ids)
+        stopped_at = rows[-1].id if rows and (len(rows) == limit or rows[-1].bytes >= MAX_FETCHED_BYTES) else None
+        found = []
+        for row in self._in_error_group(rows):
+            if self.matcher is None or self.matcher.matches(row):
+                found.append(row.id)
+                if len(found) == wanted:
+                    stopped_at = row.id
+                    break
+        if stopped_at is not None and len(found) < wanted:  # The caller may stop here and report what was covered.
+            window = sql.WINDOW.row(places=self.places, low=stopped_at, before=self.before, reach=reach, **ids)
+        self.complete = low == 0 and stopped_at is None
+        self.before = stopped_at or low
+        self.scanned += window.number
+        self.covered_to = window.enqueued_at or self.covered_to
+        affordable = int(window.number * STEP_SECONDS / max(monotonic() - started, 1e-6))
+        self._reach = min(max(affordable, reach // 4, MIN_STEP_ROWS), reach * 8, MAX_STEP_ROWS)
+        return found
+
+    def _in_error_group(self, rows: list[Any]) -> list[Any]:
+        """Return the rows that belong to the filter's error group, or all rows if it names none."""
+        if not self.filter.error_group:
+            return rows
+        members = errors.members_among(self.filter, [row.id for row in rows])
+        return [row for row in rows if row.id in members]
+
+    def _candidates(self, low: int, before: int, limit: int, ids: dict[str, str | None]) -> list[Any]:
+        filter, matcher = self.filter, self.matcher
+        codes = matcher.codes.items() if matcher else ()
+        return sql.CANDIDATES.rows(
+            places=self.places,
+            states=self.states,
+            low=low,
+            before=before,
+            task=filter.task,
+            queue=filter.queue,
+            worker=filter.worker,
+            since=filter.since,
+            until=filter.until,
+            exception=filter.exception,
+            name=filter.name,
+            pattern=matcher.pattern if matcher else "",
+            id=matcher.id if matcher else None,
+            plain=[key for key, code in codes if code.plain],
+            hidden=[key for key, code in codes if code.found is None],
+            limit=limit,
+            max_bytes=MAX_FETCHED_BYTES,
+            **ids,
+        )
+
+    def _indexed_ids(self) -> dict[str, list[int]]:
+        """Return, for each table in which an index finds them, the ids of all jobs that can match."""
+        if self._among is None:
+            among = {}
+            if "running" in self.states and "ready" not in self.states:
+                # Running jobs are usually the oldest in their queue, so a scan by id would reach them last.
+                running = queue_stats.running_ids()
+                if len(running) < queue_stats.MAX_COUNT:
+                    among[MESSAGES] = sorted(running)
+            if self.filter.since or self.filter.until:
+                among |= self._in_period(self.filter.since, self.places)
+            self._among = among
+        elif self._among_at is not None and len(self.places) > 1:
+            # A job may have moved here since the ids were read, from a table in which the scan had not reached it.
+            since = self._among_at - COMMIT_MARGIN
+            places = [place for place in INDEXED_BY_TIME if place in self._among]
+            arrived = self._in_period(max(since, self.filter.since or since), places)
+            for place in places:
+                if place not in arrived:
+                    del self._among[place]
+                elif arrived[place]:
+                    self._among[place] = sorted({*self._among[place], *arrived[place]})
+        return self._among
+
+    def _in_period(self, since: datetime | None, places: Sequence[str]) -> dict[str, list[int]]:
+        places = [place for place in places if place in INDEXED_BY_TIME]
+        if not places:
+            return {}
+        row = sql.IN_PERIOD.row(places=places, since=since, until=self.filter.until, limit=MAX_INDEXED_ROWS)
+        self._among_at = row.now
+        return {place: sorted(ids) for place in places if len(ids := getattr(row, place)) < MAX_INDEXED_ROWS}
+
+    def _restrictions(self, among: dict[str, list[int]], reach: int) -> dict[str, str | None]:
+        """Return the next `reach` possible ids of each restricted table, as the array parameters of the statements."""
+        arrays: dict[str, str | None] = {f"{place}_ids": None for place in (MESSAGES, *INDEXED_BY_TIME)}
+        for place, ids in among.items():
+            end = bisect_left(ids, self.before)
+            arrays[f"{place}_ids"] = f"{{{','.join(map(str, ids[max(0, end - reach) : end]))}}}"
+        return arrays

@@ -1,0 +1,214 @@
+"""
+Decide whether a job contains the search text.
+
+The decision is made here, on masked values, and never by SQL. `Matcher.pattern` lets PostgreSQL skip the jobs that cannot
+match, but only for code that declares nothing sensitive. Every job of other code is fetched and masked whatever the text
+is, so the work that a search does, and therefore how far it gets in its time, does not depend on a secret.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from typing import Any, Final
+from uuid import UUID
+
+from django_pgbus.limits import constraints
+from django_pgbus.limits.secret_keys import masked_key
+from django_pgbus.postgres.keys import key_problem
+from django_pgbus.postgres.values import first_missing
+from django_pgbus.reporting.masking import Codes, arguments_of, masked_payload
+from django_pgbus.tasks.masking import MASK
+from django_pgbus.tasks.results import parsed_id
+from django_pgbus.tasks.scrubbing import Scrubber
+
+MIN_EVENT_ID_PART: Final = 8  # A shorter text, such as "42", would match many event ids by chance.
+MAX_PRESELECTED_CHARACTERS: Final = 64  # keeps the regular expression that PostgreSQL compiles small
+TRACE_HEADERS: Final = frozenset({"traceparent", "tracestate", "baggage"})
+
+# A stack frame with its source lines, or a traceback's heading. Line numbers and `*args` would match almost every job.
+_FRAMES: Final = re.compile(
+    r'^([ |]*)  File ".*", line \d+.*(?:\n\1    .*)*|^[ |+]*(?:Exception Group )?Traceback \(most recent call last\):$',
+    re.MULTILINE,
+)
+_UUID: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+_UUID_WITHOUT_HYPHENS: Final = re.compile(r"[0-9a-fA-F]{32}")
+_ENDS_WITH_VALUE: Final = re.compile(r'(?:\w ?=|":) ?[^\s=]*\w$')
+# Inside a longer string, a name or value ends where its word or number does: "id=42" is not in "id=42.5" or "old_id=42".
+_NAME_START: Final = r"(?<!\w)"
+_VALUE_END: Final = r"(?![.@-]?\w)"
+
+
+class Matcher:
+    """A search text. `id` is the job id that it spells, if any, and `pattern` the regular expression for SQL."""
+
+    def __init__(self, text: str) -> None:
+        forms = [text, str(UUID(text))] if _UUID_WITHOUT_HYPHENS.fullmatch(text) else [text]
+        if value := copied_value(text):
+            forms = list(dict.fromkeys([*forms, value]))
+        pairs = pairs_in(text)
+        self.id = parsed_id(text.removeprefix("#"))
+        self.codes = Codes()
+        # Any one of the pairs is enough to preselect. The spacing inside a stored list or dict is unknown.
+        first = [
+            name if isinstance(value, (list, dict)) else f"{name}={_scalar(value)}"
+            for name, value in list(pairs.items())[:1]
+        ]
+        preselected = dict.fromkeys(form[:MAX_PRESELECTED_CHARACTERS] for form in (*forms, *first))
+        self.pattern = "|".join("".join(map(_as_stored, form)) for form in preselected)
+        self._pairs = {_folded(name, value) for name, value in pairs.items()}
+        start = _NAME_START if pairs and text[0] not in '"{' else ""
+        end = _VALUE_END if _ENDS_WITH_VALUE.search(text) or (pairs and text[-1].isalnum()) else ""
+        phrase = "|".join("".join(map(_in_any_case, form)) for form in forms)
+        self._search = re.compile(f"{start}(?:{phrase}){end}").search
+        self._reads_event_id = len(text) >= MIN_EVENT_ID_PART
+
+    def matches(self, job: Any) -> bool:
+        """Return whether a row of `sql.CANDIDATES` contains the text."""
+        if job.id == self.id:
+            return True
+        missing = set(self._pairs)
+        for found in self._texts(job):
+            if isinstance(found, str):
+                if self._search(found):
+                    return True
+            elif not self._pairs:
+                if any(map(self._search, _spellings(*found))):
+                    return True
+            elif any(found[0].casefold() == name for name, _value in missing):
+                missing.discard(_folded(*found))
+                if not missing:
+                    return True
+        return False
+
+    def _texts(self, job: Any) -> Iterator[str | tuple[str, Any]]:
+        """Yield the searchable strings of a job and the (name, value) pairs of its arguments, masked."""
+        code = self.codes.of(job.task, job.topic, job.event_id)
+        yield from (job.task, job.topic or "")
+        if job.event_id is not None and self._reads_event_id:
+            yield str(job.event_id)
+        attempts = _attempts(job.errors)
+        yield from (str(attempt.get("exception") or "") for attempt in attempts)
+        shown = masked_payload(code, job.payload)
+        if shown is None and not code.plain:
+            return  # The secrets are unknown, and the keys and error messages may quote them.
+        secrets = [] if shown is None else shown.secrets
+        if shown is not None:
+            yield from _strings(list(arguments_of(code, shown)))
+            if code.kind == "handler":
+                headers = [value for name, value in shown.document["headers"].items() if name not in TRACE_HEADERS]
+                # The correlation and causation headers usually hold event ids.
+                yield from (one for one in _strings(headers) if self._reads_event_id or not _is_uuid(one))
+        bound = constraints.readable(job.constraints)
+        keys = {part.name or part.key for part in (bound.unique, bound.limit, bound.rate) if part}
+        yield from (masked_key(key, secrets) for key in {*keys, bound.name_of(job.key)} if key)
+        if attempts:
+            scrub = Scrubber(secrets)
+            # Mask before removing the frames: a secret of several lines may itself look like one.
+            yield from (_FRAMES.sub("", scrub(str(attempt.get("traceback") or ""))) for attempt in attempts)
+
+
+def _attempts(errors: str | None) -> list[dict[str, Any]]:
+    try:
+        entries = json.loads(errors) if errors else None
+    except (ValueError, RecursionError):
+        return []
+    return [entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else []
+
+
+def _is_uuid(found: object) -> bool:
+    return isinstance(found, str) and _UUID.fullmatch(found) is not None
+
+
+def _strings(pending: list[Any]) -> Iterator[str | tuple[str, Any]]:
+    """Yield the values in decoded JSON as strings, and the items of its dicts."""
+    while pending:
+        match value := pending.pop():
+            case list():
+                pending += value
+            case dict():
+                pending += value.values()
+                yield from value.items()
+            case _ if value is not MASK:
+                yield _scalar(value)
+
+
+def _spellings(name: str, value: Any) -> Iterator[str]:
+    """Yield an item as a preview shows it, for texts such as `order_id=` that are not a complete pair."""
+    yield name if value is MASK or isinstance(value, (list, dict)) else f"{name}={_scalar(value)}"
+    if isinstance(value, str) and value is not MASK:
+        yield f'{name}="{value}"'
+
+
+def _folded(name: str, value: Any) -> tuple[str, str]:
+    try:
+        return name.casefold(), _scalar(value).casefold()
+    except RecursionError:
+        return name.casefold(), ""
+
+
+def _scalar(value: Any) -> str:
+    return value if isinstance(value, str) else str(value) if type(value) is int else json.dumps(value)
+
+
+def _cases(character: str) -> list[str]:
+    cases = {character, character.lower(), character.upper(), character.upper().lower()}
+    return sorted(case for case in cases if len(case) == 1)
+
+
+def _in_any_case(character: str) -> str:
+    return f"[{''.join(map(re.escape, _cases(character)))}]"
+
+
+def _as_stored(character: str) -> str:
+    """
+    Return a PostgreSQL regular expression for a character in any case, as plain text or inside a JSON string.
+
+    The cases are spelled out, because the database's own case folding depends on its locale.
+    """
+    if character < " ":
+        return ".{1,6}"
+    if character == "=":
+        return '(?:=|"[[:space:]]*:[[:space:]]*"?)'
+    if character in '"\\/':
+        return f"\\\\?\\{character}"
+    if character.isascii():
+        return f"[{character.lower()}{character.upper()}]" if character.isalnum() else f"\\{character}"
+    cases = [case for case in _cases(character) if first_missing(case) is None]
+    return f"(?:{'|'.join(cases)})" if cases else ".*"
+
+
+# --- Recognize `name=value` in a search text, and JSON that was copied from a job's page --------------------
+
+_PAIR: Final = re.compile(r"([\w.-]+) ?= ?([^=].*)", re.DOTALL)
+
+
+def pairs_in(text: str) -> dict[str, Any]:
+    """Return the names and values of `order_id=42` or `"order_id": 42, "user": "ann"`, or {} for any other text."""
+    text = text.removesuffix(",")
+    if pair := _PAIR.fullmatch(text):
+        name, value = pair.groups()
+        if len(value) > 1 and value[0] == value[-1] == "'":
+            return {name: value[1:-1]}
+        decoded = _decoded(value)
+        # A number stays as it was typed, because "19.90" may be a stored Decimal.
+        return {name: decoded if isinstance(decoded, (str, list, dict)) else value}
+    decoded = _decoded(text if text.startswith("{") else f"{{{text}}}")
+    return decoded if isinstance(decoded, dict) else {}
+
+
+def copied_value(text: str) -> str:
+    """Return the string or number in a line of a JSON list, such as `"ann",`, or "" for any other text."""
+    text = text.removesuffix(",")
+    decoded = _decoded(text)
+    return decoded if isinstance(decoded, str) else text if isinstance(decoded, (int, float)) else ""
+
+
+def _decoded(text: str) -> Any:
+    """Return the JSON value, or None if `text` is not JSON or the value cannot be sent to PostgreSQL."""
+    try:
+        value = json.loads(text)
+        return None if key_problem(json.dumps(value, ensure_ascii=False)) else value
+    except (ValueError, RecursionError):
+        return None

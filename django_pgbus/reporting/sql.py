@@ -1,0 +1,392 @@
+"""The read-only statements that search jobs, group errors and list running jobs."""
+
+from django_pgbus.postgres import Statement
+
+# --- The read-only statements of the job search -------------------------------------------------------------
+# Each one reads a bounded number of rows.
+#
+# All job ids come from one sequence, so the primary keys order jobs across all tables. `WINDOW` chooses a range of ids,
+# and `CANDIDATES` reads that range from all tables in one snapshot, so a job that moves between tables is found once.
+#
+# `places` names the tables to read. `line_ids`, `parked_ids`, `done_ids` and `dead_ids` restrict a table to the ids that
+# another index has found; NULL means no restriction.
+
+NOW = Statement(sql="SELECT extract(epoch FROM statement_timestamp())::float8 AS epoch")
+
+# The ids of up to `limit` jobs per table that entered their state in a period, from the indexes on those times.
+IN_PERIOD = Statement(
+    sql="""
+    SELECT statement_timestamp() AS now,
+           ARRAY(
+               SELECT id
+               FROM pgbus_blocked_executions
+               WHERE 'parked' = ANY (%(places)s::text[])
+                 AND parked_at >= coalesce(%(since)s::timestamptz, '-infinity')
+                 AND parked_at < coalesce(%(until)s::timestamptz, 'infinity')
+               ORDER BY parked_at DESC
+               LIMIT %(limit)s::int
+           ) AS parked,
+           ARRAY(
+               SELECT id
+               FROM pgbus_archive
+               WHERE 'done' = ANY (%(places)s::text[])
+                 AND finished_at >= coalesce(%(since)s::timestamptz, '-infinity')
+                 AND finished_at < coalesce(%(until)s::timestamptz, 'infinity')
+               ORDER BY finished_at DESC
+               LIMIT %(limit)s::int
+           ) AS done,
+           ARRAY(
+               SELECT id
+               FROM pgbus_dead_letters
+               WHERE 'dead' = ANY (%(places)s::text[])
+                 AND died_at >= coalesce(%(since)s::timestamptz, '-infinity')
+                 AND died_at < coalesce(%(until)s::timestamptz, 'infinity')
+               ORDER BY died_at DESC
+               LIMIT %(limit)s::int
+           ) AS dead
+    """
+)
+
+# Counts the newest `reach` jobs with `low` <= id < `before`, and returns the id and the enqueue time of the oldest.
+WINDOW = Statement(
+    sql="""
+    SELECT covered.number, covered.low,
+           coalesce(
+               (SELECT enqueued_at FROM pgbus_messages WHERE id = covered.low),
+               (SELECT enqueued_at FROM pgbus_delayed WHERE id = covered.low),
+               (SELECT enqueued_at FROM pgbus_blocked_executions WHERE id = covered.low),
+               (SELECT enqueued_at FROM pgbus_archive WHERE id = covered.low),
+               (SELECT enqueued_at FROM pgbus_dead_letters WHERE id = covered.low)
+           ) AS enqueued_at
+    FROM (
+        SELECT count(*) AS number, min(newest.id) AS low
+        FROM (
+            (
+                SELECT id
+                FROM pgbus_messages
+                WHERE 'line' = ANY (%(places)s::text[])
+                  AND id >= %(low)s::bigint AND id < %(before)s::bigint
+                  AND (%(line_ids)s::bigint[] IS NULL OR id = ANY (%(line_ids)s::bigint[]))
+                ORDER BY id DESC
+                LIMIT %(reach)s::int
+            )
+            UNION ALL
+            (
+                SELECT id
+                FROM pgbus_delayed
+                WHERE 'delayed' = ANY (%(places)s::text[])
+                  AND id >= %(low)s::bigint AND id < %(before)s::bigint
+                ORDER BY id DESC
+                LIMIT %(reach)s::int
+            )
+            UNION ALL
+            (
+                SELECT id
+                FROM pgbus_blocked_executions
+                WHERE 'parked' = ANY (%(places)s::text[])
+                  AND id >= %(low)s::bigint AND id < %(before)s::bigint
+                  AND (%(parked_ids)s::bigint[] IS NULL OR id = ANY (%(parked_ids)s::bigint[]))
+                ORDER BY id DESC
+                LIMIT %(reach)s::int
+            )
+            UNION ALL
+            (
+                SELECT id
+                FROM pgbus_archive
+                WHERE 'done' = ANY (%(places)s::text[])
+                  AND id >= %(low)s::bigint AND id < %(before)s::bigint
+                  AND (%(done_ids)s::bigint[] IS NULL OR id = ANY (%(done_ids)s::bigint[]))
+                ORDER BY id DESC
+                LIMIT %(reach)s::int
+            )
+            UNION ALL
+            (
+                SELECT id
+                FROM pgbus_dead_letters
+                WHERE 'dead' = ANY (%(places)s::text[])
+                  AND id >= %(low)s::bigint AND id < %(before)s::bigint
+                  AND (%(dead_ids)s::bigint[] IS NULL OR id = ANY (%(dead_ids)s::bigint[]))
+                ORDER BY id DESC
+                LIMIT %(reach)s::int
+            )
+            ORDER BY id DESC
+            LIMIT %(reach)s::int
+        ) AS newest
+    ) AS covered
+    """
+)
+
+# The newest `limit` jobs with `low` <= id < `before` that meet the exact filters and may contain the search text.
+#
+# `pattern` only preselects, and is never applied to a value that may be secret. It reads the arguments, keys and errors
+# only of the code listed in `plain`, which declares nothing sensitive, and it never reads the middleware context. For
+# `hidden` code, which cannot be imported, it reads the exception classes. All other jobs are returned whatever the text
+# is. So are jobs whose JSON has \u escapes, which the pattern would miss and which can make the JSON operators fail.
+#
+# The contents are returned only for a text search. `bytes` is their running total; the result ends with the row that
+# reaches `max_bytes`. The jsonpath filter ignores a `failed_at` that is not a valid time.
+CANDIDATES = Statement(
+    sql=r"""
+    SELECT id, task, topic, event_id, payload, constraints, key, errors, bytes
+    FROM (
+        SELECT chosen.*, size.own, sum(size.own) OVER (ORDER BY chosen.id DESC ROWS UNBOUNDED PRECEDING) AS bytes
+        FROM (
+            SELECT job.id, job.task, job.topic, job.event_id, job.key,
+                   CASE WHEN %(pattern)s::text <> '' THEN job.payload::text END AS payload,
+                   CASE WHEN %(pattern)s::text <> '' THEN job.constraints::text END AS constraints,
+                   CASE WHEN %(pattern)s::text <> '' THEN job.errors::text END AS errors
+            FROM (
+                SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'line' AS place, '' AS key,
+                       CASE WHEN leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
+                       CASE WHEN leased_until IS NOT NULL THEN worker END AS worker,
+                       CASE WHEN leased_until IS NULL THEN ready_at ELSE claimed_at END AS since,
+                       %(line_ids)s::bigint[] AS among
+                FROM pgbus_messages
+                UNION ALL
+                SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'delayed', '', 'delayed', NULL::uuid,
+                       coalesce((jsonb_path_query_first(errors, '$[last].failed_at.datetime()', '{}', true)
+                                 #>> '{}')::timestamptz, enqueued_at),
+                       NULL::bigint[]
+                FROM pgbus_delayed
+                UNION ALL
+                SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'parked', key, 'parked', NULL::uuid,
+                       parked_at, %(parked_ids)s::bigint[]
+                FROM pgbus_blocked_executions
+                UNION ALL
+                SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'done', '', outcome::text, worker,
+                       finished_at, %(done_ids)s::bigint[]
+                FROM pgbus_archive
+                UNION ALL
+                SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'dead', '', 'dead', worker,
+                       died_at, %(dead_ids)s::bigint[]
+                FROM pgbus_dead_letters
+            ) AS job
+            WHERE job.place = ANY (%(places)s::text[])
+              AND job.id >= %(low)s::bigint AND job.id < %(before)s::bigint
+              AND (job.among IS NULL OR job.id = ANY (job.among))
+              AND job.state = ANY (%(states)s::text[])
+              AND (%(task)s::text = '' OR job.task = %(task)s::text)
+              AND (%(queue)s::text = '' OR job.queue = %(queue)s::text)
+              AND (%(worker)s::uuid IS NULL OR job.worker = %(worker)s::uuid)
+              AND (%(since)s::timestamptz IS NULL OR job.since >= %(since)s::timestamptz)
+              AND (%(until)s::timestamptz IS NULL OR job.since < %(until)s::timestamptz)
+              AND (%(exception)s::text = '' OR %(exception)s::text IN (
+                  job.errors -> -1 ->> 'exception', reverse(split_part(reverse(job.errors -> -1 ->> 'exception'), '.', 1))))
+              AND (%(name)s::text = '' OR strpos(lower(job.task), lower(%(name)s::text)) > 0
+                   OR strpos(lower(job.topic), lower(%(name)s::text)) > 0)
+              AND CASE
+                  WHEN %(pattern)s::text = '' OR job.id = %(id)s::bigint THEN true
+                  WHEN concat(CASE WHEN job.topic LIKE '%%/%%' THEN job.topic || ' ' WHEN job.topic IS NOT NULL
+                                   OR job.event_id IS NOT NULL THEN ' ' END, job.task) = ANY (%(plain)s::text[])
+                  THEN CASE
+                      WHEN strpos(concat(job.payload, job.constraints), E'\\u') > 0 THEN true
+                      ELSE concat(job.task, job.topic, job.event_id, job.key, job.constraints, job.errors,
+                                  CASE WHEN job.topic IS NULL AND job.event_id IS NULL
+                                       THEN concat(job.payload -> 'args', job.payload -> 'kwargs')
+                                       ELSE concat(job.payload -> 'payload', job.payload -> 'headers') END
+                           ) ~ %(pattern)s::text
+                      END
+                  WHEN concat(CASE WHEN job.topic LIKE '%%/%%' THEN job.topic || ' ' WHEN job.topic IS NOT NULL
+                                   OR job.event_id IS NOT NULL THEN ' ' END, job.task) = ANY (%(hidden)s::text[])
+                  THEN concat(job.task, job.topic, job.event_id, jsonb_path_query_array(job.errors, '$[*].exception'))
+                       ~ %(pattern)s::text
+                  ELSE true
+              END
+            ORDER BY job.id DESC
+            LIMIT %(limit)s::int
+        ) AS chosen
+        CROSS JOIN LATERAL (SELECT coalesce(octet_length(payload), 0) + coalesce(octet_length(errors), 0) AS own) AS size
+    ) AS sized
+    WHERE bytes - own < %(max_bytes)s::bigint
+    ORDER BY id DESC
+    """
+)
+
+# The payloads of these jobs. Those over `max_bytes` are NULL, because a part of a payload cannot be masked.
+PAYLOADS = Statement(
+    sql="""
+    SELECT id, task, topic, event_id,
+           CASE WHEN octet_length(payload::text) <= %(max_bytes)s::int THEN payload::text END AS payload
+    FROM (
+        SELECT id, task, topic, event_id, payload FROM pgbus_messages
+        UNION ALL
+        SELECT id, task, topic, event_id, payload FROM pgbus_delayed
+        UNION ALL
+        SELECT id, task, topic, event_id, payload FROM pgbus_blocked_executions
+        UNION ALL
+        SELECT id, task, topic, event_id, payload FROM pgbus_archive
+        UNION ALL
+        SELECT id, task, topic, event_id, payload FROM pgbus_dead_letters
+    ) AS job
+    WHERE id = ANY (%(ids)s::bigint[])
+    """
+)
+
+
+# --- The read-only statements behind `errors.py` ------------------------------------------------------------
+# Each one reads a bounded number of rows.
+
+# Groups the next rows of one table: dead letters by `died_at`, or jobs waiting for a retry by id, both descending.
+#
+# It reads at most `reach` rows and parses at most `most` tracebacks. `kept` also has the last row that was read, even
+# if that row does not match, because the next statement continues from it. `OFFSET 0` makes PostgreSQL decompress each
+# error history once, not once per use.
+#
+# The index on `died_at` does not order the dead letters of one instant, and a bulk insert can create any number of those.
+# The first and the last instant are therefore read separately, by id, so that at most `reach` rows need sorting.
+#
+# A frame is outside the project if it belongs to Python, to pgbus or to an installed package other than the task's. A
+# location has only the last directory of the path, so that a new release directory does not split a group.
+GROUPS = Statement(
+    sql=r"""
+    WITH letters AS NOT MATERIALIZED (
+        SELECT id, task, queue, died_at AS at, true AS candidate
+        FROM pgbus_dead_letters
+        WHERE %(dead)s::bool
+          AND died_at >= coalesce(%(since)s::timestamptz, '-infinity')
+          AND died_at < coalesce(%(until)s::timestamptz, 'infinity')
+          AND (%(ids)s::bigint[] IS NULL OR id = ANY (%(ids)s::bigint[]))
+    ), beyond AS (
+        SELECT at FROM letters WHERE at < coalesce(%(at)s::timestamptz, 'infinity')
+        ORDER BY at DESC OFFSET %(reach)s::int LIMIT 1
+    ), kept AS MATERIALIZED (
+        SELECT id, at, n, final, wanted
+        FROM (
+            SELECT id, at, row_number() OVER w AS n, lead(id) OVER w IS NULL AS final,
+                   candidate AND %(task)s::text IN ('', task) AND %(queue)s::text IN ('', queue) AS wanted
+            FROM (
+                (
+                    SELECT * FROM letters WHERE at = %(at)s::timestamptz AND id < %(below)s::bigint
+                    ORDER BY id DESC LIMIT %(reach)s::int + 1
+                )
+                UNION ALL
+                (
+                    SELECT * FROM letters
+                    WHERE at < coalesce(%(at)s::timestamptz, 'infinity')
+                      AND at > coalesce((SELECT at FROM beyond), '-infinity')
+                    ORDER BY at DESC, id DESC LIMIT %(reach)s::int
+                )
+                UNION ALL
+                (SELECT * FROM letters WHERE at = (SELECT at FROM beyond) ORDER BY id DESC LIMIT %(reach)s::int + 1)
+                UNION ALL
+                (
+                    SELECT id, task, queue, NULL, reason = 'retry'
+                    FROM pgbus_delayed
+                    WHERE NOT %(dead)s::bool
+                      AND id < %(below)s::bigint
+                      AND (%(ids)s::bigint[] IS NULL OR id = ANY (%(ids)s::bigint[]))
+                    ORDER BY id DESC LIMIT %(reach)s::int + 1
+                )
+            ) AS ordered
+            WINDOW w AS (ROWS UNBOUNDED PRECEDING)
+            LIMIT %(reach)s::int
+        ) AS scanned
+        WHERE wanted OR final OR n = %(reach)s::int
+        LIMIT %(most)s::int
+    ), failures AS (
+        SELECT kept.id, job.task, coalesce(job.error ->> 'exception', '') AS exception,
+               job.worker, coalesce(frame.location, '') AS location,
+               coalesce(kept.at,
+                        (jsonb_path_query_first(
+                            job.error, '$.failed_at.datetime() ? (@.type() == "timestamp with time zone")', '{}', true
+                        ) #>> '{}')::timestamptz,
+                        job.enqueued_at) AS at
+        FROM kept
+        CROSS JOIN LATERAL (
+            SELECT task, worker::text, enqueued_at, errors -> -1 AS error
+            FROM pgbus_dead_letters WHERE %(dead)s::bool AND id = kept.id
+            UNION ALL
+            SELECT task, NULL, enqueued_at, errors -> -1
+            FROM pgbus_delayed WHERE NOT %(dead)s::bool AND id = kept.id
+            OFFSET 0
+        ) AS job
+        LEFT JOIN LATERAL (
+            SELECT left(ltrim(split_part(path, '/', -2) || '/', '/') || split_part(path, '/', -1) || ':'
+                        || replace(split_part(split_part(part, E'\n', 1), '", line ', 2), ', in ', ' in '), 300) AS location
+            FROM (
+                SELECT part, '/' || path AS path
+                FROM (
+                    SELECT n, part, split_part(part, '"', 1) AS path
+                    FROM unnest(string_to_array(job.error ->> 'traceback', '  File "')) WITH ORDINALITY AS parts (part, n)
+                    WHERE n > 1 AND part LIKE '%%", line %%'
+                    OFFSET 0
+                ) AS frames
+                ORDER BY path LIKE ANY ('{%%-packages/%%,%%/lib/python3%%,%%/django\\_pgbus/%%,<%%}')
+                         AND strpos(path, (SELECT '-packages/' || split_part(job.task, '.', 1) || '/')) = 0,
+                         n DESC
+                LIMIT 1
+            ) AS innermost
+        ) AS frame ON true
+        WHERE kept.wanted
+        OFFSET 0
+    )
+    SELECT edge.*, (SELECT count(*) FILTER (WHERE wanted) FROM kept) AS parsed, groups.*
+    FROM (
+        SELECT id AS edge, at AS edge_at, (extract(epoch FROM at) * 1000000)::bigint AS edge_micros, n AS scanned, final
+        FROM kept ORDER BY n DESC LIMIT 1
+    ) AS edge
+    LEFT JOIN (
+        SELECT task, exception, location, min(at) AS first, max(at) AS last, array_agg(id ORDER BY at DESC, id DESC) AS ids
+        FROM failures
+        WHERE at >= coalesce(%(since)s::timestamptz, '-infinity') AND at < coalesce(%(until)s::timestamptz, 'infinity')
+          AND %(exception)s::text IN ('', exception, split_part(exception, '.', -1))
+          AND (%(worker)s::text IS NULL OR worker = %(worker)s::text)
+        GROUP BY task, exception, location
+    ) AS groups ON true
+    """
+)
+
+# Reads the last traceback of each sample job, with what is needed to mask it.
+SAMPLES = Statement(
+    sql="""
+    SELECT id, task, topic, event_id, errors -> -1 ->> 'traceback' AS traceback
+    FROM pgbus_dead_letters
+    WHERE id = ANY (%(dead)s::bigint[])
+    UNION ALL
+    SELECT id, task, topic, event_id, errors -> -1 ->> 'traceback'
+    FROM pgbus_delayed
+    WHERE id = ANY (%(retrying)s::bigint[])
+    """
+)
+
+ERROR_PAYLOADS = Statement(
+    sql="""
+    SELECT id, payload::text
+    FROM pgbus_dead_letters
+    WHERE id = ANY (%(ids)s::bigint[])
+    UNION ALL
+    SELECT id, payload::text
+    FROM pgbus_delayed
+    WHERE id = ANY (%(ids)s::bigint[])
+    """
+)
+
+
+# --- The SQL for `running.py` -------------------------------------------------------------------------------
+
+# Groups leased jobs by worker, and returns the `most` that each worker has held longest. `number` and `queues` cover all
+# the jobs of the worker.
+BY_WORKER = Statement(
+    sql="""
+    WITH held AS (
+        SELECT id, worker, task, queue, claimed_at, leased_until, discard_requested,
+               row_number() OVER (PARTITION BY worker ORDER BY claimed_at, id) AS rank
+        FROM pgbus_messages
+        WHERE id = ANY (%(ids)s::bigint[])
+          AND leased_until IS NOT NULL
+          AND worker IS NOT NULL
+    ), totals AS (
+        SELECT worker, sum(number)::bigint AS number, array_agg(queue::text ORDER BY queue) AS queues
+        FROM (SELECT worker, queue, count(*) AS number FROM held GROUP BY worker, queue) AS per_queue
+        GROUP BY worker
+    )
+    SELECT held.id, held.worker, held.task, held.queue, held.claimed_at, held.leased_until, held.discard_requested,
+           coalesce(extract(epoch FROM statement_timestamp() - held.claimed_at)::float8, 0) AS seconds,
+           totals.number, totals.queues
+    FROM held
+    JOIN totals ON totals.worker = held.worker
+    WHERE held.rank <= %(most)s::int
+    ORDER BY held.rank, held.worker
+    LIMIT %(limit)s::int
+    """
+)

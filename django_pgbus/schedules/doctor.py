@@ -1,0 +1,123 @@
+"""The check of `pgbus_doctor` that schedules fire on time."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Final
+
+from django_pgbus.doctor.findings import Finding, Findings, Grade
+from django_pgbus.schedules import clock, registry, stats, store
+from django_pgbus.tasks.lookup import find_task
+
+SUBJECT: Final = "schedules"
+MAX_LATENESS: Final = timedelta(seconds=60)
+MAX_FINDINGS: Final = 20  # The most schedules reported for each kind of problem.
+
+
+def check() -> Findings:
+    """Check for schedules that are late or ahead, fail, name a missing task, are not stored yet or were removed."""
+    counts = stats.counts()
+    problems = [*_broken_modules(), *_not_stored(), *_late(), *_ahead(), *_failing(), *_missing_tasks()]
+    yield from problems
+    if counts["failing"].number > MAX_FINDINGS:
+        text = f"{counts['failing']} schedules are failing in total"
+        yield Finding(Grade.FAIL, SUBJECT, text, "The Schedules page of the admin lists them.")
+    if not problems:
+        yield Finding(Grade.OK, SUBJECT, f"{counts['active']} active, {counts['paused']} paused, none late")
+    if removed := stats.newest(state="removed", limit=1):
+        name = removed[0].definition.name
+        yield Finding(
+            Grade.OK,
+            SUBJECT,
+            f"{counts['removed']} removed from the code of all running workers, such as {name!r}",
+            "If that is not intended, start a worker whose code declares them.",
+            name,
+        )
+
+
+def _broken_modules() -> Findings:
+    for module, error in registry.autodiscover(send_signal=False).items():
+        yield Finding(
+            Grade.WARN,
+            SUBJECT,
+            f"{module} cannot be imported, so workers miss any schedule in it: {_summary(error)}",
+            "Fix the module. Ignore this if it belongs to a third-party app and does not use @recurring.",
+            module,
+        )
+
+
+def _not_stored() -> Findings:
+    """Report schedules that are declared in code but have no database row, which the lateness check cannot see."""
+    declared = list(registry.registry.declarations)
+    if declared and (missing := sorted(set(declared) - store.find(declared).keys())):
+        yield Finding(
+            Grade.WARN,
+            SUBJECT,
+            f"no worker has stored {len(missing)} of the schedules in this code, such as {missing[0]!r}",
+            "Start or restart `manage.py runworker` with this code. Workers import each app's tasks and schedules modules.",
+            missing[0],
+        )
+
+
+def _late() -> Findings:
+    if late := stats.late(MAX_LATENESS, include_failing=False):
+        yield Finding(
+            Grade.FAIL,
+            SUBJECT,
+            f"{late.number:,} overdue; the next slot of {late.name!r} passed {late.seconds:,.0f} s ago",
+            "Start `manage.py runworker` with the code that declares the schedule. If a worker is running, end the open "
+            "transaction that changed the schedule or that holds its job's key.",
+            late.name,
+        )
+
+
+def _ahead() -> Findings:
+    if ahead := clock.find_ahead():
+        yield Finding(
+            Grade.WARN,
+            SUBJECT,
+            f"{sum(len(one.ids) for one in ahead):,} will pass over their next slot; {ahead[0].name!r} is not due until "
+            f"{ahead[0].due_at:%Y-%m-%d %H:%M:%S} UTC",
+            "Check the clock of the database server. If it was ahead and is right now, a running worker moves each schedule "
+            "back within a minute. Slots that have already run do not run again.",
+            ahead[0].name,
+        )
+
+
+def _failing() -> Findings:
+    # The stored error is not printed: it may quote arguments, and this output often ends up in deployment logs.
+    for schedule in stats.newest(state="failing", limit=MAX_FINDINGS):
+        definition = schedule.definition
+        yield Finding(
+            Grade.FAIL,
+            SUBJECT,
+            f"{definition.name!r} failed to enqueue {definition.target.path}",
+            "Fix the error shown on the Schedules page of the admin and in the worker log. Workers retry automatically.",
+            definition.name,
+        )
+
+
+def _missing_tasks() -> Findings:
+    found = 0
+    for scheduled in stats.run_time_tasks():
+        try:
+            find_task(scheduled.task)
+        except (
+            Exception,
+            SystemExit,
+        ) as error:  # Importing the task runs the project's code, which can raise anything.
+            yield Finding(
+                Grade.FAIL,
+                SUBJECT,
+                f"{scheduled.task} cannot be imported, but has {scheduled.number:,} schedule(s), such as "
+                f"{scheduled.name!r}: {_summary(error)}",
+                "Deploy the code that has the task, call schedule() with its new path, or call unschedule().",
+                scheduled.task,
+            )
+            if (found := found + 1) == MAX_FINDINGS:
+                return
+
+
+def _summary(error: BaseException) -> str:
+    first_line = str(error).strip().partition("\n")[0]
+    return f"{type(error).__name__}: {first_line}"

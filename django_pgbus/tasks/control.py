@@ -1,0 +1,215 @@
+"""Cancel a job, wait for its result, and pause a queue, from a project's code."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Iterator
+from datetime import datetime, timedelta
+from typing import Final, ParamSpec, TypeVar, overload
+
+from asgiref.sync import sync_to_async
+from django.db import connections
+from django.db.transaction import TransactionManagementError
+
+from django_pgbus.conf import database
+from django_pgbus.durations import as_seconds
+from django_pgbus.reprs import short_repr
+from django_pgbus.tasks import lifecycle, results
+from django_pgbus.tasks.backend import is_foreign
+from django_pgbus.tasks.compat import (
+    DEFAULT_TASK_BACKEND_ALIAS,
+    AnyTaskResult,
+    TaskResult,
+    TaskResultDoesNotExist,
+    task_backends,
+)
+from django_pgbus.tasks.execution import scope, threads
+from django_pgbus.tasks.execution.current import current_job
+from django_pgbus.tasks.lifecycle import pause_queue as pause_queue
+from django_pgbus.tasks.lifecycle import resume_queue as resume_queue
+
+# --- Cancel a job, and let a running job find out that it was cancelled -------------------------------------
+
+# Called with the id of each running job that this process cancels. The test helpers use it, because they have no worker
+# that could read the request from the database.
+on_requested: Final[list[Callable[[int], None]]] = []
+
+
+def cancel(result_or_id: AnyTaskResult | str | int, *, force: bool = False) -> bool:
+    """
+    Cancel a job. Return False if it has already ended or does not exist.
+
+    A waiting job never runs. A running async task is cancelled, and a running sync task sees `is_cancelled()` return
+    True. With `force=True`, a sync task is also interrupted as by a timeout. A cancelled job is not retried.
+
+    Inside a transaction, the cancellation takes effect when the transaction commits.
+    """
+    if isinstance(result_or_id, TaskResult) and is_foreign(result_or_id):
+        if result_or_id.is_finished:
+            return False
+        raise ValueError(
+            f"Only jobs of a PgbusBackend can be cancelled, got a result of backend {result_or_id.backend!r}."
+        )
+    id = results.job_id_of(result_or_id)
+    if id is None:
+        return False
+    outcome = lifecycle.discard([id], force=force)
+    if outcome.marked:
+        for callback in on_requested:
+            callback(id)
+    return not outcome.gone
+
+
+async def acancel(result_or_id: AnyTaskResult | str | int, *, force: bool = False) -> bool:
+    """See cancel()."""
+    return await sync_to_async(cancel, thread_sensitive=True)(result_or_id, force=force)
+
+
+def is_cancelled() -> bool:
+    """
+    Return whether the running job was cancelled, without querying the database. Outside a job, return False.
+
+    Once this has returned True, the job ends as cancelled even if its function returns normally.
+    """
+    job = threads.calling_job()
+    if job is None or not job.discard:
+        return False
+    job.cancel_seen = True
+    return True
+
+
+# --- Pause and resume a queue from code ---------------------------------------------------------------------
+
+
+async def apause_queue(name: str, by: str = "", *, until: datetime | timedelta | None = None) -> None:
+    """See pause_queue()."""
+    await sync_to_async(pause_queue, thread_sensitive=True)(name, by, until=until)
+
+
+async def aresume_queue(name: str, by: str = "") -> bool:
+    """See resume_queue()."""
+    return await sync_to_async(resume_queue, thread_sensitive=True)(name, by)
+
+
+# --- Wait for a job to finish -------------------------------------------------------------------------------
+# The functions poll. A notification for each finished job would slow down all jobs for the few that are awaited.
+
+# ruff: noqa: ASYNC109, ASYNC110  (both twins take `timeout`, and the database offers no event to await)
+
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+FIRST_PAUSE_SECONDS: Final = 0.01
+MAX_PAUSE_SECONDS: Final = 0.5
+PAUSE_GROWTH: Final = 1.5
+
+
+@overload
+def wait_for_result(result_or_id: TaskResult[P, R], timeout: float | timedelta) -> TaskResult[P, R]: ...
+@overload
+def wait_for_result(result_or_id: str | int, timeout: float | timedelta) -> AnyTaskResult: ...
+def wait_for_result(result_or_id: AnyTaskResult | str | int, timeout: float | timedelta) -> AnyTaskResult:
+    """
+    Wait until a job has succeeded or finally failed, and return its result. The given result is left unchanged.
+
+    Raises TimeoutError after `timeout` (seconds or a timedelta), which does not affect the job, and
+    TaskResultDoesNotExist for an unknown job. Waiting for an unfinished job is refused inside a transaction
+    (TransactionManagementError) and inside a job (RuntimeError).
+    """
+    id = results.job_id_of(result_or_id)
+    pauses = pauses_until(result_or_id, timeout)
+    while (finished := _finished(result_or_id, id)) is None:
+        time.sleep(next(pauses))
+    return finished
+
+
+@overload
+async def await_for_result(result_or_id: TaskResult[P, R], timeout: float | timedelta) -> TaskResult[P, R]: ...
+@overload
+async def await_for_result(result_or_id: str | int, timeout: float | timedelta) -> AnyTaskResult: ...
+async def await_for_result(result_or_id: AnyTaskResult | str | int, timeout: float | timedelta) -> AnyTaskResult:
+    """See wait_for_result(). No thread is occupied between the polls."""
+    id = results.job_id_of(result_or_id)
+    pauses = pauses_until(result_or_id, timeout)
+    while (finished := await sync_to_async(_finished, thread_sensitive=True)(result_or_id, id)) is None:
+        await asyncio.sleep(next(pauses))
+    return finished
+
+
+def pauses_until(result_or_id: object, timeout: object) -> Iterator[float]:
+    """Check the timeout and return the pauses between polls. The iterator raises TimeoutError when time is up."""
+    seconds = _checked_timeout(timeout)
+    deadline = time.monotonic() + seconds
+
+    def growing() -> Iterator[float]:
+        pause = FIRST_PAUSE_SECONDS
+        while (left := deadline - time.monotonic()) > 0:
+            yield min(pause, left)
+            pause = min(pause * PAUSE_GROWTH, MAX_PAUSE_SECONDS)
+        raise TimeoutError(f"Job {getattr(result_or_id, 'id', result_or_id)} did not finish within {seconds:g} s.")
+
+    return growing()
+
+
+def _checked_timeout(timeout: object) -> float:
+    seconds = as_seconds(timeout)
+    if seconds is None:
+        raise TypeError(f"timeout must be a number of seconds or a timedelta, got {type(timeout).__name__}.")
+    if not seconds >= 0:  # also true for NaN
+        raise ValueError(f"timeout must be 0 or more seconds, got {short_repr(timeout)}.")
+    return float(seconds)
+
+
+def _finished(result_or_id: AnyTaskResult | str | int, id: int | None) -> AnyTaskResult | None:
+    """
+    Return the job's result if it has finished, otherwise None.
+
+    Raise if the job is unfinished and the caller must not wait for it, because it is inside a transaction or a job.
+    """
+    alias = DEFAULT_TASK_BACKEND_ALIAS
+    if isinstance(result_or_id, TaskResult):
+        if result_or_id.is_finished:
+            return result_or_id
+        alias = result_or_id.backend
+        if is_foreign(result_or_id):
+            raise ValueError(
+                f"Cannot wait for a result of the backend {alias!r}: expected a PgbusBackend, "
+                f"got {type(task_backends[alias]).__name__}."
+            )
+    found = None if id is None else lifecycle.find(id)
+    if found is None or found.topic is not None:
+        raise TaskResultDoesNotExist(getattr(result_or_id, "id", result_or_id))
+    if found.finished_at is not None:
+        return results.stored(found, alias)
+    check_may_wait()
+    return None
+
+
+def check_may_wait() -> None:
+    """Raise if the caller is inside a job or a transaction, where waiting for another job could never end."""
+    _refuse_inside_job()
+    _refuse_inside_transaction()
+
+
+def _refuse_inside_job() -> None:
+    if current_job.get() is not None or ((running := scope.current()) is not None and not running.closed):
+        raise RuntimeError(
+            "A job cannot wait for another job: waiting jobs could occupy all threads, and leave none for the jobs that "
+            "they wait for. Enqueue the next step from the first job, or use a Batch with a callback."
+        )
+
+
+def _refuse_inside_transaction() -> None:
+    connection = connections[database()]
+    if any(getattr(block, "_from_testcase", False) for block in connection.atomic_blocks):
+        raise TransactionManagementError(
+            "Cannot wait for a job in a test that runs inside a transaction, because no worker can see the job. "
+            "Run it with django_pgbus.testing.run_enqueued(), which returns the results."
+        )
+    if connection.in_atomic_block or not connection.get_autocommit():
+        raise TransactionManagementError(
+            "Cannot wait for a job inside a transaction, because workers see a job only after the commit. Wait after "
+            "the atomic() block. With ATOMIC_REQUESTS, decorate the view with transaction.non_atomic_requests."
+        )

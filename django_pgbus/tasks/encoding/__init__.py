@@ -1,1 +1,0 @@
-"""Helpers of `payload.py`: convert values to plain JSON, and restore their types."""

@@ -1,0 +1,258 @@
+"""The outcomes that a run can have, and the functions that choose between them."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import time
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from django_pgbus import signals
+from django_pgbus.exceptions import InvalidPayload, JobExpired
+from django_pgbus.jobs.document import options_in
+from django_pgbus.jobs.outcomes import EXPIRED, AwaitedStep, DeadLettered, Rescheduled, Success
+from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble, sqlstate
+from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks import tracing
+from django_pgbus.tasks.execution.failures import FailureDescription, describe, path_of, while_handling
+from django_pgbus.tasks.execution.reporting import send_safely
+from django_pgbus.tasks.execution.runnable import Call
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Committed:
+    """A transactional job succeeded. Its own transaction archived it, so there is nothing left to write."""
+
+    delivery: Delivery
+    ran_for: float
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Superseded:
+    """The job lost its lease, and another worker may have claimed it. Nothing is written for this run."""
+
+    delivery: Delivery
+    ran_for: float
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HandBack:
+    """The run was cancelled by a shutdown or a discard request. It does not count as an attempt."""
+
+    delivery: Delivery
+    ran_for: float
+
+
+Outcome = HandBack | Success | Rescheduled | DeadLettered | Committed | Superseded
+
+
+def outcome_if_skipped(delivery: Delivery) -> Superseded | HandBack | None:
+    """Return an outcome if the job lost its lease or was discarded while it waited to start, otherwise None."""
+    # The lease may have expired unnoticed, for example while this process was suspended.
+    if delivery.may_be_taken_over(time.monotonic()):
+        return Superseded(delivery=delivery, ran_for=0.0)
+    # An operator asked to discard the job. With that request, `HandBack` archives the job as discarded instead of
+    # requeueing it.
+    if delivery.discard:
+        return HandBack(delivery=delivery, ran_for=0.0)
+    if delivery.start is not None and time.monotonic() > delivery.start.latest:
+        return HandBack(delivery=delivery, ran_for=0.0)  # Starting this late could exceed the job's rate limit.
+    return None
+
+
+def outcome_if_cancelled(call: Call) -> Superseded | HandBack | None:
+    """Return an outcome if a lost lease, a shutdown or a discard request cancelled the run, otherwise None."""
+    if call.delivery.superseded:
+        return Superseded(delivery=call.delivery, ran_for=time.monotonic() - call.began)
+    if call.delivery.hand_back or call.delivery.discard:
+        return HandBack(delivery=call.delivery, ran_for=time.monotonic() - call.began)
+    return None
+
+
+def outcome_of_failure(
+    call: Call, entry: dict[str, Any], delay: float | None, reason: str, ended: float
+) -> Rescheduled | DeadLettered:
+    """Return a retry after `delay` seconds, or a dead letter if `delay` is None. `entry` is the error to store."""
+    delivery, ran_for, error_json = call.delivery, ended - call.began, json.dumps(entry)
+    if delay is None:
+        return DeadLettered(delivery=delivery, reason=reason, error=error_json, ran_for=ran_for, ended=ended)
+    return Rescheduled(delivery=delivery, delay=delay, reason=reason, error=error_json, ran_for=ran_for, ended=ended)
+
+
+def record_for_tracing(trace: tracing.Running, outcome: Outcome) -> Outcome:
+    """Copy the outcome into the record that tracing hooks read, and return the outcome."""
+    match outcome:
+        case Success() | Committed():
+            trace.outcome = "succeeded"
+        case Superseded():
+            trace.outcome = "superseded"
+        case HandBack():
+            trace.outcome = "handed_back"
+        case DeadLettered():
+            trace.outcome = "dead"
+        case Rescheduled():
+            trace.outcome = "snoozed" if outcome.reason == "snoozed" else "failed"
+    if isinstance(outcome, (Rescheduled, DeadLettered)) and outcome.error is not None:
+        entry = json.loads(outcome.error)
+        trace.exception, trace.traceback = entry["exception"], entry["traceback"]
+    return outcome
+
+
+# --- Decide whether a claimed job has expired, and end it if so ---------------------------------------------
+# A job is checked before each run, and when a retry or a snooze would delay it past its deadline. A run is never
+# interrupted.
+
+
+def expires_within(call: Call, delay: float) -> bool:
+    """Return whether the job's deadline has passed, or will have passed in `delay` seconds."""
+    left = seconds_left(call)
+    return left is not None and delay >= left
+
+
+def seconds_left(call: Call) -> float | None:
+    """Return the seconds until the job's deadline, zero or less if it has passed, or None if the job has none."""
+    delivery = call.delivery
+    deadline = options_in(delivery.payload).deadline(delivery.enqueued_at)
+    if deadline is None:
+        return None
+    if delivery.too_late:
+        return 0.0
+    # `claimed_at` comes from the database's clock. This machine's clock only measures the time since the claim. The
+    # heartbeat writes `claim_sent_at` before `confirmed_at` when it renews the lease, so read them in the opposite
+    # order.
+    elapsed = time.monotonic() - min(call.began, delivery.confirmed_at, delivery.claim_sent_at)
+    return deadline - (delivery.claimed_at / 1e6 + elapsed)
+
+
+def expire(
+    sender: type, call: Call, failure: FailureDescription | None = None, entry: dict[str, Any] | None = None
+) -> DeadLettered:
+    """
+    Send the signals for an expired job, and return the outcome that archives it.
+
+    `failure` and its stored `entry` describe an attempt that has just failed. Without them, no attempt is counted.
+    """
+    ended, expired = time.monotonic(), JobExpired()
+    traceback, exc_info = ("", None) if failure is None else (failure.traceback, failure.exc_info)
+    send_safely(
+        signals.job_expired.send_robust, sender=sender, delivery=call.delivery, traceback=traceback, exc_info=exc_info
+    )
+    if (
+        call.delivery.started and (runnable := call.runnable) is not None
+    ):  # `task_started` was sent, so send `task_finished`.
+        runnable.remember(call, path_of(expired), str(expired))
+        while_handling(expired, lambda: send_safely(runnable.send_final_failure, call))
+    return DeadLettered(
+        delivery=call.delivery,
+        reason=EXPIRED,
+        error=None if entry is None else json.dumps(entry),
+        ran_for=ended - call.began,
+        ended=ended,
+        not_run=entry is None,
+    )
+
+
+# --- End a run between two steps of a workflow --------------------------------------------------------------
+# The workflow functions raise an exception and also save it in `Delivery.halt`. The executor takes the outcome from there,
+# so it does not matter whether the job's code catches, replaces or groups the exception.
+
+
+class Suspension(BaseException):
+    """Ends the run of a workflow, which continues in a later run. `except Exception` does not catch it."""
+
+
+class StepPending(Suspension):
+    """The workflow waits at a step, for at most `seconds`."""
+
+    def __init__(self, seconds: float, wait: AwaitedStep) -> None:
+        super().__init__(f"The workflow waits at step {wait.step!r}.")
+        self.seconds = seconds
+        self.wait = wait
+
+
+class WorkerStopping(Suspension):
+    """The worker is stopping, so the workflow is requeued before its next step."""
+
+
+def snoozed(sender: type, call: Call, seconds: float, wait: AwaitedStep | None = None) -> Rescheduled | DeadLettered:
+    """Return the outcome of a run that asked to continue after `seconds`, and send its signal."""
+    if (left := seconds_left(call)) is not None and seconds >= left:
+        if left <= 0 or wait is None or wait.key is None:
+            return expire(sender, call)
+        seconds = left  # A message may wake the job in time. Otherwise the job expires at its deadline.
+    ended = time.monotonic()
+    send_safely(signals.task_snoozed.send_robust, sender=sender, delivery=call.delivery, delay=seconds)
+    return Rescheduled(
+        delivery=call.delivery,
+        delay=seconds,
+        reason="snoozed",
+        error=None,
+        ran_for=ended - call.began,
+        ended=ended,
+        wait=wait,
+    )
+
+
+# --- Replace the outcome of a finished run when it cannot be stored, so that the job's work is not repeated -
+
+NOT_RETRIED: Final = "The function has already returned, so the job is not retried."
+
+
+def is_temporary(error: BaseException) -> bool:
+    """Return whether writing the same outcome again may succeed."""
+    return is_connection_loss(error) or is_conflict(error) or is_server_trouble(error)
+
+
+def is_refusal(error: BaseException) -> bool:
+    """Return whether the database rejected the values of a statement."""
+    # SQLSTATE classes: 22 invalid data, 23 constraint violation, 54 size limit, P0 raised by a trigger.
+    return (sqlstate(error) or "").startswith(("22", "23", "54", "P0"))
+
+
+def bad_result(error: BaseException) -> InvalidPayload:
+    """Return the error to record for a return value that could not be encoded."""
+    if isinstance(error, InvalidPayload):
+        error.args = (f"{error} {NOT_RETRIED}",)
+        return error
+    wrapped = InvalidPayload(f"Encoding the return value raised {type(error).__name__}. {NOT_RETRIED}", path="result")
+    wrapped.__cause__ = error
+    return wrapped
+
+
+def refused_result(error: BaseException) -> InvalidPayload:
+    """Return the error to record for a result that the database refused."""
+    return InvalidPayload(f"The database refused to store the result ({_reason(error)}). {NOT_RETRIED}", path="result")
+
+
+def substitute(outcome: Success | Rescheduled | DeadLettered, error: BaseException) -> Rescheduled | DeadLettered:
+    """
+    Return the outcome to write after the database rejected `outcome` with `error`.
+
+    A success becomes a dead letter. A retry or a dead letter is kept, but without its traceback.
+    """
+    delivery = outcome.delivery
+    if isinstance(outcome, Success):
+        described = describe(refused_result(error))
+        refused = {"exception": described.path, "traceback": described.traceback, "attempt": delivery.attempts}
+        return DeadLettered(
+            delivery=delivery, reason="gave_up", error=json.dumps(refused), ran_for=outcome.ran_for, ended=outcome.ended
+        )
+    if outcome.error is None:
+        return outcome
+    entry: dict[str, Any] = {"exception": "", "attempt": delivery.attempts}
+    with contextlib.suppress(ValueError):
+        entry |= json.loads(outcome.error)
+    entry["exception"] = _ascii(str(entry["exception"]))
+    entry["traceback"] = _ascii(f"The database refused to store the traceback ({_reason(error)}); see the worker log.")
+    return replace(outcome, error=json.dumps(entry))
+
+
+def _reason(error: BaseException) -> str:
+    """Return only the database's primary message, because DETAIL and CONTEXT can quote the job's arguments."""
+    primary = getattr(getattr(error.__cause__ or error, "diag", None), "message_primary", None)
+    return f"{sqlstate(error)}: {primary[:300]}" if primary else path_of(error)
+
+
+def _ascii(text: str) -> str:
+    return text.encode("ascii", "backslashreplace").decode()

@@ -1,0 +1,243 @@
+"""
+Convert a value to plain JSON types, or raise an error with the path of the part that cannot be converted.
+
+This is slow, so `payload.py` uses it only when its fast path fails. Error messages name types and paths but never
+values, because they end up in logs.
+"""
+
+from __future__ import annotations
+
+import datetime
+import decimal
+import enum
+import math
+import pathlib
+import re
+import uuid
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import is_dataclass
+from typing import Any, Final
+
+from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
+from django_pgbus.tasks.typed_values import KEYS, TYPED, to_text
+
+# The deepest nesting allowed. It is the same as in Ruby's JSON parser, and far below the recursion limits of Python and
+# PostgreSQL.
+MAX_DEPTH: Final = 100
+
+_SURROGATE = re.compile("[\ud800-\udfff]")
+_BYTES = (bytes, bytearray, memoryview)
+
+
+class _InvalidValue(Exception):
+    def __init__(self, problem: str, remedy: str, *, error: type[InvalidPayload] = InvalidPayload) -> None:
+        super().__init__(problem)
+        self.problem, self.remedy, self.error = problem, remedy, error
+
+
+def to_json_types(value: Any, name: str, types: list[Any] | None = None, root: str | None = None) -> Any:
+    """
+    Return `value` as lists, dicts, strings, numbers, booleans and None. Paths start with `name`.
+
+    If `types` is a list, values that JSON has no type for (such as a UUID) and non-string keys become strings, and
+    their paths and types are appended to that list (see `restoring.py`). Otherwise they are rejected, and so are bytes.
+    The paths in that list start with `root` instead, if it is given.
+    """
+    walk = _Walk(root or name, types)
+    try:
+        return _plain(value, walk)
+    except _InvalidValue as invalid:
+        path = name + "".join(_shortened([_subscript(step) for step in walk.path[1:]]))
+        raise invalid.error(f"{path} {invalid.problem}. {invalid.remedy}", path=path) from None
+
+
+def deeper_than(limit: int, value: Any) -> bool:
+    """Return whether lists and dicts are nested more than `limit` levels deep. Do not pass a cyclic value."""
+    level = [value]
+    for _ in range(limit + 1):
+        level = [
+            part
+            for container in level
+            for part in (container.values() if isinstance(container, dict) else container)
+            if isinstance(part, (dict, list))
+        ]
+        if not level:
+            return False
+    return True
+
+
+class _Walk:
+    """The state of one conversion to JSON. `types` is None if values such as UUIDs and dates must be rejected."""
+
+    def __init__(self, root: str, types: list[Any] | None) -> None:
+        self.path: list[str | int] = [root]
+        self.ancestors: list[int] = []  # the id() of each enclosing container, to check cycles and depth
+        self.types = types
+
+
+def _plain(value: Any, walk: _Walk) -> Any:
+    """Convert one value recursively."""
+    if value is None or value is True or value is False:
+        return value
+    if isinstance(value, str):
+        return _string(value, "contains")
+    if isinstance(value, int):
+        return _integer(value)
+    if isinstance(value, float):
+        if not math.isfinite(value):
+            raise _InvalidValue(f"is {float(value)!r}, which is not JSON serializable", "Pass None, or leave it out.")
+        return float(value)
+    if isinstance(value, Mapping) or (isinstance(value, Sequence) and not isinstance(value, _BYTES)):
+        ancestors = walk.ancestors
+        if id(value) in ancestors:
+            raise _InvalidValue("contains itself", "Pass a value without cycles.")
+        if len(ancestors) >= MAX_DEPTH:
+            raise _InvalidValue(f"is more than {MAX_DEPTH} levels deep", "Flatten it, or store it and pass its key.")
+        ancestors.append(id(value))
+        plain = _dict(value, walk) if isinstance(value, Mapping) else _list(value, walk)
+        ancestors.pop()
+        return plain
+    if walk.types is not None and isinstance(value, bytes):
+        return _string(_decoded(value, "is"), "contains")
+    if walk.types is not None and isinstance(value, TYPED):
+        text, kind = _typed(value)
+        walk.types.append([walk.path.copy(), kind])
+        return text
+    raise _InvalidValue(
+        f"is {_type_with_article(value)}, which is not JSON serializable", _remedy_for(value), error=InvalidPayloadType
+    )
+
+
+def _list(value: Iterable[Any], walk: _Walk) -> list[Any]:
+    plain, path = [], walk.path
+    for index, part in enumerate(value):
+        path.append(index)
+        plain.append(_plain(part, walk))
+        path.pop()
+    return plain
+
+
+def _dict(value: Mapping[Any, Any], walk: _Walk) -> dict[str, Any]:
+    plain, kinds, path = {}, {}, walk.path
+    for key, part in value.items():
+        text, kind = (key, "str") if isinstance(key, str) else _key(key, walk)
+        name = _string(text, "has a key with")
+        if name in plain:
+            raise _InvalidValue("has two keys with the same text, such as 1 and '1'", "Use keys of one type.")
+        if kind != "str":
+            kinds[name] = kind
+        path.append(name)
+        plain[name] = _plain(part, walk)
+        path.pop()
+    if kinds and walk.types is not None:
+        uniform = len(kinds) == len(plain) and len(set(kinds.values())) == 1
+        walk.types.append([path.copy(), KEYS, next(iter(kinds.values())) if uniform else kinds])
+    return plain
+
+
+def _key(key: Any, walk: _Walk) -> tuple[str, str]:
+    """Return the stored text and the type name of a dict key that is not a string."""
+    if walk.types is not None and walk.path != ["kwargs"]:  # The names of keyword arguments must be strings.
+        if isinstance(key, bytes):
+            return _decoded(key, "has a key that is"), "str"
+        if key is None or isinstance(key, (int, float)):
+            return to_text(_plain(key, walk))
+        if isinstance(key, TYPED):
+            return _typed(key)
+    shown = f"the key {key!r}" if isinstance(key, (int, float, type(None))) else "a key"
+    raise _InvalidValue(
+        f"has {shown} of type {type(key).__name__}, but JSON keys must be strings",
+        "Convert it with str(key), and expect a string when you read it.",
+        error=InvalidPayloadType,
+    )
+
+
+def _typed(value: Any) -> tuple[str, str]:
+    if isinstance(value, datetime.date) and value != value:  # pandas.NaT would be stored as the year 1.
+        raise _InvalidValue(f"is {_type_with_article(value)}, which is not a valid date", "Pass None, or leave it out.")
+    return to_text(value)
+
+
+def _decoded(value: bytes, verb: str) -> str:
+    """Return bytes as a string, as Django's own backends do."""
+    try:
+        return value.decode()
+    except UnicodeDecodeError:
+        raise _InvalidValue(
+            f"{verb} a bytes value that is not valid UTF-8",
+            "Pass base64.b64encode(value).decode().",
+            error=InvalidPayloadType,
+        ) from None
+
+
+def _string(value: str, contains: str) -> str:
+    if (at := value.find("\x00")) >= 0:
+        raise _InvalidValue(
+            f"{contains} a NUL character (at {at}), which PostgreSQL cannot store",
+            'Remove it: value.replace("\\x00", "").',
+        )
+    if found := _SURROGATE.search(value):
+        raise _InvalidValue(
+            f"{contains} half of a surrogate pair (U+{ord(found[0]):04X} at {found.start()}), which is not valid Unicode",
+            'Replace it: value.encode("utf-8", "replace").decode().',
+        )
+    return str.__str__(value)
+
+
+def _integer(value: int) -> int:
+    try:
+        int.__repr__(value)
+    except ValueError:  # The integer exceeds sys.get_int_max_str_digits(), so the worker could not parse it either.
+        raise _InvalidValue("is an integer with too many digits for Python to serialize", "Pass hex(value).") from None
+    return int(value)
+
+
+def _subscript(step: str | int) -> str:
+    return f"[{step if isinstance(step, int) or len(step) <= 60 else step[:57] + '...'!r}]"
+
+
+def _shortened(path: list[str]) -> list[str]:
+    return path if len(path) <= 10 else [*path[:8], "..."]
+
+
+def _type_with_article(value: Any) -> str:
+    name = type(value).__name__
+    return f"an {name}" if name[:1] in "aeiouAEIOU" else f"a {name}"
+
+
+def _remedy_for(value: Any) -> str:
+    """Return advice on what to pass instead of this value, which is not JSON serializable."""
+    # Imported here, since a module with tasks may be imported before Django is set up.
+    from django.db.models import Model, QuerySet
+    from django.utils.functional import Promise
+
+    match value:
+        case Model():
+            return "Pass its primary key (value.pk) and load it where it is used."
+        case QuerySet():
+            return 'Pass the keys: list(value.values_list("pk", flat=True)).'
+        case Promise():
+            return "Pass str(value), or translate it where it is shown."
+        case datetime.datetime() | datetime.date() | datetime.time():
+            return f"Pass value.isoformat() and read it with {type(value).__name__}.fromisoformat()."
+        case datetime.timedelta():
+            return "Pass value.total_seconds()."
+        case decimal.Decimal() | uuid.UUID() | pathlib.PurePath():
+            return f"Pass str(value) and read it with {type(value).__name__}()."
+        case bytes() | bytearray() | memoryview():
+            return "Pass value.decode() if it is text, else base64.b64encode(value).decode()."
+        case enum.Enum():
+            return "Pass value.value."
+        case set() | frozenset():
+            return "Pass list(value), or sorted(value)."
+        case complex():
+            return "Pass [value.real, value.imag]."
+    if type(value).__module__.partition(".")[0] == "numpy":
+        return "Pass value.tolist()."
+    if any(base.__name__ in {"TaskResult", "ChainResult"} for base in type(value).__mro__):
+        return "Pass value.id."  # Matched by name, because ChainResult is defined in a higher layer.
+    if is_dataclass(value):
+        return "Pass dataclasses.asdict(value)."
+    if isinstance(value, Iterable):
+        return "Pass list(value)."
+    return "Pass the strings, numbers, lists and dicts that it can be built from."

@@ -1,1 +1,0 @@
-"""The threads that run inboxes: one `Fetcher` per inbox talks to its broker, and one `InboxLoop` to the database."""

@@ -1,0 +1,177 @@
+"""What the fetch loop keeps track of between claims: contended jobs, suspects and cancellations."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Container, Iterable
+from typing import Final
+
+from django_pgbus.jobs.outcomes import PickedUp
+from django_pgbus.postgres.retrying import is_conflict
+from django_pgbus.queues import sql
+from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks import lifecycle
+from django_pgbus.worker.pools.queue_group import QueueGroup
+
+# --- Claimed jobs that cannot start yet, because another transaction has locked a row that they need --------
+# That row is a concurrency slot, a uniqueness key, or the record that an idempotent handler is processing an event.
+
+
+class ContendedJobs:
+    """Claimed jobs that wait for a row lock before they can start, oldest first. Used only by the fetch loop."""
+
+    def __init__(self) -> None:
+        self._jobs: list[tuple[QueueGroup, Delivery]] = []
+        self.retry_at = 0.0  # monotonic time of the next try to start these jobs
+
+    def __len__(self) -> int:
+        return len(self._jobs)
+
+    def add(self, group: QueueGroup, deliveries: Iterable[Delivery]) -> None:
+        """Add jobs that were claimed for `group`."""
+        self._jobs += [(group, delivery) for delivery in deliveries]
+
+    def all(self) -> list[Delivery]:
+        """Return all jobs without removing them."""
+        return [delivery for _, delivery in self._jobs]
+
+    def clear(self) -> None:
+        """Remove all jobs."""
+        self._jobs = []
+
+    def count(self, group: QueueGroup) -> int:
+        """Return the number of jobs that wait here for the queue group `group`. They count against its capacity."""
+        return sum(owner is group for owner, _ in self._jobs)
+
+    def newest_if_suspect(self) -> Delivery | None:
+        """Return the most recently added job if it is a suspect (it was running when a process crashed), or else None."""
+        return next((delivery for _, delivery in self._jobs[-1:] if delivery.level.suspect), None)
+
+    def take_for_retry(self, group: QueueGroup) -> list[Delivery]:
+        """
+        Remove and return the jobs of `group`.
+
+        A suspect (a job that was running when its process crashed) stays here until no other job is waiting for a thread.
+        """
+        taken = [
+            delivery
+            for owner, delivery in self._jobs
+            if owner is group and not (delivery.level.suspect and group.threads.buffered)
+        ]
+        ids = set(map(id, taken))
+        self._jobs = [(owner, delivery) for owner, delivery in self._jobs if id(delivery) not in ids]
+        return taken
+
+    def take_queues(self, queues: Container[str]) -> list[Delivery]:
+        """Remove and return the jobs that belong to these queues."""
+        taken = [delivery for _, delivery in self._jobs if delivery.queue in queues]
+        self._jobs = [(owner, delivery) for owner, delivery in self._jobs if delivery.queue not in queues]
+        return taken
+
+
+# --- Limit a worker process to one suspect at a time --------------------------------------------------------
+# A suspect is a job that was running when its process crashed. If two suspects ran in one process and it crashed again, it
+# would still be unknown which of them was the cause.
+
+
+class SuspectGate:
+    """Decides when the fetch loop may claim the next suspect (a job that was running when its process crashed)."""
+
+    def __init__(self, held: HeldDeliveries, lease_seconds: float) -> None:
+        self.waiting = False  # True if jobs that were running during a crash may be waiting in the queues
+        self._held = held
+        self._lease_seconds = lease_seconds
+        self._current: Delivery | None = None
+
+    def may_claim(self) -> bool:
+        """
+        Return whether to claim the next suspect (a job that was running during a crash).
+
+        The previous suspect must have ended, or have been running for a whole lease period.
+        """
+        return self.waiting and not self._is_occupied()
+
+    def on_claimed(self, suspect: Delivery) -> None:
+        """Record that a suspect (a job that was running during a crash) was claimed. The next one has to wait for it."""
+        self._current = suspect
+
+    def _is_occupied(self) -> bool:
+        suspect = self._current
+        if suspect is None or suspect.ended or not self._held.has(suspect):
+            return False
+        return time.monotonic() - (suspect.started_at or time.monotonic()) < self._lease_seconds
+
+
+# --- Find out which of this process's jobs were cancelled, sooner than the next heartbeat would -------------
+
+# The interval for polling the database for cancel requests. Notifications alone are not enough, because they can be lost
+# and do not pass through a transaction pooler. A request goes unnoticed for at most POLL_SECONDS + MIN_AGE_SECONDS.
+POLL_SECONDS: Final = 0.6
+# Do not poll for cancel requests for a job that was claimed, or had its lease renewed, less than this long ago. Short
+# jobs then cost no extra query.
+MIN_AGE_SECONDS: Final = 0.2
+
+
+class Cancellations:
+    """Reads the cancel requests for this process's jobs. It runs in the thread that claims jobs, on its connection."""
+
+    def __init__(
+        self, held: HeldDeliveries, on_cancelled: Callable[[Delivery], None], on_forced: Callable[[Delivery], None]
+    ) -> None:
+        self._held = held
+        self._on_cancelled = on_cancelled
+        self._on_forced = on_forced
+        self._next_poll = 0.0
+        self.notified = False  # Any thread may set this to have all claimed jobs checked for cancel requests.
+
+    def seconds_until_due(self) -> float:
+        """Return the seconds until the next check for cancel requests, or infinity if this process holds no job."""
+        return max(0.0, self._next_poll - time.monotonic()) if self._held else float("inf")
+
+    def check_if_due(self) -> None:
+        """Read the cancel requests if a notification arrived or a poll is due, and pass on each new request once."""
+        now = time.monotonic()
+        if not self.notified and now < self._next_poll:
+            return
+        confirmed_before = float("inf") if self.notified else now - MIN_AGE_SECONDS
+        self.notified, self._next_poll = False, now + POLL_SECONDS
+        jobs = {
+            job.token: job
+            for job in self._held.all()
+            if job.confirmed_at < confirmed_before and not (job.ended or job.interrupt)
+        }
+        if not jobs:
+            return
+        for id, delivery, claimed_at, forced in sql.DISCARD_REQUESTS.tuples(ids=[id for id, _, _ in jobs]):
+            if (job := jobs.get((id, delivery, claimed_at))) is None:
+                continue  # The job has been claimed again since, and the cancel request is for that run.
+            if not job.discard:
+                job.discard = True
+                self._on_cancelled(job)
+            if forced:
+                job.interrupt = True
+                self._on_forced(job)
+
+
+# --- Acquire what claimed jobs need before they can start, so that an error in one job does not affect the others
+
+
+def try_acquire(deliveries: list[Delivery], is_loss: Callable[[Exception], bool]) -> PickedUp:
+    """
+    Acquire the concurrency slots, uniqueness keys and idempotency records of all jobs at once, or one by one on error.
+
+    A job that causes an error is marked so that `Executor.prepare` does not run it. The other jobs are unaffected.
+    """
+    try:
+        return lifecycle.pick_up(deliveries)
+    except Exception as error:
+        if is_loss(error) or is_conflict(error):
+            raise
+        if len(deliveries) == 1:
+            deliveries[0].not_picked_up = error
+            return PickedUp(taken=deliveries)
+    picked = PickedUp()
+    for delivery in deliveries:
+        picked.add(try_acquire([delivery], is_loss))
+    return picked

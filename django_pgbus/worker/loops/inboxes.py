@@ -1,0 +1,302 @@
+"""The loop that stores the batches of all inboxes of a process, on one connection."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections import Counter, deque
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from typing import Final
+
+from django.core.exceptions import ImproperlyConfigured
+from django.db import connections
+
+from django_pgbus import signals
+from django_pgbus.brokers.config import InboxConfig, get_config
+from django_pgbus.brokers.inbox import receiving, state
+from django_pgbus.brokers.inbox.receiving import BATCH_SIZE
+from django_pgbus.brokers.inbox.state import BrokerContact, KnownInbox
+from django_pgbus.brokers.transports import get_transport
+from django_pgbus.brokers.transports.base import Incoming, Transport
+from django_pgbus.conf import database
+from django_pgbus.exceptions import BrokerUnavailable
+from django_pgbus.postgres.own_connection import BY_INDEX
+from django_pgbus.worker.config import ProcessPlan
+from django_pgbus.worker.loops.base import MAX_WAIT_SECONDS, ConnectedLoop, Loop, backoff
+
+STEP_SECONDS: Final = 1.0  # how often the loop looks whether a state is due to be saved; that needs no SQL
+
+
+@dataclass(slots=True)
+class _RunningInbox:
+    fetcher: Fetcher
+    unsaved: Counter[str] = field(default_factory=Counter)
+    received_at: float | None = None
+    saved: state.BrokerContact = field(default_factory=state.BrokerContact)
+    saved_at: float = float("-inf")
+
+    @property
+    def has_news(self) -> bool:
+        return bool(self.unsaved) or self.fetcher.contact.status is not self.saved.status
+
+
+class InboxLoop(ConnectedLoop):
+    """
+    Stores what the fetchers have fetched, and records the state of each inbox.
+
+    Only the fetchers talk to brokers, and nothing waits for their threads. A broker outage therefore cannot delay other
+    inboxes, the readiness probe or the exit of the process. After a database error, the batch is stored again.
+    """
+
+    part = "inbox"
+
+    def __init__(self, plan: ProcessPlan, on_progress: Callable[[], None]) -> None:
+        super().__init__()
+        self._on_progress = on_progress
+        self._inboxes = [
+            _RunningInbox(Fetcher(get_config().inboxes[name], self.wake, burst=plan.burst)) for name in plan.inboxes
+        ]
+        self._fetchers = [inbox.fetcher for inbox in self._inboxes]
+        self._dead_lettered = 0
+        self._is_identified = False
+
+    @property
+    def failed(self) -> int:
+        """Return the number of dead letters and unavailable brokers, which make `--burst` exit with 1."""
+        return self._dead_lettered + sum(fetcher.is_unavailable for fetcher in self._fetchers)
+
+    @property
+    def drained(self) -> bool:
+        """Return whether `drain()` was called and all fetched messages are stored, acknowledged and counted."""
+        # The broker's last status is worth saving too, but not worth waiting for a database that is down.
+        return all(
+            inbox.fetcher.drained and not (inbox.unsaved if self._failures else inbox.has_news)
+            for inbox in self._inboxes
+        )
+
+    def is_empty_since(self, moment: float) -> bool:
+        """Return whether nothing waits to be stored, and every available broker was found empty after `moment`."""
+        return all(
+            not fetcher.fetched and (fetcher.empty_at >= moment or fetcher.is_unavailable) for fetcher in self._fetchers
+        )
+
+    def drain(self) -> None:
+        """Stop fetching, because this process is shutting down."""
+        for fetcher in self._fetchers:
+            fetcher.draining = True
+            fetcher.wake()
+        self.wake()
+
+    def run(self) -> None:
+        """Start the fetchers, and store their batches until `stop()` is called."""
+        for fetcher in self._fetchers:
+            threading.Thread(target=fetcher.run, name=f"pgbus-inbox-{fetcher.inbox.alias}", daemon=True).start()
+        try:
+            super().run()
+        finally:
+            for fetcher in self._fetchers:
+                fetcher.stop()
+
+    def connected(self) -> None:
+        """Make the planner use indexes regardless of table statistics, and read the identities again."""
+        BY_INDEX.hold()
+        self._is_identified = False  # The database may have been replaced.
+
+    def work(self) -> float:
+        """Store one batch of each inbox that has one, and save the states that are due."""
+        if not self._is_identified:
+            for fetcher in self._fetchers:
+                fetcher.identify(state.identify(fetcher.inbox.alias))
+            self._is_identified = True
+        for inbox in self._inboxes:
+            if inbox.fetcher.fetched:
+                self._store(inbox)
+            self._save_if_due(inbox)
+        if any(fetcher.fetched for fetcher in self._fetchers):
+            return 0.0
+        return STEP_SECONDS
+
+    def _store(self, inbox: _RunningInbox) -> None:
+        fetcher, batch = inbox.fetcher, receiving.ReceivedBatch()
+        try:
+            receiving.store(fetcher.inbox, fetcher.fetched[0], batch)
+        finally:
+            inbox.unsaved += batch.totals
+            self._dead_lettered += batch.totals["dead_lettered"]
+            # A key function or a signal receiver may have opened a connection to another database in this thread.
+            for connection in connections.all(initialized_only=True):
+                if connection.alias != database():
+                    connection.close_if_unusable_or_obsolete()
+        inbox.received_at = time.monotonic()
+        self._on_progress()  # before the batch leaves `fetched`, so that `--burst` looks for its jobs
+        if batch.stored:
+            fetcher.stored.append(batch.stored)
+        fetcher.fetched.popleft()
+        fetcher.wake()
+
+    def _save_if_due(self, inbox: _RunningInbox) -> None:
+        """Save the state at once after a loss or a change of availability, soon if there is news, and otherwise rarely."""
+        contact, saved = inbox.fetcher.contact, inbox.saved
+        if contact.answered_at is None and contact.status is None and not contact.error:
+            return
+        is_urgent = (contact.failing_since, contact.lost_at) != (saved.failing_since, saved.lost_at)
+        if is_urgent or (inbox.has_news and inbox.fetcher.draining):
+            interval = 0.0
+        elif inbox.has_news:
+            interval = BUSY_STATUS_SECONDS
+        else:
+            interval = IDLE_STATUS_SECONDS + BUSY_STATUS_SECONDS  # The fetcher's next status normally comes first.
+        if time.monotonic() >= inbox.saved_at + interval:
+            state.save(inbox.fetcher.inbox.alias, contact, inbox.unsaved, inbox.received_at)
+            inbox.saved, inbox.saved_at, inbox.unsaved = contact, time.monotonic(), Counter()
+
+
+# --- The thread that fetches and acknowledges the messages of one inbox -------------------------------------
+# It never uses the database.
+
+MAX_BATCHES_AHEAD: Final = 2  # One batch is stored while the next is fetched.
+# How long a fetch waits for a message. A shutdown waits for the fetch to end.
+FETCH_SECONDS: Final = 0.5
+SHORT_FETCH_SECONDS: Final = 0.05  # under --burst, and while an acknowledgement is about to be due
+PENDING_FETCH_SECONDS: Final = 3.0  # under --burst, if the broker reports messages that a short fetch did not get
+BUSY_STATUS_SECONDS: Final = 5.0
+IDLE_STATUS_SECONDS: Final = 60.0
+MAX_BACKOFF_SECONDS: Final = 5.0
+FAILURES_UNTIL_BURST_ENDS: Final = 2
+
+
+class Fetcher(Loop):
+    """Passes batches to the `InboxLoop` through `fetched`, and acknowledges what that loop puts into `stored`."""
+
+    part = "inbox"
+
+    def __init__(self, inbox: InboxConfig, on_change: Callable[[], None], *, burst: bool) -> None:
+        super().__init__()
+        self.inbox = inbox
+        self.fetched: deque[list[Incoming]] = deque()  # A batch stays here until it has been stored.
+        self.stored: deque[list[Incoming]] = deque()
+        self.contact = BrokerContact()
+        self.empty_at = float("-inf")  # when the last fetch that found nothing began
+        self.draining = False
+        self._known = KnownInbox("", is_new=False)
+        self._unconfirmed: list[Incoming] = []  # the last batch whose acknowledgement failed
+        self._is_done = False
+        self._on_change = on_change
+        self._burst = burst
+        self._status_at = float("-inf")
+        self._received_at = float("-inf")
+
+    @property
+    def is_unavailable(self) -> bool:
+        """Return whether the broker has failed so often that `--burst` no longer waits for it."""
+        return self._failures >= FAILURES_UNTIL_BURST_ENDS
+
+    @property
+    def drained(self) -> bool:
+        """Return whether a shutdown has nothing to wait for. It does not wait for a broker that is unavailable."""
+        return self._is_done or (bool(self.contact.error) and not self.fetched)
+
+    def identify(self, known: KnownInbox) -> None:
+        """Start fetching for the database with this identity."""
+        if known.identity != self._known.identity:
+            self._known, self._status_at = known, float("-inf")
+            self.wake()
+
+    def step(self) -> float:
+        """Acknowledge the stored batches and fetch the next."""
+        is_last = self.draining and not self.fetched  # Read before acknowledging: a batch may be stored meanwhile.
+        transport = get_transport(self.inbox.broker)
+        while self.stored:
+            # If this and one retry fail, the broker delivers the messages again and they are recognised as duplicates.
+            batch = self.stored.popleft()
+            try:
+                transport.acknowledge(batch)
+            except BrokerUnavailable:
+                self._unconfirmed = batch
+                raise
+        self._is_done = is_last
+        if self.draining or not self._known.identity or len(self.fetched) >= MAX_BATCHES_AHEAD:
+            return MAX_WAIT_SECONDS
+        status_is_new = self._read_status(transport)
+        began = time.monotonic()
+        messages = self._fetch(transport)
+        before = self.contact
+        self.contact = before._replace(answered_at=time.monotonic(), error="", failing_since=None)
+        if messages:
+            self._received_at = time.monotonic()
+            self.contact = self.contact._replace(last_fetched=messages[-1].broker_id)
+            self.fetched.append(messages)
+        else:
+            self.empty_at = began
+        if before.failing_since is not None:
+            seconds = time.monotonic() - before.failing_since
+            signals.broker_back.send_robust(type(self), inbox=self.inbox.alias, seconds=seconds)
+        if messages or status_is_new:
+            self._on_change()
+        return 0.0
+
+    def on_error(self, error: BaseException) -> float:
+        """Report the start of an outage, and back off."""
+        is_expected = isinstance(error, (BrokerUnavailable, ImproperlyConfigured))
+        # The message of any other error might contain credentials.
+        reason = (is_expected and str(error)) or f"The transport raised {type(error).__name__}."
+        since = self.contact.failing_since
+        self.contact = self.contact._replace(error=reason, failing_since=since or time.monotonic())
+        self._status_at = float("-inf")
+        if since is None:
+            signals.broker_lost.send_robust(type(self), inbox=self.inbox.alias, reason=reason)
+            self._on_change()
+        return backoff(self._failures, first=0.2, longest=MAX_BACKOFF_SECONDS)
+
+    def _fetch(self, transport: Transport) -> list[Incoming]:
+        subscription = self.inbox.subscription
+        # A busy broker needs longer than the short timeout to deliver a full batch of a backlog.
+        has_backlog = self.contact.status is not None and (self.contact.status.pending or 0) >= BATCH_SIZE
+        is_short = (self._burst or self.fetched or self.stored) and not has_backlog
+        messages = transport.fetch(subscription, BATCH_SIZE, SHORT_FETCH_SECONDS if is_short else FETCH_SECONDS)
+        # An empty fetch ends a burst, but a busy broker may only have missed the short timeout.
+        if self._burst and not messages and transport.status(subscription).pending:
+            return transport.fetch(subscription, BATCH_SIZE, PENDING_FETCH_SECONDS)
+        return messages
+
+    def _read_status(self, transport: Transport) -> bool:
+        """Check the subscription's owner and read the broker's status if that is due, and return whether it was."""
+        if time.monotonic() < self._status_at + self._status_interval():
+            return False
+        subscription, known = self.inbox.subscription, self._known
+        if not transport.claim(subscription, known.identity):
+            raise ImproperlyConfigured(
+                f"The subscription {subscription.name!r} belongs to another database with the same ORIGIN, so this "
+                "inbox reads nothing. Give each database its own ORIGIN. If this database replaces the other, call "
+                f"django_pgbus.brokers.inbox.state.take_over({self.inbox.alias!r})."
+            )
+        seen = (known.last_broker_id, known.last_fetched, self.contact.last_fetched)
+        if transport.recover(subscription, [broker_id for broker_id in seen if broker_id]):
+            self._known = known = KnownInbox(known.identity, known.is_new)
+            self.contact = self.contact._replace(lost_at=time.monotonic(), last_fetched="")
+            signals.broker_data_lost.send_robust(type(self), inbox=self.inbox.alias)
+            self._unconfirmed = []  # Their receipts may now name other messages.
+        batch, self._unconfirmed = self._unconfirmed, []
+        if batch:
+            transport.acknowledge(batch)
+        before, status = self.contact.status, transport.status(subscription).since(known.read_sequence)
+        if known.is_new and (status.acknowledged_floor or 0) < status.first_sequence:
+            # A new subscription starts at the oldest stored message, so the broker counts no earlier one as dropped.
+            status = replace(status, dropped_unread=status.dropped_unread or status.first_sequence - 1)
+        if self._known is known:  # Otherwise the database has just been replaced.
+            self._known = KnownInbox(known.identity, False, status.last_broker_id, status.read_sequence or 0)
+        self._status_at, self.contact = time.monotonic(), self.contact._replace(status=status)
+        # Fetching resets this number, so report it now.
+        if status.dropped_unread and not (before and before.dropped_unread):
+            signals.messages_dropped.send_robust(type(self), inbox=self.inbox.alias, count=status.dropped_unread)
+        return True
+
+    def _status_interval(self) -> float:
+        """Return how old the status may be. A message that comes and goes between two readings counts as dropped."""
+        if (status := self.contact.status) is None:
+            return 0.0
+        is_busy = self._received_at > self._status_at or status.pending or status.unacknowledged
+        has_size_limit = status.discards_old and (status.max_messages or status.max_bytes)
+        seconds = BUSY_STATUS_SECONDS if is_busy or has_size_limit else IDLE_STATUS_SECONDS
+        return min(seconds, status.max_age / 4) if status.max_age else seconds

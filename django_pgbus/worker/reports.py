@@ -1,0 +1,261 @@
+"""
+The pipe through which a worker process reports to its supervisor.
+
+The reports list the jobs that the process holds, so that the supervisor can requeue them if it dies:
+
+    ("claimed", ClaimReport)          sent before any of the jobs starts
+    ("ranges", {group: [lease, ...]}) a consumer group's stream leases, sent whenever it gets a new one
+    ("started", [id, ...])            the running jobs, within 0.5 s of a start; for a suspect, before the start
+    ("ended", [id, ...])              sent after the jobs' outcomes were stored, or the jobs were requeued
+    ("timed_out", fields)             the `TimedOut` job whose hard timeout ends the process (exit code 65)
+    ("handler_timed_out", True)       the hard timeout of a stream handler ends the process (exit code 65)
+    ("state", {...})                  sent with each heartbeat; see `STATE`
+    ("declared", True)                the event subscriptions are written
+    ("leaving", code)                 the process is about to exit deliberately
+
+A suspect is a job that was running during an earlier crash.
+
+The reader never blocks, so a worker process that is stopped or killed in the middle of a message cannot keep the
+supervisor from handling signals.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import multiprocessing
+import os
+import pickle
+import struct
+import threading
+import time
+from collections.abc import Callable, Iterable
+from itertools import groupby
+from multiprocessing.connection import Connection, wait
+from operator import attrgetter
+from typing import Any, Final
+
+from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks.execution.runnable import known
+from django_pgbus.worker.loops.base import Loop
+from django_pgbus.worker.shared_memory import Scoreboard, Vitals
+
+# The keys of a "state" report. All are optional.
+STATE: Final = {
+    "state": "starting, running, draining or stopping",
+    "running": "jobs that are running",
+    "buffered": "jobs claimed and not started",
+    "done": "jobs ended since the process began",
+    "failed": "runs that failed since the process began",
+    "database": "False while the database is unreachable",
+    "listening": "whether notifications arrive",
+}
+
+# One claimed job: (id, delivery number, whether it was running during an earlier crash, kind of constraint). `HeldJob`
+# explains the fields. It is a plain tuple because that pickles fastest.
+ClaimedJob = tuple[int, int, bool, str | None]
+# Claimed jobs, grouped by `claimed_at`. The jobs of one claim share that value, so it is sent only once.
+ClaimReport = dict[int | None, list[ClaimedJob]]
+
+HEADER: Final = struct.Struct("!I")
+PIPE_BYTES: Final = 1 << 20
+MAX_READ_BYTES: Final = 1 << 18  # per read, so that one worker process cannot starve the others
+
+
+class Reports:
+    """The worker process's end of the pipe. Thread-safe. Reports are dropped if the supervisor has died."""
+
+    def __init__(
+        self, connection: Connection, scoreboard: Scoreboard | None = None, vitals: Vitals | None = None
+    ) -> None:
+        self._connection = connection
+        self.scoreboard = scoreboard
+        self.vitals = vitals
+        self._lock = threading.Lock()
+        with contextlib.suppress(OSError, AttributeError):
+            # Enlarge the pipe, so that a briefly busy supervisor does not block claiming.
+            fcntl.fcntl(connection.fileno(), fcntl.F_SETPIPE_SZ, PIPE_BYTES)
+
+    def send(self, message: tuple[Any, ...]) -> None:
+        """Send one message. This blocks only while the pipe is full."""
+        body = pickle.dumps(message, pickle.HIGHEST_PROTOCOL)
+        view = memoryview(HEADER.pack(len(body)) + body)
+        with self._lock, contextlib.suppress(BrokenPipeError):
+            while view:
+                view = view[os.write(self._connection.fileno(), view) :]
+
+
+class ReportReader:
+    """The supervisor's end of the pipe."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        self._buffer = bytearray()
+        self.bytes_read = 0
+        self.ended = False  # the other end of the pipe is closed
+        os.set_blocking(connection.fileno(), False)
+
+    def fileno(self) -> int:
+        """Return the descriptor to wait on."""
+        return self._connection.fileno()
+
+    def read(self) -> list[tuple[Any, ...]]:
+        """Return the messages that have arrived completely, without blocking."""
+        self._fill()
+        return self._complete()
+
+    def read_to_the_end(self) -> list[tuple[Any, ...]]:
+        """Return all remaining messages of a worker process that has exited."""
+        while self._fill():
+            pass
+        return self._complete()
+
+    def close(self) -> None:
+        """Close the pipe."""
+        self._connection.close()
+
+    def _complete(self) -> list[tuple[Any, ...]]:
+        messages = []
+        at = 0
+        while at + HEADER.size <= len(self._buffer):
+            (length,) = HEADER.unpack_from(self._buffer, at)
+            if at + HEADER.size + length > len(self._buffer):
+                break
+            at += HEADER.size
+            with memoryview(self._buffer) as view, view[at : at + length] as body:
+                messages.append(pickle.loads(body))  # noqa: S301  (written by our own child)
+            at += length
+        del self._buffer[:at]
+        return messages
+
+    def _fill(self) -> bool:
+        """Read up to `MAX_READ_BYTES` into the buffer. Return whether there may be more."""
+        try:
+            chunk = os.read(self._connection.fileno(), MAX_READ_BYTES)
+        except BlockingIOError:
+            return False
+        self._buffer += chunk
+        self.bytes_read += len(chunk)
+        self.ended = not chunk
+        return bool(chunk)
+
+
+# --- Report to the supervisor which jobs this process holds -------------------------------------------------
+# `reports.py` describes the messages.
+
+# The interval between reports of started jobs. It can be long, because the supervisor reads the running jobs from the
+# scoreboard. The reports cover a job that has ended without a stored outcome, and an incomplete scoreboard.
+COLLECT_SECONDS: Final = 0.5
+
+
+class Reporter(Loop):
+    """
+    Tells the supervisor which jobs were claimed, started and ended.
+
+    Claimed and ended jobs are reported at once. Started jobs are reported within `COLLECT_SECONDS`, unless their
+    outcomes are stored by then.
+    """
+
+    part = "reporter"
+
+    def __init__(self, reports: Reports | None, held: HeldDeliveries) -> None:
+        super().__init__()
+        self._reports = reports
+        self._held = held
+        self._has_new_starts = False
+        self._collecting = False
+
+    def claimed(self, deliveries: Iterable[Delivery]) -> None:
+        """Report claimed jobs. Call this before any of them starts."""
+        claims: ClaimReport = {}
+        for claimed_at, together in groupby(deliveries, attrgetter("claimed_at")):
+            claims.setdefault(claimed_at, []).extend(
+                [
+                    (d.id, d.delivery, d.level.suspect, None if d.constraints is None else _constraint(d))
+                    for d in together
+                ]
+            )
+        self._send("claimed", claims)
+
+    def started(self, delivery: Delivery) -> None:
+        """Report that a job starts. If it was running during an earlier crash, report it at once, as it may crash again."""
+        if self._reports is None:
+            return
+        if delivery.level.suspect:
+            self._send("started", [delivery.id])
+            return
+        self._has_new_starts = True
+        if not self._collecting:
+            self._collecting = True
+            self.wake()
+
+    def ended(self, deliveries: Iterable[Delivery]) -> None:
+        """Report that this process no longer holds these jobs, because their outcomes were stored or they were requeued."""
+        self._send("ended", [d.id for d in deliveries])
+
+    def timed_out(self, delivery: object) -> None:
+        """Report the job or stream handler whose hard timeout is ending this process."""
+        if not isinstance(delivery, Delivery):
+            self._send("handler_timed_out", True)
+            return
+        runnable = known(delivery)
+        ran_for = time.monotonic() - delivery.started_at
+        max_attempts = runnable.policy.max_attempts if runnable else None
+        self._send("timed_out", (delivery.id, max_attempts, ran_for, delivery.claimed_at))
+
+    def state(self, **state: Any) -> None:
+        """Report this process's status and counters."""
+        self._send("state", state)
+
+    def declared(self) -> None:
+        """Tell the supervisor that the event subscriptions are stored, so that a replacement process can skip that."""
+        self._send("declared", True)
+
+    def leaving(self, code: int) -> None:
+        """Report that this process is about to exit deliberately with this code."""
+        self._send("leaving", code)
+
+    def step(self) -> float:
+        """Tell the supervisor which held jobs have started, if any has started since the last call."""
+        if not self._has_new_starts:
+            self._collecting = False
+            return 0.0 if self._has_new_starts else 3600.0  # A job that started just now has not woken this thread.
+        self._has_new_starts = False
+        self._send("started", [d.id for d in self._held.all() if d.started])
+        return COLLECT_SECONDS
+
+    def _send(self, kind: str, content: Any) -> None:
+        if self._reports is not None and (content or kind in {"state", "leaving"}):
+            self._reports.send((kind, content))
+
+
+def _constraint(delivery: Delivery) -> str:
+    return "slot" if delivery.event is None else "event"
+
+
+# --- Detect in a worker process that its supervisor has died ------------------------------------------------
+
+CHECK_INTERVAL_SECONDS: Final = 2.0
+
+
+def watch_supervisor(on_exit: Callable[[], object]) -> threading.Thread | None:
+    """
+    Start a thread that calls `on_exit` once when the parent process has ended.
+
+    Return None if this process was not started by `multiprocessing`. The parent's exit closes a pipe, which the thread
+    notices at once. It also checks the parent's pid, in case another process has inherited the pipe and keeps it open.
+    """
+    parent = multiprocessing.parent_process()
+    if parent is None:
+        return None
+    sentinel, pid = parent.sentinel, parent.pid
+
+    def watch() -> None:
+        while os.getppid() == pid and not wait([sentinel], CHECK_INTERVAL_SECONDS):
+            pass
+        on_exit()
+
+    thread = threading.Thread(target=watch, name="pgbus-orphan-watch", daemon=True)
+    thread.start()
+    return thread

@@ -1,0 +1,156 @@
+"""
+Build the job of a chain's next link from the result of the current one.
+
+This runs in the job's own thread, because it may import a task and call its key functions. The completer only inserts
+the job (`workflows/advancing.py`).
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+from django_pgbus.batches import counts
+from django_pgbus.exceptions import InvalidKey, InvalidPayload
+from django_pgbus.jobs import document
+from django_pgbus.jobs.create import enter
+from django_pgbus.jobs.outcomes import Enqueued, NewJob
+from django_pgbus.limits import constraints
+from django_pgbus.postgres.values import texts
+from django_pgbus.queues.message import Delivery
+from django_pgbus.signals import send_to_each
+from django_pgbus.tasks import middleware, payload, results, tracing
+from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, task_enqueued
+from django_pgbus.tasks.execution.reporting import send_safely
+from django_pgbus.tasks.listeners import has_effect
+from django_pgbus.tasks.lookup import find_task
+from django_pgbus.tasks.payload import Payload, decode_leniently
+from django_pgbus.workflows import links
+from django_pgbus.workflows.sql import STOP_CANCELLED
+
+
+def next_job(delivery: Delivery, result: str) -> NewJob | None:
+    """
+    Return the job that follows a link whose encoded return value is `result`, or None after the last link.
+
+    Raises InvalidPayload if that job cannot be built.
+    """
+    chain = links.chain_in(delivery.payload)
+    if chain is None or not chain.remaining:
+        return None
+    link, rest = chain.remaining[0], chain._replace(remaining=chain.remaining[1:])
+    try:
+        arguments, bound = _call(link, result)
+    except (InvalidPayload, InvalidKey, ImportError) as error:
+        # `from None`: the cause and its frames hold the next link's arguments, which this job's masking does not cover.
+        message = f"The next link of the chain, {link.task}, cannot be enqueued: {error}"
+        raise InvalidPayload(message, path="result") from None
+    options = {name: value for name, value in document.options_in(link.payload)._asdict().items() if value}
+    text = document.carried(links.carried(arguments.text, rest), options)
+    if context := middleware.context_in(delivery.payload):
+        text = middleware.carried(text, json.dumps(context, separators=(",", ":")))
+    id = rest.ids[rest.position]
+    return NewJob(
+        task=link.task,
+        payload=tracing.carried(text, _trace_headers(delivery, link, id)),
+        queue=link.queue,
+        priority=link.priority,
+        backend=link.backend,
+        due=_due(link),
+        constraints=bound,
+        batch=delivery.batch,
+        id=id,
+    )
+
+
+def _call(link: links.Link, result: str) -> tuple[payload.Payload, constraints.Constraints]:
+    args, kwargs = payload.decode(link.payload)
+    arguments = payload.prepare([payload.decode_result(result), *args] if link.takes_result else args, kwargs)
+    return arguments, _limits(link, arguments) if link.limited else constraints.NO_CONSTRAINTS
+
+
+def _limits(link: links.Link, arguments: payload.Payload) -> constraints.Constraints:
+    """Return the link's limits. Options that could reject the job, added since the chain was enqueued, are ignored."""
+    try:
+        task = find_task(link.task)
+    except (Exception, SystemExit) as error:  # Importing runs the project's code, which may raise anything.
+        raise ImportError(f"It has a limit, and importing it to compute the key raised {error!r}.") from None
+    bound = constraints.bind(task, arguments.args, arguments.kwargs)
+    return replace(bound, unique=None, limit=bound.limit and replace(bound.limit, on_conflict="block"))
+
+
+def _due(link: links.Link) -> datetime | timedelta | None:
+    if link.due_at is not None:
+        return datetime.fromtimestamp(link.due_at, UTC)
+    return None if link.due_in is None else timedelta(seconds=link.due_in)
+
+
+def _trace_headers(delivery: Delivery, link: links.Link, id: int) -> dict[str, str]:
+    """Return the headers that the tracing hooks write for the next link, or else those of the current one."""
+    trace = tracing.Sending(operation="create", destination=link.queue, task=link.task)
+    with tracing.sending(trace):
+        trace.id = str(id)
+    return trace.headers or tracing.headers_in(delivery.payload)
+
+
+# --- Enqueue the next links of chains, as a step of `succeed` -----------------------------------------------
+
+
+def enqueue_next(links: Mapping[int, NewJob]) -> list[tuple[NewJob, Enqueued]]:
+    """
+    Enqueue the next link of each job that this transaction has archived. `links` is keyed by the archived job's id.
+
+    If that job had a cancel request, its next link is archived as discarded instead, which ends the chain.
+
+    Locks: none.
+    """
+    if not links:
+        return []
+    stopped = _stop_cancelled(links)
+    by_due: defaultdict[datetime | timedelta | None, list[NewJob]] = defaultdict(list)
+    for work in links.values():
+        if work.id not in stopped:
+            by_due[work.due].append(work)
+    enqueued = []
+    for works in by_due.values():
+        for work, outcome in zip(works, enter(works), strict=True):
+            assert isinstance(outcome, Enqueued)  # `advancing.next_job` keeps no constraint that could reject a link.
+            enqueued.append((work, outcome))
+    return enqueued
+
+
+def announce(enqueued: Sequence[tuple[NewJob, Enqueued]]) -> None:
+    """Send Django's `task_enqueued` signal for each new link. A receiver that raises does not affect the chain."""
+    if enqueued and has_effect(task_enqueued, logging.DEBUG):
+        for work, row in enqueued:
+            send_safely(_send_enqueued, work, row)
+
+
+def _stop_cancelled(links: Mapping[int, NewJob]) -> set[int]:
+    works = list(links.values())
+    rows = STOP_CANCELLED.tuples(
+        previous=list(links),
+        ids=[work.id for work in works],
+        queues=[work.queue for work in works],
+        priorities=[work.priority for work in works],
+        tasks=[work.task for work in works],
+        backends=[work.backend for work in works],
+        payloads=texts([work.payload for work in works]),
+        batches=[work.batch for work in works],
+    )
+    stopped = {id for (id,) in rows}
+    # A chain that was cut short is a failure of its batch, although each link that ran has succeeded.
+    batches = [work.batch for work in works if work.id in stopped]
+    counts.added(batches)
+    counts.settled(failed=batches)
+    return stopped
+
+
+def _send_enqueued(work: NewJob, row: Enqueued) -> None:
+    task = results.stored_task(work, DEFAULT_TASK_BACKEND_ALIAS)
+    result = results.fresh(task, row, Payload(work.payload, *decode_leniently(work.payload)), work.backend)
+    send_to_each(task_enqueued, type(task.get_backend()), task_result=result)

@@ -1,0 +1,129 @@
+"""
+The "chain" member of a payload, which holds the links that follow a job.
+
+It comes after the options and before "args", so a job outside a chain is recognised without parsing its payload:
+
+    {"chain":{"ids":[7,8],"next":[{"task":"shop.tasks.upload","payload":"...",...}]},"args":[],"kwargs":{}}
+
+"ids" has the job id of every link, past and future. They are reserved when the chain is enqueued.
+"""
+
+from __future__ import annotations
+
+import json
+from typing import Any, Final, NamedTuple
+
+from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.jobs import document as job_options
+from django_pgbus.tasks.lookup import task_at
+from django_pgbus.tasks.masking import MASK, masked
+from django_pgbus.tasks.payload import decode
+
+_START: Final = '"chain":'
+_MAX_ID: Final = 2**63 - 1
+_decode: Final = json.JSONDecoder().raw_decode
+_encode: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
+
+
+class Link(NamedTuple):
+    """
+    A link that is not enqueued yet.
+
+    payload: its own arguments and options, without the previous result.
+    limited: whether its task had a concurrency limit or a rate limit when the chain was enqueued.
+    due_in, due_at: its `run_after`, in seconds after the previous link or in seconds since 1970.
+    """
+
+    task: str
+    queue: str
+    priority: int
+    backend: str
+    payload: str
+    takes_result: bool
+    limited: bool
+    due_in: float | None = None
+    due_at: float | None = None
+
+    def __repr__(self) -> str:
+        """Omit the arguments, because error trackers send the repr of local variables."""
+        return f"<Link {self.task}>"
+
+
+class StoredChain(NamedTuple):
+    """A chain as one of its jobs stores it: the ids of all links, and the links after this job."""
+
+    ids: tuple[int, ...]
+    remaining: tuple[Link, ...]
+
+    @property
+    def position(self) -> int:
+        """Return the index of this job in `ids`."""
+        return len(self.ids) - len(self.remaining) - 1
+
+
+def encoded(chain: StoredChain) -> str:
+    """Return the JSON of the "chain" member."""
+    remaining = [{name: value for name, value in one._asdict().items() if value is not None} for one in chain.remaining]
+    return _encode({"ids": chain.ids, "next": remaining})
+
+
+def carried(document: str, chain: StoredChain) -> str:
+    """Return the JSON payload `document` with the chain as its first key. Options must be added after this."""
+    return f"{{{_START}{encoded(chain)},{document[1:]}"
+
+
+def has_chain(document: str) -> bool:
+    """Return whether a task's stored payload belongs to a link of a chain."""
+    return not document.startswith(job_options.PLAIN_PREFIX) and document.startswith(
+        _START, job_options.after_options(document)
+    )
+
+
+def chain_in(document: str) -> StoredChain | None:
+    """Return the chain in a task's stored payload, or None. Raises InvalidPayload if it is malformed."""
+    if not has_chain(document):
+        return None
+    try:
+        member, _ = _decode(document, job_options.after_options(document) + len(_START))
+        chain = StoredChain(tuple(member["ids"]), tuple(_link(one) for one in member["next"]))
+        if chain.position >= 0 and all(type(id) is int and 0 < id <= _MAX_ID for id in chain.ids):
+            return chain
+    except (ValueError, TypeError, LookupError, RecursionError):
+        pass  # The error is not chained, because a JSONDecodeError carries the whole document.
+    raise InvalidPayload('The stored "chain" is malformed: expected job ids and a list of links.', path="chain")
+
+
+def hides_result(document: str) -> bool:
+    """Return whether a job's result must be masked, because it is or may be a sensitive argument of the next link."""
+    try:
+        chain = chain_in(document)
+        if chain is None or not chain.remaining or not chain.remaining[0].takes_result:
+            return False
+        shown = masked_arguments(chain.remaining[0], None)
+    except InvalidPayload:
+        return True
+    return shown is None or shown[0][0] is MASK
+
+
+def masked_arguments(link: Link, result: Any) -> tuple[list[Any], dict[str, Any]] | None:
+    """
+    Return a link's arguments for display, with `result` in place of the previous result and sensitive values masked.
+
+    Return None if its task cannot be imported or its arguments cannot be read.
+    """
+    if (task := task_at(link.task)) is None:
+        return None
+    try:
+        args, kwargs = decode(link.payload, typed=False)
+        return masked(task, [result] * link.takes_result + args, kwargs)
+    except (TypeError, ValueError):
+        return None
+
+
+def _link(stored: dict[str, Any]) -> Link:
+    # Unknown fields are ignored, because a newer release may write additional ones during a rolling deploy.
+    link = Link(**{name: stored[name] for name in Link._fields if name in stored})
+    match link:
+        case (str(), str(), int(), str(), str(), bool(), bool(), float() | int() | None, float() | int() | None):
+            return link
+    raise TypeError("A field of the link has the wrong type.")

@@ -1,0 +1,94 @@
+"""
+Store workflow messages, and the waits of the jobs that expect them.
+
+A wait records that a sleeping job expects a message with a certain key. `workflows/waking.py` matches the two.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from datetime import datetime
+from typing import Final, NamedTuple
+
+from django_pgbus import signals
+from django_pgbus.conf import get_settings
+from django_pgbus.durations import as_seconds
+from django_pgbus.queues.message import Delivery
+from django_pgbus.workflows import sql
+
+MAX_ROWS: Final = 1000
+RESERVED_PREFIX: Final = "pgbus:"
+
+
+class Sleeper(NamedTuple):
+    """A job that went to sleep at the end of the run with this delivery number, to wait for a message with `key`."""
+
+    id: int
+    delivery: int
+    key: str
+
+
+def reserved_key(name: str) -> str:
+    """Return a key for a message that pgbus itself sends. Applications cannot send to it or receive from it."""
+    return RESERVED_PREFIX + name
+
+
+def post(key: str, value: str = "null", expires: float | datetime | None = None) -> None:
+    """Store a message in the caller's transaction. `value` is already encoded. Locks: none."""
+    if expires is None:
+        expires = as_seconds(get_settings().WORKFLOW_MESSAGE_RETENTION)
+    at, seconds = (expires, None) if isinstance(expires, datetime) else (None, expires)
+    sql.POST.count(key=key, value=value, at=at, seconds=seconds)
+
+
+def take(key: str) -> str | None:
+    """Delete the oldest unexpired message of a key, and return its encoded value or None. Locks: workflow_messages."""
+    rows = sql.TAKE.tuples(key=key)
+    return rows[0][0] if rows else None
+
+
+def clear(key: str) -> None:
+    """Delete all messages of a key. Locks: workflow_messages."""
+    sql.CLEAR.count(key=key)
+
+
+def purge_expired() -> int:
+    """Delete unread messages that have expired, and return how many. Locks: workflow_messages (skipping)."""
+    keys = [key for (key,) in sql.PURGE_EXPIRED.tuples(limit=MAX_ROWS)]
+    if count := sum(not key.startswith(RESERVED_PREFIX) for key in keys):
+        signals.workflow_messages_expired.send_robust(sender=None, count=count)
+    return len(keys)
+
+
+def record_waits(waits: Sequence[tuple[Delivery, str, str | None]]) -> None:
+    """Store the waits of suspended runs, given as (run, step name, key or None). Locks: workflow_waits."""
+    sql.RECORD_WAITS.count(
+        ids=[run.id for run, _, _ in waits],
+        deliveries=[run.delivery for run, _, _ in waits],
+        steps=[step for _, step, _ in waits],
+        keys=[key for _, _, key in waits],
+    )
+
+
+def end_wait(run: Delivery) -> None:
+    """Delete the wait that an earlier run of this job stored, if no message has ended it. Locks: workflow_waits."""
+    sql.END_EARLIER_WAIT.count(job=run.id, delivery=run.delivery)
+
+
+def with_messages(sleepers: Sequence[Sleeper]) -> list[Sleeper]:
+    """Return the sleepers whose key has an unexpired message."""
+    if not sleepers:
+        return []
+    keys = {key for (key,) in sql.KEYS_WITH_MESSAGES.tuples(keys=sorted({one.key for one in sleepers}))}
+    return [one for one in sleepers if one.key in keys]
+
+
+def find_waits(limits: Mapping[str, int]) -> Iterable[tuple[Sleeper, bool]]:
+    """Return up to `limits[key]` waits per key, oldest job first, each with whether its job is still asleep."""
+    rows = sql.FIND_WAITS.tuples(keys=list(limits), limits=list(limits.values()))
+    return [(Sleeper(id, delivery, key), is_asleep) for id, delivery, key, is_asleep in sorted(rows)]
+
+
+def arrays(sleepers: Collection[Sleeper]) -> dict[str, list[int]]:
+    """Return the parameters that identify these waits in a statement."""
+    return {"ids": [one.id for one in sleepers], "deliveries": [one.delivery for one in sleepers]}

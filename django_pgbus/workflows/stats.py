@@ -1,0 +1,94 @@
+"""Read-only queries about workflows. Names, keys and values are not masked; `reporting/steps.py` does that."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Final
+
+from django_pgbus.conf import get_settings
+from django_pgbus.queues.stats import MAX_COUNT, Count
+from django_pgbus.workflows import sql
+from django_pgbus.workflows.mailbox import RESERVED_PREFIX
+
+WAITING_KINDS: Final = ("sleep", "receive", "gather")
+MAX_POSITION: Final = 2**31 - 1
+MIN_STEPS_READ: Final = 100_000  # A job may have more steps than MAX_WORKFLOW_STEPS, if that setting was lowered.
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ListedStep:
+    """
+    One step of a job. `position` counts from 1 up to `total`, in the order in which the steps first started.
+
+    listed: whether the step is on the requested page.
+    awaited: whether the job is suspended in this step.
+    size: the bytes of the value, or None if there is none to show. `value` is also None if it is too large.
+    """
+
+    position: int
+    total: int
+    listed: bool
+    awaited: bool
+    name: str = field(repr=False)
+    kind: str
+    state: str
+    atomic: bool
+    key: str | None = field(repr=False)
+    batch_id: int | None
+    due_at: datetime | None
+    started_at: datetime
+    finished_at: datetime | None
+    size: int | None
+    value: str | None = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WorkflowCounts:
+    """The suspended jobs by kind of step, the unread messages, and those with under a tenth of their lifetime left."""
+
+    waiting: dict[str, Count]
+    unread: Count
+    expiring: Count
+
+
+def page(job: int, *, start: int | None, limit: int, max_bytes: int) -> list[ListedStep]:
+    """
+    Return `limit` steps from position `start`, or else the last ones, and the step that the job is suspended in.
+
+    Values above `max_bytes` are left out, except that of step `start`.
+    """
+    start = start if start is not None and 1 <= start <= MAX_POSITION else None
+    most = max(get_settings().MAX_WORKFLOW_STEPS, MIN_STEPS_READ)
+    rows = sql.PAGE.rows(job=job, start=start, limit=limit, most=most, max_bytes=max_bytes)
+    return [ListedStep(**row._asdict()) for row in rows]
+
+
+def values(job: int, *, names: Sequence[str], prefixes: Sequence[str], max_bytes: int) -> list[str] | None:
+    """Return the values of the job's finished steps with these names or prefixes, or None if they exceed `max_bytes`."""
+    rows = sql.VALUES_BY_NAME.tuples(job=job, names=list(names), prefixes=list(prefixes), max_bytes=max_bytes)
+    found = [value for (value,) in rows]
+    return None if None in found else found
+
+
+def waiting_kinds(ids: Sequence[int]) -> dict[int, str]:
+    """Return the kind of step that each job is suspended in, for those of the jobs that are."""
+    return {id: kind for id, kind in sql.WAITING_KINDS.tuples(ids=list(ids)) if kind}
+
+
+def parent_of(batch: int) -> int | None:
+    """Return the id of the job whose gather created this batch, or None."""
+    row = sql.PARENT.row(batch=batch)
+    return None if row is None else int(row.job_id)
+
+
+def counts() -> WorkflowCounts:
+    """Count up to `MAX_COUNT` suspended jobs and as many unread messages, with one query."""
+    row = sql.COUNTS.row(limit=MAX_COUNT, reserved=RESERVED_PREFIX)
+    more_waits, more_messages = row.waits > MAX_COUNT, row.messages > MAX_COUNT
+    return WorkflowCounts(
+        waiting={kind: Count(min(getattr(row, kind), MAX_COUNT), more_waits) for kind in WAITING_KINDS},
+        unread=Count(min(row.unread, MAX_COUNT), more_messages),
+        expiring=Count(min(row.expiring, MAX_COUNT), more_messages),
+    )

@@ -1,0 +1,185 @@
+"""Store and read the steps of workflows."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Final, NamedTuple
+
+from django_pgbus.queues.message import Delivery
+from django_pgbus.workflows import mailbox, sql
+
+WAITING: Final = "waiting"
+DONE: Final = "done"
+TIMED_OUT: Final = "timed_out"
+FAILED: Final = "failed"  # Like a waiting step, a failed one can be stored again.
+
+
+@dataclass(slots=True)
+class Checkpoint:
+    """A row of `pgbus_steps`. The repr omits the value and the key, because error trackers send local variables."""
+
+    name: str
+    kind: str
+    number: int
+    state: str
+    value: str | None = field(repr=False)
+    key: str | None = field(repr=False)
+    batch_id: int | None
+    due_at: datetime | None
+    atomic: bool
+    delivery: int
+    started_at: datetime
+    finished_at: datetime | None
+    due_in: float | None  # seconds from `read_at` to `due_at`, by the database's clock
+    read_at: float = field(default_factory=time.monotonic)
+
+    @property
+    def remaining(self) -> float | None:
+        """Return the seconds until `due_at`, which are negative once it has passed, or None if it is not set."""
+        return None if self.due_in is None else self.due_in - (time.monotonic() - self.read_at)
+
+
+class StepWrite(NamedTuple):
+    """The result of `write()`. `step` is None if the step had already finished, and so was left unchanged."""
+
+    step: Checkpoint | None
+    discard_requested: bool
+
+
+def load(job: int, name: str | None = None) -> list[Checkpoint]:
+    """Return the job's steps in the order in which they started, or only the step with this name."""
+    steps = [Checkpoint(*row) for row in sql.LOAD.tuples(job=job, name=name)]
+    return sorted(steps, key=lambda step: (step.number, step.started_at))
+
+
+def fence(delivery: Delivery) -> bool:
+    """Keep other runs from starting until the transaction ends. Return False if the lease is lost. Locks: messages."""
+    return bool(sql.FENCE.tuples(job=delivery.id, delivery=delivery.delivery, claimed_at=delivery.claimed_at))
+
+
+def write(
+    delivery: Delivery,
+    name: str,
+    *,
+    kind: str,
+    number: int,
+    state: str = DONE,
+    value: str | None = None,
+    key: str | None = None,
+    batch_id: int | None = None,
+    due: datetime | float | None = None,
+    atomic: bool = False,
+    ran_for: float = 0.0,
+) -> StepWrite | None:
+    """
+    Store a step, or return None if the run has lost its lease.
+
+    `due` is a time or a number of seconds from now. A step keeps the first `due` that was stored.
+
+    Locks: messages, steps.
+    """
+    if kind == "step" and state == DONE and key is None and batch_id is None and due is None:
+        rows = sql.STORE_NEW.tuples(
+            job=delivery.id,
+            delivery=delivery.delivery,
+            claimed_at=delivery.claimed_at,
+            name=name,
+            number=number,
+            value=value,
+            atomic=atomic,
+            ran_for=f"{ran_for:.6f} seconds",
+        )
+        if rows:
+            started_at, finished_at = rows[0]
+            step = Checkpoint(
+                name,
+                kind,
+                number,
+                state,
+                value,
+                None,
+                None,
+                None,
+                atomic,
+                delivery.delivery,
+                started_at,
+                finished_at,
+                None,
+            )
+            return StepWrite(step, discard_requested=False)
+        # The lease is lost, the job was cancelled or the step exists. STORE handles all three.
+    rows = sql.STORE.tuples(
+        job=delivery.id,
+        delivery=delivery.delivery,
+        claimed_at=delivery.claimed_at,
+        name=name,
+        kind=kind,
+        number=number,
+        state=state,
+        value=value,
+        key=key,
+        batch=batch_id,
+        due_at=due if isinstance(due, datetime) else None,
+        due_in=None if isinstance(due, datetime) else due,
+        atomic=atomic,
+        ran_for=ran_for,
+    )
+    if not rows:
+        return None
+    discard_requested, stored_number, key, batch_id, due_at, *times = rows[0]
+    if stored_number is None:
+        return StepWrite(None, discard_requested)
+    step = Checkpoint(name, kind, stored_number, state, value, key, batch_id, due_at, atomic, delivery.delivery, *times)
+    return StepWrite(step, discard_requested)
+
+
+# --- Find the child jobs of `gather()`, and their parents ---------------------------------------------------
+
+SUCCEEDED: Final = "succeeded"
+PENDING: Final = "pending"
+# Children can add jobs to their batch. At least this many failures of such jobs are reported.
+MAX_OTHER_FAILURES: Final = 1000
+
+
+class ChildState(NamedTuple):
+    """The state of a child. `error` is the path of its last exception's class, and `size` that of its result in bytes."""
+
+    id: int
+    state: str  # pending, succeeded, dead, cancelled, expired or missing
+    task: str | None
+    error: str | None
+    size: int
+
+
+def wake_key(batch: int) -> str:
+    """Return the key of the message that wakes the parent when this batch finishes."""
+    return mailbox.reserved_key(f"batch:{batch}")
+
+
+def lock_parent(job: int) -> bool:
+    """Delay cancel requests until the transaction ends, and return whether the job already has one. Locks: messages."""
+    return any(requested for (requested,) in sql.LOCK_PARENT.tuples(job=job))
+
+
+def states(ids: Sequence[int], batch: int) -> dict[int, ChildState]:
+    """Return the states of these jobs and of the batch's other failed members, by id."""
+    rows = sql.STATES.tuples(ids=list(ids), batch=batch, limit=len(ids) + MAX_OTHER_FAILURES)
+    return {row[0]: ChildState(*row) for row in rows}
+
+
+def results(ids: Sequence[int]) -> dict[int, str | None]:
+    """Return the encoded results of those of the jobs that succeeded, by id."""
+    return dict(sql.RESULTS.tuples(ids=list(ids)))
+
+
+def of_parents(parents: Iterable[int]) -> list[int]:
+    """Return the ids of the children whose results these jobs have not stored. Some of them may have ended."""
+    return [id for (id,) in sql.OF_PARENTS.tuples(parents=sorted(parents))]
+
+
+def discarded_parents(batches: Sequence[int]) -> list[int]:
+    """Return the ids of the discarded jobs whose children form one of these batches."""
+    return [id for (id,) in sql.DISCARDED_PARENTS.tuples(batches=list(batches))] if batches else []

@@ -1,0 +1,151 @@
+"""
+Wake the workflows that sleep until a message arrives.
+
+The sender of a message looks for waits after its commit, and a job that goes to sleep looks for messages after its
+commit. Whichever commits last sees the other, so neither has to lock the key. If a process dies between its commit and
+its look, `wake_missed` looks instead.
+
+Waking only makes a job due. The job takes the message when it runs, and goes back to sleep if the message is gone.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Final
+
+from django.db import connections, transaction
+
+from django_pgbus import signals
+from django_pgbus.conf import database
+from django_pgbus.jobs.outcomes import ReadyRow, Rescheduled, notify_ready
+from django_pgbus.limits import constraints, parked
+from django_pgbus.limits.concurrency import slots
+from django_pgbus.postgres import retrying
+from django_pgbus.postgres.after_commit import shared_hook
+from django_pgbus.queues import sql, wake
+from django_pgbus.workflows import mailbox
+from django_pgbus.workflows import sql as mailbox_sql
+from django_pgbus.workflows.mailbox import Sleeper
+
+# How many more waits than messages one look reads per key. It gets past this many stale waits, such as those of
+# cancelled jobs, and the sweep continues from there.
+SPARE_WAITS: Final = 100
+
+
+class _WakeHook:
+    """A commit hook that counts the messages that a transaction sent to each key, and wakes as many jobs."""
+
+    __slots__ = ("has_run", "sent")
+
+    def __init__(self) -> None:
+        self.has_run = False
+        self.sent: Counter[str] = Counter()
+
+    def run_after_commit(self) -> None:
+        """Wake the jobs. Beyond MAX_ROWS keys or jobs, the sweep does the rest."""
+        self.has_run = True
+        sent = {key: min(count, mailbox.MAX_ROWS) for key, count in self.sent.most_common(mailbox.MAX_ROWS)}
+        _wake(_choose(sent)[0][: mailbox.MAX_ROWS])
+
+
+def wake_after_commit(keys: Iterable[str]) -> None:
+    """
+    After the caller's transaction commits, wake one waiting job for each item of `keys`.
+
+    Outside a transaction this happens immediately. With autocommit off, Django runs no commit hooks, and the sweep wakes
+    the jobs instead.
+    """
+    if not (keys := list(keys)):
+        return
+    connection = connections[database()]
+    hook = shared_hook(connection, _WakeHook) if connection.in_atomic_block else _WakeHook()
+    hook.sent.update(keys)
+    if not connection.in_atomic_block:
+        wake.once_committed(hook.run_after_commit)
+
+
+def with_waits(reschedules: Sequence[Rescheduled], put_off: Callable[[], dict[int, bool]]) -> dict[int, bool]:
+    """
+    Call `put_off`, which reschedules these jobs, and store the waits of suspended workflows in the same transaction.
+
+    After the commit, wake the jobs whose message is already there. Return the result of `put_off`.
+    """
+    suspended = [(put.delivery, put.wait.step, put.wait.key) for put in reschedules if put.wait is not None]
+    if not suspended:
+        return put_off()
+
+    def transition() -> dict[int, bool]:
+        with transaction.atomic(using=database()):
+            discarded = put_off()
+            if waits := [wait for wait in suspended if discarded.get(wait[0].id) is False]:
+                mailbox.record_waits(waits)
+                sleepers = [Sleeper(run.id, run.delivery, key) for run, _, key in waits if key is not None]
+                wake.once_committed(lambda: _wake(mailbox.with_messages(sleepers)))
+            return discarded
+
+    return retrying(transition)
+
+
+def wake_missed() -> int:
+    """
+    Wake the jobs that a sender or sleeper failed to wake, and return how many messages and waits were dealt with.
+
+    Only unchecked rows are read. A wait is checked once its key has no message, and a message once its key has no wait.
+    Until then a message wakes one more job per call, so it is not stranded if the first job never takes it. Each change
+    is a separate transaction.
+
+    Locks: delayed (skipping), semaphores (skipping), blocked_executions (skipping), workflow_messages (skipping),
+    workflow_waits (skipping).
+    """
+    return _check_waits() + _check_messages()
+
+
+def _check_waits() -> int:
+    sleepers = [Sleeper(*row) for row in mailbox_sql.UNCHECKED_WAITS.tuples(limit=mailbox.MAX_ROWS)]
+    due = mailbox.with_messages(sleepers)
+    rest = set(sleepers).difference(due)
+    return _wake(due) + (mailbox_sql.MARK_WAITS.count(**mailbox.arrays(rest)) if rest else 0)
+
+
+def _check_messages() -> int:
+    messages: dict[int, str | None] = dict(mailbox_sql.UNCHECKED_MESSAGES.tuples(limit=mailbox.MAX_ROWS))
+    if not messages:
+        return 0
+    chosen, awaited = _choose(Counter(key for key in messages.values() if key is not None))
+    rest = [id for id, key in messages.items() if key not in awaited]
+    return _wake(chosen[: mailbox.MAX_ROWS]) + (mailbox_sql.MARK_MESSAGES.count(ids=rest) if rest else 0)
+
+
+def _choose(sent: Mapping[str, int]) -> tuple[list[Sleeper], set[str]]:
+    """Return the waits to end (one sleeping job per message, and the stale waits), and the keys that have any wait."""
+    chosen: list[Sleeper] = []
+    left = dict(sent)
+    for sleeper, is_asleep in mailbox.find_waits({key: count + SPARE_WAITS for key, count in sent.items()}):
+        if left[sleeper.key]:
+            chosen.append(sleeper)
+            left[sleeper.key] -= is_asleep
+    return chosen, {sleeper.key for sleeper in chosen}
+
+
+def _wake(sleepers: Sequence[Sleeper]) -> int:
+    """Make these jobs due if they are still asleep and not locked, and return how many waits ended."""
+    if not sleepers:
+        return 0
+    waits = mailbox.arrays(sleepers)
+
+    def transition() -> tuple[list[ReadyRow], set[str], int]:
+        with transaction.atomic(using=database()):
+            delayed = [id for (id,) in mailbox_sql.LOCK_DELAYED.tuples(**waits)]
+            ready: list[ReadyRow] = sql.RUN_NOW.rows(ids=delayed) if delayed else []
+            limited = mailbox_sql.LOCK_PARKED.tuples(**waits) if len(delayed) < len(sleepers) else []
+            _, semaphores, _ = parked.make_due_now([id for (id,) in limited])
+            return ready, semaphores, mailbox_sql.END_WAITS.count(**waits)
+
+    ready, semaphores, ended = retrying(transition)
+    notify_ready(ready)
+    # A sleeping job with a concurrency limit waits for a slot, never for a uniqueness key.
+    if semaphores and (promoted := slots.promote_until_full(semaphores, constraints.limit_for_parked)):
+        notify_ready(promoted)
+        signals.jobs_promoted.send_robust(sender=None, count=len(promoted))
+    return ended
