@@ -19,7 +19,7 @@ from django_pgbus.tasks.execution.reporting import report_error
 from django_pgbus.testing import deliver_published, run_enqueued
 from tests.events.examples import tells_secrets  # noqa: F401
 from tests.streams.following import a_group, a_stream
-from tests.streams.test_following import _only_these, follow, pytestmark  # noqa: F401
+from tests.streams.test_consuming import _only_these, follow, pytestmark  # noqa: F401
 
 SECRET = uuid.uuid4().hex  # A mail quotes source lines, so the secret must not be in one.
 OURS, DJANGOS, DISPATCH = logging.getLogger("django_pgbus"), task_signals.logger, logging.getLogger("django.dispatch")

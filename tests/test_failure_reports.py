@@ -19,9 +19,9 @@ from django_pgbus.testing import deliver_published, run_enqueued
 from django_pgbus.worker.config import make_plan
 from django_pgbus.worker.console import announce_start, log_to_stderr
 from tests.docs.test_tracing import Kept, sent
-from tests.line import COMMITTED
 from tests.observability import secretive
 from tests.observability.secretive import CORE, SECRET
+from tests.queueing import COMMITTED
 from tests.running import run_burst
 from tests.tasks import troubled
 

@@ -25,15 +25,15 @@ from django_pgbus.models import DeadLetter, UniquenessKey
 from django_pgbus.queues.stats import Count
 from tests.admin import rows
 from tests.admin.conftest import Login
-from tests.admin.test_decisions import decide, select, told
 from tests.admin.test_lists import found, listed
 from tests.admin.test_locks import address as lock_address
 from tests.admin.test_locks import confirm, logged, unique_rows
 from tests.admin.test_markup import EVIL, SHORT, harmless
+from tests.admin.test_redrive_and_discard import decide, select, told
 from tests.batches.tasks import CALLBACKS
-from tests.constrained import one
 from tests.jobs import noop
-from tests.line import claim, fail, give_up, long_server_uptime, succeed  # noqa: F401
+from tests.limits.constrained import one
+from tests.queueing import claim, fail, give_up, long_server_uptime, succeed  # noqa: F401
 
 pytestmark = pytest.mark.django_db
 MODEL = "batch"

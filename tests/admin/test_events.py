@@ -22,15 +22,15 @@ from django_pgbus.postgres import Statement
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.masking import MASK
-from tests import eventful
 from tests.admin import handlers, rows  # noqa: F401  (the handlers are declared)
 from tests.admin.conftest import Login
-from tests.admin.test_decisions import decide, told
 from tests.admin.test_lists import found, states
 from tests.admin.test_locks import answer, ask, logged
 from tests.admin.test_markup import EVIL, SHORT, harmless
-from tests.eventful import ONCE
-from tests.line import succeed
+from tests.admin.test_redrive_and_discard import decide, told
+from tests.events import sample_handlers
+from tests.events.sample_handlers import ONCE
+from tests.queueing import succeed
 
 pytestmark = pytest.mark.django_db
 PAGE = "admin:pgbus_subscription_changelist"
@@ -306,10 +306,10 @@ def test_nobody_is_silent_in_the_time_of_a_lease_after_a_restart(
 
 @pytest.mark.django_db(transaction=True)
 def test_what_workers_write_is_what_the_page_reads(admin_client: Client) -> None:
-    running = eventful.picked_up()
-    eventful.publish_once(running.event)
-    second = eventful.claim_event()
-    assert eventful.pick_up(second).skipped == [second]
+    running = sample_handlers.picked_up()
+    sample_handlers.publish_once(running.event)
+    second = sample_handlers.claim_event()
+    assert sample_handlers.pick_up(second).skipped == [second]
     publish("nobody.hears")
     context = shown(admin_client)
     assert jobs(context["pending"]) == [running.id]
@@ -329,9 +329,9 @@ def test_what_workers_write_is_what_the_page_reads(admin_client: Client) -> None
 
 @pytest.mark.django_db(transaction=True)
 def test_a_redelivered_copy_is_owned_until_the_lease_of_its_claim_ends(admin_client: Client) -> None:
-    running = eventful.picked_up()
+    running = sample_handlers.picked_up()
     assert lifecycle.hand_back([(running.id, running.delivery)], even_running=True) == [running.id]
-    assert eventful.pick_up(*eventful.claim_events()).waiting
+    assert sample_handlers.pick_up(*sample_handlers.claim_events()).waiting
     (row,) = shown(admin_client)["pending"]["rows"]
     assert (row["job"], str(row["standing"].state)) == (str(running.id), "waiting for an earlier delivery")
     assert states(admin_client, "delayed") == {running.id: "waiting for an earlier delivery"}

@@ -12,7 +12,7 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.progress import store
 from django_pgbus.queues import stats
 from django_pgbus.queues.message import ProgressReport
-from tests.line import claim_one, give_up, put, succeed
+from tests.queueing import claim_one, give_up, put, succeed
 
 pytestmark = pytest.mark.django_db
 MESSAGE = "<b>rows</b>"

@@ -18,8 +18,8 @@ from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.admin.conftest import Login
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
-from tests.constrained import alone, claim_and_pick_up, enqueue, keys, one, parked, run, slots, two, unique
-from tests.line import expire_leases, long_server_uptime, snooze, state, succeed  # noqa: F401
+from tests.limits.constrained import alone, claim_and_pick_up, enqueue, keys, one, parked, run, slots, two, unique
+from tests.queueing import expire_leases, long_server_uptime, snooze, state, succeed  # noqa: F401
 from tests.sessions import sessions
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("stats_long_up")]

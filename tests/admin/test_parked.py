@@ -13,10 +13,10 @@ from django.urls import reverse
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Message, QueueState
 from tests.admin import rows
 from tests.admin.conftest import Places
-from tests.admin.test_decisions import decide, select, told
 from tests.admin.test_lists import found, listed, states
-from tests.constrained import enqueue, one, one_or_error, run, unique
-from tests.line import give_up, state
+from tests.admin.test_redrive_and_discard import decide, select, told
+from tests.limits.constrained import enqueue, one, one_or_error, run, unique
+from tests.queueing import give_up, state
 
 pytestmark = pytest.mark.django_db
 MODEL = "blockedexecution"

@@ -14,8 +14,8 @@ from django_pgbus.limits import constraints, secret_keys
 from django_pgbus.models import BlockedExecution, Slot, UniquenessKey
 from django_pgbus.tasks.masking import MASK, masked_entry_key
 from tests.admin.crawling import crawl
-from tests.line import COMMITTED, claim_one, give_up
 from tests.observability.mcp.asking import ask
+from tests.queueing import COMMITTED, claim_one, give_up
 
 TOKEN = "s3cr3t-t0ken"
 

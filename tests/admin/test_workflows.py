@@ -36,8 +36,8 @@ from tests.admin.workflow_jobs import (
     naps_with_a_limit,
 )
 from tests.cli.terminal import document, pgbus
-from tests.line import make_due
 from tests.observability.reading import Scraped
+from tests.queueing import make_due
 from tests.workflows.scripted import running, scripted
 
 pytestmark = pytest.mark.django_db

@@ -10,7 +10,7 @@ from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.queues import sql
 from django_pgbus.queues.claimer import Claimer
 from tests.architecture.plans import explained
-from tests.line import COMMITTED, DEFAULT, claim, put, succeed
+from tests.queueing import COMMITTED, DEFAULT, claim, put, succeed
 from tests.races.test_late_commits import clock, passed_over  # noqa: F401
 from tests.sessions import sessions
 

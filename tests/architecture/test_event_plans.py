@@ -18,7 +18,7 @@ from django_pgbus.events.topics import compiled, lookups
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.values import texts
 from tests.architecture.plans import explained, explained_prepared
-from tests.line import COMMITTED, long_server_uptime  # noqa: F401
+from tests.queueing import COMMITTED, long_server_uptime  # noqa: F401
 from tests.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.extended]

@@ -40,7 +40,9 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.sweeps import SWEEPS
 from django_pgbus.workflows import mailbox
 from tests.architecture.statements import LockGuard, LockOrderBroken
-from tests.constrained import (
+from tests.events.sample_handlers import claim_events, publish_once
+from tests.jobs import noop
+from tests.limits.constrained import (
     alone,
     enqueue,
     expire_job_and_slot_leases,
@@ -49,9 +51,7 @@ from tests.constrained import (
     unique_and_one,
     unique_or_error,
 )
-from tests.eventful import claim_events, publish_once
-from tests.jobs import noop
-from tests.line import (
+from tests.queueing import (
     COMMITTED,
     DEFAULT,
     LEASE,

@@ -12,7 +12,7 @@ import pytest
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.queues import sql
 from tests.architecture.plans import explained_prepared
-from tests.line import COMMITTED, long_server_uptime  # noqa: F401
+from tests.queueing import COMMITTED, long_server_uptime  # noqa: F401
 from tests.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.extended]

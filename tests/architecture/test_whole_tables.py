@@ -19,7 +19,7 @@ from django.db import connection
 from django_pgbus.postgres.own_connection import BY_INDEX, PIN_PLANS
 from tests.architecture.plans import explained, explained_prepared
 from tests.architecture.statements import all_statements
-from tests.line import COMMITTED, long_server_uptime  # noqa: F401
+from tests.queueing import COMMITTED, long_server_uptime  # noqa: F401
 from tests.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.extended]

@@ -37,9 +37,9 @@ from django_pgbus.testing import run_enqueued
 from tests import jobs
 from tests.batches import tasks
 from tests.batches.tasks import CALLBACKS, called
-from tests.constrained import alone, one, one_or_error, one_or_none, parked, unique, unique_or_none
 from tests.jobs import noop
-from tests.line import COMMITTED, claim, give_up, succeed
+from tests.limits.constrained import alone, one, one_or_error, one_or_none, parked, unique, unique_or_none
+from tests.queueing import COMMITTED, claim, give_up, succeed
 from tests.sessions import execute, sessions, until
 
 pytestmark = COMMITTED

@@ -24,9 +24,9 @@ from django_pgbus.limits.sweeps import BatchFinisher, PromotionSweep
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
 from tests.batches.tasks import CALLBACKS, FAILURE, FINISH, SUCCESS
-from tests.constrained import alone, one
 from tests.jobs import noop
-from tests.line import COMMITTED, claim, fail, give_up, hand_back, release, snooze, succeed
+from tests.limits.constrained import alone, one
+from tests.queueing import COMMITTED, claim, fail, give_up, hand_back, release, snooze, succeed
 from tests.races.guards import skipping_promotion_check
 from tests.sessions import execute
 from tests.tiers import examples

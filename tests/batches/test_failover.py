@@ -10,7 +10,7 @@ from django_pgbus.batches import context
 from django_pgbus.exceptions import BatchError
 from django_pgbus.models import Message
 from tests.jobs import noop
-from tests.line import COMMITTED, mutated_statement
+from tests.queueing import COMMITTED, mutated_statement
 
 pytestmark = COMMITTED
 

@@ -20,9 +20,16 @@ from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from tests.batches.tasks import CALLBACKS, called
-from tests.constrained import alone, alone_or_none, claim_and_pick_up, expire_job_and_slot_leases, make_parked_due, one
 from tests.jobs import noop
-from tests.line import (
+from tests.limits.constrained import (
+    alone,
+    alone_or_none,
+    claim_and_pick_up,
+    expire_job_and_slot_leases,
+    make_parked_due,
+    one,
+)
+from tests.queueing import (
     COMMITTED,
     LEASE,
     claim,

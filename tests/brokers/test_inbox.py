@@ -25,9 +25,9 @@ from django_pgbus.streams import logs
 from django_pgbus.streams.stream import streams
 from django_pgbus.tasks import lifecycle, middleware, tracing
 from django_pgbus.testing import run_enqueued
-from tests import eventful
 from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import SUBJECT, inbox_settings, job, message
+from tests.events import sample_handlers
 from tests.sessions import execute, sessions
 
 pytestmark = pytest.mark.django_db
@@ -155,7 +155,7 @@ def test_trace_and_middleware_context_are_kept_and_other_members_are_not(configu
 
 def test_listed_events_are_published_and_listed_entries_appended(configure, monkeypatch):
     configure(TOPICS=["eventful.*"], STREAMS=["inbox-log"])
-    eventful.declare()
+    sample_handlers.declare()
     logs.ensure("inbox-log")
     monkeypatch.setitem(streams, "inbox-log", None)  # This undoes the declaration below.
     del streams["inbox-log"]

@@ -11,7 +11,7 @@ from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.browser.checks import reach
 from tests.browser.locked import ODD, LockedShop
 from tests.browser.states import locks
-from tests.line import long_server_uptime  # noqa: F401
+from tests.queueing import long_server_uptime  # noqa: F401
 
 # All databases: the live server's requests close what connections earlier tests have left open.
 pytestmark = [

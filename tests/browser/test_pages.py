@@ -13,7 +13,7 @@ import pytest
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.browser import states
 from tests.browser.checks import NARROW, faults, hidden_sideways, keep, layout_faults, scrolling_tables
-from tests.line import long_server_uptime  # noqa: F401
+from tests.queueing import long_server_uptime  # noqa: F401
 
 # All databases: the live server's requests close what connections earlier tests have left open.
 pytestmark = [

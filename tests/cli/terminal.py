@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from django.core.management import CommandError, call_command
 
-from tests import line
+from tests import queueing
 
 
 class Ran(NamedTuple):
@@ -56,5 +56,5 @@ def listed(*args: Any) -> list[int]:
 def dead(task: Any, *args: Any) -> int:
     """Return the id of a new dead letter. No other job may be ready in the default queue."""
     id = int(task.enqueue(*args).id)
-    line.give_up(line.claim_one())
+    queueing.give_up(queueing.claim_one())
     return id

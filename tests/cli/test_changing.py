@@ -9,8 +9,9 @@ import pytest
 from django_pgbus.management.cli import changes
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.tasks import lifecycle
-from tests import constrained, jobs, line
+from tests import jobs, queueing
 from tests.cli.terminal import Keyboard, Screen, dead, document, listed, pgbus
+from tests.limits import constrained
 
 pytestmark = pytest.mark.django_db
 
@@ -26,33 +27,35 @@ def test_enqueue_stores_the_arguments_and_options():
 
 @pytest.mark.parametrize("task", ["unique", "one_or_none", "one_or_error"])
 def test_enqueue_fails_if_the_job_is_rejected(task):
-    codes = [pgbus("enqueue", f"tests.constrained.{task}", "--args", '["k"]').code for _ in range(2)]
+    codes = [pgbus("enqueue", f"tests.limits.constrained.{task}", "--args", '["k"]').code for _ in range(2)]
     assert codes == [0, 1]
 
 
 def test_enqueue_names_the_existing_job_of_a_discarded_duplicate():
-    first, second = (document("enqueue", "tests.constrained.unique_or_none", "--args", '["k"]') for _ in range(2))
+    first, second = (
+        document("enqueue", "tests.limits.constrained.unique_or_none", "--args", '["k"]') for _ in range(2)
+    )
     assert (first["created"], second["created"], second["id"]) == (True, False, first["id"])
 
 
 def test_retry_selects_exactly_one_task():
     wanted, other = dead(jobs.fails), dead(jobs.fails_once)
     assert document("retry", "--task", "tests.jobs.fails", "--since", "1h", "--yes")["requeued"] == 1
-    assert (line.state(wanted), line.state(other)) == ("ready", "dead")
+    assert (queueing.state(wanted), queueing.state(other)) == ("ready", "dead")
 
 
 def test_retry_makes_a_delayed_job_due_only_if_asked():
     id = int(jobs.noop.using(run_after=timedelta(hours=1)).enqueue().id)
     assert document("retry", "--all", "--yes")["matched"] == 0
     assert document("retry", id)["made_due"] == 1
-    assert line.state(id) == "ready"
+    assert queueing.state(id) == "ready"
 
 
 def test_retry_reports_a_job_whose_key_is_held():
     id = dead(constrained.unique, "k")
     constrained.unique.enqueue("k")
     result = document("retry", id, code=1)
-    assert (result["unchanged"], result["problems"][0]["id"], line.state(id)) == (1, id, "dead")
+    assert (result["unchanged"], result["problems"][0]["id"], queueing.state(id)) == (1, id, "dead")
 
 
 @pytest.mark.parametrize(("verb", "state"), [("retry", "ready"), ("cancel", "discarded")])
@@ -60,21 +63,21 @@ def test_an_error_group_can_be_changed(verb, state):
     ids, other = [dead(jobs.fails), dead(jobs.fails)], dead(jobs.fails_once)
     group = document("errors")["groups"][0]
     assert document(verb, "--group", group["id"], "--yes")["matched"] == group["count"] == 2
-    assert [line.state(id) for id in [*ids, other]] == [state, state, "dead"]
+    assert [queueing.state(id) for id in [*ids, other]] == [state, state, "dead"]
 
 
 def test_cancel_asks_running_jobs_to_stop_and_keeps_dead_letters():
-    letter, (running, ready) = dead(jobs.fails), line.put(2)
-    line.claim(limit=1)
+    letter, (running, ready) = dead(jobs.fails), queueing.put(2)
+    queueing.claim(limit=1)
     result = document("cancel", "--all", "--yes")
     assert (result["discarded"], result["stop_requested"]) == (1, 1)
-    assert [line.state(id) for id in (letter, running, ready)] == ["dead", "running", "discarded"]
+    assert [queueing.state(id) for id in (letter, running, ready)] == ["dead", "running", "discarded"]
 
 
 def test_purge_reports_what_remains():
-    line.put(3)
-    line.claim(limit=1)
-    other = line.put(queue="mail")
+    queueing.put(3)
+    queueing.claim(limit=1)
+    other = queueing.put(queue="mail")
     result = document("purge", "default", "--yes")
     assert (result["discarded"], result["running"]["number"]) == (2, 1)
     assert listed("--state", "ready") == other
@@ -82,33 +85,33 @@ def test_purge_reports_what_remains():
 
 @pytest.mark.parametrize("command", BULK)
 def test_nothing_changes_without_consent(command, monkeypatch):
-    ids = line.put(2)
+    ids = queueing.put(2)
     assert pgbus(*command).code == 2  # no terminal
     assert pgbus(*command, "--dry-run", "--yes").code == 0
     for answer in ("n\n", "\n", ""):
         monkeypatch.setattr("sys.stdin", Keyboard(answer))
         assert pgbus(*command).code == 1
-    assert [line.state(id) for id in ids] == ["ready", "ready"]
+    assert [queueing.state(id) for id in ids] == ["ready", "ready"]
 
 
 @pytest.mark.parametrize("command", BULK)
 def test_jobs_that_arrive_during_the_question_are_kept(command, monkeypatch):
-    ids = line.put(2)
-    monkeypatch.setattr("sys.stdin", Keyboard("y\n", lambda: ids.extend(line.put())))
+    ids = queueing.put(2)
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n", lambda: ids.extend(queueing.put())))
     assert document(*command)["discarded"] == 2
-    assert [line.state(id) for id in ids] == ["discarded", "discarded", "ready"]
+    assert [queueing.state(id) for id in ids] == ["discarded", "discarded", "ready"]
 
 
 def test_a_job_that_leaves_the_selected_state_during_the_question_is_kept(monkeypatch):
-    (id,) = line.put()
-    monkeypatch.setattr("sys.stdin", Keyboard("y\n", line.claim))
+    (id,) = queueing.put()
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n", queueing.claim))
     assert document("cancel", "--state", "ready", code=1)["unchanged"] == 1
     assert not document("show", id)["status"].startswith("discard")
 
 
 def test_progress_goes_to_stderr(monkeypatch):
     monkeypatch.setattr(changes, "JOBS_PER_TRANSACTION", 2)
-    line.put(5)
+    queueing.put(5)
     ran = pgbus("cancel", "--all", "--yes", "--json", stream=Screen)
     assert ran.out.count("\n") == 1
     assert all(f"{done} of 5" in ran.err for done in (2, 4, 5))
@@ -116,7 +119,7 @@ def test_progress_goes_to_stderr(monkeypatch):
 
 def test_an_interruption_keeps_the_finished_batches(monkeypatch):
     monkeypatch.setattr(changes, "JOBS_PER_TRANSACTION", 1)
-    first, second = line.put(2)
+    first, second = queueing.put(2)
     discard = lifecycle.discard
 
     def interrupted(ids, force):
@@ -127,7 +130,7 @@ def test_an_interruption_keeps_the_finished_batches(monkeypatch):
     monkeypatch.setattr(lifecycle, "discard", interrupted)
     with pytest.raises(KeyboardInterrupt):
         pgbus("cancel", "--all", "--yes")
-    assert (line.state(first), line.state(second)) == ("discarded", "ready")
+    assert (queueing.state(first), queueing.state(second)) == ("discarded", "ready")
 
 
 def test_pause_and_resume():
@@ -173,7 +176,7 @@ def test_pause_and_resume():
     ids=lambda command: ascii(" ".join(command)[:50]),
 )
 def test_bad_input_is_a_usage_error(command):
-    ids = line.put()
+    ids = queueing.put()
     assert pgbus(*command)[:2] == (2, "")
     assert listed("--state", "ready") == ids
     assert not queue_stats.pauses().queues

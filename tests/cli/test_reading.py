@@ -21,8 +21,10 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.management.cli import console, status
 from django_pgbus.management.commands.pgbus import SUBCOMMANDS
 from django_pgbus.models import Worker
-from tests import constrained, eventful, jobs, line
+from tests import jobs, queueing
 from tests.cli.terminal import dead, document, listed, pgbus
+from tests.events import sample_handlers
+from tests.limits import constrained
 from tests.sessions import execute
 
 pytestmark = pytest.mark.django_db
@@ -63,9 +65,9 @@ def everything(*ids):
 
 def test_each_filter_selects_its_jobs():
     letter = dead(jobs.fails, "order-4711")
-    (running,) = line.put()
-    line.claim(worker=a_worker())
-    (mail,) = line.put(queue="mail")
+    (running,) = queueing.put()
+    queueing.claim(worker=a_worker())
+    (mail,) = queueing.put(queue="mail")
     assert listed() == listed("--since", "1h") == [mail, running, letter]
     assert listed("--until", "1h") == []
     assert listed("--state", "ready,dead") == listed("--state", "ready", "--state", "dead") == [mail, letter]
@@ -77,7 +79,7 @@ def test_each_filter_selects_its_jobs():
 
 
 def test_the_cursor_continues_a_list():
-    ids = line.put(70)[::-1]
+    ids = queueing.put(70)[::-1]
     first = document("jobs", "--limit", "60")
     assert [job["id"] for job in first["jobs"]] + listed(f"--cursor={first['cursor']}") == ids
 
@@ -85,20 +87,20 @@ def test_the_cursor_continues_a_list():
 def test_soonest_sorts_delayed_jobs_by_due_time(monkeypatch):
     monkeypatch.setattr("django_pgbus.management.cli.jobs.PAGE_SIZE", 1)
     first, _, second = (int(jobs.noop.using(run_after=timedelta(hours=hours)).enqueue().id) for hours in (1, 3, 2))
-    line.put()
+    queueing.put()
     assert listed("--soonest", "--limit", "2") == [first, second]
 
 
 def test_call_command_takes_keyword_options():
-    ids = line.put(2)
+    ids = queueing.put(2)
     assert len(document("jobs", state="ready", limit=1)["jobs"]) == 1
     assert pgbus("cancel", queue="default", yes=True).code == 0
-    assert line.state(ids[0]) == "discarded"
+    assert queueing.state(ids[0]) == "discarded"
 
 
 @pytest.mark.django_db(databases=["default", "other"])
 def test_the_database_option_applies_to_one_call():
-    line.put()
+    queueing.put()
     assert listed("--database", "other") == []
     assert database() == "default"
     assert get_settings().DATABASE is None
@@ -112,8 +114,8 @@ def test_show_names_the_job_that_blocks_a_parked_job(django_capture_on_commit_ca
 
 
 def test_show_decodes_an_event():
-    event = eventful.publish_once()
-    job = document("show", *listed("--task", eventful.ONCE))
+    event = sample_handlers.publish_once()
+    job = document("show", *listed("--task", sample_handlers.ONCE))
     assert (job["event_id"], job["arguments"]["payload"]) == (str(event), {"number": 1})
 
 
@@ -127,8 +129,8 @@ def test_control_characters_are_escaped():
     letter = dead(jobs.fails, f"a{CONTROLS}")
     set_traceback(f"ValueError: {CONTROLS}")
     keyed = constrained.enqueue(constrained.unique, f"k{CONTROLS}")
-    line.claim(worker=a_worker(f"w{CONTROLS}"))
-    line.put(queue="q\u202e")
+    queueing.claim(worker=a_worker(f"w{CONTROLS}"))
+    queueing.put(queue="q\u202e")
     assert not set(CONTROLS) & set(everything(letter, keyed) + pgbus("enqueue", f"a.{CONTROLS}").err)
     assert document("show", letter)["arguments"]["args"] == [f"a{CONTROLS}"]
 
@@ -137,7 +139,7 @@ def test_sensitive_values_are_masked():
     letter = dead(jobs.login, "ada", SECRET)
     set_traceback(f"ValueError: bad token {SECRET}")
     keyed = constrained.enqueue(keyed_login, "ada", SECRET)
-    (missing,) = line.put()
+    (missing,) = queueing.put()
     payload = json.dumps({"args": [SECRET], "kwargs": {}})
     execute("UPDATE pgbus_messages SET task = 'gone.task', payload = %s WHERE id = %s", [payload, missing])
     refusal = pgbus("enqueue", keyed_login.module_path, "--args", json.dumps(["ada", SECRET]))
@@ -210,7 +212,7 @@ def test_the_guide_lists_every_json_field(django_capture_on_commit_callbacks):
     with django_capture_on_commit_callbacks(execute=True):
         keyed_login.enqueue("ada", SECRET)
         paced.enqueue()
-    line.claim(worker=a_worker())
+    queueing.claim(worker=a_worker())
     django_pgbus.schedule("nightly", jobs.noop, cron="0 2 * * *")
     arguments = {"show": [letter], "enqueue": ["tests.jobs.noop"], "pause": ["default"], "resume": ["default"]}
     arguments |= {"retry": [letter], "cancel": ["--all", "--dry-run"], "purge": ["default", "--dry-run"]}

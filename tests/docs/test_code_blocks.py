@@ -12,7 +12,7 @@ import pytest
 from django_pgbus.events.handlers import handlers
 from django_pgbus.models import Subscription
 from tests.docs.pages import all_blocks, blocks_of
-from tests.scheduled import no_schedules_in_code
+from tests.schedules.rows import no_schedules_in_code
 from tests.streams.following import empty_registries
 
 PYTHON = all_blocks("python")

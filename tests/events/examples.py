@@ -23,7 +23,7 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.executor import Executor, JobRun, Outcome
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.tasks.policy import Policy
-from tests.line import claim
+from tests.queueing import claim
 
 # The events that the handlers received, in order. Tests that read this list must clear it.
 seen: list[Any] = []

@@ -33,8 +33,8 @@ from django_pgbus.jobs.outcomes import HeldMessage, PickedUp
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
-from tests.eventful import claim_events
-from tests.line import (
+from tests.events.sample_handlers import claim_events
+from tests.queueing import (
     COMMITTED,
     LEASE,
     fail,

@@ -17,11 +17,11 @@ from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import autodiscover, find_handler, handlers
 from django_pgbus.events.subscriptions import declare, stored, unbind
 from django_pgbus.models import Message, Subscription
-from tests import eventful, jobs
-from tests.events import examples
+from tests import jobs
+from tests.events import examples, sample_handlers
 from tests.events.examples import a_handler, many_handlers, nobody_subscribed, path_of  # noqa: F401
 from tests.events.test_publishing import heard
-from tests.line import COMMITTED, long_server_uptime  # noqa: F401
+from tests.queueing import COMMITTED, long_server_uptime  # noqa: F401
 from tests.running import run_burst
 from tests.sessions import sessions
 
@@ -290,17 +290,17 @@ def test_an_app_without_handlers_is_no_fault():
 
 
 def test_a_handler_whose_module_exits_is_unknown():
-    assert subscriptions.unknown(["tests.admin.exits.handler", eventful.PLAIN]) == ["tests.admin.exits.handler"]
+    assert subscriptions.unknown(["tests.admin.exits.handler", sample_handlers.PLAIN]) == ["tests.admin.exits.handler"]
 
 
 def test_a_handler_that_was_renamed_runs_under_its_old_name_and_gets_each_event_once(monkeypatch):
-    monkeypatch.setattr(eventful, "of_old", eventful.plain, raising=False)
-    old = f"{eventful.__name__}.of_old"
+    monkeypatch.setattr(sample_handlers, "of_old", sample_handlers.plain, raising=False)
+    old = f"{sample_handlers.__name__}.of_old"
     Subscription.objects.all().delete()
     Subscription.objects.create(handler=old, pattern="eventful.plain", queue="@events", regex=r"^\.eventful\.plain$")
     gone = Subscription.objects.create(handler="shop.handlers.gone", pattern="a", queue="@events", regex=r"^\.a$")
     handler, call = find_handler(old)
-    assert (handler.path, call) == (eventful.PLAIN, eventful.plain)
+    assert (handler.path, call) == (sample_handlers.PLAIN, sample_handlers.plain)
     assert subscriptions.unknown([old, gone.handler]) == [gone.handler]
     subscriptions.declare()
     assert not Subscription.objects.filter(handler=old).exists()

@@ -10,7 +10,7 @@ from shop import schedules
 from shop.models import SalesDay
 
 from django_pgbus.testing import fire_schedules, run_enqueued
-from tests.scheduled import no_schedules_in_code
+from tests.schedules.rows import no_schedules_in_code
 
 
 @pytest.fixture(autouse=True)

@@ -30,7 +30,7 @@ from django_pgbus.streams import logs
 from django_pgbus.testing import consume_stream, run_enqueued
 from tests.jobs import noop
 from tests.migrations.test_locks import OURS
-from tests.queues.test_features import requiring
+from tests.queues.test_requirements import requiring
 from tests.sessions import execute
 from tests.streams.following import a_stream, empty_registries
 

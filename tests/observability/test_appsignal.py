@@ -16,8 +16,8 @@ from django_pgbus.observability.families import Metric, MetricKind, Readings, Se
 from django_pgbus.observability.sections import SECTIONS
 from tests.admin import rows
 from tests.insights.rows import a_row
-from tests.line import COMMITTED
 from tests.observability.reading import Scraped
+from tests.queueing import COMMITTED
 from tests.sessions import execute
 
 pytestmark = COMMITTED

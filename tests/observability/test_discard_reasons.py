@@ -13,8 +13,8 @@ from django_pgbus import cancel
 from django_pgbus.jobs import stats
 from django_pgbus.jobs.outcomes import EXPIRED
 from tests.admin import rows
-from tests.line import COMMITTED
 from tests.observability.reading import Scraped
+from tests.queueing import COMMITTED
 
 pytestmark = pytest.mark.django_db
 

@@ -26,8 +26,8 @@ from tests.admin import rows
 from tests.admin.stream_rows import a_dead, a_failed, a_group, a_lease, a_stream
 from tests.docs.pages import text_of
 from tests.insights.rows import a_row
-from tests.line import COMMITTED
 from tests.observability.reading import Scraped
+from tests.queueing import COMMITTED
 from tests.sessions import exceed_statement_timeout, sessions
 
 COUNTERS = ("pgbus_runs_total", "pgbus_events_skipped_total")

@@ -25,7 +25,7 @@ from django_pgbus.observability import opentelemetry
 from django_pgbus.streams.consumers import consume
 from django_pgbus.tasks import lifecycle, tracing
 from django_pgbus.testing import consume_stream, deliver_published, run_enqueued
-from tests import constrained
+from tests.limits import constrained
 from tests.observability import traced
 from tests.running import run_burst
 from tests.sessions import execute

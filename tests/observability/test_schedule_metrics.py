@@ -7,7 +7,7 @@ from django.utils import timezone
 
 from django_pgbus.schedules import stats
 from tests.observability.reading import Scraped
-from tests.scheduled import schedule_row
+from tests.schedules.rows import schedule_row
 
 pytestmark = pytest.mark.django_db
 

@@ -10,7 +10,7 @@ import time_machine
 from django_pgbus.models import Delayed, Message
 from django_pgbus.queues import delayed
 from django_pgbus.tasks import lifecycle
-from tests.line import COMMITTED, claim, make_due, put, state, work
+from tests.queueing import COMMITTED, claim, make_due, put, state, work
 from tests.sessions import execute
 
 pytestmark = COMMITTED

@@ -8,7 +8,7 @@ from django_pgbus.models import Archived, DeadLetter, Level, Worker
 from django_pgbus.queues import message, sweeps
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.sweeps import SWEEPS, purge_unresponsive_workers
-from tests.line import COMMITTED, claim, claim_one, fail, give_up, put, state, succeed
+from tests.queueing import COMMITTED, claim, claim_one, fail, give_up, put, state, succeed
 from tests.sessions import execute, sessions
 
 pytestmark = COMMITTED

@@ -13,8 +13,8 @@ from django_pgbus.models import QueueState
 from django_pgbus.queues import stats
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
-from tests import constrained
-from tests.line import COMMITTED, long_server_uptime, state, succeed  # noqa: F401
+from tests.limits import constrained
+from tests.queueing import COMMITTED, long_server_uptime, state, succeed  # noqa: F401
 from tests.running import a_worker, run_burst
 from tests.sessions import execute, sessions, until
 

@@ -15,7 +15,7 @@ from django_pgbus.postgres.listen import CHANNEL, Calm
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from tests.line import COMMITTED, claim_one, expire_leases, give_up, hand_back, put, release, work
+from tests.queueing import COMMITTED, claim_one, expire_leases, give_up, hand_back, put, release, work
 from tests.sessions import TIMEOUT_SECONDS, sessions, until
 
 pytestmark = COMMITTED

@@ -17,8 +17,8 @@ from django_pgbus.jobs import claim, create, end, operations, recover
 from django_pgbus.limits import constraints, promoting
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
-from tests.constrained import claim_and_pick_up, enqueue
-from tests.line import mutated_statement, resolve_statement
+from tests.limits.constrained import claim_and_pick_up, enqueue
+from tests.queueing import mutated_statement, resolve_statement
 from tests.sessions import TIMEOUT_SECONDS, Session
 
 Mutation = Callable[[pytest.MonkeyPatch], Any]

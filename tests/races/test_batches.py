@@ -21,7 +21,7 @@ from django_pgbus.models import BatchCount, Message, UniquenessKey
 from django_pgbus.tasks import lifecycle
 from tests.batches.tasks import CALLBACKS, called
 from tests.jobs import noop
-from tests.line import COMMITTED, claim, give_up, succeed
+from tests.queueing import COMMITTED, claim, give_up, succeed
 from tests.races.guards import (
     fails_if,
     outcome_of,

@@ -8,8 +8,8 @@ from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique
 from django_pgbus.jobs.outcomes import KeyConflict, LimitReached
 from django_pgbus.models import DeadLetter
 from django_pgbus.tasks import lifecycle
-from tests.constrained import enqueue, keys, one, one_or_error, parked, run, slots, unique, unique_and_one
-from tests.line import COMMITTED, give_up, state, succeed
+from tests.limits.constrained import enqueue, keys, one, one_or_error, parked, run, slots, unique, unique_and_one
+from tests.queueing import COMMITTED, give_up, state, succeed
 from tests.races.guards import fails_if, outcome_of, run_without_blocking, started, waits, without
 from tests.sessions import sessions
 

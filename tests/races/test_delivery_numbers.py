@@ -8,7 +8,7 @@ import pytest
 
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.lifecycle import HeldMessage
-from tests.line import (
+from tests.queueing import (
     COMMITTED,
     claim_one,
     expire_leases,

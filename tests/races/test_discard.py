@@ -12,7 +12,7 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.executor import Executor, HandBack
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests import jobs
-from tests.line import (
+from tests.queueing import (
     COMMITTED,
     DEFAULT,
     LEASE,

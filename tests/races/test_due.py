@@ -11,7 +11,7 @@ from django.utils import timezone
 from django_pgbus.models import Archived, Delayed, Message
 from django_pgbus.queues import delayed, sql, sweeps, wake
 from django_pgbus.tasks import lifecycle
-from tests.line import COMMITTED, claim, claim_one, fail, make_due, put, state, work
+from tests.queueing import COMMITTED, claim, claim_one, fail, make_due, put, state, work
 from tests.running import a_worker
 from tests.sessions import execute, sessions, until
 

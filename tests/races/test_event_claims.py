@@ -24,8 +24,8 @@ from django_pgbus.limits import promoting
 from django_pgbus.models import Archived, DeadLetter, Delayed, EventCount, Message, ProcessedEvent
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
-from tests import eventful
-from tests.eventful import (
+from tests.events import sample_handlers
+from tests.events.sample_handlers import (
     ONCE,
     claim_event,
     claim_events,
@@ -36,7 +36,7 @@ from tests.eventful import (
     picked_up,
     publish_once,
 )
-from tests.line import (
+from tests.queueing import (
     COMMITTED,
     LEASE,
     expire_leases,
@@ -70,7 +70,7 @@ pytestmark = [COMMITTED, pytest.mark.races]
 @pytest.fixture(autouse=True)
 def nothing_is_remembered():
     completed.clear()
-    eventful.ran.clear()
+    sample_handlers.ran.clear()
     yield
     completed.clear()
 
@@ -276,7 +276,7 @@ def test_each_handler_has_its_own_claim():
     event = uuid.uuid4()
     declare()
     publish("eventful.once", event_id=event)
-    execute("UPDATE pgbus_messages SET task = 'tests.eventful.another'")
+    execute("UPDATE pgbus_messages SET task = 'tests.events.sample_handlers.another'")
     publish("eventful.once", event_id=event)
     picked = pick_up(*claim_events())
     assert len(picked.taken) == 2
@@ -900,10 +900,10 @@ def test_a_worker_works_on_while_a_suspect_waits_for_its_own_claim():
         others = [publish_once() for _ in range(5)]
         until(lambda: all(held_by(other) and held_by(other)[2] for other in others))
         assert (state(holder.id), is_held(event, holder)) == ("running", True)
-        assert ("once", event) not in eventful.ran
+        assert ("once", event) not in sample_handlers.ran
         expire_event_claim(event)
         until(lambda: state(holder.id) == "succeeded")
-    assert eventful.ran.count(("once", event)) == 1
+    assert sample_handlers.ran.count(("once", event)) == 1
     assert held_by(event)[2]
 
 
@@ -926,7 +926,7 @@ def test_a_pick_up_that_fails_in_a_worker_loses_nothing_and_leaves_no_claim(when
     archived = Archived.objects.get(event_id=event)
     assert (archived.attempts, archived.delivery) == (1, 3), "claimed, handed back, claimed"
     assert held_by(event) == (archived.id, 3, True)
-    assert eventful.ran == [("once", event)]
+    assert sample_handlers.ran == [("once", event)]
 
 
 # --- completion ---------------------------------------------------------------------------------------

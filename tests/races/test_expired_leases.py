@@ -7,7 +7,7 @@ import pytest
 from django_pgbus.models import Message
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.claimer import Claimer
-from tests.line import (
+from tests.queueing import (
     COMMITTED,
     DEFAULT,
     LEASE,

@@ -20,9 +20,9 @@ from django_pgbus.models import Archived, Message, ProcessedEvent, Slot, Subscri
 from django_pgbus.queues import heartbeat, queue, sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
-from tests import eventful
-from tests.constrained import alone, alone_and_one, enqueue, keys, one, run
-from tests.line import (
+from tests.events import sample_handlers
+from tests.limits.constrained import alone, alone_and_one, enqueue, keys, one, run
+from tests.queueing import (
     COMMITTED,
     DEFAULT,
     LEASE,
@@ -38,7 +38,7 @@ from tests.line import (
 )
 from tests.races.test_lost_replies import completer, success, superseded  # noqa: F401  (fixtures)
 from tests.sessions import execute
-from tests.worker.test_consumer import worker  # noqa: F401  (a fixture)
+from tests.worker.test_fetch_loop import worker  # noqa: F401  (a fixture)
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -118,7 +118,9 @@ ENDINGS = {
 # --- an id and a delivery number are issued again -----------------------------------------------------
 
 
-@pytest.mark.parametrize("start", [plain_job, constrained_job, eventful.picked_up], ids=["plain", "limited", "event"])
+@pytest.mark.parametrize(
+    "start", [plain_job, constrained_job, sample_handlers.picked_up], ids=["plain", "limited", "event"]
+)
 @pytest.mark.parametrize("ending", ENDINGS)
 def test_only_the_new_delivery_settles_a_reissued_id(start, ending):
     old, new = reissued(start)
@@ -129,7 +131,9 @@ def test_only_the_new_delivery_settles_a_reissued_id(start, ending):
     assert state(new.id) != "running"
 
 
-@pytest.mark.parametrize("start", [plain_job, constrained_job, eventful.picked_up], ids=["plain", "limited", "event"])
+@pytest.mark.parametrize(
+    "start", [plain_job, constrained_job, sample_handlers.picked_up], ids=["plain", "limited", "event"]
+)
 def test_a_lost_delivery_renews_nothing_and_is_superseded(start):
     old, new = reissued(start)
     before = everything()
@@ -174,8 +178,8 @@ def test_one_pick_up_tells_two_jobs_with_one_id_apart(order):
 
 
 def test_one_pick_up_tells_two_events_with_one_id_apart():
-    old, new = reissued(lambda: eventful.publish_once() and eventful.claim_event())
-    picked = eventful.pick_up(old, new)
+    old, new = reissued(lambda: sample_handlers.publish_once() and sample_handlers.claim_event())
+    picked = sample_handlers.pick_up(old, new)
     assert (picked.taken, picked.lost) == ([new], [old])
     assert [claim.event_id for claim in ProcessedEvent.objects.all()] == [new.event]
 
@@ -238,13 +242,13 @@ def test_a_producer_announces_its_levels_to_a_new_server():
 
 def test_an_event_whose_completion_was_lost_is_handled_again_before_any_poll():
     event = uuid.uuid4()
-    old = eventful.picked_up(event)
+    old = sample_handlers.picked_up(event)
     succeed(old)
     lose_everything_from(old)
     change_server()
-    eventful.publish_once(event)
-    new = eventful.claim_event()
-    assert eventful.pick_up(new).taken == [new]
+    sample_handlers.publish_once(event)
+    new = sample_handlers.claim_event()
+    assert sample_handlers.pick_up(new).taken == [new]
 
 
 def test_a_consumer_starts_over_without_a_reconnect(worker):  # noqa: F811
@@ -276,7 +280,7 @@ def test_a_consumer_starts_over_without_a_reconnect(worker):  # noqa: F811
 def test_a_consumer_writes_its_subscriptions_again_only_if_they_were_lost(worker, lost):  # noqa: F811
     Subscription.objects.all().delete()
     w = worker()
-    w.loop._subscriptions._declare = lambda: eventful.declare() or 2
+    w.loop._subscriptions._declare = lambda: sample_handlers.declare() or 2
     w.settle()
     if lost:
         Subscription.objects.all().delete()

@@ -11,7 +11,7 @@ from django_pgbus.queues import heartbeat, sql
 from django_pgbus.tasks.execution.executor import Executor, Superseded
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests import jobs
-from tests.line import (
+from tests.queueing import (
     COMMITTED,
     LEASE,
     SAME_HELD,

@@ -9,8 +9,8 @@ from django_pgbus.models import Message, Slot
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
 from tests import jobs
-from tests.constrained import enqueue, one
-from tests.line import (
+from tests.limits.constrained import enqueue, one
+from tests.queueing import (
     COMMITTED,
     LEASE,
     claim,

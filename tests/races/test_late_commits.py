@@ -12,7 +12,7 @@ import pytest
 from django_pgbus.queues import claimer as line_module
 from django_pgbus.queues.claimer import FLOOR_DELAY_SECONDS, Claimer
 from django_pgbus.queues.message import Level
-from tests.line import COMMITTED, DEFAULT, LEASE, claim, claim_one, put, succeed
+from tests.queueing import COMMITTED, DEFAULT, LEASE, claim, claim_one, put, succeed
 from tests.sessions import sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]

@@ -23,7 +23,7 @@ from django_pgbus.tasks.lifecycle import DeadLettered, Rescheduled, Success
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.reports import Reporter
 from tests.insights.rows import NUMBERS
-from tests.line import (
+from tests.queueing import (
     COMMITTED,
     ERROR,
     claim,

@@ -20,8 +20,8 @@ from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot, UniquenessKey
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.sweeps import SWEEPS
-from tests import constrained
-from tests.constrained import (
+from tests.limits import constrained
+from tests.limits.constrained import (
     alone,
     alone_and_one,
     claim_and_pick_up,
@@ -38,7 +38,7 @@ from tests.constrained import (
     unique_and_one,
     unique_or_error,
 )
-from tests.line import COMMITTED, claim_one, give_up, snooze, state, succeed
+from tests.queueing import COMMITTED, claim_one, give_up, snooze, state, succeed
 from tests.races.guards import (
     fails_if,
     long_lock_timeout,  # noqa: F401  (a fixture for all tests here)

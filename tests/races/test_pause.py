@@ -11,7 +11,7 @@ from django_pgbus.queues import queue
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
 from tests import jobs
-from tests.line import COMMITTED, DEFAULT, LEASE, claim_one, put, succeed, work
+from tests.queueing import COMMITTED, DEFAULT, LEASE, claim_one, put, succeed, work
 from tests.running import a_worker
 from tests.sessions import sessions, until
 

@@ -19,8 +19,8 @@ from django_pgbus.limits.sweeps import SemaphoreReaper as Forgetter
 from django_pgbus.models import DeadLetter, Semaphore
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.tasks import lifecycle
-from tests import constrained
-from tests.constrained import (
+from tests.limits import constrained
+from tests.limits.constrained import (
     claim_and_pick_up,
     enqueue,
     keys,
@@ -33,7 +33,7 @@ from tests.constrained import (
     two,
     unique_or_error,
 )
-from tests.line import COMMITTED, give_up, mutated_statement, state, succeed
+from tests.queueing import COMMITTED, give_up, mutated_statement, state, succeed
 from tests.races.guards import (
     fails_if,
     outcome_of,

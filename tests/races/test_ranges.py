@@ -19,7 +19,7 @@ from django_pgbus.postgres import Statement
 from django_pgbus.streams import groups, sql
 from django_pgbus.streams.consuming import handling, leases
 from django_pgbus.streams.consuming.leases import EntryFailure
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.races.guards import fails_if, run_without_blocking, waits, without
 from tests.sessions import execute, sessions
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries, positions

@@ -7,7 +7,7 @@ import pytest
 from django_pgbus.models import DeadLetter, Message
 from django_pgbus.queues import sql
 from django_pgbus.tasks import lifecycle
-from tests.line import COMMITTED, claim_one, give_up, put, state, succeed
+from tests.queueing import COMMITTED, claim_one, give_up, put, state, succeed
 from tests.sessions import TIMEOUT_SECONDS, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]

@@ -14,8 +14,8 @@ from django_pgbus.limits.concurrency import slots as slots_module
 from django_pgbus.models import Delayed, Slot
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
-from tests.constrained import claim_and_pick_up, enqueue, one, parked, slots
-from tests.line import COMMITTED, LEASE, SAME_HELD, claim, claim_one, fail, holding, make_due, state, succeed
+from tests.limits.constrained import claim_and_pick_up, enqueue, one, parked, slots
+from tests.queueing import COMMITTED, LEASE, SAME_HELD, claim, claim_one, fail, holding, make_due, state, succeed
 from tests.races.guards import (
     fails_if,
     outcome_of,

@@ -12,7 +12,7 @@ from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.streams import groups, sql
 from django_pgbus.streams.consumers import Consumer, consumers
 from django_pgbus.streams.consuming import routing
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.races.guards import fails_if, waits, without
 from tests.sessions import execute, sessions
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries, wait_for_other_transactions

@@ -12,7 +12,7 @@ from django_pgbus.insights.recording import RunOutcome, Tally
 from django_pgbus.insights.stats import Window, overall, totals
 from django_pgbus.models import RunCount
 from tests.insights.rows import a_delivery, a_row, in_spans, in_totals, rows, write
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.sessions import TIMEOUT_SECONDS, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]

@@ -10,8 +10,8 @@ from django_pgbus.models import BlockedExecution, Delayed, Message, Slot
 from django_pgbus.queues import delayed, wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from tests.constrained import enqueue, make_parked_due, one
-from tests.line import COMMITTED, claim, claim_one, fail, make_due, put, snooze, state, succeed, work
+from tests.limits.constrained import enqueue, make_parked_due, one
+from tests.queueing import COMMITTED, claim, claim_one, fail, make_due, put, snooze, state, succeed, work
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, sessions, until
 

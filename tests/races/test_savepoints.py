@@ -13,7 +13,7 @@ from django.db import connection, transaction
 from django_pgbus.models import Level, Message
 from django_pgbus.queues import wake
 from django_pgbus.tasks import lifecycle
-from tests.line import COMMITTED, claim, put
+from tests.queueing import COMMITTED, claim, put
 from tests.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]

@@ -9,7 +9,7 @@ from django_pgbus import pause_schedule, recurring, run_schedule, schedule, unsc
 from django_pgbus.schedules import firing, sweeps
 from django_pgbus.schedules.deploys import CodeVersion
 from tests.architecture.statements import LockGuard
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.schedules.support import (  # noqa: F401
     at,
     clock,

@@ -15,7 +15,7 @@ from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
-from tests.constrained import (
+from tests.limits.constrained import (
     alone_and_one,
     claim_and_pick_up,
     enqueue,
@@ -26,7 +26,7 @@ from tests.constrained import (
     slots,
     two,
 )
-from tests.line import (
+from tests.queueing import (
     COMMITTED,
     LEASE,
     SAME_HELD,

@@ -19,7 +19,7 @@ from django_pgbus.queues.heartbeat import renew
 from django_pgbus.tasks.execution.executor import Superseded
 from django_pgbus.workflows import sql, store
 from tests.architecture.statements import LockGuard
-from tests.line import COMMITTED, LEASE, claim_one, expire_leases, hand_back, holding, release, state
+from tests.queueing import COMMITTED, LEASE, claim_one, expire_leases, hand_back, holding, release, state
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, execute, repeatable_read_session, sessions, until
 from tests.workflows.scripted import (

@@ -19,7 +19,7 @@ from django_pgbus.streams import groups, logs, sql
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.fence import check_session
 from django_pgbus.streams.log_statement import log_table
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.races.guards import combined_mutations, fails_if, without
 from tests.sessions import execute, sessions
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries

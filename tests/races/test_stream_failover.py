@@ -10,7 +10,7 @@ from django.db import transaction
 from django_pgbus.streams import groups, retry_entries, sql
 from django_pgbus.streams.consuming import leases, routing
 from django_pgbus.streams.consuming.leases import EntryFailure
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.races.guards import fails_if, without
 from tests.races.test_stream_backlogs import a_backlog, claimed
 from tests.races.test_stream_keys import _only_these, seen, takes  # noqa: F401

@@ -16,7 +16,7 @@ from django_pgbus.queues import heartbeat
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.lifecycle import HeldMessage
-from tests.line import (
+from tests.queueing import (
     COMMITTED,
     DEFAULT,
     LEASE,

@@ -17,7 +17,7 @@ from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
-from tests.constrained import (
+from tests.limits.constrained import (
     alone,
     alone_and_one,
     alone_or_none,
@@ -31,7 +31,7 @@ from tests.constrained import (
     slots,
     unique,
 )
-from tests.line import (
+from tests.queueing import (
     COMMITTED,
     LEASE,
     SAME_OUTCOME,

@@ -15,7 +15,7 @@ from django_pgbus.tasks.execution.executor import Committed, Executor, Supersede
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.tasks.lifecycle import DeadLettered, Rescheduled
 from tests.events.test_publishing import heard
-from tests.line import (
+from tests.queueing import (
     COMMITTED,
     LEASE,
     claim_one,

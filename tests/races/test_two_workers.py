@@ -11,7 +11,7 @@ from django_pgbus.models import Archived, Message
 from django_pgbus.queues import sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
-from tests.line import COMMITTED, DEFAULT, LEASE, Level, claim, claim_one, mutated_statement, put, succeed
+from tests.queueing import COMMITTED, DEFAULT, LEASE, Level, claim, claim_one, mutated_statement, put, succeed
 from tests.sessions import TIMEOUT_SECONDS, execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]

@@ -23,7 +23,7 @@ from django_pgbus.limits.uniqueness import keys as unique_keys
 from django_pgbus.limits.uniqueness.keys import discard_lock
 from django_pgbus.models import Archived, Message, UniquenessKey
 from django_pgbus.tasks import lifecycle
-from tests.constrained import (
+from tests.limits.constrained import (
     alone_and_one,
     enqueue,
     keys,
@@ -35,7 +35,7 @@ from tests.constrained import (
     unique_or_none,
     unique_within,
 )
-from tests.line import COMMITTED, give_up, hand_back, state, succeed
+from tests.queueing import COMMITTED, give_up, hand_back, state, succeed
 from tests.races.guards import fails_if, outcome_of, run_without_blocking, started, waits, without
 from tests.races.test_lost_replies import completer, death, retry, success, superseded  # noqa: F401  (fixtures)
 from tests.sessions import TIMEOUT_SECONDS, sessions

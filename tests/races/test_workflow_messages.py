@@ -18,8 +18,8 @@ from django_pgbus.workflows.models import WorkflowWait
 from django_pgbus.workflows.run import WorkflowRun
 from django_pgbus.workflows.waiting import _take_message
 from tests.architecture.statements import LockGuard
-from tests.constrained import enqueue, keys, slots
-from tests.line import COMMITTED, claim, fail, hand_back, put, state
+from tests.limits.constrained import enqueue, keys, slots
+from tests.queueing import COMMITTED, claim, fail, hand_back, put, state
 from tests.races.guards import outcome_of, run_without_blocking
 from tests.running import a_worker
 from tests.sessions import repeatable_read_session, sessions, until

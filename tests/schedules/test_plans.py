@@ -7,7 +7,7 @@ import pytest
 from django_pgbus.postgres.own_connection import IN_INDEX_ORDER
 from django_pgbus.schedules import sql
 from tests.architecture.plans import explained
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.extended]

@@ -15,8 +15,8 @@ from django_pgbus.schedules import doctor, history, store
 from django_pgbus.schedules.clock import rewind
 from django_pgbus.worker.loops.scheduler import Scheduler
 from tests.running import a_plan
-from tests.scheduled import no_schedules_in_code
 from tests.schedules import support
+from tests.schedules.rows import no_schedules_in_code
 from tests.schedules.support import HOURLY, at, clock, fire, plain, queued_slots, row  # noqa: F401
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("clock")]

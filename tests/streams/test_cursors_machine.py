@@ -24,7 +24,7 @@ from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import leases, routing
 from django_pgbus.streams.consuming.leases import EntryFailure, Range
 from django_pgbus.streams.log_statement import log_table
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.races.guards import waits
 from tests.sessions import Session, execute, sessions
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries, positions, wait_for_other_transactions

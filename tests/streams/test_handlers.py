@@ -20,7 +20,7 @@ from tests.sessions import TIMEOUT_SECONDS, execute, until
 from tests.streams.following import a_group, a_stream
 from tests.streams.logs import age
 from tests.streams.producing import followed
-from tests.streams.test_following import _only_these, effects, failed, follow, pytestmark  # noqa: F401
+from tests.streams.test_consuming import _only_these, effects, failed, follow, pytestmark  # noqa: F401
 
 seen = []
 gate = threading.Event()

@@ -11,7 +11,7 @@ from django.db import transaction
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.streams import partitions
 from tests.architecture.statements import all_statements
-from tests.line import claim, put, succeed
+from tests.queueing import claim, put, succeed
 from tests.sessions import execute
 from tests.settings import XID_EPOCH
 from tests.streams.logs import declared, made, payloads  # noqa: F401

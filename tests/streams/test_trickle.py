@@ -7,7 +7,7 @@ import pytest
 from django_pgbus.streams import groups, logs
 from django_pgbus.streams.consuming import leases
 from django_pgbus.worker.loops import stream_claims
-from tests.line import long_server_uptime  # noqa: F401
+from tests.queueing import long_server_uptime  # noqa: F401
 from tests.sessions import execute, sessions, until
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 from tests.streams.producing import append, cursor, followed

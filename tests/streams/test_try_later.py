@@ -25,7 +25,7 @@ from tests.admin.rows import a_worker as a_worker_row
 from tests.running import a_worker, run_burst
 from tests.sessions import TIMEOUT_SECONDS, execute, until
 from tests.streams.following import a_group, a_stream
-from tests.streams.test_following import (
+from tests.streams.test_consuming import (
     FOLLOW,
     _only_these,  # noqa: F401
     all_done,

@@ -17,7 +17,7 @@ from django_pgbus.tasks.compat import task_finished, task_started
 from django_pgbus.tasks.execution.executor import Committed, Executor, JobRun
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.tasks.lifecycle import DeadLettered, Rescheduled
-from tests.line import COMMITTED, claim_one
+from tests.queueing import COMMITTED, claim_one
 
 asked = []
 

@@ -13,7 +13,7 @@ from django_pgbus.postgres import values
 from django_pgbus.tasks.execution.failures import MAX_TRACEBACK_BYTES, describe
 from django_pgbus.tasks.masking import MASK, without
 from django_pgbus.testing import run_enqueued
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.sessions import execute
 from tests.tasks import troubled
 

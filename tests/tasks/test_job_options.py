@@ -41,7 +41,7 @@ from django_pgbus.tasks.execution import outcomes
 from django_pgbus.tasks.execution.current import current_job
 from django_pgbus.tasks.execution.runnable import Call
 from django_pgbus.testing import deliver_published, run_enqueued
-from tests.line import LEASE, claim, holding
+from tests.queueing import LEASE, claim, holding
 from tests.running import run_burst
 
 pytestmark = pytest.mark.django_db

@@ -16,7 +16,7 @@ from django_pgbus.tasks.execution import running_result
 from django_pgbus.tasks.execution.executor import Executor, JobRun
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.tasks.listeners import has_effect
-from tests.line import claim_one
+from tests.queueing import claim_one
 
 pytestmark = pytest.mark.django_db
 

@@ -17,7 +17,7 @@ from django_pgbus.progress.reporting import MAX_MESSAGE_LENGTH
 from django_pgbus.queues.message import ProgressReport
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
-from tests.line import (
+from tests.queueing import (
     COMMITTED,
     claim_one,
     expire_leases,

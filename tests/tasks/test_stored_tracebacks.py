@@ -10,7 +10,7 @@ from asgiref.sync import async_to_sync
 from django_pgbus import task
 from django_pgbus.tasks.execution.executor import Executor
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
-from tests.line import COMMITTED, claim_one
+from tests.queueing import COMMITTED, claim_one
 
 pytestmark = COMMITTED
 

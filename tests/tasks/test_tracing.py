@@ -14,7 +14,8 @@ from django_pgbus.models import Message
 from django_pgbus.tasks import tracing
 from django_pgbus.tasks.payload import decode, encode
 from django_pgbus.testing import run_enqueued
-from tests import constrained, jobs
+from tests import jobs
+from tests.limits import constrained
 
 said: list[str] = []
 

@@ -8,7 +8,7 @@ from django_pgbus.models import DeadLetter, QueueState
 from django_pgbus.postgres import values
 from django_pgbus.tasks.compat import TaskResultStatus
 from django_pgbus.testing import run_enqueued
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.running import run_burst
 from tests.sessions import execute
 from tests.tasks import troubled

@@ -14,7 +14,7 @@ from django_pgbus import await_for_result, task, wait_for_result
 from django_pgbus.tasks import control
 from django_pgbus.tasks.compat import TaskResultDoesNotExist
 from django_pgbus.testing import run_enqueued
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS
 

@@ -7,8 +7,8 @@ from uuid import UUID
 
 import pytest
 
-from tests import line
-from tests.line import long_server_uptime  # noqa: F401
+from tests import queueing
+from tests.queueing import long_server_uptime  # noqa: F401
 from tests.sessions import execute
 from tools.storm import books, tables
 
@@ -94,11 +94,11 @@ def test_a_uniqueness_key_has_one_run_and_one_job():
 @pytest.mark.parametrize(("released", "together"), [(True, 0), (False, 1)])
 def test_a_run_is_fenced_out_when_its_lapsed_lease_is_released_and_not_before(released, together):
     execute(tables.CREATE)
-    first, second = line.put(2)
-    line.claim(worker=ONE)
+    first, second = queueing.put(2)
+    queueing.claim(worker=ONE)
     execute(tables.BEGAN, [first, ONE, 1, None, None, "a"])
-    line.expire_leases(first)
+    queueing.expire_leases(first)
     if released:
-        assert line.release(first) == [first]
+        assert queueing.release(first) == [first]
     execute(tables.BEGAN, [second, ONE, 1, None, None, "a"])
     assert len(books.read(execute).together()) == together

@@ -12,10 +12,10 @@ from django_pgbus.postgres.listen import CHANNEL, Calm, Listener, decode, encode
 from django_pgbus.queues import wake
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.worker.loops import fast_poll, fetch_state
-from tests.line import COMMITTED, long_server_uptime, put  # noqa: F401
+from tests.queueing import COMMITTED, long_server_uptime, put  # noqa: F401
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
-from tests.worker.test_consumer import worker  # noqa: F401
+from tests.worker.test_fetch_loop import worker  # noqa: F401
 
 pytestmark = COMMITTED
 

@@ -20,9 +20,10 @@ from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.supervisor.child_state import HeldJob, TimedOut
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
-from tests import eventful, jobs
+from tests import jobs
+from tests.events import sample_handlers
 from tests.insights.rows import NUMBERS, a_delivery
-from tests.line import COMMITTED, claim, claim_one, hand_back, put
+from tests.queueing import COMMITTED, claim, claim_one, hand_back, put
 from tests.running import a_worker, run_burst
 from tests.sessions import execute, until
 
@@ -63,13 +64,13 @@ def test_three_that_succeed_one_that_fails_and_one_that_snoozes():
 def test_async_and_transactional_runs_and_handlers_of_events_count_as_others():
     jobs.anote.enqueue("a")
     jobs.noop.using(queue_name="default").enqueue()
-    eventful.publish_once()
+    sample_handlers.publish_once()
     assert run_burst("*,@*") == 0
     found = {(runs.task, runs.event): numbers(runs) for runs in by_task(HOUR)}
     assert found == {
         ("tests.jobs.anote", False): {"succeeded": 1},
         ("tests.jobs.noop", False): {"succeeded": 1},
-        (eventful.ONCE, True): {"succeeded": 1},
+        (sample_handlers.ONCE, True): {"succeeded": 1},
     }
     assert sum(overall(HOUR).wait) == 3
 

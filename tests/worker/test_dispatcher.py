@@ -13,7 +13,7 @@ from django_pgbus.worker import sql
 from django_pgbus.worker.loops import dispatcher
 from django_pgbus.worker.loops.dispatcher import Dispatcher
 from django_pgbus.worker.loops.sweeps import SWEEPS
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.sessions import execute, until
 
 pytestmark = COMMITTED

@@ -16,7 +16,7 @@ from django.db.backends.signals import connection_created
 
 from django_pgbus import enqueue_many, task
 from django_pgbus.streams import logs
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.running import a_worker, run_burst
 from tests.sessions import TIMEOUT_SECONDS, execute, until
 from tests.streams.following import a_group, a_stream, empty_registries

@@ -17,7 +17,7 @@ from django_pgbus.worker.loops.group_runner import GroupRunner, WorkItem
 from django_pgbus.worker.pools import threads
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests import jobs
-from tests.line import COMMITTED, claim_one, make_due, state
+from tests.queueing import COMMITTED, claim_one, make_due, state
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, until
 

@@ -8,7 +8,7 @@ import pytest
 
 from django_pgbus.worker.process import reason_to_recycle, resident_memory
 
-from .test_plan import process_plan
+from .test_config import process_plan
 
 
 @pytest.mark.parametrize(

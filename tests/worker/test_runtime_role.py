@@ -20,8 +20,8 @@ from django_pgbus.streams import logs, partitions, sweeps
 from django_pgbus.testing import fire_schedules
 from django_pgbus.worker import sequences
 from tests.jobs import noop
-from tests.line import claim, put, succeed
-from tests.scheduled import no_schedules_in_code
+from tests.queueing import claim, put, succeed
+from tests.schedules.rows import no_schedules_in_code
 from tests.sessions import execute, sessions
 from tests.streams.logs import age, declared, made, numbers, payloads  # noqa: F401
 

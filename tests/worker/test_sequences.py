@@ -18,7 +18,7 @@ from django_pgbus.streams import logs
 from django_pgbus.worker import sequences
 from django_pgbus.worker.loops.sweeps import SWEEPS
 from django_pgbus.workflows import chain, get_chain
-from tests.line import claim, put, succeed
+from tests.queueing import claim, put, succeed
 from tests.sessions import execute, sessions
 from tests.streams.logs import declared, group, made, payloads  # noqa: F401
 from tests.workflows.chained import add

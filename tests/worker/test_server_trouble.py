@@ -6,8 +6,8 @@ import pytest
 
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.tasks import lifecycle
-from tests.constrained import enqueue, one
-from tests.line import COMMITTED, state
+from tests.limits.constrained import enqueue, one
+from tests.queueing import COMMITTED, state
 from tests.running import run_burst
 from tests.sessions import execute
 

@@ -19,7 +19,7 @@ from django_pgbus.postgres import cleanup
 from django_pgbus.tasks.execution import programs
 from django_pgbus.tasks.execution.scope import Scope, thread_state
 from django_pgbus.worker.isolation import helper_threads, interception
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.sessions import TIMEOUT_SECONDS, execute, until
 
 pytestmark = [COMMITTED, pytest.mark.needs_session("a transaction pooler keeps no session state")]

@@ -24,9 +24,9 @@ from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage
 from django_pgbus.worker.supervisor import exit_codes
 from django_pgbus.worker.supervisor.child_state import ChildState
 from django_pgbus.worker.supervisor.http_health import HealthServer, SupervisorStatus
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.sessions import execute
-from tests.worker.test_health import FINE, slot
+from tests.worker.test_http_health import FINE, slot
 
 
 @pytest.fixture

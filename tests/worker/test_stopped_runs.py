@@ -24,7 +24,7 @@ from django_pgbus.tasks.execution import programs
 from django_pgbus.tasks.execution.executor import Executor, HandBack, Superseded
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.worker.pools.queue_group import QueueGroup
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.running import a_plan, a_worker
 from tests.sessions import TIMEOUT_SECONDS, execute, until
 from tests.streams.following import a_group, a_stream, empty_registries

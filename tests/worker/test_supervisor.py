@@ -28,7 +28,7 @@ from django_pgbus.worker.supervisor.exit_codes import StartFailures
 from django_pgbus.worker.supervisor.supervisor import Supervisor
 from tests.processes.harness import alive
 
-from .test_plan import process_plan
+from .test_config import process_plan
 
 HELD = [HeldJob(1, 3, True, False), HeldJob(2, 1, False, True)]
 
@@ -483,7 +483,7 @@ def script(tmp_path, main, argument, before="", then=""):
     from django_pgbus.worker.config import QueueGroupSpec, WorkerPlan
     from django_pgbus.worker.shutdown import shutdown_requests
     from django_pgbus.worker.supervisor.supervisor import Supervisor
-    from tests.worker.test_plan import process_plan
+    from tests.worker.test_config import process_plan
     from tests.worker.test_supervisor import Recorder
 
     def say(kind):

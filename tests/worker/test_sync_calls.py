@@ -13,7 +13,7 @@ from django.db import ProgrammingError, connections
 from django_pgbus import task
 from django_pgbus.tasks.execution import awaiting
 from django_pgbus.tasks.execution.executor import HandBack
-from tests.line import state
+from tests.queueing import state
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, execute, until
 from tests.worker.test_coroutines import delivery, outcomes, pool, put  # noqa: F401

@@ -10,7 +10,7 @@ from django_pgbus import task, workflows
 from django_pgbus.tasks.execution.executor import Executor
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.testing import run_enqueued
-from tests.line import make_due
+from tests.queueing import make_due
 from tests.sessions import execute
 
 

@@ -23,7 +23,7 @@ from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import advancing, chain, get_chain, ignore_previous
 from django_pgbus.workflows.chains import MAX_LINKS
-from tests import line
+from tests import queueing
 from tests.running import a_worker, run_burst
 from tests.sessions import execute
 from tests.workflows import chained
@@ -47,7 +47,7 @@ def finished(result):
 
 def run_unsettled():
     """Claim and run the only ready job, and return its outcome without storing it."""
-    return Executor(worker="test", watch=TimeoutWatch()).prepare(line.claim_one()).sync()
+    return Executor(worker="test", watch=TimeoutWatch()).prepare(queueing.claim_one()).sync()
 
 
 def settle(*outcomes):
@@ -102,7 +102,7 @@ def test_every_kind_of_task_can_be_a_link():
     assert finished(chain(*EVERY_KIND).enqueue(0)).return_value == 6
 
 
-@line.COMMITTED
+@queueing.COMMITTED
 def test_a_worker_runs_a_chain_while_the_caller_waits():
     with a_worker():
         assert chain(*EVERY_KIND).enqueue(0).wait(30).return_value == 6
@@ -115,7 +115,7 @@ def test_a_worker_runs_a_chain_while_the_caller_waits():
         assert async_to_sync(from_async_code)() == (2, False)
 
 
-@line.COMMITTED
+@queueing.COMMITTED
 def test_a_burst_worker_runs_the_whole_chain():
     result = chain(add, add, add).enqueue(0)
     with pytest.raises(TimeoutError):
@@ -194,14 +194,14 @@ def test_a_next_link_that_cannot_be_built_dead_letters_the_current_one(problem, 
 def test_a_superseded_run_enqueues_nothing():
     result = chain(add, add).enqueue(0)
     stale = run_unsettled()
-    line.expire_leases(stale.delivery.id)
+    queueing.expire_leases(stale.delivery.id)
     lifecycle.release_lapsed([stale.delivery.id], 0)
     assert settle(stale) == set()
     assert [str(job.id) for job in Message.objects.all()] == [result.id]
     assert finished(result).return_value == 2
 
 
-@line.COMMITTED
+@queueing.COMMITTED
 def test_storing_a_success_again_after_a_lost_reply_enqueues_once():
     result = chain(add, add).enqueue(0)
     success = run_unsettled()
@@ -210,7 +210,7 @@ def test_storing_a_success_again_after_a_lost_reply_enqueues_once():
     assert [str(job.id) for job in Message.objects.all()] == [result.job_ids[1]]
 
 
-@line.COMMITTED
+@queueing.COMMITTED
 def test_the_success_and_the_next_link_are_one_transaction(monkeypatch):
     def fail(works):
         raise OperationalError
@@ -220,10 +220,10 @@ def test_the_success_and_the_next_link_are_one_transaction(monkeypatch):
     monkeypatch.setattr(advancing, "enter", fail)
     with pytest.raises(OperationalError):
         settle(success)
-    assert line.state(int(result.id)) == "running"
+    assert queueing.state(int(result.id)) == "running"
 
 
-@line.COMMITTED
+@queueing.COMMITTED
 def test_plain_jobs_and_last_links_are_settled_by_one_statement():
     for enqueue in (add.enqueue, chain(add).enqueue):
         enqueue(0)
@@ -236,10 +236,10 @@ def test_plain_jobs_and_last_links_are_settled_by_one_statement():
 def test_links_of_several_chains_are_stored_together():
     results = [chain(add, add.using(run_after=timedelta(seconds=delay))).enqueue(0) for delay in (0, 60, 0)]
     executor = Executor(worker="test", watch=TimeoutWatch())
-    outcomes = [executor.prepare(delivery).sync() for delivery in line.claim()]
+    outcomes = [executor.prepare(delivery).sync() for delivery in queueing.claim()]
     cancel(results[2].id)
     settle(*outcomes)
-    assert [line.state(int(result.job_ids[1])) for result in results] == ["ready", "delayed", "discarded"]
+    assert [queueing.state(int(result.job_ids[1])) for result in results] == ["ready", "delayed", "discarded"]
 
 
 def test_cancel_stops_the_chain_at_its_current_link():

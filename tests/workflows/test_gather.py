@@ -21,8 +21,8 @@ from django_pgbus.queues.sweeps import purge_archive
 from django_pgbus.tasks import lifecycle
 from django_pgbus.workflows import ChildFailed, WorkflowError, gathering, waking
 from django_pgbus.workflows.calls import checked_call
-from tests import constrained
-from tests.line import COMMITTED, make_due
+from tests.limits import constrained
+from tests.queueing import COMMITTED, make_due
 from tests.running import a_worker
 from tests.sessions import execute, until
 from tests.workflows.families import (

@@ -8,7 +8,7 @@ import pytest
 
 from django_pgbus import InvalidPayload, workflows
 from django_pgbus.tasks.payload import decode_result
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.sessions import execute
 
 

@@ -24,7 +24,7 @@ from django_pgbus.tasks.execution.current import current_job
 from django_pgbus.tasks.execution.executor import HandBack
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import run as run_module
-from tests.line import claim_one, hand_back
+from tests.queueing import claim_one, hand_back
 from tests.sessions import execute
 from tests.workflows.scripted import (
     ascripted,

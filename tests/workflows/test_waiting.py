@@ -19,8 +19,8 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import sql as worker_sql
 from django_pgbus.workflows import mailbox, store, waking
 from django_pgbus.workflows.models import WorkflowMessage, WorkflowWait
-from tests.constrained import enqueue
-from tests.line import long_server_uptime, state  # noqa: F401
+from tests.limits.constrained import enqueue
+from tests.queueing import long_server_uptime, state  # noqa: F401
 from tests.sessions import execute
 from tests.workflows.waiting import let_time_pass, receives, result, run_next, sleeper, step_states, unread
 

@@ -10,7 +10,7 @@ from django_pgbus.postgres.own_connection import BY_INDEX, PIN_PLANS
 from django_pgbus.worker import sql as worker_sql
 from django_pgbus.workflows import sql
 from tests.architecture.plans import explained
-from tests.line import COMMITTED
+from tests.queueing import COMMITTED
 from tests.sessions import sessions
 
 pytestmark = [COMMITTED, pytest.mark.extended]

@@ -12,8 +12,8 @@ from django_pgbus.tasks import lifecycle, payload
 from django_pgbus.testing.inline import _InlineExecutor
 from django_pgbus.workflows import store, waking
 from django_pgbus.workflows.models import WorkflowMessage, WorkflowWait
-from tests.constrained import claim_and_pick_up
-from tests.line import make_due, state
+from tests.limits.constrained import claim_and_pick_up
+from tests.queueing import make_due, state
 from tests.sessions import execute
 
 

@@ -60,7 +60,7 @@ MUTATIONS = (
         "base-ignores-open-transactions",
         old="self._checkpoints[0][1] <= xmin",
         new="self._checkpoints",
-        tests=("tests/races/test_base_proof.py",),
+        tests=("tests/races/test_low_water_mark.py",),
     ),
     Mutation(
         "superseded-transactional-job-commits",
@@ -74,7 +74,7 @@ MUTATIONS = (
         # Promotion compares with the limit in three places that mask each other, so change the limit they all read.
         old="to=declared.to",
         new="to=declared.to + 1",
-        tests=("tests/concurrency/test_limits.py",),
+        tests=("tests/limits/test_concurrency.py",),
     ),
     Mutation(
         "promotion-without-lock",
@@ -93,13 +93,13 @@ MUTATIONS = (
         "unique-key-never-released",
         old="(held.strategy = 'while_executing' OR held.message_id = ANY (%(ids)s::bigint[]))",
         new="held.strategy = 'while_executing'",
-        tests=("tests/uniqueness/test_keys.py",),
+        tests=("tests/limits/test_uniqueness.py",),
     ),
     Mutation(
         "duplicate-key-accepted",
         old="OR taken.message_id IS NOT NULL",
         new="OR true",
-        tests=("tests/uniqueness/test_keys.py",),
+        tests=("tests/limits/test_uniqueness.py",),
     ),
     # Batches and events
     Mutation(
@@ -119,13 +119,13 @@ MUTATIONS = (
         "cursor-passes-open-transaction",
         old="WHEN seen.entries = seen.last - proof.claimed THEN seen.last",
         new="WHEN true THEN seen.last",
-        tests=("tests/races/test_fence.py",),
+        tests=("tests/races/test_stream_visibility.py",),
     ),
     Mutation(
         "gap-passed-without-proof",
         old="cursor.claimed, %(settled)s::bigint AS settled",
         new="cursor.claimed, %(head)s::bigint + 0 * %(settled)s::bigint AS settled",
-        tests=("tests/races/test_holes.py",),
+        tests=("tests/races/test_stream_gaps.py",),
     ),
     Mutation(
         "committed-passes-open-range",
@@ -146,7 +146,7 @@ MUTATIONS = (
         "cancel-not-remembered",
         old="job.cancel_seen = True return True",
         new="return True",
-        tests=("tests/tasks/test_cancel.py",),
+        tests=("tests/jobs/test_cancel.py",),
     ),
     Mutation(
         "expired-job-runs",
@@ -158,13 +158,13 @@ MUTATIONS = (
         "rate-token-not-used-up",
         old="state.next_at = rate.advance(state.next_at, now)",
         new="pass",
-        tests=("tests/rates/test_rates.py",),
+        tests=("tests/limits/test_rates.py",),
     ),
     Mutation(
         "debounce-keeps-first-arguments",
         old="excluded.payload::text,",
         new="waiting.payload::text,",
-        tests=("tests/debouncing/test_calls.py",),
+        tests=("tests/limits/test_debounce.py",),
     ),
     # Admin
     Mutation(
@@ -177,6 +177,6 @@ MUTATIONS = (
         "admin-action-not-logged",
         old="LogEntry.objects.log_actions(request.user.pk, logged, CHANGE, done.log)",
         new="pass",
-        tests=("tests/admin/test_decisions.py",),
+        tests=("tests/admin/test_redrive_and_discard.py",),
     ),
 )

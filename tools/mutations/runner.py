@@ -22,7 +22,7 @@ from tools.mutations.mutation import DoesNotApplyError, Mutation
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = "django_pgbus"
 DEFAULT_TIER = "not (mutation or processes or browser or slow or extended)"
-# tests.line.mutated_statement() fails with this when the SQL it patches is gone, which says nothing about behaviour.
+# tests.queueing.mutated_statement() fails with this when the SQL it patches is gone, which says nothing about behaviour.
 TEXT_NOT_FOUND = " does not contain "
 
 CAUGHT, SURVIVED, STALE, ERROR = "caught", "survived", "no longer applies", "error"

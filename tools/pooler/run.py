@@ -21,8 +21,32 @@ import tempfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-FOLDERS = ("queues", "tasks", "concurrency", "uniqueness", "batches", "events", "streams", "races", "worker")
-REAL = ("batches", "burst", "events", "hygiene", "killed", "poison", "queues", "recycling", "stopping", "streams")
+FOLDERS = (
+    "queues",
+    "jobs",
+    "tasks",
+    "limits",
+    "batches",
+    "events",
+    "streams",
+    "races",
+    "worker",
+    "doctor",
+    "postgres",
+    "reporting",
+)
+REAL = (
+    "batches",
+    "burst",
+    "events",
+    "connection_cleanup",
+    "killed",
+    "poison",
+    "queues",
+    "recycling",
+    "stopping",
+    "streams",
+)
 CORE = [
     *(f"tests/{folder}" for folder in FOLDERS),
     *(f"tests/processes/test_{name}.py" for name in (*REAL, "suspended", "timeouts")),

@@ -23,8 +23,8 @@ from django_pgbus.observability.mcp.tools import TOOLS
 from tests.admin import rows
 from tests.admin.conftest import Places
 from tests.docs.pages import blocks_of
-from tests.line import COMMITTED
 from tests.observability.mcp.test_tools import questions
+from tests.queueing import COMMITTED
 
 pytestmark = COMMITTED
 

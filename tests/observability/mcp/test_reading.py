@@ -16,8 +16,8 @@ from django_pgbus.observability.mcp.tool import Tool
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
-from tests.line import COMMITTED
 from tests.observability.mcp.asking import ask, refusal
+from tests.queueing import COMMITTED
 from tests.sessions import execute, until
 
 pytestmark = COMMITTED

@@ -15,7 +15,7 @@ from django_pgbus.testing import fire_schedules
 from tests.jobs import noop
 from tests.observability.mcp.asking import ask, refusal
 from tests.observability.secretive import CORE, SECRET, waits
-from tests.scheduled import no_schedules_in_code, schedule_row
+from tests.schedules.rows import no_schedules_in_code, schedule_row
 
 pytestmark = pytest.mark.django_db(transaction=True)
 

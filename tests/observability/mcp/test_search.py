@@ -7,8 +7,8 @@ from datetime import timedelta
 import pytest
 
 from tests.admin import rows
-from tests.line import COMMITTED
 from tests.observability.mcp.asking import ask, refusal
+from tests.queueing import COMMITTED
 
 pytestmark = COMMITTED
 

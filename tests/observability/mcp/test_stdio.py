@@ -26,9 +26,9 @@ from django_pgbus.observability.mcp import asgi
 from django_pgbus.observability.mcp.tools import TOOLS
 from tests.admin import rows
 from tests.admin.conftest import Places
-from tests.line import COMMITTED
 from tests.observability.mcp.test_tools import questions
 from tests.processes.harness import MANAGE, ROOT, TIMEOUT_SECONDS, subprocess_database_settings
+from tests.queueing import COMMITTED
 
 pytestmark = [COMMITTED, pytest.mark.processes]
 

@@ -20,8 +20,8 @@ from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.admin.conftest import Places
 from tests.insights.rows import a_row
-from tests.line import COMMITTED
 from tests.observability.mcp.asking import ask, refusal
+from tests.queueing import COMMITTED
 
 pytestmark = COMMITTED
 

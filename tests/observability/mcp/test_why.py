@@ -13,8 +13,8 @@ from django_pgbus.models import DeadLetter, Message, UniquenessKey
 from django_pgbus.observability.mcp.tools import why as mcp_actions
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
-from tests.line import COMMITTED
 from tests.observability.mcp.asking import ask
+from tests.queueing import COMMITTED
 from tests.sessions import sessions
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("mcp_on_test_connection")]

@@ -1,0 +1,76 @@
+"""What `pgbus_doctor` reports about schedules."""
+
+import pytest
+from django.utils import timezone
+
+from django_pgbus import recurring
+from django_pgbus.doctor import project, server
+from django_pgbus.doctor.findings import Grade
+from django_pgbus.schedules import doctor, registry
+from tests.doctor.support import complaint, worker_row
+from tests.jobs import noop
+from tests.schedules.rows import no_schedules_in_code, schedule_row
+
+pytestmark = pytest.mark.django_db
+
+
+@pytest.fixture(autouse=True)
+def empty_registry():
+    with no_schedules_in_code():
+        yield
+
+
+def grades():
+    found = list(doctor.check())
+    assert all(finding.remedy for finding in found if finding.where)
+    return {finding.where: finding.grade for finding in found}
+
+
+def test_punctual_paused_and_removed_schedules_are_fine():
+    schedule_row("due", late=0)
+    schedule_row("paused", late=900, paused_at=timezone.now(), task="tests.jobs.gone", error="Error")
+    schedule_row("removed", late=900, removed_at=timezone.now(), declared_by=[], task="tests.jobs.gone")
+    assert grades() == {"": Grade.OK, "removed": Grade.OK}
+
+
+def test_late_and_failing_schedules_and_missing_tasks_fail():
+    schedule_row("a little late", late=120)
+    schedule_row("late", late=900)
+    schedule_row("failing", late=9000, error="ValueError: secret")
+    schedule_row("renamed", task="tests.jobs.gone")
+    schedule_row("exits", task="tests.admin.exits.on_import")
+    assert grades() == dict.fromkeys(["late", "failing", "tests.jobs.gone", "tests.admin.exits.on_import"], Grade.FAIL)
+    assert "secret" not in repr(list(doctor.check()))
+
+
+def test_findings_are_limited(monkeypatch):
+    monkeypatch.setattr(doctor, "MAX_FINDINGS", 1)
+    for name in "abc":
+        schedule_row(name, task=f"tests.jobs.gone_{name}", error="Error")
+    assert grades() == dict.fromkeys(["c", "tests.jobs.gone_a", ""], Grade.FAIL)
+
+
+def test_schedules_that_workers_have_not_seen_are_warnings(monkeypatch):
+    recurring(every=60, name="new")(noop)
+    monkeypatch.setattr(registry, "autodiscover", lambda send_signal: {"app.tasks": ImportError("celery")})
+    assert grades() == {"new": Grade.WARN, "app.tasks": Grade.WARN}
+
+
+def test_the_system_checks_see_the_schedules_that_workers_would_discover(monkeypatch):
+    monkeypatch.setattr(registry, "autodiscover", lambda send_signal: recurring(every=60)(noop))
+    monkeypatch.setattr("tests.jobs.noop", None)
+    assert "pgbus.W013" in {finding.where for finding in project.configuration()}
+
+
+def test_the_connection_budget_includes_the_scheduler():
+    worker_row(capacity=100_000)
+    needed = 100_000 + server.EXTRA_CONNECTIONS_PER_WORKER
+    assert str(needed) in next(server.connection_limits()).text
+    schedule_row("any")
+    assert str(needed + 1) in next(server.connection_limits()).text
+
+
+@pytest.mark.django_db(transaction=True)
+def test_the_doctor_runs_the_check():
+    schedule_row("late", late=900)
+    assert complaint("schedules", "late").grade is Grade.FAIL

@@ -1,0 +1,49 @@
+"""A worker sends no statement for a slot or uniqueness key that a job does not have."""
+
+from __future__ import annotations
+
+import pytest
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+
+from django_pgbus.tasks import lifecycle
+from tests.limits.constrained import enqueue, keys, one, run, slots, unique
+from tests.queueing import COMMITTED, claim, long_server_uptime, succeed  # noqa: F401
+from tests.sessions import execute
+
+pytestmark = COMMITTED
+
+
+def test_a_job_whose_key_was_taken_at_enqueue_starts_without_a_statement():
+    enqueue(unique, "a")
+    deliveries = claim()
+    with CaptureQueriesContext(connection) as queries:
+        assert lifecycle.pick_up(deliveries).taken == deliveries
+    assert len(queries) == 0
+
+
+@pytest.mark.parametrize("task", [one, unique])
+def test_settling_frees_only_what_the_job_can_hold(task):
+    enqueue(task, "a")
+    delivery = run()
+    with CaptureQueriesContext(connection) as queries:
+        succeed(delivery)
+    # BEGIN, archive the job, free its slot or key, COMMIT, and look for a waiting job.
+    assert len(queries) == 5
+    assert (slots(), keys()) == ({}, {})
+
+
+def test_a_limited_and_a_unique_job_that_settle_together_free_both():
+    enqueue(one, "a")
+    enqueue(unique, "b")
+    first, second = lifecycle.pick_up(claim()).taken
+    succeed(first, second)
+    assert (slots(), keys()) == ({}, {})
+
+
+@pytest.mark.parametrize("task", [one, unique])
+def test_a_job_with_unreadable_constraints_still_frees_what_it_holds(task):
+    enqueue(task, "a")
+    execute("UPDATE pgbus_messages SET constraints = '[]'")
+    succeed(run())
+    assert (slots(), keys()) == ({}, {})

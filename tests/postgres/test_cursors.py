@@ -1,0 +1,62 @@
+"""The cursors that a connection of our own keeps, and the text that goes to the server."""
+
+from __future__ import annotations
+
+import pytest
+from django.db import DataError, connection
+
+from django_pgbus.postgres import Statement
+from django_pgbus.postgres.statement import MAX_CACHED_CHARACTERS, MAX_CACHED_ROWS, CursorCache
+from tests.architecture.statements import all_statements
+from tests.queueing import COMMITTED
+
+pytestmark = COMMITTED
+
+UP_TO = Statement(sql="SELECT number FROM generate_series(1, %(last)s::int) AS number")
+
+
+@pytest.fixture
+def used(monkeypatch):
+    """Yield the cursor of each statement."""
+    connection.ensure_connection()
+    monkeypatch.setattr(connection, "pgbus_cursors", CursorCache(connection), raising=False)
+    cursors = []
+    with connection.execute_wrapper(lambda run, *args: cursors.append(args[-1]["cursor"]) or run(*args)):
+        yield cursors
+
+
+def test_a_statement_has_one_cursor_whatever_it_is_given(used):
+    assert UP_TO.tuples(last=2) == [(1,), (2,)]
+    assert UP_TO.rows(last=None) == []
+    assert UP_TO.row(last="1").number == 1
+    assert UP_TO.count(last=3) == 3
+    assert len(set(used)) == 1
+
+
+def test_a_long_answer_is_not_held_on_to(used):
+    UP_TO.tuples(last=MAX_CACHED_ROWS + 1)
+    assert used[0].closed
+    assert UP_TO.count(last=1) == 1
+
+
+def test_an_error_is_djangos_and_the_statement_runs_again(used):
+    UP_TO.count(last=1)
+    with pytest.raises(DataError):
+        UP_TO.count(last="many")
+    assert UP_TO.count(last=1) == 1
+
+
+def test_a_cursor_does_not_outlive_its_session(used):
+    UP_TO.count(last=1)
+    connection.close()
+    assert [UP_TO.count(last=1), UP_TO.count(last=2)] == [1, 2]
+
+
+def test_the_driver_can_remember_every_statement():
+    assert [name for name, statement in all_statements() if len(statement.sent.encode()) > MAX_CACHED_CHARACTERS] == []
+
+
+def test_no_literal_spans_the_lines_of_a_statement_that_is_sent_without_indentation():
+    lines = [line for _, one in all_statements() if one.sent != one.sql for line in one.sent.splitlines()]
+    assert lines
+    assert [line for line in lines if line.partition("--")[0].count("'") % 2] == []

@@ -1,0 +1,101 @@
+"""A job that a caller's open transaction has locked stops no claims: it is handed back later, and its result waits."""
+
+from __future__ import annotations
+
+import pytest
+
+from django_pgbus.tasks import lifecycle
+from django_pgbus.worker.loops import completer
+from tests.limits.constrained import enqueue, one
+from tests.queueing import COMMITTED, claim, expire_leases, put, release, state, succeed
+from tests.running import a_worker
+from tests.sessions import TIMEOUT_SECONDS, sessions, until
+from tests.worker.test_fetch_loop import worker  # noqa: F401  (a fixture)
+
+pytestmark = [COMMITTED, pytest.mark.races]
+
+
+def step_until(step, true):
+    until(lambda: (step(), true())[1])
+
+
+def test_the_consumer_goes_on_claiming(worker):  # noqa: F811
+    doomed, other = put(2)
+    w = worker(poll=60.0)
+    w.settle()
+    with sessions() as caller:
+        caller.open()
+        caller.do(lifecycle.discard, [doomed])
+        w.shelf.went_stale = list(w.shelf.buffer)
+        w.settle()
+        assert [(d.id, d.delivery) for d in w.shelf.buffer] == [(other, 3)], "claimed, handed back, claimed"
+        assert w.step() < 1, "it asks again before its next poll"
+        caller.commit()
+    step_until(w.step, lambda: len(w.held) == 1)
+    assert state(doomed) == "discarded"
+
+
+def test_a_consumer_that_drains_asks_again(worker):  # noqa: F811
+    spared, other = put(2)
+    w = worker()
+    w.settle()
+    with sessions() as caller:
+        caller.open()
+        caller.do(lifecycle.discard, [spared])
+        w.loop.drain()
+        assert w.step() < 1
+        assert (state(spared), state(other)) == ("running", "ready")
+        caller.roll_back()
+    step_until(w.step, lambda: not w.held)
+    assert state(spared) == "ready"
+
+
+def test_a_locked_slot_keeps_no_other_from_going_back():
+    locked, other = enqueue(one, "a"), enqueue(one, "b")
+    deliveries = lifecycle.pick_up(claim()).taken
+    with sessions() as caller:
+        caller.open()
+        caller.sql("SELECT FROM pgbus_semaphore_slots WHERE message_id = %s FOR NO KEY UPDATE", locked)
+        returned, contested = lifecycle.hand_back_uncontested(deliveries)
+        caller.commit()
+    assert (returned, [delivery.id for delivery in contested]) == ([other], [locked])
+    assert lifecycle.hand_back_uncontested(contested) == ([locked], [])
+
+
+def test_a_result_waits_for_the_lock_and_counts_while_nobody_has_released_its_lapsed_lease():
+    (id,) = put()
+    (delivery,) = claim()
+    expire_leases(id)
+    with sessions(2) as (caller, completer):
+        caller.open()
+        caller.sql("SELECT FROM pgbus_messages WHERE id = %s FOR UPDATE", id)
+        settling = completer.begin(succeed, delivery)
+        completer.wait_until_blocked()
+        assert release(id) == []
+        caller.roll_back()
+        assert settling.result(TIMEOUT_SECONDS) == {id}
+    assert state(id) == "succeeded"
+
+
+def test_a_worker_whose_results_cannot_be_written_stops_claiming_and_goes_on_afterwards(monkeypatch):
+    """Else it runs the whole backlog, holds every outcome, and all of it runs again if it dies."""
+    monkeypatch.setattr(completer, "MAX_PENDING_OUTCOMES", 20)
+    put()
+    with sessions() as caller:
+        caller.open()
+        caller.sql("LOCK TABLE pgbus_archive")
+        with a_worker(threads=2, poll=60.0) as running:
+            try:
+                consumer = running.process._fetch_loop
+                until(lambda: running.process._completer._busy)
+                ids = put(2000)
+                consumer.catch_up()
+                until(lambda: consumer._waits_for_completer or len(running.process._held) > len(ids))
+                rounds, work = [], consumer.work
+                monkeypatch.setattr(consumer, "work", lambda: (work(), rounds.append(None))[0])
+                held = len(running.process._held)
+                until(lambda: (consumer.on_capacity(), len(rounds) > 20)[1])
+                assert len(running.process._held) <= held < len(ids)
+            finally:
+                caller.commit()
+            until(lambda: state(ids[-1]) == "succeeded")

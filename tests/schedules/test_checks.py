@@ -1,0 +1,62 @@
+"""The system checks of schedules."""
+
+import pytest
+from django.core.checks import WARNING
+
+from django_pgbus import checks, recurring
+from django_pgbus.schedules import registry
+from django_pgbus.tasks.compat import Task
+from tests.jobs import noop
+from tests.schedules.rows import no_schedules_in_code
+
+TASKS_API = Task.__module__.removesuffix(".base")
+
+
+class OtherBackend:
+    def __init__(self, alias, params):
+        pass
+
+
+@pytest.fixture(autouse=True)
+def empty_registry():
+    with no_schedules_in_code():
+        yield
+
+
+def warnings():
+    found = [message for message in checks.check_project() if message.id in {"pgbus.W012", "pgbus.W013", "pgbus.W014"}]
+    assert all(message.level == WARNING for message in found)
+    return [message.id for message in found]
+
+
+@pytest.mark.parametrize(
+    ("backend", "expected"),
+    [
+        ("django_pgbus.PgbusBackend", []),
+        (f"{TASKS_API}.backends.immediate.ImmediateBackend", []),
+        (f"{TASKS_API}.backends.dummy.DummyBackend", []),
+        (f"{__name__}.OtherBackend", ["pgbus.W012"]),
+        ("no.such.Backend", ["pgbus.W012"]),
+    ],
+)
+def test_the_backend_of_a_recurring_task(settings, backend, expected):
+    recurring(every=60)(noop)
+    settings.TASKS = {"default": {"BACKEND": backend}}
+    assert warnings() == expected
+
+
+def test_a_recurring_task_that_is_not_at_its_path(monkeypatch):
+    recurring(every=60)(noop)
+    monkeypatch.setattr("tests.jobs.noop", noop.func)
+    assert warnings() == ["pgbus.W013"]
+
+
+def test_schedulable_tasks_that_are_not_tasks(settings):
+    paths = [noop.module_path, "tests.jobs.gone", "tests.jobs.calls", "tests.admin.exits.on_import"]
+    settings.PGBUS = {"SCHEDULABLE_TASKS": paths}
+    assert warnings() == ["pgbus.W014"] * 3
+
+
+def test_the_checks_do_not_discover_schedules(monkeypatch):
+    monkeypatch.setattr(registry, "autodiscover", lambda **kwargs: pytest.fail("The checks imported tasks modules."))
+    assert warnings() == []

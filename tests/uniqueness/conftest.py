@@ -1,1 +1,0 @@
-from tests.line import long_server_uptime  # noqa: F401  (a fixture for all tests here)

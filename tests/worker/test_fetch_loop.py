@@ -1,0 +1,477 @@
+"""The consumer, stepped by hand: what it claims, gives back, and concludes."""
+
+from __future__ import annotations
+
+import time
+import uuid
+from types import SimpleNamespace
+
+import pytest
+from django.db import OperationalError, connections
+from psycopg.errors import LockNotAvailable
+
+from django_pgbus.models import Message
+from django_pgbus.queues import queue
+from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.message import Level
+from django_pgbus.tasks import lifecycle
+from django_pgbus.worker.loops import fast_poll, fetch_state
+from django_pgbus.worker.loops import fetch as fetch_module
+from django_pgbus.worker.loops.fast_poll import (
+    FAST_POLL_PAUSE_SECONDS,
+    PAUSE_AFTER_CLAIM_SECONDS,
+    PAUSE_WHILE_BUSY_SECONDS,
+)
+from django_pgbus.worker.loops.fetch import FetchLoop
+from django_pgbus.worker.pools.queue_group import QueueGroup
+from django_pgbus.worker.reports import Reporter
+from tests.queueing import (  # noqa: F401
+    COMMITTED,
+    SUSPECTS,
+    claim,
+    expire_leases,
+    give_up,
+    long_server_uptime,
+    put,
+    release,
+    state,
+    succeed,
+)
+from tests.races.guards import patch_lifecycle
+from tests.running import a_plan
+from tests.sessions import execute, sessions
+
+pytestmark = COMMITTED
+
+
+class Shelf(QueueGroup):
+    """A capsule whose jobs start when the test says so."""
+
+    def __init__(self, spec, size):
+        super().__init__(spec, None, None, None, None, "shelf")
+        self.size = size
+        self.buffer = []
+        self.went_stale = []
+        self.threads = self
+        self.busy = 0
+
+    def capacity(self):
+        return max(0, self.size - len(self.buffer))
+
+    def put(self, deliveries):
+        self.buffer.extend(deliveries)
+
+    def take_back(self):
+        back, self.buffer = self.buffer, []
+        return back
+
+    def take_stale(self):
+        back, self.went_stale = self.went_stale, []
+        self.buffer = [delivery for delivery in self.buffer if delivery not in back]
+        return back
+
+    def wake_if_stalled(self):
+        return False
+
+    @property
+    def buffered(self):
+        return len(self.buffer)
+
+
+@pytest.fixture
+def worker():
+    """Yield a function that makes a consumer for `--queues`; it is stepped in a session of its own."""
+    with sessions() as session:
+        session.do(connections.close_all)  # The consumer brings its own.
+
+        def make(queues="default", size=10, **options):
+            plan = a_plan(queues, **{"poll": 0.05, **options})
+            shelves = [Shelf(spec, size) for spec in plan.queue_groups]
+            held, stopped = HeldDeliveries(), []
+            loop = FetchLoop(
+                plan=plan,
+                worker=uuid.uuid4(),
+                held=held,
+                queue_groups=shelves,
+                reporter=Reporter(None, held),
+                stop_run=stopped.append,
+            )
+
+            def step():
+                return session.do(loop.step)
+
+            def settle():
+                """Step until it would wait."""
+                loop._next_poll = 0.0
+                while step() == 0.0:
+                    pass
+
+            return SimpleNamespace(
+                loop=loop, shelves=shelves, shelf=shelves[0], held=held, step=step, settle=settle,
+                stopped=stopped, session=session,
+            )  # fmt: skip
+
+        made = []
+        yield lambda *args, **options: made.append(make(*args, **options)) or made[-1]
+        for one in made:
+            session.do(one.loop.disconnect)
+
+
+def test_it_finds_what_nobody_announced(worker):
+    ids = put(3)
+    w = worker()
+    w.settle()
+    assert [d.id for d in w.shelf.buffer] == ids
+    assert len(w.held) == 3
+
+
+def test_it_looks_on_for_a_moment_after_a_wake_up_although_it_claimed_something(worker, monkeypatch):
+    """A commit that follows closely does not wake again: it would wait for the next poll."""
+    monkeypatch.setattr(fetch_state, "POLL_SECONDS", 60.0)  # Otherwise that poll may shorten a pause.
+    monkeypatch.setattr(fast_poll, "FAST_POLL_SECONDS", 60.0)
+    w = worker(poll=60.0)
+    w.settle()
+    put()
+    w.loop.on_notifications([["ready", "default", 0, False, 1]])
+    assert w.step() <= FAST_POLL_PAUSE_SECONDS
+    assert w.shelf.buffered == 1
+    put()
+    assert w.step() == PAUSE_AFTER_CLAIM_SECONDS
+    assert w.shelf.buffered == 2
+    assert w.step() == FAST_POLL_PAUSE_SECONDS
+    put()
+    w.step()
+    w.shelf.busy = 1
+    w.loop._fast_poll._idle_at -= 1.0
+    assert w.step() == PAUSE_WHILE_BUSY_SECONDS
+    w.shelf.buffer[-1].ended = True
+    assert w.step() == FAST_POLL_PAUSE_SECONDS, "a long job does not slow those that follow one another beside it"
+
+
+def test_a_backlog_of_what_is_due_is_moved_without_a_pause(worker, monkeypatch):
+    monkeypatch.setattr(fetch_module, "POLL_AFTER_MOVE_SECONDS", 60.0)
+    execute(
+        "INSERT INTO pgbus_delayed (id, queue, task, payload, due_at) "
+        "SELECT n, 'default', 't', '{}', now() FROM generate_series(1, 3500) AS n"
+    )
+    worker(poll=60.0).settle()
+    assert execute("SELECT count(*) FROM pgbus_delayed") == [(0,)]
+
+
+def test_the_fast_poll_window_ends_with_a_claim_even_if_the_loop_is_late(worker, monkeypatch):
+    """Who committed in the last pause has not woken, and would wait for the next poll."""
+    monkeypatch.setattr(fetch_state, "POLL_SECONDS", 60.0)  # Otherwise that poll may shorten a pause.
+    monkeypatch.setattr(fast_poll, "FAST_POLL_SECONDS", 60.0)
+    w = worker(poll=60.0)
+    put()
+    w.settle()
+    w.loop.on_notifications([["ready", "default", 0, False, 1]])
+    w.step()
+    w.step()
+    put()
+    w.loop._fast_poll._until = time.monotonic()
+    assert w.step() > PAUSE_WHILE_BUSY_SECONDS
+    assert w.shelf.buffered == 2
+
+
+def test_a_note_about_a_queue_unknown_so_far_does_not_overrule_its_pause(worker):
+    w = worker("*")
+    queue.pause("fresh")
+    w.settle()
+    put(queue="fresh")
+    w.loop.on_notifications([["ready", "fresh", 0, False, 1]])
+    w.settle()
+    assert w.shelf.buffered == 0
+
+
+def test_after_a_lost_connection_nothing_is_claimed_of_a_queue_that_was_paused_meanwhile(worker):
+    put()
+    w = worker()
+    w.settle()
+    succeed(*w.shelf.take_back())
+    w.session.do(w.loop.disconnect)
+    queue.pause("default")
+    put(3)
+    while w.step() == 0.0:
+        pass
+    assert set(Message.objects.values_list("delivery", flat=True)) == {0}, "not even to be handed back"
+    queue.resume("default")
+    w.settle()
+    assert w.shelf.buffered == 3
+
+
+def test_a_pause_is_heard_of_while_claims_find_more_and_more(worker, monkeypatch):
+    """As in a full queue of short jobs, where room and messages never end."""
+    monkeypatch.setattr(fetch_module, "MAX_JOBS_PER_CLAIM", 1)
+    put(9)
+    w = worker(poll=60.0)
+    while not w.shelf.buffered:
+        assert w.step() == 0.0
+    queue.pause("default")
+    w.loop.on_notifications([["queue", "default"]])
+    claimed = w.shelf.buffered
+    w.step()
+    assert w.shelf.buffered <= claimed
+    assert claimed < 9
+
+
+def test_what_is_buffered_of_a_paused_queue_goes_back_and_costs_nothing(worker):
+    put(2)
+    other = put(queue="other")
+    w = worker("*")
+    w.settle()
+    queue.pause("default")
+    w.settle()
+    assert [d.id for d in w.shelf.buffer] == other
+    assert set(Message.objects.filter(queue="default").values_list("attempts", "delivery", "suspect")) == {
+        (0, 2, False)
+    }
+
+
+def test_a_buffer_that_could_not_be_handed_back_is_handed_back_later(worker, monkeypatch):
+    """It is out of the buffer and would never run, while the beat went on renewing its lease."""
+    (id,) = put()
+    w = worker()
+    w.settle()
+    w.shelf.went_stale = list(w.shelf.buffer)
+    real = lifecycle.hand_back
+
+    def lost(pairs):
+        patch_lifecycle(monkeypatch, "hand_back", real)
+        raise OperationalError("the connection is lost")
+
+    patch_lifecycle(monkeypatch, "hand_back", lost)
+    with pytest.raises(OperationalError):
+        w.step()
+    assert (w.shelf.buffered, len(w.held)) == (0, 1)
+    w.step()
+    assert Message.objects.get(id=id).delivery >= 2
+    assert {d.delivery for d in w.held.all()} <= {3}, "claimed anew, or not at all"
+
+
+def test_draining_hands_back_the_buffers_even_when_the_first_try_fails(worker, monkeypatch):
+    put(3)
+    w = worker()
+    w.settle()
+    real = lifecycle.hand_back
+
+    def lost(pairs):
+        patch_lifecycle(monkeypatch, "hand_back", real)
+        raise OperationalError("the connection is lost")
+
+    patch_lifecycle(monkeypatch, "hand_back", lost)
+    w.loop.drain()
+    with pytest.raises(OperationalError):
+        w.step()
+    assert not w.loop.drained
+    w.step()
+    assert w.loop.drained
+    assert len(w.held) == 0
+    assert set(Message.objects.values_list("attempts", flat=True)) == {0}
+
+
+def suspects(*queues):
+    for name in queues:
+        (id,) = put(queue=name)
+        (delivery,) = claim(levels=[Level(name, 0)])
+        lifecycle.reap([lifecycle.HeldMessage(id=id, delivery=delivery.delivery, started=True)])
+
+
+def test_a_suspect_is_taken_alone_and_only_into_an_empty_buffer(worker):
+    w = worker()
+    put(2)
+    w.settle()
+    suspects("default", "default")
+    w.settle()
+    put(1)
+    w.settle()
+    assert not any(d.level.suspect for d in w.shelf.buffer), "two innocents are buffered"
+    assert w.shelf.buffered == 2, "and no more are taken"
+    done = w.shelf.take_back()
+    succeed(*done)
+    w.held.drop(done)
+    w.settle()
+    assert [d.level.suspect for d in w.shelf.buffer].count(True) == 1
+
+
+def test_the_suspects_of_one_queue_group_do_not_wait_for_those_of_another(worker):
+    """Both have had suspects before, so both have the level; only the second has one now."""
+    suspects("first", "second")
+    w = worker("first: 1; second: 1")
+    for _shelf in w.shelves:
+        w.settle()
+        done = [d for s in w.shelves for d in s.take_back()]
+        succeed(*done)
+        w.held.drop(done)
+    assert not Message.objects.exists()
+    suspects("second")
+    for _ in range(3):
+        w.settle()
+    assert [d.level for d in w.shelves[1].buffer] == [Level("second", 0, True)]
+
+
+def test_it_is_idle_only_if_nothing_it_holds_can_enqueue_more(worker):
+    """A job that runs while the line is empty may enqueue another before it ends."""
+    put()
+    w = worker(burst=True)
+    w.settle()
+    w.settle()
+    assert not w.loop.idle
+    done = w.shelf.take_back()
+    succeed(*done)
+    w.held.drop(done)
+    assert not w.loop.idle
+    w.settle()
+    assert w.loop.idle
+
+
+def test_a_burst_is_not_over_by_a_poll_that_did_not_look(worker):
+    w = worker(burst=True)
+    w.settle()
+    assert w.loop.idle
+    w.loop.may_claim = False
+    put()
+    w.loop._claimer._next_rescan = float("inf")
+    w.loop._next_poll = 0.0
+    w.step()
+    assert not w.loop.idle
+
+
+def test_a_burst_is_not_over_while_a_claim_has_no_answer(worker, monkeypatch):
+    put()
+    w = worker(burst=True, lease=30.0)
+    real = lifecycle.claim
+
+    def lost(*args):
+        monkeypatch.setattr(lifecycle, "claim", real)
+        real(*args)
+        raise OperationalError("the reply is lost")
+
+    monkeypatch.setattr(lifecycle, "claim", lost)
+    with pytest.raises(OperationalError):
+        w.settle()
+    w.settle()
+    assert not w.held.all()
+    assert not w.loop.idle
+
+
+def test_where_polls_fail_claims_go_on(worker, monkeypatch):
+    """Somebody holds a table that a poll reads and a claim does not."""
+    put()
+    w = worker()
+    w.settle()
+    put()
+
+    def fails(*args):
+        raise OperationalError("canceling statement due to lock timeout") from LockNotAvailable()
+
+    monkeypatch.setattr(w.loop._claimer, "poll", fails)
+    w.loop._may_have_work = True
+    w.loop._next_poll = 0.0
+    for _ in range(2):
+        with pytest.raises(OperationalError):
+            w.step()
+    assert w.shelf.buffered == 2
+
+
+def test_what_is_not_paused_stays_buffered_though_the_rest_cannot_be_handed_back(worker, monkeypatch):
+    put()
+    other = put(queue="other")
+    w = worker("*")
+    w.settle()
+    queue.pause("default")
+    real = lifecycle.hand_back
+
+    def fails(*args):
+        patch_lifecycle(monkeypatch, "hand_back", real)
+        raise OperationalError("lost")
+
+    patch_lifecycle(monkeypatch, "hand_back", fails)
+    with pytest.raises(OperationalError):
+        w.settle()
+    w.settle()
+    assert [d.id for d in w.shelf.buffer] == other
+
+
+def test_after_a_loss_it_beats_before_it_claims_and_stops_what_was_superseded(worker):
+    put(3)
+    w = worker()
+    w.settle()
+    first, second, third = w.shelf.take_back()
+    expire_leases(first.id)
+    release(first.id)
+    lifecycle.discard([second.id])
+    w.session.do(w.loop.disconnect)
+    before = third.confirmed_at
+    w.step()
+    assert w.stopped == [first, second]
+    assert (first.superseded, second.discard, third.superseded, third.discard) == (True, True, False, False)
+    assert third.confirmed_at > before
+
+
+def test_a_reconnect_starts_again_from_floor_zero(worker):
+    put(3)
+    w = worker()
+    w.settle()
+    succeed(*w.shelf.take_back())
+    w.settle()
+    w.session.do(w.loop.disconnect)
+    w.step()
+    assert {floor.base for floor in w.loop._claimer.floors.values()} <= {0}
+
+
+def test_it_releases_lapsed_leases_of_others_and_takes_them_as_suspects(worker):
+    (id,) = put()
+    claim()
+    expire_leases(id)
+    w = worker()
+    for _ in range(3):
+        w.settle()
+    assert [(d.id, d.level, d.delivery) for d in w.shelf.buffer] == [(id, SUSPECTS, 2)]
+
+
+def test_a_marked_message_never_returns_to_the_line(worker):
+    """Its worker fell silent after its discard was requested: the look settles it."""
+    (id,) = put()
+    claim()
+    lifecycle.discard([id])
+    expire_leases(id)
+    w = worker()
+    w.settle()
+    assert state(id) == "discarded"
+    assert w.shelf.buffered == 0
+
+
+def test_a_burst_is_over_when_dead_letters_are_the_only_thing_left(worker):
+    """Dead letters are nobody's work."""
+    put()
+    give_up(*claim())
+    w = worker(burst=True)
+    w.settle()
+    w.settle()
+    assert w.loop.idle
+
+
+def test_a_run_whose_job_is_claimed_again_by_its_own_process_is_told_to_stop(worker):
+    """It stood still, or a person released its slot: the process that lost the job may be the one that gets it again."""
+    put()
+    w = worker()
+    w.settle()
+    (old,) = w.shelf.take_back()  # it runs
+    expire_leases(old.id)
+    release(old.id)
+    w.loop.catch_up()
+    w.settle()
+    (new,) = w.held.all()
+    assert new.delivery > old.delivery
+    assert w.stopped == [old]
+    assert (old.superseded, new.superseded) == (True, False)
+
+
+@pytest.mark.parametrize("why", ["it follows streams only", "it drains"])
+def test_one_that_claims_nothing_keeps_no_notes(why, worker):
+    w = worker()
+    w.loop.drain() if why == "it drains" else w.shelves.clear()
+    w.loop.on_notifications([["ready", "default", 0, False, position] for position in range(10)])
+    w.step()
+    assert not w.loop._notifications

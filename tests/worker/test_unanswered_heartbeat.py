@@ -1,0 +1,41 @@
+"""A pooler that has lost its server acknowledges a beat and does not answer: no timeout ends that wait."""
+
+from __future__ import annotations
+
+import threading
+
+from django_pgbus import task
+from django_pgbus.exceptions import TaskSuperseded
+from django_pgbus.queues import heartbeat
+from tests.queueing import COMMITTED
+from tests.running import a_worker
+from tests.sessions import TIMEOUT_SECONDS, until
+
+pytestmark = COMMITTED
+
+runs, told, answered = threading.Event(), threading.Event(), threading.Event()
+
+
+@task(timeout=600)
+def goes_on():
+    try:
+        runs.set()
+        until(answered.is_set)
+    except TaskSuperseded:
+        told.set()
+        raise
+
+
+def test_runs_are_told_and_nothing_is_claimed_while_the_heart_waits(monkeypatch):
+    real = heartbeat.renew
+    goes_on.enqueue()
+    with a_worker(lease=1.0, beat=0.2) as worker:
+        assert runs.wait(TIMEOUT_SECONDS)
+        monkeypatch.setattr(heartbeat, "renew", lambda *args: answered.wait() and real(*args))
+        monkeypatch.setattr("django_pgbus.tasks.lifecycle.release_lapsed", lambda *args: [])  # A new claim tells too.
+        try:
+            assert told.wait(TIMEOUT_SECONDS)
+            until(lambda: not worker.process._fetch_loop.may_claim)
+        finally:
+            answered.set()
+        until(lambda: worker.process._fetch_loop.may_claim)
