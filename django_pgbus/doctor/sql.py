@@ -1,11 +1,12 @@
 """Read-only SQL with which `pgbus_doctor` inspects jobs, workers, dead rows and open transactions."""
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import PAUSED
 
 # Count the jobs that need a worker in each queue, including delayed jobs that are due. The queue names come from loose
 # index scans, which take one step per queue however many jobs it has.
 BACKLOGS = Statement(
-    sql="""
+    sql=f"""
     WITH RECURSIVE in_line AS (
         (
             SELECT first.queue
@@ -79,7 +80,7 @@ BACKLOGS = Statement(
            state.paused_by
     FROM counted
     LEFT JOIN pgbus_queue_states AS state ON state.queue = counted.queue
-        AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
+        AND {PAUSED}
     WHERE counted.jobs > 0
     ORDER BY counted.queue
     LIMIT 1000

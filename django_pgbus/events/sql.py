@@ -6,6 +6,7 @@ starts or an operator removes one. Those transactions lock rows in (handler, pat
 """
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import LEASES_CAN_EXPIRE
 
 # Publish any number of events in one statement. An index finds the patterns whose literal prefix and suffix fit the
 # topic, and each pattern's regular expression confirms the match. A handler gets one job per event, even if several of
@@ -177,7 +178,7 @@ SUBSCRIPTIONS = Statement(
 # expired, which gives workers time to reconnect. `remaining` is the number of seconds for which the claim is certain to
 # stay valid. OFFSET 0 forces a lookup by key, even in a cached plan that was made while the table was empty.
 FIND = Statement(
-    sql="""
+    sql=f"""
     SELECT claim.event_id,
            claim.handler,
            claim.message_id,
@@ -192,7 +193,7 @@ FIND = Statement(
            claim.completed_at IS NULL
                AND coalesce(claim.leased_until, '-infinity') < statement_timestamp()
                AND (holder.leased_until IS NULL OR holder.leased_until < statement_timestamp())
-               AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval AS silent,
+               AND {LEASES_CAN_EXPIRE} AS silent,
            EXISTS (
                SELECT 1
                FROM pgbus_messages AS message
@@ -223,7 +224,7 @@ FIND = Statement(
 # sees the new lease. The old run's job row is read without a lock. That is safe because a job lease that has been cleared
 # is never renewed, so an outdated snapshot can only prevent a takeover.
 TAKE = Statement(
-    sql="""
+    sql=f"""
     INSERT INTO pgbus_processed_events AS claim (event_id, handler, message_id, delivery, leased_until)
     SELECT DISTINCT ON (wanted.event_id, wanted.handler)
            wanted.event_id, wanted.handler, wanted.message_id, wanted.delivery,
@@ -240,7 +241,7 @@ TAKE = Statement(
     WHERE claim.completed_at IS NULL
       AND ((claim.message_id = excluded.message_id AND claim.delivery = excluded.delivery)
            OR (coalesce(claim.leased_until, '-infinity') < statement_timestamp()
-               AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval
+               AND {LEASES_CAN_EXPIRE}
                AND NOT EXISTS (
                    SELECT 1
                    FROM pgbus_messages AS message

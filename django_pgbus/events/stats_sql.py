@@ -8,6 +8,7 @@ first `reach` rows. The jobs of one event are selected with BETWEEN, so that onl
 """
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import LEASES_CAN_EXPIRE
 
 # Count the event handlers' jobs in each state, up to `limit` + 1 per table. The oldest events are read first, so the
 # running jobs are usually counted even if the limit is reached.
@@ -265,7 +266,7 @@ HANDLED = Statement(
 # Count the idempotency claims in each state. A pending claim is `silent` if its lease and its job's lease have both
 # expired, which means that its worker has stopped sending heartbeats.
 COUNTERS = Statement(
-    sql="""
+    sql=f"""
     SELECT pending.number AS pending,
            pending.silent,
            (
@@ -282,7 +283,7 @@ COUNTERS = Statement(
         SELECT count(*) AS number,
                count(*) FILTER (
                    WHERE greatest(first.leased_until, holder.leased_until) < statement_timestamp()
-                     AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval
+                     AND {LEASES_CAN_EXPIRE}
                ) AS silent
         FROM (
             SELECT claim.message_id, claim.delivery, claim.leased_until
@@ -299,13 +300,13 @@ COUNTERS = Statement(
 # List the pending claims, then the most recently completed ones. The search for `text` in the handler path covers only
 # the first `reach` claims of each kind.
 CLAIMS = Statement(
-    sql="""
+    sql=f"""
     SELECT claim.event_id, claim.handler, claim.message_id, claim.delivery, claim.claimed_at, claim.processed_at,
            claim.completed_at,
            greatest(claim.leased_until, holder.leased_until) AS leased_until,
            claim.completed_at IS NULL
                AND coalesce(greatest(claim.leased_until, holder.leased_until) < statement_timestamp(), false)
-               AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval AS silent
+               AND {LEASES_CAN_EXPIRE} AS silent
     FROM (
         (
             SELECT pending.event_id, pending.handler, pending.message_id, pending.delivery, pending.claimed_at,
@@ -348,13 +349,13 @@ CLAIMS = Statement(
 )
 
 OF_EVENT = Statement(
-    sql="""
+    sql=f"""
     SELECT claim.event_id, claim.handler, claim.message_id, claim.delivery, claim.claimed_at, claim.processed_at,
            claim.completed_at,
            greatest(claim.leased_until, holder.leased_until) AS leased_until,
            claim.completed_at IS NULL
                AND coalesce(greatest(claim.leased_until, holder.leased_until) < statement_timestamp(), false)
-               AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval AS silent
+               AND {LEASES_CAN_EXPIRE} AS silent
     FROM (
         SELECT one.event_id, one.handler, one.message_id, one.delivery, one.claimed_at, one.processed_at,
                one.completed_at, one.leased_until

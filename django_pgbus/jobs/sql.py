@@ -2,6 +2,7 @@
 
 from django_pgbus.limits.sql import FIRST_PARKED_JOBS
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import SERVER, lease_expired
 
 # ------------------------------------------------------------------------------------------------------------
 # Job statements that span several tables, such as finding a job, or inserting one with a uniqueness key or a limit.
@@ -155,10 +156,9 @@ ADMIT = Statement(
 
 # Allocates ids for jobs that will be inserted later in bulk, because enqueue() must return each job's id immediately.
 ALLOCATE_IDS = Statement(
-    sql="""
+    sql=f"""
     SELECT nextval('pgbus_task_id') AS id, statement_timestamp() AS at,
-           concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
-                     extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time())) AS server
+           {SERVER} AS server
     FROM generate_series(1, %(count)s::int)
     """
 )
@@ -166,9 +166,8 @@ ALLOCATE_IDS = Statement(
 # Returns a string that changes after a restart, crash recovery or failover, any of which can lose commits. See
 # queues/sql.py.
 SERVER = Statement(
-    sql="""
-    SELECT concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
-                     extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time())) AS server
+    sql=f"""
+    SELECT {SERVER} AS server
     """
 )
 
@@ -207,10 +206,9 @@ ANY_WAITING = Statement(
            EXISTS (
                SELECT 1
                FROM pgbus_semaphore_slots AS slot
-               WHERE slot.leased_until < statement_timestamp()
-                 AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval
+               WHERE {lease_expired("slot")}
            ) AS silent
-    """  # noqa: S608
+    """
 )
 
 # Counts the jobs that a scheduled job has started as jobs of its schedule, if that has overlap="skip".

@@ -20,6 +20,7 @@ Starting the job changes the lease, so either the slot is kept or the worker not
 """
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import JOB, job, lease_expired, queue_paused, same_claim
 
 # --- Statements for jobs that wait for a concurrency slot or a uniqueness key: park, find, promote and discard them
 
@@ -27,7 +28,7 @@ from django_pgbus.postgres import Statement
 # locking. Jobs of paused queues are ignored. `due_at` is NULL in all matching rows, and appears in ORDER BY only to
 # match the index.
 FIND_PROMOTABLE = Statement(
-    sql="""
+    sql=f"""
     SELECT wanted.key, best.task, best.constraints::text AS constraints, held.slots,
            EXISTS (SELECT 1 FROM pgbus_semaphores AS semaphore WHERE semaphore.key = wanted.key OFFSET 0) AS created
     FROM unnest(%(keys)s::text[]) AS wanted (key)
@@ -37,12 +38,7 @@ FIND_PROMOTABLE = Statement(
         WHERE blocked.waits_for = 'semaphore'
           AND blocked.key = wanted.key
           AND blocked.due_at IS NULL
-          AND NOT EXISTS (
-              SELECT 1
-              FROM pgbus_queue_states AS state
-              WHERE state.queue = blocked.queue
-                AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
-          )
+          AND NOT {queue_paused("blocked.queue")}
         ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
         LIMIT 1
     ) AS best
@@ -113,11 +109,11 @@ PARKED_BEFORE = Statement(
 # Lock the waiting jobs that are next to get a slot of each concurrency key, and read the slot numbers in use. Run this
 # after locking the semaphores, so that the statement's snapshot includes every slot that was assigned before the lock.
 CANDIDATES = Statement(
-    sql="""
+    sql=f"""
     SELECT wanted.key, held.ordinals, best.id, best.priority, best.task, best.constraints::text AS constraints
     FROM unnest(%(keys)s::text[], %(limits)s::int[]) AS wanted (key, most)
     CROSS JOIN LATERAL (
-        SELECT coalesce(array_agg(slot.ordinal), '{}') AS ordinals
+        SELECT coalesce(array_agg(slot.ordinal), '{{}}') AS ordinals
         FROM pgbus_semaphore_slots AS slot
         WHERE slot.key = wanted.key
     ) AS held
@@ -127,12 +123,7 @@ CANDIDATES = Statement(
         WHERE blocked.waits_for = 'semaphore'
           AND blocked.key = wanted.key
           AND blocked.due_at IS NULL
-          AND NOT EXISTS (
-              SELECT 1
-              FROM pgbus_queue_states AS state
-              WHERE state.queue = blocked.queue
-                AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
-          )
+          AND NOT {queue_paused("blocked.queue")}
         ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
         LIMIT greatest(0, least(%(at_once)s::int, wanted.most - cardinality(held.ordinals)))
         FOR UPDATE OF blocked SKIP LOCKED
@@ -144,14 +135,11 @@ CANDIDATES = Statement(
 # Move jobs that waited for a slot or a uniqueness key to the messages table, and create a slot for each job that is
 # given a slot number. `constraints` replaces the stored constraints of a job whose task no longer declares a limit.
 PROMOTE = Statement(
-    sql="""
+    sql=f"""
     WITH gone AS (
         DELETE FROM pgbus_blocked_executions AS blocked
         WHERE blocked.id = ANY (%(ids)s::bigint[])
-        RETURNING blocked.id, blocked.queue, blocked.priority, blocked.task, blocked.backend, blocked.payload,
-                  blocked.delivery, blocked.attempts, blocked.errors, blocked.batch_id,
-                  blocked.event_id, blocked.topic, blocked.enqueued_at, blocked.suspect, blocked.key,
-                  blocked.constraints, array_position(%(ids)s::bigint[], blocked.id) AS nth
+        RETURNING {job("blocked")}, blocked.suspect, blocked.key, array_position(%(ids)s::bigint[], blocked.id) AS nth
     ), slot AS (
         INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration)
         SELECT id, key, (%(ordinals)s::int[])[nth], (%(durations)s::float8[])[nth]
@@ -159,10 +147,8 @@ PROMOTE = Statement(
         WHERE (%(ordinals)s::int[])[nth] IS NOT NULL
         ON CONFLICT DO NOTHING -- above READ COMMITTED, a conflict then raises a serialization failure (40001)
     )
-    INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints,
-                                batch_id, event_id, topic, enqueued_at, suspect)
-    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors,
-           coalesce((%(constraints)s::text[])[nth]::json, constraints), batch_id, event_id, topic, enqueued_at, suspect
+    INSERT INTO pgbus_messages ({JOB}, suspect)
+    SELECT {job(constraints="coalesce((%(constraints)s::text[])[nth]::json, constraints)")}, suspect
     FROM gone
     ORDER BY nth
     RETURNING id, queue, priority, suspect, position
@@ -173,7 +159,7 @@ PROMOTE = Statement(
 # Move claimed jobs to `pgbus_blocked_executions`, to wait for a slot or a uniqueness key. No attempt is counted. A job
 # is archived as discarded instead if an operator asked to discard it, or if `dropped` gives a reason to drop it.
 PARK = Statement(
-    sql="""
+    sql=f"""
     WITH mine AS (
         SELECT message.id, held.waits_for, held.key, held.semaphore, held.due_in, held.raised, held.dropped,
                held.deadline
@@ -184,7 +170,7 @@ PARK = Statement(
              AS held (id, delivery, claimed_at, waits_for, key, semaphore, due_in, raised, dropped, deadline)
              ON held.id = message.id
         WHERE message.id = ANY (%(ids)s::bigint[])
-          AND (message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))
+          AND {same_claim("held")}
           AND message.leased_until IS NOT NULL
         ORDER BY message.id
         FOR UPDATE OF message
@@ -192,29 +178,19 @@ PARK = Statement(
         DELETE FROM pgbus_messages AS message
         USING mine
         WHERE message.id = ANY (ARRAY[mine.id])
-        RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
-                  message.delivery, message.attempts - 1 AS attempts, message.errors, message.constraints,
-                  message.batch_id, message.event_id, message.topic,
-                  message.enqueued_at, message.suspect, message.worker, message.claimed_at,
+        RETURNING {job("message", attempts="message.attempts - 1")},
+                  message.suspect, message.worker, message.claimed_at,
                   message.discard_requested OR mine.dropped <> '' AS discarded,
                   mine.waits_for, mine.key, mine.semaphore, mine.due_in, mine.raised, mine.dropped, mine.deadline
     ), parked AS (
-        INSERT INTO pgbus_blocked_executions (id, queue, priority, task, backend, payload, delivery, attempts, errors,
-                                              constraints, batch_id,
-                                              event_id, topic, enqueued_at, suspect, waits_for, key, semaphore, due_at,
-                                              deadline)
-        SELECT id, queue, priority, task, backend, payload, delivery + raised, attempts, errors, constraints,
-               batch_id, event_id, topic, enqueued_at, suspect AND due_in IS NULL, waits_for, key, semaphore,
+        INSERT INTO pgbus_blocked_executions ({JOB}, suspect, waits_for, key, semaphore, due_at, deadline)
+        SELECT {job(delivery="delivery + raised")}, suspect AND due_in IS NULL, waits_for, key, semaphore,
                statement_timestamp() + make_interval(secs => due_in), deadline
         FROM gone
         WHERE NOT discarded
     ), settled AS (
-        INSERT INTO pgbus_archive (id, queue, priority, task, backend, payload, delivery, attempts, errors,
-                                   constraints, batch_id, event_id, topic, enqueued_at, outcome, note, worker,
-                                   started_at)
-        SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
-               event_id, topic, enqueued_at,
-               'discarded', dropped, worker, claimed_at
+        INSERT INTO pgbus_archive ({JOB}, outcome, note, worker, started_at)
+        SELECT {JOB}, 'discarded', dropped, worker, claimed_at
         FROM gone
         WHERE discarded
     )
@@ -319,7 +295,7 @@ HAS_WAITERS = Statement(
 # Lock the next waiting job for each uniqueness key. The same transaction then either moves the job to its queue or makes
 # it wait for a concurrency slot.
 NEXT_FOR_KEY = Statement(
-    sql="""
+    sql=f"""
     SELECT wanted.key, best.id, best.semaphore
     FROM unnest(%(keys)s::text[]) AS wanted (key)
     CROSS JOIN LATERAL (
@@ -328,12 +304,7 @@ NEXT_FOR_KEY = Statement(
         WHERE blocked.waits_for = 'key'
           AND blocked.key = wanted.key
           AND blocked.due_at IS NULL
-          AND NOT EXISTS (
-              SELECT 1
-              FROM pgbus_queue_states AS state
-              WHERE state.queue = blocked.queue
-                AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
-          )
+          AND NOT {queue_paused("blocked.queue")}
         ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
         LIMIT 1
         FOR UPDATE OF blocked SKIP LOCKED
@@ -372,7 +343,7 @@ PARKED_OF_KEY = Statement(
 )
 
 DISCARD = Statement(
-    sql="""
+    sql=f"""
     WITH mine AS (
         SELECT blocked.id
         FROM pgbus_blocked_executions AS blocked
@@ -382,14 +353,10 @@ DISCARD = Statement(
     ), gone AS (
         DELETE FROM pgbus_blocked_executions AS blocked
         WHERE blocked.id = ANY (ARRAY(SELECT id FROM mine))
-        RETURNING blocked.id, blocked.queue, blocked.priority, blocked.task, blocked.backend, blocked.payload,
-                  blocked.delivery, blocked.attempts, blocked.errors, blocked.constraints, blocked.batch_id,
-                  blocked.event_id, blocked.topic, blocked.enqueued_at
+        RETURNING {job("blocked")}
     )
-    INSERT INTO pgbus_archive (id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints,
-                               batch_id, event_id, topic, enqueued_at, outcome)
-    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
-           event_id, topic, enqueued_at, 'discarded'
+    INSERT INTO pgbus_archive ({JOB}, outcome)
+    SELECT {JOB}, 'discarded'
     FROM gone
     RETURNING id, batch_id,
               EXISTS (
@@ -584,14 +551,14 @@ START_LEASES = Statement(
 # Renew the slot leases of the jobs whose own leases the heartbeat has just renewed. Locked slots are skipped, so the
 # heartbeat never waits.
 RENEW = Statement(
-    sql="""
+    sql=f"""
     WITH mine AS (
         SELECT slot.message_id
         FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[])
              AS held (id, delivery, claimed_at)
         JOIN pgbus_messages AS message ON message.id = ANY (ARRAY[held.id])
         JOIN pgbus_semaphore_slots AS slot ON slot.message_id = ANY (ARRAY[held.id])
-        WHERE (message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))
+        WHERE {same_claim("held")}
           AND message.leased_until > statement_timestamp()
           AND num_nonnulls(slot.leased_until) = 1 -- with IS NOT NULL, the planner might scan the index of all leased slots
         FOR NO KEY UPDATE OF slot SKIP LOCKED
@@ -672,11 +639,10 @@ FREE_IF_UNCHANGED = Statement(
 # Find slots whose lease has expired, which suggests that the worker has died. No slot is returned during the first lease
 # period after PostgreSQL starts, so that workers have time to reconnect.
 FIND_EXPIRED = Statement(
-    sql="""
+    sql=f"""
     SELECT slot.message_id, slot.leased_until::text AS leased_until
     FROM pgbus_semaphore_slots AS slot
-    WHERE slot.leased_until < statement_timestamp()
-      AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval
+    WHERE {lease_expired("slot")}
     ORDER BY slot.leased_until
     LIMIT %(limit)s::int
     """

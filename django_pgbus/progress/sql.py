@@ -1,12 +1,13 @@
 """The SQL that stores, reads and purges the progress of jobs."""
 
 from django_pgbus.postgres.statement import Statement
+from django_pgbus.queues.fragments import same_claim
 
 # Stores progress reports, but only from runs that still hold their job. A transactional job is archived before its last
 # report is stored, so reports from the run that archived a job are accepted too. The job's row is not locked, so a newer
 # run can report between the check and the write. The condition of the update keeps that newer report.
 STORE = Statement(
-    sql="""
+    sql=f"""
     INSERT INTO pgbus_progress AS progress (job_id, delivery, done, total, message, updated_at, check_at)
     SELECT report.id, report.delivery, report.done, report.total, report.message, statement_timestamp(),
            statement_timestamp() + %(retention)s::interval + interval '1 hour'
@@ -16,7 +17,7 @@ STORE = Statement(
               SELECT 1
               FROM pgbus_messages AS job
               WHERE job.id = report.id
-                AND (job.delivery, job.claimed_at) = (report.delivery, to_timestamp(report.claimed_at / 1e6))
+                AND {same_claim("report", "job")}
                 AND job.leased_until IS NOT NULL
               OFFSET 0
           )

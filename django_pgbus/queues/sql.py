@@ -1,13 +1,6 @@
 """
 The SQL statements for the messages, delayed, archive and dead-letter tables. Use them as `sql.CLAIM`.
 
-- `enqueueing`: insert jobs and move due ones.
-- `claiming`: poll, claim, and renew leases.
-- `settling`: store the outcomes of jobs.
-- `requeueing`: requeue claimed jobs that have no outcome, for example after a crash.
-- `operations`: discard, redrive, pause and resume.
-- `maintenance`: record the queues and priorities in use, notify workers, and delete old rows.
-
 Claims, polls, heartbeats and moves of due jobs never wait for a row lock. Storing a job's outcome may wait for a
 heartbeat or a claim on the same row, and each of those is one short statement. These statements wait for an
 application's transaction only when that transaction has locked the job, for example by discarding it.
@@ -16,14 +9,11 @@ A worker identifies its claim on a job (a "delivery") by job id, delivery number
 message.py). Timestamps that are sent or returned once per job are microseconds since 1970 (see postgres/values.py),
 which a float8 holds exactly.
 
-A `server` column changes whenever commits may have been lost. It combines the postmaster's start time, which
-changes on failover and restart, with the reset time of the statistics, which changes on crash recovery (the postmaster
-survives that). Any role may read both.
-
 `= ANY (ARRAY[one])` and `OFFSET 0` only steer the query planner. See `Statement` for the reason.
 """
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import JOB, LEASES_CAN_EXPIRE, SERVER, errors_with, job, lease_expired, same_claim
 
 # --- Insert new jobs, and move delayed jobs to the messages table -------------------------------------------
 
@@ -88,7 +78,7 @@ SEND_LATER = Statement(
 )
 
 MOVE_DUE = Statement(
-    sql="""
+    sql=f"""
     WITH due AS (
         DELETE FROM pgbus_delayed AS delayed
         WHERE delayed.id = ANY (ARRAY(
@@ -106,15 +96,10 @@ MOVE_DUE = Statement(
             -- No ORDER BY: the sort would read, and so lock, more rows than the LIMIT returns.
             LIMIT %(limit)s::int
         ))
-        RETURNING delayed.id, delayed.queue, delayed.priority, delayed.task, delayed.backend, delayed.payload,
-                  delayed.delivery, delayed.attempts, delayed.errors,
-                  delayed.constraints, delayed.batch_id, delayed.event_id, delayed.topic, delayed.enqueued_at,
-                  delayed.due_at
+        RETURNING {job("delayed")}, delayed.due_at
     )
-    INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, delivery, attempts, errors,
-                                constraints, batch_id, event_id, topic, enqueued_at)
-    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
-           event_id, topic, enqueued_at
+    INSERT INTO pgbus_messages ({JOB})
+    SELECT {JOB}
     FROM due
     ORDER BY due_at, id
     RETURNING queue, priority, position
@@ -125,7 +110,7 @@ MOVE_DUE = Statement(
 # Like MOVE_DUE, but for the jobs that an operator selects, whether or not they are due. If a worker is moving one of
 # them, this waits for the row lock and then finds the row gone.
 RUN_NOW = Statement(
-    sql="""
+    sql=f"""
     WITH mine AS (
         SELECT delayed.id
         FROM pgbus_delayed AS delayed
@@ -135,15 +120,10 @@ RUN_NOW = Statement(
     ), gone AS (
         DELETE FROM pgbus_delayed AS delayed
         WHERE delayed.id = ANY (ARRAY(SELECT id FROM mine))
-        RETURNING delayed.id, delayed.queue, delayed.priority, delayed.task, delayed.backend, delayed.payload,
-                  delayed.delivery, delayed.attempts, delayed.errors,
-                  delayed.constraints, delayed.batch_id, delayed.event_id, delayed.topic, delayed.enqueued_at,
-                  delayed.due_at
+        RETURNING {job("delayed")}, delayed.due_at
     )
-    INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, delivery, attempts, errors,
-                                constraints, batch_id, event_id, topic, enqueued_at)
-    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
-           event_id, topic, enqueued_at
+    INSERT INTO pgbus_messages ({JOB})
+    SELECT {JOB}
     FROM gone
     ORDER BY due_at, id
     RETURNING id, queue, priority, suspect, position
@@ -159,7 +139,7 @@ RUN_NOW = Statement(
 # as soon as it is claimed, so it is marked as started here. Its attempt then counts even if it crashes the process
 # before the first heartbeat.
 CLAIM = Statement(
-    sql="""
+    sql=f"""
     UPDATE pgbus_messages AS message
     SET leased_until = statement_timestamp() + %(lease)s::interval,
         delivery = message.delivery + 1,
@@ -192,8 +172,7 @@ CLAIM = Statement(
               extract(epoch FROM statement_timestamp() - message.ready_at)::float8 AS waited,
               (SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint) AS claimed_at,
               CASE WHEN message.event_id IS NOT NULL THEN (
-                  SELECT concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
-                                   extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()))
+                  SELECT {SERVER}
               ) END AS server
     """,
     locks=("messages",),
@@ -214,7 +193,7 @@ CLAIM = Statement(
 # 'held': the leased jobs below the base that the worker checks by id.
 # For the last three kinds, `number` is 0 for a ready job, 1 for a leased job and 2 for an expired lease.
 POLL = Statement(
-    sql="""
+    sql=f"""
     SELECT 'snapshot' AS kind,
            concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
                      extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()),
@@ -269,8 +248,7 @@ POLL = Statement(
     SELECT 'below', level.queue, level.priority, level.suspect, live.id, live.position,
            CASE
                WHEN live.leased_until IS NULL THEN 0
-               WHEN live.leased_until < statement_timestamp()
-                    AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval THEN 2
+               WHEN {lease_expired("live")} THEN 2
                ELSE 1
            END
     FROM unnest(%(level_queues)s::text[], %(priorities)s::smallint[], %(suspects)s::boolean[],
@@ -298,7 +276,7 @@ POLL = Statement(
         FROM (
             SELECT id, position, leased_until, place,
                    leased_until < statement_timestamp()
-                       AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval AS expired,
+                       AND {LEASES_CAN_EXPIRE} AS expired,
                    row_number() OVER (PARTITION BY leased_until IS NULL ORDER BY position) AS nth
             FROM (
                 SELECT line.id, line.position, line.leased_until,
@@ -322,7 +300,7 @@ POLL = Statement(
            CASE
                WHEN leased_until IS NULL THEN 0
                WHEN leased_until < statement_timestamp()
-                    AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval THEN 2
+                    AND {LEASES_CAN_EXPIRE} THEN 2
                ELSE 1
            END
     FROM pgbus_messages
@@ -333,13 +311,13 @@ POLL = Statement(
 # Renews all leases of one process. An expired lease is never renewed. The exception is the first lease period after
 # PostgreSQL starts, during which no lease counts as expired.
 RENEW = Statement(
-    sql="""
+    sql=f"""
     WITH mine AS (
         SELECT message.id, held.started
         FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(started)s::boolean[])
              AS held (id, delivery, claimed_at, started)
         JOIN pgbus_messages AS message ON message.id = ANY (ARRAY[held.id])
-        WHERE (message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))
+        WHERE {same_claim("held")}
           AND (message.leased_until > statement_timestamp()
                OR (message.leased_until IS NOT NULL
                    AND statement_timestamp() < pg_postmaster_start_time() + %(lease)s::interval))
@@ -368,7 +346,7 @@ LEASES = Statement(
 # for the rest of the transaction. The CTE runs before the first row is locked, so the timeout applies to this
 # statement too.
 LOCK_LEASED = Statement(
-    sql="""
+    sql=f"""
     WITH timeout_set AS MATERIALIZED (
         SELECT set_config('lock_timeout', coalesce(%(lock_timeout)s::text, current_setting('lock_timeout')), true)
     )
@@ -378,7 +356,7 @@ LOCK_LEASED = Statement(
     JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[])
          WITH ORDINALITY AS held (id, delivery, claimed_at, nth) ON held.id = message.id
     WHERE message.id = ANY (%(ids)s::bigint[])
-      AND (message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))
+      AND {same_claim("held")}
       AND message.leased_until IS NOT NULL
     ORDER BY message.id
     FOR UPDATE OF message
@@ -400,10 +378,9 @@ LOCK_UNLESS_LOCKED = Statement(
 )
 
 LEASE_STATES = Statement(
-    sql="""
+    sql=f"""
     SELECT message.id, message.delivery, message.started, message.leased_until IS NOT NULL AS leased,
-           message.leased_until < statement_timestamp()
-               AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval AS lease_expired
+           {lease_expired("message")} AS lease_expired
     FROM pgbus_messages AS message
     WHERE message.id = ANY (%(ids)s::bigint[])
     ORDER BY message.id
@@ -413,30 +390,32 @@ LEASE_STATES = Statement(
 
 # --- Store the outcome of a claimed job by moving the job out of the messages table -------------------------
 
+_ATTEMPTS_UNLESS_SNOOZED = "message.attempts - CASE WHEN outcome.reason IN ('snoozed', 'owned') THEN 1 ELSE 0 END"
+_OUTCOME_ERROR = """
+    outcome.error::jsonb || jsonb_build_object(
+        'started_at', statement_timestamp() - make_interval(secs => outcome.ended_ago + outcome.ran_for),
+        'failed_at', statement_timestamp() - make_interval(secs => outcome.ended_ago))
+"""
+_ERRORS_WITH_OUTCOME = f"CASE WHEN outcome.error IS NULL THEN message.errors ELSE {errors_with(_OUTCOME_ERROR)} END"
+
 # Archives jobs that succeeded. The arrays are sorted by id and each row is found through the primary key, so rows are
 # locked in ascending order. A worker that has lost a job cannot archive it: the delivery number and claim time must
 # match, and the job must still be leased. A result's second line, if any, holds its types (payload.RESULT_SEPARATOR).
 SUCCEED = Statement(
-    sql="""
+    sql=f"""
     WITH done AS (
         DELETE FROM pgbus_messages AS message
         USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(results)s::text[],
                      %(ran_for)s::float8[], %(ended_ago)s::float8[])
               AS outcome (id, delivery, claimed_at, result, ran_for, ended_ago)
         WHERE message.id = ANY (ARRAY[outcome.id])
-          AND (message.delivery, message.claimed_at) = (outcome.delivery, to_timestamp(outcome.claimed_at / 1e6))
+          AND {same_claim("outcome")}
           AND message.leased_until IS NOT NULL
-        RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
-                  message.delivery, message.attempts, message.errors,
-                  message.constraints, message.batch_id, message.event_id, message.topic, message.enqueued_at,
+        RETURNING {job("message")},
                   message.worker, message.discard_requested, outcome.result, outcome.ran_for, outcome.ended_ago
     )
-    INSERT INTO pgbus_archive (id, queue, priority, task, backend, payload, delivery, attempts, errors,
-                               constraints, batch_id, event_id, topic, enqueued_at, outcome, result, result_types, note,
-                               worker, started_at, finished_at)
-    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
-           event_id, topic, enqueued_at,
-           'succeeded', split_part(result, chr(10), 1)::json, nullif(split_part(result, chr(10), 2), '')::json,
+    INSERT INTO pgbus_archive ({JOB}, outcome, result, result_types, note, worker, started_at, finished_at)
+    SELECT {JOB}, 'succeeded', split_part(result, chr(10), 1)::json, nullif(split_part(result, chr(10), 2), '')::json,
            CASE WHEN discard_requested THEN 'The discard came too late.' ELSE '' END,
            worker,
            statement_timestamp() - make_interval(secs => ended_ago + ran_for),
@@ -449,45 +428,26 @@ SUCCEED = Statement(
 
 # Reschedules failed or snoozed jobs. A job with a discard request is archived as discarded instead.
 RESCHEDULE = Statement(
-    sql="""
+    sql=f"""
     WITH gone AS (
         DELETE FROM pgbus_messages AS message
         USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(delays)s::float8[],
                      %(reasons)s::text[], %(errors)s::text[], %(ran_for)s::float8[], %(ended_ago)s::float8[])
               AS outcome (id, delivery, claimed_at, delay, reason, error, ran_for, ended_ago)
         WHERE message.id = ANY (ARRAY[outcome.id])
-          AND (message.delivery, message.claimed_at) = (outcome.delivery, to_timestamp(outcome.claimed_at / 1e6))
+          AND {same_claim("outcome")}
           AND message.leased_until IS NOT NULL
-        RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
-                  message.delivery, message.constraints, message.batch_id,
-                  message.event_id, message.topic, message.enqueued_at, message.worker, message.discard_requested,
-                  message.attempts - CASE WHEN outcome.reason IN ('snoozed', 'owned') THEN 1 ELSE 0 END AS attempts,
-                  CASE
-                      WHEN outcome.error IS NULL THEN message.errors
-                      ELSE jsonb_path_query_array(
-                          coalesce(message.errors, '[]'::jsonb) || jsonb_build_array(
-                              outcome.error::jsonb || jsonb_build_object(
-                                  'started_at',
-                                  statement_timestamp() - make_interval(secs => outcome.ended_ago + outcome.ran_for),
-                                  'failed_at', statement_timestamp() - make_interval(secs => outcome.ended_ago))),
-                          '$[last - 9 to last]')
-                  END AS errors,
+        RETURNING {job("message", attempts=_ATTEMPTS_UNLESS_SNOOZED, errors=_ERRORS_WITH_OUTCOME)},
+                  message.worker, message.discard_requested,
                   outcome.delay, outcome.reason, outcome.ran_for, outcome.ended_ago
     ), later AS (
-        INSERT INTO pgbus_delayed (id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints,
-                                   batch_id, event_id, topic, enqueued_at, due_at, reason)
-        SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
-               event_id, topic, enqueued_at,
-               statement_timestamp() + make_interval(secs => delay), reason
+        INSERT INTO pgbus_delayed ({JOB}, due_at, reason)
+        SELECT {JOB}, statement_timestamp() + make_interval(secs => delay), reason
         FROM gone
         WHERE NOT discard_requested
     ), discarded AS (
-        INSERT INTO pgbus_archive (id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints,
-                                   batch_id, event_id, topic, enqueued_at, outcome, note, worker, started_at)
-        SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
-               event_id, topic, enqueued_at,
-               'discarded', '', worker,
-               statement_timestamp() - make_interval(secs => ended_ago + ran_for)
+        INSERT INTO pgbus_archive ({JOB}, outcome, note, worker, started_at)
+        SELECT {JOB}, 'discarded', '', worker, statement_timestamp() - make_interval(secs => ended_ago + ran_for)
         FROM gone
         WHERE discard_requested
     )
@@ -500,47 +460,27 @@ RESCHEDULE = Statement(
 
 # Dead-letters jobs. A job that has expired or has a discard request is archived as discarded instead.
 DEAD_LETTER = Statement(
-    sql="""
+    sql=f"""
     WITH gone AS (
         DELETE FROM pgbus_messages AS message
         USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(reasons)s::text[],
                      %(not_run)s::int[], %(errors)s::text[], %(ran_for)s::float8[], %(ended_ago)s::float8[])
               AS outcome (id, delivery, claimed_at, reason, not_run, error, ran_for, ended_ago)
         WHERE message.id = ANY (ARRAY[outcome.id])
-          AND (message.delivery, message.claimed_at) = (outcome.delivery, to_timestamp(outcome.claimed_at / 1e6))
+          AND {same_claim("outcome")}
           AND message.leased_until IS NOT NULL
-        RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
-                  message.delivery, message.constraints, message.batch_id,
-                  message.event_id, message.topic, message.enqueued_at, message.worker,
-                  message.discard_requested OR outcome.reason = 'expired' AS discard_requested,
+        RETURNING {job("message", attempts="message.attempts - outcome.not_run", errors=_ERRORS_WITH_OUTCOME)},
+                  message.worker, message.discard_requested OR outcome.reason = 'expired' AS discard_requested,
                   outcome.reason = 'expired' AND NOT message.discard_requested AS expired, outcome.not_run,
-                  message.attempts - outcome.not_run AS attempts,
-                  CASE
-                      WHEN outcome.error IS NULL THEN message.errors
-                      ELSE jsonb_path_query_array(
-                          coalesce(message.errors, '[]'::jsonb) || jsonb_build_array(
-                              outcome.error::jsonb || jsonb_build_object(
-                                  'started_at',
-                                  statement_timestamp() - make_interval(secs => outcome.ended_ago + outcome.ran_for),
-                                  'failed_at', statement_timestamp() - make_interval(secs => outcome.ended_ago))),
-                          '$[last - 9 to last]')
-                  END AS errors,
                   outcome.reason, outcome.ran_for, outcome.ended_ago
     ), dead AS (
-        INSERT INTO pgbus_dead_letters (id, queue, priority, task, backend, payload, delivery, attempts, errors,
-                                        constraints, batch_id, event_id, topic,
-                                        enqueued_at, reason, worker, started_at)
-        SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
-               event_id, topic, enqueued_at,
-               reason, worker, statement_timestamp() - make_interval(secs => ended_ago + ran_for)
+        INSERT INTO pgbus_dead_letters ({JOB}, reason, worker, started_at)
+        SELECT {JOB}, reason, worker, statement_timestamp() - make_interval(secs => ended_ago + ran_for)
         FROM gone
         WHERE NOT discard_requested
     ), discarded AS (
-        INSERT INTO pgbus_archive (id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints,
-                                   batch_id, event_id, topic, enqueued_at, outcome, note, worker, started_at)
-        SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
-               event_id, topic, enqueued_at,
-               'discarded', CASE WHEN expired THEN 'expired' ELSE '' END, worker,
+        INSERT INTO pgbus_archive ({JOB}, outcome, note, worker, started_at)
+        SELECT {JOB}, 'discarded', CASE WHEN expired THEN 'expired' ELSE '' END, worker,
                CASE WHEN NOT expired OR not_run = 0
                     THEN statement_timestamp() - make_interval(secs => ended_ago + ran_for) END
         FROM gone
@@ -555,22 +495,18 @@ DEAD_LETTER = Statement(
 # Archives claimed jobs without running them, because another job has handled the same event or is handling it. No
 # attempt is counted.
 SKIP = Statement(
-    sql="""
+    sql=f"""
     WITH gone AS (
         DELETE FROM pgbus_messages AS message
         USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(notes)s::text[]) AS skipped (id, delivery, note)
         WHERE message.id = ANY (ARRAY[skipped.id])
           AND message.delivery = skipped.delivery
           AND message.leased_until IS NOT NULL
-        RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
-                  message.delivery, message.attempts - 1 AS attempts, message.errors, message.constraints,
-                  message.batch_id, message.event_id, message.topic, message.enqueued_at, message.worker,
-                  message.discard_requested, skipped.note
+        RETURNING {job("message", attempts="message.attempts - 1")},
+                  message.worker, message.discard_requested, skipped.note
     )
-    INSERT INTO pgbus_archive (id, queue, priority, task, backend, payload, delivery, attempts, errors,
-                               constraints, batch_id, event_id, topic, enqueued_at, outcome, note, worker)
-    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
-           event_id, topic, enqueued_at,
+    INSERT INTO pgbus_archive ({JOB}, outcome, note, worker)
+    SELECT {JOB},
            CASE WHEN discard_requested THEN 'discarded' ELSE 'skipped' END, note, worker
     FROM gone
     RETURNING id
@@ -607,11 +543,21 @@ SETTLED = Statement(
 
 # --- Requeue claimed jobs that have no outcome, because their worker gave them back or died -----------------
 
+_ERRORS_WITH_WORKER_LOST = errors_with("""
+    jsonb_build_object(
+        'exception', 'django_pgbus.exceptions.WorkerLost',
+        'traceback', %(lost)s::text,
+        'worker', message.worker,
+        'attempt', message.attempts,
+        'started_at', message.claimed_at,
+        'failed_at', statement_timestamp())
+""")
+
 # Requeues jobs whose claim ended without an outcome. Either the worker gave the job back (no attempt is counted), or its
 # process died (the job may be marked as a suspect, to be rerun in isolation). `claimed_at` may be NULL if the caller has
 # read and locked the row in this transaction.
 REQUEUE = Statement(
-    sql="""
+    sql=f"""
     WITH mine AS (
         SELECT message.id, held.counted, held.suspect
         FROM pgbus_messages AS message
@@ -630,18 +576,7 @@ REQUEUE = Statement(
     SET leased_until = NULL,
         delivery = message.delivery + 1,
         attempts = message.attempts - CASE WHEN mine.counted THEN 0 ELSE 1 END,
-        errors = CASE
-            WHEN NOT mine.counted THEN message.errors
-            ELSE jsonb_path_query_array(
-                coalesce(message.errors, '[]'::jsonb) || jsonb_build_array(jsonb_build_object(
-                    'exception', 'django_pgbus.exceptions.WorkerLost',
-                    'traceback', %(lost)s::text,
-                    'worker', message.worker,
-                    'attempt', message.attempts,
-                    'started_at', message.claimed_at,
-                    'failed_at', statement_timestamp())),
-                '$[last - 9 to last]')
-        END,
+        errors = CASE WHEN NOT mine.counted THEN message.errors ELSE {_ERRORS_WITH_WORKER_LOST} END,
         suspect = message.suspect OR mine.suspect,
         started = false,
         ready_at = statement_timestamp(),
@@ -687,13 +622,12 @@ HELD_BY = Statement(
 # it. Normally each job that had started counts an attempt. But if one of a process's started jobs was already a suspect
 # from an earlier crash, only that job counts an attempt.
 REQUEUE_EXPIRED = Statement(
-    sql="""
+    sql=f"""
     WITH expired AS (
         SELECT message.id, message.worker, message.suspect, message.started
         FROM pgbus_messages AS message
         WHERE message.id = ANY (%(ids)s::bigint[])
-          AND message.leased_until < statement_timestamp()
-          AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval
+          AND {lease_expired("message")}
           AND NOT message.discard_requested
         ORDER BY message.id
         FOR UPDATE OF message SKIP LOCKED
@@ -711,18 +645,7 @@ REQUEUE_EXPIRED = Statement(
     UPDATE pgbus_messages AS message
     SET leased_until = NULL,
         attempts = message.attempts - CASE WHEN judged.counted THEN 0 ELSE 1 END,
-        errors = CASE
-            WHEN NOT judged.counted THEN message.errors
-            ELSE jsonb_path_query_array(
-                coalesce(message.errors, '[]'::jsonb) || jsonb_build_array(jsonb_build_object(
-                    'exception', 'django_pgbus.exceptions.WorkerLost',
-                    'traceback', %(lost)s::text,
-                    'worker', message.worker,
-                    'attempt', message.attempts,
-                    'started_at', message.claimed_at,
-                    'failed_at', statement_timestamp())),
-                '$[last - 9 to last]')
-        END,
+        errors = CASE WHEN NOT judged.counted THEN message.errors ELSE {_ERRORS_WITH_WORKER_LOST} END,
         suspect = true,
         started = false,
         ready_at = statement_timestamp(),
@@ -737,7 +660,7 @@ REQUEUE_EXPIRED = Statement(
 # Archives cancelled jobs as discarded when their worker has stopped or crashed, instead of requeueing them. A job whose
 # row is locked is skipped, and a later poll finds it once its lease has expired.
 DISCARD_MARKED = Statement(
-    sql="""
+    sql=f"""
     WITH mine AS (
         SELECT message.id
         FROM pgbus_messages AS message
@@ -748,23 +671,16 @@ DISCARD_MARKED = Statement(
           AND (held.claimed_at IS NULL OR message.claimed_at = to_timestamp(held.claimed_at / 1e6))
           AND (message.delivery = held.delivery
                OR (held.delivery IS NULL
-                   AND message.leased_until < statement_timestamp()
-                   AND statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval))
+                   AND {lease_expired("message")}))
         ORDER BY message.id
         FOR UPDATE OF message SKIP LOCKED
     ), gone AS (
         DELETE FROM pgbus_messages AS message
         WHERE message.id = ANY (ARRAY(SELECT id FROM mine))
-        RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
-                  message.delivery, message.attempts, message.errors,
-                  message.constraints, message.batch_id, message.event_id, message.topic, message.enqueued_at,
-                  message.worker, message.claimed_at
+        RETURNING {job("message")}, message.worker, message.claimed_at
     )
-    INSERT INTO pgbus_archive (id, queue, priority, task, backend, payload, delivery, attempts, errors,
-                               constraints, batch_id, event_id, topic, enqueued_at, outcome, note, worker, started_at)
-    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
-           event_id, topic, enqueued_at,
-           'discarded', '', worker, claimed_at
+    INSERT INTO pgbus_archive ({JOB}, outcome, note, worker, started_at)
+    SELECT {JOB}, 'discarded', '', worker, claimed_at
     FROM gone
     RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery
     """,
@@ -777,7 +693,7 @@ DISCARD_MARKED = Statement(
 
 # `is_parent`, here and below, is true for a workflow that has enqueued child jobs, which must be cancelled too.
 DISCARD_READY = Statement(
-    sql="""
+    sql=f"""
     WITH mine AS (
         SELECT message.id
         FROM pgbus_messages AS message
@@ -788,14 +704,10 @@ DISCARD_READY = Statement(
     ), gone AS (
         DELETE FROM pgbus_messages AS message
         WHERE message.id = ANY (ARRAY(SELECT id FROM mine))
-        RETURNING message.id, message.queue, message.priority, message.task, message.backend, message.payload,
-                  message.delivery, message.attempts, message.errors, message.constraints, message.batch_id,
-                  message.event_id, message.topic, message.enqueued_at
+        RETURNING {job("message")}
     )
-    INSERT INTO pgbus_archive (id, queue, priority, task, backend, payload, delivery, attempts, errors,
-                               constraints, batch_id, event_id, topic, enqueued_at, outcome)
-    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
-           event_id, topic, enqueued_at, 'discarded'
+    INSERT INTO pgbus_archive ({JOB}, outcome)
+    SELECT {JOB}, 'discarded'
     FROM gone
     RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery,
               EXISTS (
@@ -806,7 +718,7 @@ DISCARD_READY = Statement(
 )
 
 DISCARD_DELAYED = Statement(
-    sql="""
+    sql=f"""
     WITH mine AS (
         SELECT delayed.id
         FROM pgbus_delayed AS delayed
@@ -816,14 +728,10 @@ DISCARD_DELAYED = Statement(
     ), gone AS (
         DELETE FROM pgbus_delayed AS delayed
         WHERE delayed.id = ANY (ARRAY(SELECT id FROM mine))
-        RETURNING delayed.id, delayed.queue, delayed.priority, delayed.task, delayed.backend, delayed.payload,
-                  delayed.delivery, delayed.attempts, delayed.errors, delayed.constraints, delayed.batch_id,
-                  delayed.event_id, delayed.topic, delayed.enqueued_at
+        RETURNING {job("delayed")}
     )
-    INSERT INTO pgbus_archive (id, queue, priority, task, backend, payload, delivery, attempts, errors,
-                               constraints, batch_id, event_id, topic, enqueued_at, outcome)
-    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
-           event_id, topic, enqueued_at, 'discarded'
+    INSERT INTO pgbus_archive ({JOB}, outcome)
+    SELECT {JOB}, 'discarded'
     FROM gone
     RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery,
               EXISTS (
@@ -960,7 +868,7 @@ DELETE_DEAD = Statement(
 )
 
 DISCARD_DEAD = Statement(
-    sql="""
+    sql=f"""
     WITH mine AS (
         SELECT letter.id
         FROM pgbus_dead_letters AS letter
@@ -970,16 +878,10 @@ DISCARD_DEAD = Statement(
     ), gone AS (
         DELETE FROM pgbus_dead_letters AS letter
         WHERE letter.id = ANY (ARRAY(SELECT id FROM mine))
-        RETURNING letter.id, letter.queue, letter.priority, letter.task, letter.backend, letter.payload,
-                  letter.delivery, letter.attempts, letter.errors,
-                  letter.constraints, letter.batch_id, letter.event_id, letter.topic, letter.enqueued_at, letter.worker,
-                  letter.started_at
+        RETURNING {job("letter")}, letter.worker, letter.started_at
     )
-    INSERT INTO pgbus_archive (id, queue, priority, task, backend, payload, delivery, attempts, errors,
-                               constraints, batch_id, event_id, topic, enqueued_at, outcome, note, worker, started_at)
-    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
-           event_id, topic, enqueued_at,
-           'discarded', 'It was a dead letter.', worker, started_at
+    INSERT INTO pgbus_archive ({JOB}, outcome, note, worker, started_at)
+    SELECT {JOB}, 'discarded', 'It was a dead letter.', worker, started_at
     FROM gone
     RETURNING id,
               EXISTS (
@@ -1142,10 +1044,9 @@ DELETE_UNUSED_LEVELS = Statement(
 # Sends notifications to the workers. NOTIFY takes a transaction id, so its commit would wait for a disk flush.
 # synchronous_commit is turned off because a notification lost in a crash only delays the job until the next poll.
 NOTIFY = Statement(
-    sql="""
+    sql=f"""
     SELECT set_config('synchronous_commit', 'off', true), pg_notify('pgbus', note),
-           concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
-                     extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time())) AS server
+           {SERVER} AS server
     FROM unnest(%(notes)s::text[]) AS notes (note)
     """
 )
@@ -1153,10 +1054,9 @@ NOTIFY = Statement(
 # NOTIFY for a single notification, which is what an enqueue usually sends. Without an array the statement is quicker to
 # plan, so the job starts sooner.
 NOTIFY_ONE = Statement(
-    sql="""
+    sql=f"""
     SELECT set_config('synchronous_commit', 'off', true), pg_notify('pgbus', %(note)s::text),
-           concat_ws('/', extract(epoch FROM pg_postmaster_start_time()),
-                     extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time())) AS server
+           {SERVER} AS server
     """
 )
 

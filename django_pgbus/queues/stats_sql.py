@@ -6,6 +6,7 @@ there are. The row budget (`budget`) is divided among the queues, so that a hund
 """
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import PAUSED
 
 
 def distinct_queues(name: str, table: str) -> str:
@@ -31,7 +32,7 @@ def distinct_queues(name: str, table: str) -> str:
             ORDER BY queue
             LIMIT 1
         ) AS following
-    )"""  # noqa: S608
+    )"""
 
 
 # Counts the ready, running, delayed and dead jobs of each queue. The index does not show whether a job is running.
@@ -157,9 +158,9 @@ QUEUES = Statement(
     FROM known
     LEFT JOIN front ON front.queue = known.queue
     LEFT JOIN pgbus_queue_states AS state ON state.queue = known.queue
-        AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
+        AND {PAUSED}
     ORDER BY known.queue
-    """  # noqa: S608
+    """
 )
 
 NAMES = Statement(
@@ -181,7 +182,7 @@ NAMES = Statement(
     ) AS named
     ORDER BY named.queue
     LIMIT %(most)s::int
-    """  # noqa: S608
+    """
 )
 
 # Lists the paused queues. Returns at least one row, so that the caller gets the database's time even if no queue is
@@ -320,7 +321,7 @@ SOONEST = Statement(
     WHERE soonest.reason = %(reason)s::text
     ORDER BY soonest.due_at
     LIMIT %(limit)s::int
-    """  # noqa: S608
+    """
 )
 
 # One page of delayed jobs by due time, from one queue or from all. The index is on (queue, due_at), so this merges the
@@ -409,5 +410,5 @@ DELAYS = Statement(
         ) AS first
     ) AS front
     ORDER BY known.queue
-    """  # noqa: S608
+    """
 )

@@ -59,7 +59,7 @@ LOCK_DUE = Statement(
     ORDER BY schedule.due_at
     LIMIT %(limit)s::int
     FOR UPDATE SKIP LOCKED
-    """,  # noqa: S608
+    """,
     locks=("schedules",),
 )
 
@@ -136,7 +136,7 @@ ADOPT_JOBS = Statement(
           AND (SELECT true FROM pgbus_schedule_jobs WHERE job_id = job.id ORDER BY schedule_id LIMIT 1) IS NULL
     ) AS found (id)
     ON CONFLICT DO NOTHING
-    """  # noqa: S608
+    """
 )
 
 # Return one unfinished job of each schedule, and delete the rows that are no longer needed. One statement reads all job
@@ -218,7 +218,7 @@ LOCK_WAITING = Statement(
     WHERE schedule.id = ANY (%(ids)s::bigint[])
     ORDER BY schedule.id
     FOR UPDATE SKIP LOCKED
-    """,  # noqa: S608
+    """,
     locks=("schedules",),
 )
 
@@ -259,7 +259,7 @@ FIND = Statement(
     SELECT {_ROW}
     FROM pgbus_schedules AS schedule
     WHERE schedule.name = ANY (%(names)s::text[])
-    """  # noqa: S608
+    """
 )
 
 LOCK = Statement(
@@ -269,7 +269,7 @@ LOCK = Statement(
     WHERE schedule.name = %(name)s::text
     ORDER BY schedule.id
     FOR UPDATE
-    """,  # noqa: S608
+    """,
     locks=("schedules",),
 )
 
@@ -498,7 +498,7 @@ COUNTS = Statement(
             FROM ({_SOONEST}) AS soonest) AS lateness
     FROM (SELECT {STATE} AS state FROM pgbus_schedules LIMIT %(limit)s::int) AS counted
     GROUP BY counted.state
-    """  # noqa: S608
+    """
 )
 
 # Find the most overdue schedule.
@@ -512,7 +512,7 @@ LATE = Statement(
       AND (%(include_failing)s::boolean OR NOT soonest.failing)
     ORDER BY soonest.next_slot
     LIMIT 1
-    """  # noqa: S608
+    """
 )
 
 RUN_TIME_TASKS = Statement(
@@ -547,5 +547,5 @@ NEWEST = Statement(
       AND (%(state)s::text IS NULL OR {STATE} = %(state)s::text)
     ORDER BY schedule.id DESC
     LIMIT %(limit)s::int
-    """  # noqa: S608
+    """
 )

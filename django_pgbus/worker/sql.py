@@ -119,7 +119,7 @@ IN_USE = Statement(
            EXISTS (SELECT FROM pgbus_streams) AS streams,
            (SELECT min(received_at) FROM pgbus_inbox_messages) IS NOT NULL AS inbox_messages,
            EXISTS (SELECT FROM pgbus_schedule_versions) AS schedules_in_code
-    """  # noqa: S608
+    """
 )
 
 # The latest time at which any process stored its event subscriptions. If this time goes backwards, as it can after a

@@ -355,7 +355,7 @@ FIND_WAITS = Statement(
         ORDER BY candidate.key, candidate.job_id
         LIMIT wanted.most
     ) AS wait
-    """  # noqa: S608
+    """
 )
 
 # Lock the sleeping jobs of these waits. A locked job is skipped, so that a sender never blocks. Its wait remains, and
@@ -396,7 +396,7 @@ END_WAITS = Statement(
           AND NOT {IS_ASLEEP}
         FOR UPDATE OF wait SKIP LOCKED
     ))
-    """,  # noqa: S608
+    """,
     locks=("workflow_waits",),
 )
 
@@ -524,7 +524,7 @@ PAGE = Statement(
     ) AS step
     WHERE chosen.listed OR chosen.awaited
     ORDER BY chosen.position
-    """  # noqa: S608
+    """
 )
 
 # Reads the values of the finished steps with these names or prefixes. All are NULL if together they exceed `max_bytes`.
@@ -547,7 +547,7 @@ WAITING_KINDS = Statement(
     FROM pgbus_workflow_waits AS wait
     WHERE wait.job_id = ANY (%(ids)s::bigint[])
       AND {IS_ASLEEP}
-    """  # noqa: S608
+    """
 )
 
 PARENT = Statement(sql="SELECT job_id FROM pgbus_steps WHERE batch_id = %(batch)s::bigint LIMIT 1")
@@ -580,5 +580,5 @@ COUNTS = Statement(
             LIMIT %(limit)s::int + 1
         ) AS first
     ) AS messages
-    """  # noqa: S608
+    """
 )

@@ -6,6 +6,7 @@ required columns. Details are read only for the few keys that are displayed.
 """
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import LEASES_CAN_EXPIRE
 
 # Count the jobs that wait for a slot, a uniqueness key, a rate limit and a newer worker, and the longest wait of each
 # kind. Jobs that are not due yet are ignored for the longest wait. `kind.first` skips that search if no job of that kind
@@ -109,7 +110,7 @@ BUSIEST = Statement(
 # `sql.WAIT_TO_CREATE`. The longest wait is taken from the waiting job with the lowest id and from the jobs that are next
 # to get a slot.
 KEYS = Statement(
-    sql="""
+    sql=f"""
     WITH sessions AS MATERIALIZED (
         SELECT held.transactionid,
                CASE WHEN held.locktype = 'advisory' THEN (held.classid::bigint << 32) | held.objid::bigint END AS hash,
@@ -236,7 +237,7 @@ KEYS = Statement(
                 ) AS slot
                 LEFT JOIN pgbus_messages AS message ON message.id = slot.message_id
                 CROSS JOIN (
-                    SELECT CASE WHEN statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval
+                    SELECT CASE WHEN {LEASES_CAN_EXPIRE}
                                 THEN interval '0'
                                 ELSE interval '100 years'
                            END AS period
@@ -249,7 +250,7 @@ KEYS = Statement(
 )
 
 HOLDERS = Statement(
-    sql="""
+    sql=f"""
     SELECT seen.key,
            seen.message_id,
            seen.in_line,
@@ -276,7 +277,7 @@ HOLDERS = Statement(
         ) AS slot
         LEFT JOIN pgbus_messages AS message ON message.id = slot.message_id
         CROSS JOIN (
-            SELECT CASE WHEN statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval
+            SELECT CASE WHEN {LEASES_CAN_EXPIRE}
                         THEN interval '0'
                         ELSE interval '100 years'
                    END AS period

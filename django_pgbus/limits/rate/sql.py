@@ -1,6 +1,7 @@
 """The SQL statements of rate limits. Times are exchanged as seconds since 1970, by the database's clock."""
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import JOB, job, queue_paused
 
 # Lock the rows of these rate limit keys, creating the missing ones. The update changes nothing, but it makes the
 # statement return the latest version of a row that it had to wait for.
@@ -67,7 +68,7 @@ NEXT_WAKE = Statement(
 # Read the first waiting jobs of each key, in the order in which they start. Jobs of paused queues are ignored. `due_at` is
 # NULL in all matching rows, and appears only to match the index.
 FIRST_WAITING = Statement(
-    sql="""
+    sql=f"""
     SELECT wanted.key, best.task, best.constraints::text AS constraints
     FROM unnest(%(keys)s::text[]) AS wanted (key)
     CROSS JOIN LATERAL (
@@ -76,12 +77,7 @@ FIRST_WAITING = Statement(
         WHERE blocked.waits_for = 'rate'
           AND blocked.key = wanted.key
           AND blocked.due_at IS NULL
-          AND NOT EXISTS (
-              SELECT 1
-              FROM pgbus_queue_states AS state
-              WHERE state.queue = blocked.queue
-                AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
-          )
+          AND NOT {queue_paused("blocked.queue")}
         ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
         LIMIT 1
     ) AS best
@@ -91,22 +87,17 @@ FIRST_WAITING = Statement(
 # Of these jobs, which were moved to their queues after waiting for a rate limit, find those that are still to be given a
 # start time.
 STILL_QUEUED = Statement(
-    sql="""
+    sql=f"""
     SELECT message.id
     FROM pgbus_messages AS message
     WHERE message.id = ANY (%(ids)s::bigint[])
-      AND NOT EXISTS (
-          SELECT 1
-          FROM pgbus_queue_states AS state
-          WHERE state.queue = message.queue
-            AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
-      )
+      AND NOT {queue_paused("message.queue")}
     """
 )
 
 # Move the next `most` waiting jobs of each key to their queues, except those that expire before `deadline`.
 RELEASE = Statement(
-    sql="""
+    sql=f"""
     WITH chosen AS (
         SELECT best.id
         FROM unnest(%(keys)s::text[], %(counts)s::int[], %(deadlines)s::float8[]) AS wanted (key, most, deadline)
@@ -117,12 +108,7 @@ RELEASE = Statement(
               AND blocked.key = wanted.key
               AND blocked.due_at IS NULL
               AND (blocked.deadline < wanted.deadline) IS NOT TRUE
-              AND NOT EXISTS (
-                  SELECT 1
-                  FROM pgbus_queue_states AS state
-                  WHERE state.queue = blocked.queue
-                    AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
-              )
+              AND NOT {queue_paused("blocked.queue")}
             ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
             LIMIT wanted.most
             FOR UPDATE OF blocked SKIP LOCKED
@@ -130,14 +116,10 @@ RELEASE = Statement(
     ), gone AS (
         DELETE FROM pgbus_blocked_executions AS blocked
         WHERE blocked.id = ANY (ARRAY(SELECT id FROM chosen))
-        RETURNING blocked.id, blocked.queue, blocked.priority, blocked.task, blocked.backend, blocked.payload,
-                  blocked.delivery, blocked.attempts, blocked.errors, blocked.constraints, blocked.batch_id,
-                  blocked.event_id, blocked.topic, blocked.enqueued_at, blocked.suspect, blocked.key
+        RETURNING {job("blocked")}, blocked.suspect, blocked.key
     ), ready AS (
-        INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints,
-                                    batch_id, event_id, topic, enqueued_at, suspect)
-        SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints,
-               batch_id, event_id, topic, enqueued_at, suspect
+        INSERT INTO pgbus_messages ({JOB}, suspect)
+        SELECT {JOB}, suspect
         FROM gone
         ORDER BY id
         RETURNING id, queue, priority, suspect, position

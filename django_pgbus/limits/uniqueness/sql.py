@@ -9,6 +9,7 @@ handle several keys. The cleanup sweep skips locked rows.
 """
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import queue_paused
 
 # Take keys for jobs that are about to run. DISTINCT ON keeps one request per key, because ON CONFLICT cannot change a
 # row twice in one statement. If the key's row already names the same job, the job gets the key. Such a row is left by an
@@ -89,7 +90,7 @@ RESERVE = Statement(
 # Find `while_executing` keys whose run has no valid lease: the job was deleted, requeued or claimed again, or its lease
 # expired. A reservation stays valid for one lease period, provided that its job exists and its queue is not paused.
 FIND_EXPIRED = Statement(
-    sql="""
+    sql=f"""
     SELECT held.key, held.message_id, held.delivery
     FROM pgbus_uniqueness_keys AS held
     WHERE held.key = ANY (%(keys)s::text[])
@@ -98,12 +99,7 @@ FIND_EXPIRED = Statement(
           held.delivery IS NULL
           AND held.created_at > statement_timestamp() - %(lease)s::interval
           AND EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = held.message_id OFFSET 0)
-          AND NOT EXISTS (
-              SELECT 1
-              FROM pgbus_queue_states AS state
-              WHERE state.queue = held.queue
-                AND (state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())
-          )
+          AND NOT {queue_paused("held.queue")}
       )
       AND NOT EXISTS (
           SELECT 1

@@ -1,0 +1,58 @@
+"""
+Pieces of SQL that several statements about jobs share. The `sql` modules insert them with f-strings, on import.
+
+Pass these functions only constant SQL. Values belong in the statement's parameters.
+"""
+
+from typing import Final
+
+# The columns that a job keeps when it moves from one table to another.
+JOB: Final = (
+    "id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id, event_id, topic, "
+    "enqueued_at"
+)
+
+# Changes whenever commits may have been lost. The postmaster's start time changes on failover and restart, and the reset
+# time of the statistics changes on crash recovery, which the postmaster survives. Any role may read both.
+SERVER: Final = (
+    "concat_ws('/', extract(epoch FROM pg_postmaster_start_time()), "
+    "extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()))"
+)
+
+# No lease expires during the first lease period after PostgreSQL starts, because no worker could renew one while it was
+# down. The statement needs a `lease` parameter.
+LEASES_CAN_EXPIRE: Final = "statement_timestamp() > pg_postmaster_start_time() + %(lease)s::interval"
+
+# True for a row of `pgbus_queue_states` whose queue is paused, until it is resumed or until a time that has not come.
+PAUSED: Final = "(state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())"
+
+
+def job(table: str = "", **changed: str) -> str:
+    """Return the `JOB` columns of `table` for a SELECT or RETURNING list, with an expression for each changed one."""
+    prefix = f"{table}." if table else ""
+    return ", ".join(f"{changed[name]} AS {name}" if name in changed else prefix + name for name in JOB.split(", "))
+
+
+def same_claim(claim: str, table: str = "message") -> str:
+    """
+    Return the fencing condition: the job's row still has the delivery number and claim time that `claim` gives.
+
+    The time is compared too because a failover can lose a claim, and the next claim then reuses its number.
+    """
+    return f"({table}.delivery, {table}.claimed_at) = ({claim}.delivery, to_timestamp({claim}.claimed_at / 1e6))"
+
+
+def lease_expired(table: str) -> str:
+    """Return the condition that the lease in a row of `table` has expired. The statement needs a `lease` parameter."""
+    return f"({table}.leased_until < statement_timestamp() AND {LEASES_CAN_EXPIRE})"
+
+
+def queue_paused(queue: str) -> str:
+    """Return the condition that the queue named by the expression `queue` is paused."""
+    return f"EXISTS (SELECT 1 FROM pgbus_queue_states AS state WHERE state.queue = {queue} AND {PAUSED})"
+
+
+def errors_with(error: str) -> str:
+    """Return the error history of `message` with the JSON object `error` appended. The last ten errors are kept."""
+    appended = f"coalesce(message.errors, '[]'::jsonb) || jsonb_build_array({error})"
+    return f"jsonb_path_query_array({appended}, '$[last - 9 to last]')"
