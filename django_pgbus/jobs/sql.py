@@ -2,7 +2,7 @@
 
 from django_pgbus.limits.sql import FIRST_PARKED_JOBS
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import SERVER, lease_expired
+from django_pgbus.queues.fragments import SERVER_IDENTITY, lease_expired
 
 # ------------------------------------------------------------------------------------------------------------
 # Job statements that span several tables, such as finding a job, or inserting one with a uniqueness key or a limit.
@@ -158,7 +158,7 @@ ADMIT = Statement(
 ALLOCATE_IDS = Statement(
     sql=f"""
     SELECT nextval('pgbus_task_id') AS id, statement_timestamp() AS at,
-           {SERVER} AS server
+           {SERVER_IDENTITY} AS server
     FROM generate_series(1, %(count)s::int)
     """
 )
@@ -167,7 +167,7 @@ ALLOCATE_IDS = Statement(
 # queues/sql.py.
 SERVER = Statement(
     sql=f"""
-    SELECT {SERVER} AS server
+    SELECT {SERVER_IDENTITY} AS server
     """
 )
 

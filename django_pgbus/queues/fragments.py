@@ -14,7 +14,7 @@ JOB: Final = (
 
 # Changes whenever commits may have been lost. The postmaster's start time changes on failover and restart, and the reset
 # time of the statistics changes on crash recovery, which the postmaster survives. Any role may read both.
-SERVER: Final = (
+SERVER_IDENTITY: Final = (
     "concat_ws('/', extract(epoch FROM pg_postmaster_start_time()), "
     "extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()))"
 )

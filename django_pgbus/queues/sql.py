@@ -13,7 +13,15 @@ which a float8 holds exactly.
 """
 
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import JOB, LEASES_CAN_EXPIRE, SERVER, errors_with, job, lease_expired, same_claim
+from django_pgbus.queues.fragments import (
+    JOB,
+    LEASES_CAN_EXPIRE,
+    SERVER_IDENTITY,
+    errors_with,
+    job,
+    lease_expired,
+    same_claim,
+)
 
 # --- Insert new jobs, and move delayed jobs to the messages table -------------------------------------------
 
@@ -172,7 +180,7 @@ CLAIM = Statement(
               extract(epoch FROM statement_timestamp() - message.ready_at)::float8 AS waited,
               (SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint) AS claimed_at,
               CASE WHEN message.event_id IS NOT NULL THEN (
-                  SELECT {SERVER}
+                  SELECT {SERVER_IDENTITY}
               ) END AS server
     """,
     locks=("messages",),
@@ -1046,7 +1054,7 @@ DELETE_UNUSED_LEVELS = Statement(
 NOTIFY = Statement(
     sql=f"""
     SELECT set_config('synchronous_commit', 'off', true), pg_notify('pgbus', note),
-           {SERVER} AS server
+           {SERVER_IDENTITY} AS server
     FROM unnest(%(notes)s::text[]) AS notes (note)
     """
 )
@@ -1056,7 +1064,7 @@ NOTIFY = Statement(
 NOTIFY_ONE = Statement(
     sql=f"""
     SELECT set_config('synchronous_commit', 'off', true), pg_notify('pgbus', %(note)s::text),
-           {SERVER} AS server
+           {SERVER_IDENTITY} AS server
     """
 )
 
