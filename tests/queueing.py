@@ -13,6 +13,7 @@ import pytest
 
 from django_pgbus.batches import sql as batches_sql
 from django_pgbus.events import sql as idempotency_sql
+from django_pgbus.jobs import end, recover
 from django_pgbus.jobs import sql as tasks_sql
 from django_pgbus.jobs.outcomes import DeadLettered, NewJob, Rescheduled, Success
 from django_pgbus.limits import sql as concurrency_sql
@@ -85,15 +86,15 @@ def claim_one(**more: Any) -> Delivery:
     return delivery
 
 
-def succeed(*deliveries: Delivery, result: str = "null") -> set[int]:
+def complete(*deliveries: Delivery, result: str = "null") -> set[int]:
     now = time.monotonic()
-    return lifecycle.succeed([Success(delivery=d, result=result, ran_for=0.1, ended=now) for d in deliveries], now)
+    return end.complete([Success(delivery=d, result=result, ran_for=0.1, ended=now) for d in deliveries], now)
 
 
 def fail(*deliveries: Delivery, delay: float = 0.0, reason: str = "retry") -> dict[int, bool]:
     now = time.monotonic()
     error = None if reason == "snoozed" else ERROR
-    return lifecycle.put_off(
+    return end.reschedule(
         [Rescheduled(delivery=d, delay=delay, reason=reason, error=error, ran_for=0.1, ended=now) for d in deliveries],
         now,
     )
@@ -103,15 +104,15 @@ def snooze(*deliveries: Delivery, delay: float = 60.0) -> dict[int, bool]:
     return fail(*deliveries, delay=delay, reason="snoozed")
 
 
-def give_up(*deliveries: Delivery, reason: str = "exhausted") -> dict[int, bool]:
+def dead_letter(*deliveries: Delivery, reason: str = "exhausted") -> dict[int, bool]:
     now = time.monotonic()
-    return lifecycle.give_up(
+    return end.dead_letter(
         [DeadLettered(delivery=d, reason=reason, error=ERROR, ran_for=0.1, ended=now) for d in deliveries], now
     )
 
 
-def hand_back(*deliveries: Delivery) -> list[int]:
-    return lifecycle.hand_back([(d.id, d.delivery) for d in deliveries])
+def requeue(*deliveries: Delivery) -> list[int]:
+    return recover.requeue([(d.id, d.delivery) for d in deliveries])
 
 
 def holding(*deliveries: Delivery) -> HeldDeliveries:
@@ -129,7 +130,7 @@ def expire_leases(*ids: int) -> None:
 
 
 def release(*ids: int) -> list[int]:
-    return lifecycle.release_lapsed(ids, LEASE)
+    return recover.requeue_expired(ids, LEASE)
 
 
 def make_due(*ids: int) -> None:

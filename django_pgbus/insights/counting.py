@@ -11,7 +11,7 @@ from django_pgbus.insights.recording import RunOutcome, Tally
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution.executor import Committed, HandBack, Outcome, Superseded
+from django_pgbus.tasks.execution.executor import Committed, Outcome, Requeued, Superseded
 
 PART: Final = "counting of runs"
 FIRST_WRITE_SECONDS: Final = 1.0  # delay between the first run after an idle period and the write that records it
@@ -23,7 +23,7 @@ RUN_OUTCOMES: Final = {
     Rescheduled: RunOutcome.FAILED,
     DeadLettered: RunOutcome.DEAD,
     Superseded: RunOutcome.SUPERSEDED,
-    HandBack: RunOutcome.HANDED_BACK,
+    Requeued: RunOutcome.HANDED_BACK,
 }
 SNOOZED: Final = RunOutcome.SNOOZED
 

@@ -54,7 +54,7 @@ class _SettledJob(NamedTuple):
         return cls(row[0], False, row[1]) if len(row) == 2 else cls(*row)
 
 
-def succeed(successes: Sequence[Success], now: float) -> set[int]:
+def complete(successes: Sequence[Success], now: float) -> set[int]:
     """
     Archive jobs that ran successfully, and return the ids of those that this worker still had leased.
 
@@ -86,7 +86,7 @@ def succeed(successes: Sequence[Success], now: float) -> set[int]:
     return settled_now
 
 
-def put_off(reschedules: Sequence[Rescheduled], now: float) -> dict[int, bool]:
+def reschedule(reschedules: Sequence[Rescheduled], now: float) -> dict[int, bool]:
     """
     Reschedule jobs that failed or snoozed.
 
@@ -148,7 +148,7 @@ def _park_until_due(reschedules: Sequence[Rescheduled], limits: dict[int, constr
         return {id: gone.discarded for id, gone in rows.items()}
 
 
-def give_up(gave_up: Sequence[DeadLettered], now: float) -> dict[int, bool]:
+def dead_letter(gave_up: Sequence[DeadLettered], now: float) -> dict[int, bool]:
     """
     Move jobs to the dead letters.
 
@@ -297,10 +297,10 @@ def fail_timed_out(
     signals.task_timed_out.send_robust(sender=None, delivery=held, hard=True)
     if row.attempts >= (document.options_in(row.payload).max_attempts or max_attempts):
         gave_up = DeadLettered(delivery=held, reason="exhausted", error=error, ran_for=ran_for, ended=0.0)
-        if give_up([gave_up], 0.0).get(id) is not False:
+        if dead_letter([gave_up], 0.0).get(id) is not False:
             return None
         reporting.report_without_run(held, TaskTimeout(json.loads(error)["traceback"]), gave_up.reason)
         return gave_up
     delay = backoff.default_delay(row.attempts)
     put = Rescheduled(delivery=held, delay=delay, reason="retry", error=error, ran_for=ran_for, ended=0.0)
-    return put if put_off([put], 0.0).get(id) is False else None
+    return put if reschedule([put], 0.0).get(id) is False else None

@@ -13,7 +13,7 @@ from django_pgbus.batches import counts
 from django_pgbus.conf import database
 from django_pgbus.events import claims
 from django_pgbus.jobs.outcomes import Discarded, DiscardedRow, FoundJobRow, ReadyRow, RunNow, notify_ready
-from django_pgbus.jobs.recover import _free_slots, hand_back
+from django_pgbus.jobs.recover import _free_slots, requeue
 from django_pgbus.jobs.sql import FIND
 from django_pgbus.limits import parked
 from django_pgbus.limits.concurrency import slots
@@ -65,7 +65,7 @@ def hand_back_running(ids: Iterable[int], seen_at: datetime | None = None) -> li
     Locks: messages, semaphore_slots, uniqueness_keys.
     """
     rows = retrying(lambda: sql.RUNNING_AS_SEEN.rows(ids=sorted(set(ids)), seen_at=seen_at))
-    return hand_back([(row.id, row.delivery, row.claimed_at) for row in rows], even_running=True)
+    return requeue([(row.id, row.delivery, row.claimed_at) for row in rows], even_running=True)
 
 
 def release(key: str, *, even_running: bool = False, only: Collection[tuple[int, int]] | None = None) -> int:

@@ -33,7 +33,7 @@ def move_due(queues: Sequence[str]) -> list[tuple[str, int, bool, int]]:
     return moved
 
 
-def hand_back(tokens: Iterable[Token | tuple[int, int]], *, even_running: bool = False) -> list[int]:
+def requeue(tokens: Iterable[Token | tuple[int, int]], *, even_running: bool = False) -> list[int]:
     """
     Requeue claimed jobs without counting an attempt, and return the ids of those that were still leased.
 
@@ -49,7 +49,7 @@ def hand_back(tokens: Iterable[Token | tuple[int, int]], *, even_running: bool =
     return _requeue([_Requeue(*token) for token in tokens], keeps_claims=even_running)
 
 
-def hand_back_uncontested(deliveries: Sequence[Delivery]) -> tuple[list[int], list[Delivery]]:
+def requeue_uncontested(deliveries: Sequence[Delivery]) -> tuple[list[int], list[Delivery]]:
     """
     Requeue claimed jobs without counting an attempt, skipping those that another transaction has locked.
 
@@ -62,7 +62,7 @@ def hand_back_uncontested(deliveries: Sequence[Delivery]) -> tuple[list[int], li
     def transition(subset: Sequence[Delivery], lock_timeout: str | None) -> tuple[list[int], list[Delivery]]:
         set_lock_timeout(lock_timeout)
         locked = _lock_contended(subset)
-        return hand_back([d.token for d in subset if d not in locked]), list(locked)
+        return requeue([d.token for d in subset if d not in locked]), list(locked)
 
     each = [done or ([], list(subset)) for subset, done in all_or_each(deliveries, transition)]
     return [id for returned, _ in each for id in returned], [delivery for _, left in each for delivery in left]
@@ -111,7 +111,7 @@ def _running_suspects(held: Iterable[HeldMessage]) -> set[int]:
     return {message.id for message in held if message.suspect and message.started and message.running is not False}
 
 
-def release_lapsed(ids: Iterable[int], lease: float) -> list[int]:
+def requeue_expired(ids: Iterable[int], lease: float) -> list[int]:
     """
     Requeue jobs whose leases have expired, mark them to be rerun in isolation, and return their ids.
 

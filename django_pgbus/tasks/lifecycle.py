@@ -25,7 +25,7 @@ since then, the function leaves that job unchanged and omits it from its result.
 
 from django_pgbus.jobs.claim import claim, pick_up, promote_supported, supported_keys
 from django_pgbus.jobs.create import enqueue, enqueue_many, enter, redrive
-from django_pgbus.jobs.end import fail_timed_out, give_up, put_off, settled_before, succeed
+from django_pgbus.jobs.end import complete, dead_letter, fail_timed_out, reschedule, settled_before
 from django_pgbus.jobs.operations import (
     cancel_children,
     discard,
@@ -52,7 +52,7 @@ from django_pgbus.jobs.outcomes import (
     RunNow,
     Success,
 )
-from django_pgbus.jobs.recover import hand_back, hand_back_uncontested, move_due, presume_dead, reap, release_lapsed
+from django_pgbus.jobs.recover import move_due, presume_dead, reap, requeue, requeue_expired, requeue_uncontested
 from django_pgbus.limits.debounce.storing import enqueue_debounced
 from django_pgbus.limits.promoting import finish_batches, let_in, let_in_after_commit, repair_batches, settled
 from django_pgbus.limits.rate.pacing import release_due, release_expired, release_keys, replace_token
@@ -71,6 +71,8 @@ __all__ = [
     "Success",
     "cancel_children",
     "claim",
+    "complete",
+    "dead_letter",
     "discard",
     "discard_dead",
     "discard_parked",
@@ -82,10 +84,7 @@ __all__ = [
     "fail_timed_out",
     "find",
     "finish_batches",
-    "give_up",
-    "hand_back",
     "hand_back_running",
-    "hand_back_uncontested",
     "let_in",
     "let_in_after_commit",
     "move_due",
@@ -93,20 +92,21 @@ __all__ = [
     "pick_up",
     "presume_dead",
     "promote_supported",
-    "put_off",
     "reap",
     "redrive",
     "release",
     "release_due",
     "release_expired",
     "release_keys",
-    "release_lapsed",
     "repair_batches",
     "replace_token",
+    "requeue",
+    "requeue_expired",
+    "requeue_uncontested",
+    "reschedule",
     "resume_queue",
     "run_now",
     "settled",
     "settled_before",
-    "succeed",
     "supported_keys",
 ]

@@ -16,7 +16,7 @@ from psycopg.pq import TransactionStatus
 
 from django_pgbus.batches import counts
 from django_pgbus.conf import ANY_QUEUE, EVENT_QUEUE, database, get_settings
-from django_pgbus.jobs import outcomes
+from django_pgbus.jobs import end, outcomes, recover
 from django_pgbus.limits import sql as limits_sql
 from django_pgbus.progress.reporting import store_reports
 from django_pgbus.queues import requirements
@@ -25,7 +25,7 @@ from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import control, lifecycle, results
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
-from django_pgbus.tasks.execution.executor import Executor, HandBack, JobRun, Outcome
+from django_pgbus.tasks.execution.executor import Executor, JobRun, Outcome, Requeued
 from django_pgbus.tasks.execution.job_run import settled_before
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.testing import sql
@@ -98,7 +98,7 @@ def run_all(
         if delivery is None:
             break
         if count >= limit:
-            lifecycle.hand_back([delivery.token])
+            recover.requeue([delivery.token])
             raise AssertionError(
                 f"{caller} and {delivery.task} is still waiting. If it does not trigger itself, pass a higher limit."
             )
@@ -156,7 +156,7 @@ def _move_due_jobs(wanted: QueueGroupSpec, *, include_delayed: bool) -> bool:
         return False
     if include_delayed:
         skip_next_delay(queues)
-    lifecycle.move_due(queues)
+    recover.move_due(queues)
     return True
 
 
@@ -217,14 +217,14 @@ class _InlineExecutor(Executor):
             lifecycle.discard([delivery.id])
         store_reports([delivery])
         match outcome:
-            case HandBack():
-                lifecycle.hand_back([delivery.token])
+            case Requeued():
+                recover.requeue([delivery.token])
             case outcomes.Success():
-                lifecycle.succeed([outcome], time.monotonic())
+                end.complete([outcome], time.monotonic())
             case outcomes.Rescheduled():
-                lifecycle.put_off([outcome], time.monotonic())
+                end.reschedule([outcome], time.monotonic())
             case outcomes.DeadLettered():
-                lifecycle.give_up([outcome], time.monotonic())
+                end.dead_letter([outcome], time.monotonic())
         return self._raised
 
     def _call(self, run: JobRun) -> Any:

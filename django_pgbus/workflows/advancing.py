@@ -97,7 +97,7 @@ def _trace_headers(delivery: Delivery, link: links.Link, id: int) -> dict[str, s
     return trace.headers or tracing.headers_in(delivery.payload)
 
 
-# --- Enqueue the next links of chains, as a step of `succeed` -----------------------------------------------
+# --- Enqueue the next links of chains, as a step of `complete` -----------------------------------------------
 
 
 def enqueue_next(links: Mapping[int, NewJob]) -> list[tuple[NewJob, Enqueued]]:

@@ -65,19 +65,19 @@ def wake_after_commit(keys: Iterable[str]) -> None:
         wake.once_committed(hook.run_after_commit)
 
 
-def with_waits(reschedules: Sequence[Rescheduled], put_off: Callable[[], dict[int, bool]]) -> dict[int, bool]:
+def with_waits(reschedules: Sequence[Rescheduled], reschedule: Callable[[], dict[int, bool]]) -> dict[int, bool]:
     """
-    Call `put_off`, which reschedules these jobs, and store the waits of suspended workflows in the same transaction.
+    Call `reschedule`, which reschedules these jobs, and store the waits of suspended workflows in the same transaction.
 
-    After the commit, wake the jobs whose message is already there. Return the result of `put_off`.
+    After the commit, wake the jobs whose message is already there. Return the result of `reschedule`.
     """
     suspended = [(put.delivery, put.wait.step, put.wait.key) for put in reschedules if put.wait is not None]
     if not suspended:
-        return put_off()
+        return reschedule()
 
     def transition() -> dict[int, bool]:
         with transaction.atomic(using=database()):
-            discarded = put_off()
+            discarded = reschedule()
             if waits := [wait for wait in suspended if discarded.get(wait[0].id) is False]:
                 mailbox.record_waits(waits)
                 sleepers = [Sleeper(run.id, run.delivery, key) for run, _, key in waits if key is not None]

@@ -33,7 +33,7 @@ from tests.admin.test_redrive_and_discard import decide, select, told
 from tests.batches.tasks import CALLBACKS
 from tests.jobs import noop
 from tests.limits.constrained import one
-from tests.queueing import claim, fail, give_up, long_server_uptime, succeed  # noqa: F401
+from tests.queueing import claim, complete, dead_letter, fail, long_server_uptime  # noqa: F401
 
 pytestmark = pytest.mark.django_db
 MODEL = "batch"
@@ -308,8 +308,8 @@ def test_a_batch_that_was_opened_in_code_is_shown_as_it_is(admin_client: Client)
         one.enqueue("a")
         noop.using(run_after=timedelta(hours=1)).enqueue()
     deliveries = claim(limit=3)
-    succeed(deliveries[0])
-    give_up(deliveries[1])
+    complete(deliveries[0])
+    dead_letter(deliveries[1])
     fail(deliveries[2], delay=60)
     assert states(admin_client)[batch.id] == "4 outstanding"
     assert cards(admin_client, batch) == {

@@ -17,10 +17,10 @@ from django.urls import reverse
 
 from django_pgbus import publish
 from django_pgbus.events import stats, stats_sql
+from django_pgbus.jobs import recover
 from django_pgbus.models import Archived, Message, QueueState, Subscription
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.stats import Count
-from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.masking import MASK
 from tests.admin import handlers, rows  # noqa: F401  (the handlers are declared)
 from tests.admin.conftest import Login
@@ -30,7 +30,7 @@ from tests.admin.test_markup import EVIL, SHORT, harmless
 from tests.admin.test_redrive_and_discard import decide, told
 from tests.events import sample_handlers
 from tests.events.sample_handlers import ONCE
-from tests.queueing import succeed
+from tests.queueing import complete
 
 pytestmark = pytest.mark.django_db
 PAGE = "admin:pgbus_subscription_changelist"
@@ -322,7 +322,7 @@ def test_what_workers_write_is_what_the_page_reads(admin_client: Client) -> None
     assert "The handler was handling this event in another job." in page(
         admin_client, Archived.objects.get(pk=second.id)
     )
-    succeed(running)
+    complete(running)
     (claim,) = shown(admin_client)["claims"]["rows"]
     assert claim["state"].startswith("completed ")
 
@@ -330,7 +330,7 @@ def test_what_workers_write_is_what_the_page_reads(admin_client: Client) -> None
 @pytest.mark.django_db(transaction=True)
 def test_a_redelivered_copy_is_owned_until_the_lease_of_its_claim_ends(admin_client: Client) -> None:
     running = sample_handlers.picked_up()
-    assert lifecycle.hand_back([(running.id, running.delivery)], even_running=True) == [running.id]
+    assert recover.requeue([(running.id, running.delivery)], even_running=True) == [running.id]
     assert sample_handlers.pick_up(*sample_handlers.claim_events()).waiting
     (row,) = shown(admin_client)["pending"]["rows"]
     assert (row["job"], str(row["standing"].state)) == (str(running.id), "waiting for an earlier delivery")

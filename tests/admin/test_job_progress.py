@@ -12,7 +12,7 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.progress import store
 from django_pgbus.queues import stats
 from django_pgbus.queues.message import ProgressReport
-from tests.queueing import claim_one, give_up, put, succeed
+from tests.queueing import claim_one, complete, dead_letter, put
 
 pytestmark = pytest.mark.django_db
 MESSAGE = "<b>rows</b>"
@@ -38,7 +38,7 @@ def test_lists_show_a_bar_for_a_running_job(admin_client, running, query):
     assert_shows_bar(admin_client.get(reverse("admin:pgbus_message_changelist"), query))
 
 
-@pytest.mark.parametrize("end", [lambda delivery: None, succeed, give_up], ids=["running", "succeeded", "dead"])
+@pytest.mark.parametrize("end", [lambda delivery: None, complete, dead_letter], ids=["running", "succeeded", "dead"])
 def test_the_page_of_a_job_shows_a_bar(admin_client, running, end):
     end(running)
     assert_shows_bar(admin_client.get(reverse("admin:pgbus_message_change", args=[running.id]), follow=True))

@@ -11,15 +11,15 @@ from django.test import Client
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
+from django_pgbus.jobs import recover
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot, UniquenessKey
 from django_pgbus.postgres.keys import shown as shown_name
 from django_pgbus.postgres.keys import stored
-from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.admin.conftest import Login
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.limits.constrained import alone, claim_and_pick_up, enqueue, keys, one, parked, run, slots, two, unique
-from tests.queueing import expire_leases, long_server_uptime, snooze, state, succeed  # noqa: F401
+from tests.queueing import complete, expire_leases, long_server_uptime, snooze, state  # noqa: F401
 from tests.sessions import sessions
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("stats_long_up")]
@@ -224,7 +224,7 @@ def test_release_of_a_running_holder_needs_the_sterner_text(admin_client: Client
     assert dict(asked.context["hidden"]) == {"running": f"{first}:{old.delivery}"}
     assert told(answer(admin_client, url, asked)) == ["1 slot was released."]
     assert (state(first), state(second), slots()) == ("ready", "ready", {second: 1})
-    assert succeed(old) == set()
+    assert complete(old) == set()
 
 
 def test_a_post_that_never_saw_the_sterner_text_leaves_the_running(admin_client: Client) -> None:
@@ -255,7 +255,7 @@ def test_another_run_than_the_one_confirmed_keeps_its_slot(admin_client: Client)
     old = run()
     url = address("release", key="a")
     asked = ask(admin_client, url)
-    succeed(old)
+    complete(old)
     assert run().id == second
     assert told(answer(admin_client, url, asked)) == [
         "1 running job was not listed when you confirmed and keeps its slot."
@@ -268,7 +268,7 @@ def test_a_later_delivery_of_the_same_job_is_another_run(admin_client: Client) -
     old = run()
     url = address("release", key="a")
     asked = ask(admin_client, url)
-    lifecycle.hand_back([(old.id, old.delivery)])
+    recover.requeue([(old.id, old.delivery)])
     assert run().delivery > old.delivery
     answer(admin_client, url, asked)
     assert slots() == {first: 1}
@@ -282,7 +282,7 @@ def test_a_silent_holder_is_released_by_the_plain_text(admin_client: Client) -> 
     assert "stern" not in ask(admin_client, url).context
     confirm(admin_client, url)
     assert slots() == {second: 1}
-    assert succeed(old) == set()
+    assert complete(old) == set()
 
 
 # --- discard parked -----------------------------------------------------------------------------------
@@ -346,7 +346,7 @@ def test_discard_lock_lets_in_who_waits_for_the_key(admin_client: Client) -> Non
 def test_the_lock_of_another_job_than_the_one_shown_stays(admin_client: Client) -> None:
     first = enqueue(unique, "a")
     url = address("discard_lock", key="a", job=first)
-    succeed(run())
+    complete(run())
     second = enqueue(unique, "a")
     response = admin_client.post(url, {"post": "yes"}, follow=True)
     assert told(response) == ["Nothing was changed: the job or batch does not hold this lock any more."]
@@ -401,7 +401,7 @@ def test_a_run_that_began_after_the_page_was_shown_keeps_its_slot(admin_client: 
     shown = run()
     url = address("release", key="a")
     hidden = dict(admin_client.get(url).context["hidden"])
-    succeed(shown)
+    complete(shown)
     assert run().id == second
     response = admin_client.post(url, {"post": "yes", **hidden}, follow=True)
     assert told(response) == ["1 running job was not listed when you confirmed and keeps its slot."]

@@ -16,7 +16,7 @@ from tests.admin.conftest import Places
 from tests.admin.test_lists import found, listed, states
 from tests.admin.test_redrive_and_discard import decide, select, told
 from tests.limits.constrained import enqueue, one, one_or_error, run, unique
-from tests.queueing import give_up, state
+from tests.queueing import dead_letter, state
 
 pytestmark = pytest.mark.django_db
 MODEL = "blockedexecution"
@@ -158,7 +158,7 @@ def test_the_index_counts_the_parked_and_leads_to_them(places: Places, admin_cli
 def test_a_redrive_that_is_refused_says_why(admin_client: Client) -> None:
     held, full, free = enqueue(unique, "a"), enqueue(one_or_error, "b"), enqueue(one, "c")
     for _ in range(3):
-        give_up(run(limit=1))
+        dead_letter(run(limit=1))
     holder = enqueue(unique, "a")
     letters = DeadLetter.objects.filter(pk__in=[held, full, free])
     response = select(admin_client, "deadletter", "redrive", letters, post="yes")
@@ -172,7 +172,7 @@ def test_a_redrive_that_is_refused_says_why(admin_client: Client) -> None:
 @pytest.mark.django_db(transaction=True)
 def test_a_redrive_that_finds_no_slot_says_so_and_stays_on_its_page(admin_client: Client) -> None:
     first = enqueue(one_or_error, "a")
-    give_up(run())
+    dead_letter(run())
     enqueue(one_or_error, "a")
     response = decide(admin_client, DeadLetter.objects.get(), "redrive")
     assert told(response) == [

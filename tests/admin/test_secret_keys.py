@@ -15,7 +15,7 @@ from django_pgbus.models import BlockedExecution, Slot, UniquenessKey
 from django_pgbus.tasks.masking import MASK, masked_entry_key
 from tests.admin.crawling import crawl
 from tests.observability.mcp.asking import ask
-from tests.queueing import COMMITTED, claim_one, give_up
+from tests.queueing import COMMITTED, claim_one, dead_letter
 
 TOKEN = "s3cr3t-t0ken"
 
@@ -41,7 +41,7 @@ def as_version_0_1_0():
 def test_jobs_without_masked_names_are_masked_and_share_locks_with_new_ones(admin_client):
     with as_version_0_1_0():
         dead = unique.enqueue(TOKEN)
-        give_up(claim_one())
+        dead_letter(claim_one())
         jobs = [dead, unique.enqueue(TOKEN), limited.enqueue(TOKEN), limited.enqueue(TOKEN)]
     jobs.append(limited.enqueue(TOKEN))
     assert (Slot.objects.count(), BlockedExecution.objects.count()) == (1, 2)

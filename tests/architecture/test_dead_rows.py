@@ -10,7 +10,7 @@ from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.queues import sql
 from django_pgbus.queues.claimer import Claimer
 from tests.architecture.plans import explained
-from tests.queueing import COMMITTED, DEFAULT, claim, put, succeed
+from tests.queueing import COMMITTED, DEFAULT, claim, complete, put
 from tests.races.test_late_commits import clock, passed_over  # noqa: F401
 from tests.sessions import sessions
 
@@ -41,7 +41,7 @@ def test_a_claim_does_not_walk_over_what_was_done(clock):  # noqa: F811
         reader.sql("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
         reader.sql("SELECT 1 FROM pgbus_messages")
         put(DONE)
-        succeed(*claim(line, limit=DONE - 1))
+        complete(*claim(line, limit=DONE - 1))
         passed_over(line, clock)  # the last one; the floor is above all of them now
         floor = line.floors[DEFAULT].floor
         above, from_zero = worker.do(pages_read, floor), worker.do(pages_read, 0)

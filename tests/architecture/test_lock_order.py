@@ -15,6 +15,8 @@ from django.db import connection, transaction
 from django.utils import timezone
 
 from django_pgbus import Batch, limits_rate, task
+from django_pgbus.jobs import end, recover
+from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits import constraints
 from django_pgbus.models import (
     ConsumerGroup,
@@ -56,14 +58,14 @@ from tests.queueing import (
     DEFAULT,
     LEASE,
     claim,
+    complete,
+    dead_letter,
     expire_leases,
     fail,
-    give_up,
-    hand_back,
     long_server_uptime,  # noqa: F401
     make_due,
     put,
-    succeed,
+    requeue,
     work,
 )
 from tests.races.guards import skipping_promotion_check
@@ -108,8 +110,8 @@ class World:
         fail(self.snoozed, delay=3600)
         fail(self.late)
         make_due(self.late.id)
-        give_up(self.dead)
-        succeed(self.done)
+        dead_letter(self.dead)
+        complete(self.done)
         (self.ready,) = put()
         lifecycle.pause_queue("paused")
         ids = {name: getattr(self, name).id for name in ("running", "failing", "marked", "lapsed", "snoozed", "dead")}
@@ -130,8 +132,8 @@ class World:
         by_id = {delivery.id: delivery for delivery in claim()}
         lifecycle.pick_up([by_id[id] for id in [*running, self.handed_back, self.limited_dead]])
         self.limited_running, self.limited_failing, self.silent, self.over, self.gone = (by_id[id] for id in running)
-        give_up(by_id[self.limited_dead])
-        hand_back(by_id[self.handed_back])
+        dead_letter(by_id[self.limited_dead])
+        requeue(by_id[self.handed_back])
         expire_job_and_slot_leases(self.silent)
         expire_leases(self.over.id)
         enqueue(alone, "runs")
@@ -145,7 +147,7 @@ class World:
         lifecycle.pick_up([*claimed.values()])
         lifecycle.discard([self.event_marked.id])
         self.event_back = back.id
-        lifecycle.hand_back([(back.id, back.delivery)], even_running=True)
+        recover.requeue([(back.id, back.delivery)], even_running=True)
         execute("UPDATE pgbus_messages SET delivery = delivery - 1 WHERE id = %s", [back.id])
         publish_once(self.event_running.event)
         publish_once()
@@ -230,8 +232,8 @@ class World:
                 appending.append(name, "1")
 
 
-def held(*deliveries: Any) -> list[lifecycle.HeldMessage]:
-    return [lifecycle.HeldMessage(id=d.id, delivery=d.delivery, started=True) for d in deliveries]
+def held(*deliveries: Any) -> list[HeldMessage]:
+    return [HeldMessage(id=d.id, delivery=d.delivery, started=True) for d in deliveries]
 
 
 @limits_rate(to=1, per=3600, key=lambda key="paced": key)
@@ -289,28 +291,28 @@ CALLS: dict[str, Callable[[World], Any]] = {
     "settled": lambda w: lifecycle.settled([w.limited_running.id], claimed=pairs(w.event_running)),
     "discard_parked": lambda w: lifecycle.discard_parked("limit-runs"),
     "claim": lambda w: lifecycle.claim(Claimer(), [DEFAULT], 10, uuid.uuid4(), LEASE),
-    "move_due": lambda w: lifecycle.move_due(["default"]),
+    "move_due": lambda w: recover.move_due(["default"]),
     "run_now": lambda w: lifecycle.run_now([w.snoozed.id, w.parked_until_due, w.ready]),
     "hand_back_running": lambda w: lifecycle.hand_back_running(
         [w.running.id, w.marked.id, w.limited_running.id, w.event_running.id]
     ),
-    "hand_back": lambda w: lifecycle.hand_back(
+    "requeue": lambda w: recover.requeue(
         pairs(w.running, w.marked, w.limited_running, w.event_running, w.event_marked)
     ),
-    "hand_back_uncontested": lambda w: lifecycle.hand_back_uncontested(
+    "requeue_uncontested": lambda w: recover.requeue_uncontested(
         [w.running, w.marked, w.limited_running, w.event_running, w.event_marked]
     ),
-    "reap": lambda w: lifecycle.reap(held(w.running, w.marked, w.limited_running, w.event_running)),
-    "release_lapsed": lambda w: lifecycle.release_lapsed([w.lapsed.id, w.marked.id, w.over.id], LEASE),
-    "succeed": lambda w: succeed(*map(with_next_link, (w.running, w.marked, w.limited_running)), w.event_running),
-    "put_off": lambda w: fail(w.running, w.marked, w.limited_failing, w.event_failing),
-    "give_up": lambda w: give_up(w.running, w.marked, w.limited_running, w.event_running),
-    "settled_before": lambda w: lifecycle.settled_before([w.running, w.done]),
+    "reap": lambda w: recover.reap(held(w.running, w.marked, w.limited_running, w.event_running)),
+    "requeue_expired": lambda w: recover.requeue_expired([w.lapsed.id, w.marked.id, w.over.id], LEASE),
+    "complete": lambda w: complete(*map(with_next_link, (w.running, w.marked, w.limited_running)), w.event_running),
+    "reschedule": lambda w: fail(w.running, w.marked, w.limited_failing, w.event_failing),
+    "dead_letter": lambda w: dead_letter(w.running, w.marked, w.limited_running, w.event_running),
+    "settled_before": lambda w: end.settled_before([w.running, w.done]),
     "discard": lambda w: lifecycle.discard([*w.all, w.handed_back, w.event_back]),
     "cancel_children": lambda w: lifecycle.cancel_children([w.parent_of(*w.all, w.handed_back, w.event_back)]),
     "discard_dead": lambda w: lifecycle.discard_dead([w.dead.id]),
     "discard_queued": lambda w: lifecycle.discard_queued([*w.all, w.handed_back, w.event_back]),
-    "fail_timed_out": lambda w: lifecycle.fail_timed_out(
+    "fail_timed_out": lambda w: end.fail_timed_out(
         w.limited_running.id, w.limited_running.delivery, max_attempts=5, ran_for=1, worker="w"
     ),
     "find": lambda w: lifecycle.find(w.running.id),
@@ -320,8 +322,8 @@ CALLS: dict[str, Callable[[World], Any]] = {
 # A second case for the functions that lock more tables for an event handler's job or for a workflow.
 SECOND_CALLS: dict[str, Callable[[World], Any]] = {
     "pick_up": lambda w: lifecycle.pick_up(claim_events()),
-    "put_off": lambda w: suspend(w.failing),
-    "fail_timed_out": lambda w: lifecycle.fail_timed_out(
+    "reschedule": lambda w: suspend(w.failing),
+    "fail_timed_out": lambda w: end.fail_timed_out(
         w.event_running.id, w.event_running.delivery, max_attempts=5, ran_for=1, worker="w"
     ),
 }

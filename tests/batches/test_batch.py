@@ -39,7 +39,7 @@ from tests.batches import tasks
 from tests.batches.tasks import CALLBACKS, called
 from tests.jobs import noop
 from tests.limits.constrained import alone, one, one_or_error, one_or_none, parked, unique, unique_or_none
-from tests.queueing import COMMITTED, claim, give_up, succeed
+from tests.queueing import COMMITTED, claim, complete, dead_letter
 from tests.sessions import execute, sessions, until
 
 pytestmark = COMMITTED
@@ -53,7 +53,7 @@ def opened(*members, **options):
 
 
 def finish_all(batch):
-    succeed(*[delivery for delivery in claim() if delivery.batch == batch.id])
+    complete(*[delivery for delivery in claim() if delivery.batch == batch.id])
 
 
 # --- members ------------------------------------------------------------------------------------------
@@ -605,8 +605,8 @@ def test_callbacks_have_their_own_queue_priority_and_time():
 def test_one_that_failed_calls_on_failure_instead_of_on_success():
     batch = opened()
     first, second = claim()
-    give_up(first)
-    succeed(second)
+    dead_letter(first)
+    complete(second)
     assert called() == {"finish": 1, "failure": 1}
     progress = batch.progress()
     assert (progress.total, progress.succeeded, progress.failed, progress.percent) == (2, 1, 1, 100)
@@ -622,7 +622,7 @@ def test_without_callbacks_it_is_finished_all_the_same():
 
 def test_progress_on_the_way():
     batch = opened(noop, noop, noop)
-    succeed(claim()[0])
+    complete(claim()[0])
     progress = batch.progress()
     assert (progress.total, progress.done, progress.outstanding, progress.percent) == (3, 1, 2, 33)
     assert progress.finished_at is None

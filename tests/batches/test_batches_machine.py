@@ -20,13 +20,14 @@ from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
 from django_pgbus import Batch, BatchFinished, concurrency
+from django_pgbus.jobs import recover
 from django_pgbus.limits.sweeps import BatchFinisher, PromotionSweep
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
 from tests.batches.tasks import CALLBACKS, FAILURE, FINISH, SUCCESS
 from tests.jobs import noop
 from tests.limits.constrained import alone, one
-from tests.queueing import COMMITTED, claim, fail, give_up, hand_back, release, snooze, succeed
+from tests.queueing import COMMITTED, claim, complete, dead_letter, fail, release, requeue, snooze
 from tests.races.guards import skipping_promotion_check
 from tests.sessions import execute
 from tests.tiers import examples
@@ -135,16 +136,16 @@ class Machine(RuleBasedStateMachine):
 
     @precondition(lambda self: self.runs)
     @rule(data=st.data(), dies=SELDOM, rolls_back=SELDOM)
-    def succeed(self, data, dies, rolls_back):
-        self.settle(data, succeed, "succeeded", dies=dies, rolls_back=rolls_back)
+    def complete(self, data, dies, rolls_back):
+        self.settle(data, complete, "succeeded", dies=dies, rolls_back=rolls_back)
 
     @precondition(lambda self: self.runs)
     @rule(data=st.data(), dies=SELDOM, rolls_back=SELDOM)
-    def give_up(self, data, dies, rolls_back):
-        self.settle(data, give_up, "failed", dies=dies, rolls_back=rolls_back)
+    def dead_letter(self, data, dies, rolls_back):
+        self.settle(data, dead_letter, "failed", dies=dies, rolls_back=rolls_back)
 
     @precondition(lambda self: self.runs)
-    @rule(data=st.data(), again=st.sampled_from([fail, snooze, hand_back]), dies=SELDOM)
+    @rule(data=st.data(), again=st.sampled_from([fail, snooze, requeue]), dies=SELDOM)
     def not_yet(self, data, again, dies):
         run = data.draw(st.sampled_from(self.runs))
         before = self.places()
@@ -170,7 +171,7 @@ class Machine(RuleBasedStateMachine):
     def time_comes(self):
         execute("UPDATE pgbus_delayed SET due_at = statement_timestamp()")
         execute("UPDATE pgbus_blocked_executions SET due_at = statement_timestamp() WHERE due_at IS NOT NULL")
-        lifecycle.move_due(["default"])
+        recover.move_due(["default"])
 
     # --- people ---------------------------------------------------------------------------------------
 
@@ -248,7 +249,7 @@ class Machine(RuleBasedStateMachine):
             self.sweep()
             picked = lifecycle.pick_up(list(claim()))
             for delivery in picked.taken:
-                succeed(delivery)
+                complete(delivery)
                 self.end(delivery.id, "succeeded")
             if not execute(LIVE):
                 break

@@ -11,6 +11,8 @@ from django.db import transaction
 
 from django_pgbus import Batch, concurrency
 from django_pgbus.batches.sweeps import purge_batches, purge_counts
+from django_pgbus.jobs import end as job_end
+from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits.sweeps import BatchFinisher, free_batch_keys
 from django_pgbus.limits.uniqueness.keys import reap_keys
@@ -33,15 +35,15 @@ from tests.queueing import (
     COMMITTED,
     LEASE,
     claim,
+    complete,
+    dead_letter,
     expire_leases,
     fail,
-    give_up,
-    hand_back,
     holding,
     make_due,
     release,
+    requeue,
     snooze,
-    succeed,
 )
 from tests.sessions import execute
 
@@ -75,7 +77,7 @@ class Member:
 
 def _succeed() -> Member:
     member = Member().claimed()
-    assert succeed(member.delivery) == {member.id}
+    assert complete(member.delivery) == {member.id}
     return member
 
 
@@ -88,7 +90,7 @@ def _retry() -> Member:
 def _due_again() -> Member:
     member = _retry()
     make_due(member.id)
-    lifecycle.move_due(["default"])
+    recover.move_due(["default"])
     return member
 
 
@@ -107,7 +109,7 @@ def _snooze_limited() -> Member:
 
 def _dead_letter() -> Member:
     member = Member().claimed()
-    give_up(member.delivery)
+    dead_letter(member.delivery)
     assert DeadLetter.objects.get().batch_id == member.batch.id
     return member
 
@@ -115,25 +117,25 @@ def _dead_letter() -> Member:
 def _dead_letter_of_a_priority() -> Member:
     member = Member(noop.using(priority=7))
     (member.delivery,) = claim(levels=[Level("default", 7)])
-    give_up(member.delivery)
+    dead_letter(member.delivery)
     return member
 
 
 def _settled_twice() -> Member:
     member = _dead_letter()
-    assert give_up(member.delivery) == {}
+    assert dead_letter(member.delivery) == {}
     return member
 
 
 def _hand_back() -> Member:
     member = Member().claimed()
-    hand_back(member.delivery)
+    requeue(member.delivery)
     return member
 
 
 def _reap() -> Member:
     member = Member().claimed()
-    lifecycle.reap([HeldMessage(id=member.id, delivery=member.delivery.delivery, started=True, running=True)])
+    recover.reap([HeldMessage(id=member.id, delivery=member.delivery.delivery, started=True, running=True)])
     return member
 
 
@@ -245,7 +247,7 @@ def _marked_limited_then_snoozed() -> Member:
 def _hard_timeout(most: int) -> Callable[[], Member]:
     def bring() -> Member:
         member = Member().claimed()
-        lifecycle.fail_timed_out(member.id, member.delivery.delivery, max_attempts=most, ran_for=1.0, worker="w")
+        job_end.fail_timed_out(member.id, member.delivery.delivery, max_attempts=most, ran_for=1.0, worker="w")
         return member
 
     return bring
@@ -261,13 +263,13 @@ def _redriven() -> Member:
 def _redriven_and_succeeded() -> Member:
     member = _redriven()
     (delivery,) = [delivery for delivery in claim() if delivery.id == member.id]
-    succeed(delivery)
+    complete(delivery)
     return member
 
 
 def _redriven_limited() -> Member:
     member = Member(one, "a").picked_up()
-    give_up(member.delivery)
+    dead_letter(member.delivery)
     assert lifecycle.redrive([member.id]).members == {member.id: member.batch.id}
     return member
 
@@ -302,10 +304,10 @@ ROWS: list[tuple[Callable[[], Member], tuple[int, int, int]]] = [
     (_discard_parked_job, FAILED),
     (_discard_parked_key, FAILED),
     (_marked, OUTSTANDING),
-    (_marked_then(succeed), SUCCEEDED),
+    (_marked_then(complete), SUCCEEDED),
     (_marked_then(fail), FAILED),
-    (_marked_then(give_up), FAILED),
-    (_marked_then(hand_back), FAILED),
+    (_marked_then(dead_letter), FAILED),
+    (_marked_then(requeue), FAILED),
     (_marked_then_lapsed, FAILED),
     (_marked_limited_then_snoozed, FAILED),
     (_hard_timeout(5), OUTSTANDING),
@@ -340,25 +342,25 @@ def test_what_was_archived_still_says_of_which_batch_it_was():
 def test_a_settlement_that_is_rolled_back_counts_nothing():
     member = Member().claimed()
     with pytest.raises(ZeroDivisionError), transaction.atomic():
-        succeed(member.delivery)
+        complete(member.delivery)
         raise ZeroDivisionError
     assert member.standing() == OUTSTANDING
-    assert succeed(member.delivery) == {member.id}
+    assert complete(member.delivery) == {member.id}
     assert member.standing() == SUCCEEDED
 
 
 def test_a_settlement_that_is_repeated_counts_once():
     member = Member().claimed()
-    succeed(member.delivery)
-    assert succeed(member.delivery) == set()
+    complete(member.delivery)
+    assert complete(member.delivery) == set()
     assert (member.standing(), called()) == (SUCCEEDED, {"finish": 1, "success": 1})
 
 
 def test_a_parked_member_goes_on_and_is_counted_when_it_ends():
     member = _snooze_limited()
     make_parked_due(member.id)
-    lifecycle.move_due(["default"])
-    succeed(member.picked_up().delivery)
+    recover.move_due(["default"])
+    complete(member.picked_up().delivery)
     assert member.standing() == SUCCEEDED
 
 
@@ -368,7 +370,7 @@ def test_discard_of_a_queued_a_running_and_a_parked_member_ends_the_batch():
         parked = int(one.enqueue("a").id)
         queued = int(noop.enqueue().id)
     deliveries = {delivery.id: delivery for delivery in claim_and_pick_up().taken}
-    hand_back(deliveries[queued])
+    requeue(deliveries[queued])
     discarded = lifecycle.discard([running, parked, queued])
     assert (discarded.settled, discarded.marked, called()) == ({parked, queued}, {running}, {})
     fail(deliveries[running])
@@ -420,8 +422,8 @@ def test_retention_never_removes_a_batch_with_outstanding_members():
     assert purge_batches() == 1
     assert [*Row.objects.values_list("id", flat=True)] == [retrying.batch.id]
     make_due(retrying.id)
-    lifecycle.move_due(["default"])
-    succeed(retrying.claimed().delivery)
+    recover.move_due(["default"])
+    complete(retrying.claimed().delivery)
     assert retrying.standing() == SUCCEEDED
     assert not Row.objects.filter(id=done.batch.id).exists()
 
@@ -430,7 +432,7 @@ def test_counts_of_a_batch_deleted_by_hand_are_purged():
     kept, gone = Member(), Member()
     execute("DELETE FROM pgbus_batches WHERE id = %s", [gone.batch.id])
     assert purge_counts() == 1
-    succeed(gone.claimed().delivery)  # its members end all the same
+    complete(gone.claimed().delivery)  # its members end all the same
     assert kept.standing() == OUTSTANDING
     assert BatchCount.objects.filter(batch_id=kept.batch.id).exists()
 
@@ -455,7 +457,7 @@ def test_many_rows_of_counts_are_folded_on_the_way():
         assert BatchCount.objects.count() == 150
     assert (BatchCount.objects.count(), batch.progress().total) == (0, 150)
     deliveries = claim(limit=200)
-    succeed(*deliveries[:50])
+    complete(*deliveries[:50])
     assert (batch.progress().total, batch.progress().succeeded) == (150, 50)
-    succeed(*deliveries[50:])
+    complete(*deliveries[50:])
     assert called() == {"finish": 1, "success": 1}

@@ -56,5 +56,5 @@ def listed(*args: Any) -> list[int]:
 def dead(task: Any, *args: Any) -> int:
     """Return the id of a new dead letter. No other job may be ready in the default queue."""
     id = int(task.enqueue(*args).id)
-    queueing.give_up(queueing.claim_one())
+    queueing.dead_letter(queueing.claim_one())
     return id

@@ -16,7 +16,7 @@ from django_pgbus import Event, Snooze, apublish, publish, subscribe
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import Handler, handlers
 from django_pgbus.events.topics import compiled
-from django_pgbus.jobs import outcomes
+from django_pgbus.jobs import end, outcomes
 from django_pgbus.models import Subscription
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import lifecycle
@@ -199,11 +199,11 @@ def run(delivery: Delivery) -> Outcome:
         outcome = Context().run(async_to_sync(executor.arun), outcome) if is_async else outcome.sync()
     match outcome:
         case outcomes.Success():
-            lifecycle.succeed([outcome], time.monotonic())
+            end.complete([outcome], time.monotonic())
         case outcomes.Rescheduled():
-            lifecycle.put_off([outcome], time.monotonic())
+            end.reschedule([outcome], time.monotonic())
         case outcomes.DeadLettered():
-            lifecycle.give_up([outcome], time.monotonic())
+            end.dead_letter([outcome], time.monotonic())
     return outcome  # type: ignore[no-any-return]
 
 

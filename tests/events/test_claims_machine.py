@@ -29,6 +29,7 @@ from django_pgbus import publish, subscribe
 from django_pgbus.events import subscriptions, sweeps
 from django_pgbus.events.claims import completed
 from django_pgbus.events.handlers import handlers
+from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage, PickedUp
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Delivery
@@ -37,14 +38,14 @@ from tests.events.sample_handlers import claim_events
 from tests.queueing import (
     COMMITTED,
     LEASE,
+    complete,
+    dead_letter,
     fail,
-    give_up,
-    hand_back,
     holding,
     long_server_uptime,  # noqa: F401  (a fixture)
     release,
+    requeue,
     snooze,
-    succeed,
 )
 from tests.sessions import Session, execute
 from tests.tiers import examples
@@ -124,7 +125,7 @@ class Machine(RuleBasedStateMachine):
         self.note(lifecycle.pick_up(self.chosen(data, self.claimed)))
 
     @precondition(lambda self: self.runs)
-    @rule(data=st.data(), end=st.sampled_from([succeed, succeed, succeed, fail, snooze, hand_back, give_up]))
+    @rule(data=st.data(), end=st.sampled_from([complete, complete, complete, fail, snooze, requeue, dead_letter]))
     def end(self, data, end):
         """Of a run that is superseded it changes nothing; one may also be repeated, since its reply was lost."""
         run = data.draw(st.sampled_from(self.runs))
@@ -139,9 +140,9 @@ class Machine(RuleBasedStateMachine):
     @rule(data=st.data())
     def end_together(self, data):
         chosen = self.chosen(data, self.runs)
-        settled = succeed(*chosen)
+        settled = complete(*chosen)
         for run in chosen:
-            self.ended(run, succeed, settled & {run.id})
+            self.ended(run, complete, settled & {run.id})
 
     @precondition(lambda self: self.runs or self.claimed)
     @rule(data=st.data(), seen=st.booleans())
@@ -152,7 +153,7 @@ class Machine(RuleBasedStateMachine):
         (self.runs if ran else self.claimed).remove(delivery)
         self.alive.discard(delivery)
         if seen:
-            lifecycle.reap([HeldMessage(id=delivery.id, delivery=delivery.delivery, started=ran, running=ran)])
+            recover.reap([HeldMessage(id=delivery.id, delivery=delivery.delivery, started=ran, running=ran)])
 
     @precondition(lambda self: self.runs or self.claimed)
     @rule(data=st.data())
@@ -200,7 +201,7 @@ class Machine(RuleBasedStateMachine):
 
     def time_comes(self):
         execute("UPDATE pgbus_delayed SET due_at = statement_timestamp()")
-        lifecycle.move_due(["@events"])
+        recover.move_due(["@events"])
 
     def redrive(self):
         lifecycle.redrive([id for (id,) in execute("SELECT id FROM pgbus_dead_letters")])
@@ -224,7 +225,7 @@ class Machine(RuleBasedStateMachine):
         is_run = there in self.runs
         self.other.open()
         if is_run:
-            settled = self.other.do(succeed, there)
+            settled = self.other.do(complete, there)
         else:
             picked = self.other.do(lifecycle.pick_up, [there])
         self.note(lifecycle.pick_up(mine))
@@ -234,7 +235,7 @@ class Machine(RuleBasedStateMachine):
             return
         self.other.commit()
         if is_run:
-            self.ended(there, succeed, settled)
+            self.ended(there, complete, settled)
         else:
             self.note(picked)
 
@@ -245,7 +246,7 @@ class Machine(RuleBasedStateMachine):
     def hand_back_a_running_one(self, data):
         """And in time somebody claims it."""
         run = data.draw(st.sampled_from(self.runs))
-        lifecycle.hand_back([(run.id, run.delivery)], even_running=True)
+        recover.requeue([(run.id, run.delivery)], even_running=True)
 
     @precondition(lambda self: execute(COPIES))
     @rule(data=st.data(), really=SELDOM)
@@ -271,7 +272,7 @@ class Machine(RuleBasedStateMachine):
         self.alive |= set(picked.taken)
 
     def ended(self, run, end, settled):
-        if end is succeed and run.id in settled:
+        if end is complete and run.id in settled:
             self.done[self.key(run)] += 1
         if run in self.runs:
             self.runs.remove(run)
@@ -319,7 +320,7 @@ class Machine(RuleBasedStateMachine):
                 picked = lifecycle.pick_up(list(self.claimed))
                 self.note(picked)
                 for run in picked.taken:
-                    self.ended(run, succeed, succeed(run))
+                    self.ended(run, complete, complete(run))
                 self.it_is_done_once()
             self.claimed = []
             if not execute(COPIES):

@@ -18,6 +18,7 @@ from django_pgbus.events import handlers as declared
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import find_handler, handlers
 from django_pgbus.exceptions import InvalidHandler, InvalidTopic
+from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message, ProcessedEvent
 from django_pgbus.tasks import lifecycle
@@ -379,7 +380,7 @@ class TestRunning:
         assert publish("examples.fails") == 2
         assert sorted(type(outcome).__name__ for outcome in run_all()) == ["Rescheduled", "Success"]
         make_due(Delayed.objects.get().id)
-        lifecycle.move_due(["@events"])
+        recover.move_due(["@events"])
         assert [outcome.delivery.task for outcome in run_all()] == [path_of(examples.fails)]
         assert [one.task for one in Archived.objects.all()] == [path_of(note)]
 
@@ -393,7 +394,7 @@ class TestRunning:
             row = Delayed.objects.get()
             assert (row.event_id, row.topic, row.reason) == (id, "examples.fails", "retry")
             make_due(row.id)
-            lifecycle.move_due(["@events"])
+            recover.move_due(["@events"])
         (outcome,) = run_all()
         assert waits == [7.5, 60.0]
         assert seen == [("ValueError", 1), ("ValueError", 2), ("ValueError", 3)]
@@ -407,7 +408,7 @@ class TestRunning:
         published_at = Message.objects.get().enqueued_at
         run_all()
         make_due(Delayed.objects.get().id)
-        lifecycle.move_due(["@events"])
+        recover.move_due(["@events"])
         run_all()
         assert seen == [1, 2]
         letter = DeadLetter.objects.get()
@@ -524,7 +525,7 @@ def test_copies_for_a_handler_that_is_gone_end_as_dead_letters_with_the_reason(m
     assert publish("orders") == 1
     run_all()
     make_due(Delayed.objects.get().id)
-    lifecycle.move_due(["@events"])
+    recover.move_due(["@events"])
     run_all()
     letter = DeadLetter.objects.get()
     assert (letter.reason, letter.attempts) == ("exhausted", 2)

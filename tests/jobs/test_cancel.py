@@ -28,11 +28,12 @@ from django_pgbus import (
     limits_concurrency,
     task,
 )
+from django_pgbus.jobs import recover
+from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.models import Message
 from django_pgbus.queues import wake
-from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution import timeouts
-from django_pgbus.tasks.execution.executor import Executor, HandBack
+from django_pgbus.tasks.execution.executor import Executor, Requeued
 from django_pgbus.testing import run_enqueued
 from django_pgbus.worker.loops import fetch_state
 from django_pgbus.worker.loops.fetch_state import Cancellations
@@ -315,7 +316,7 @@ def test_a_claimed_job_does_not_start_once_the_request_has_committed():
         caller.commit()
     assert check() == check() == [delivery]
     outcome = Executor(worker="w", watch=timeouts.TimeoutWatch()).prepare(delivery).sync()
-    assert (type(outcome), here.runs) == (HandBack, 0)
+    assert (type(outcome), here.runs) == (Requeued, 0)
 
 
 def test_a_job_that_was_just_claimed_costs_no_statement(django_assert_num_queries, monkeypatch):
@@ -328,7 +329,7 @@ def test_a_job_that_was_just_claimed_costs_no_statement(django_assert_num_querie
 
 def test_a_rollback_undoes_the_cancellation():
     running, waiting = checks.enqueue(), checks.enqueue()
-    lifecycle.hand_back([d.token for d in claim()[1:]])
+    recover.requeue([d.token for d in claim()[1:]])
     with transaction.atomic():
         assert [cancel(running, force=True), cancel(waiting)] == [True, True]
         transaction.set_rollback(True)
@@ -339,7 +340,7 @@ def test_the_cancellation_survives_a_worker_crash():
     result = checks.enqueue()
     delivery = claim_one()
     cancel(result, force=True)
-    lifecycle.reap([lifecycle.HeldMessage(id=delivery.id, delivery=delivery.delivery, started=True)])
+    recover.reap([HeldMessage(id=delivery.id, delivery=delivery.delivery, started=True)])
     assert ended(result) == CANCELLED
 
 

@@ -10,25 +10,26 @@ import pytest
 from django.db import transaction
 
 from django_pgbus import signals
+from django_pgbus.jobs import end, recover
+from django_pgbus.jobs.outcomes import DeadLettered, HeldMessage, Rescheduled, Success
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message, QueueState
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.lifecycle import DeadLettered, HeldMessage, Rescheduled, Success
 from tests.queueing import (
     COMMITTED,
     claim,
     claim_one,
+    complete,
+    dead_letter,
     expire_leases,
     fail,
-    give_up,
-    hand_back,
     long_server_uptime,  # noqa: F401
     make_due,
     put,
     release,
+    requeue,
     snooze,
     state,
-    succeed,
     work,
 )
 from tests.sessions import execute
@@ -112,7 +113,7 @@ def test_due_it_is_ready_again_with_all_it_carries():
     fail(delivery)
     assert carried(Delayed, id) == before
     make_due(id)
-    lifecycle.move_due(["mail"])
+    recover.move_due(["mail"])
     assert carried(Message, id) == before
     message = Message.objects.get(id=id)
     assert (message.delivery, message.attempts, len(message.errors), message.suspect) == (1, 1, 1, False)
@@ -122,7 +123,7 @@ def test_handed_back_it_is_ready_and_no_attempt_is_counted():
     (id,) = put()
     delivery = claim_one()
     before = Message.objects.get(id=id)
-    assert hand_back(delivery) == [id]
+    assert requeue(delivery) == [id]
     message = Message.objects.get(id=id)
     assert (message.attempts, message.delivery, message.leased_until, message.errors) == (0, 2, None, None)
     assert (message.suspect, message.started) == (False, False)
@@ -133,7 +134,7 @@ def test_handed_back_it_is_ready_and_no_attempt_is_counted():
 def test_reaped_it_is_a_suspect(started, attempts):
     (id,) = put()
     delivery = claim_one()
-    assert lifecycle.reap([HeldMessage(id=id, delivery=delivery.delivery, started=started)]) == [id]
+    assert recover.reap([HeldMessage(id=id, delivery=delivery.delivery, started=started)]) == [id]
     message = Message.objects.get(id=id)
     assert (message.suspect, message.attempts, message.delivery) == (True, attempts, 2)
     assert len(message.errors or []) == attempts
@@ -150,9 +151,9 @@ def test_released_after_its_lease_it_is_a_suspect_and_keeps_its_number():
 
 def test_nothing_is_returned_for_nothing(django_assert_num_queries):
     with django_assert_num_queries(0):
-        assert lifecycle.hand_back([]) == []
-        assert lifecycle.reap([]) == []
-        assert lifecycle.release_lapsed([], 30.0) == []
+        assert recover.requeue([]) == []
+        assert recover.reap([]) == []
+        assert recover.requeue_expired([], 30.0) == []
 
 
 # --- leave ----------------------------------------------------------------------------------------------
@@ -165,7 +166,7 @@ def test_succeeded_it_is_archived_with_its_result_and_its_times():
     before, now = carried(Message, id), time.monotonic()
     done = Success(delivery=delivery, result='{"a": 1}', ran_for=2.0, ended=now - 5.0)
     began = database_now()
-    assert lifecycle.succeed([done], now) == {id}
+    assert end.complete([done], now) == {id}
     archived = Archived.objects.get(id=id)
     assert carried(Archived, id) == before
     assert (archived.outcome, archived.result, archived.note) == ("succeeded", '{"a": 1}', "")
@@ -200,7 +201,7 @@ def test_a_hundred_are_claimed_by_one_statement_and_archived_by_one(django_asser
         deliveries = claim(limit=100)
     assert len(deliveries) == 100
     with django_assert_num_queries(1):
-        assert succeed(*deliveries) == set(ids)
+        assert complete(*deliveries) == set(ids)
 
 
 @pytest.mark.parametrize("reason", ["exhausted", "gave_up"])
@@ -208,7 +209,7 @@ def test_given_up_it_is_a_dead_letter(reason):
     (id,) = put()
     delivery = claim_one()
     before, began = carried(Message, id), database_now()
-    assert give_up(delivery, reason=reason) == {id: False}
+    assert dead_letter(delivery, reason=reason) == {id: False}
     letter = DeadLetter.objects.get(id=id)
     assert carried(DeadLetter, id) == before
     assert (letter.reason, letter.attempts, letter.delivery, len(letter.errors)) == (reason, 1, 1, 1)
@@ -219,7 +220,7 @@ def test_given_up_it_is_a_dead_letter(reason):
 def test_given_up_without_a_run_counts_none():
     put()
     delivery = claim_one()
-    lifecycle.give_up(
+    end.dead_letter(
         [DeadLettered(delivery=delivery, reason="exhausted", error=None, ran_for=0, ended=0, not_run=True)], 0
     )
     assert (DeadLetter.objects.get().attempts, DeadLetter.objects.get().errors) == (0, None)
@@ -230,18 +231,18 @@ def test_the_last_ten_errors_are_kept():
     for number in range(13):
         delivery = claim_one()
         error = f'{{"exception": "E{number}", "traceback": ""}}'
-        lifecycle.put_off([Rescheduled(delivery=delivery, delay=0, reason="retry", error=error, ran_for=0, ended=0)], 0)
+        end.reschedule([Rescheduled(delivery=delivery, delay=0, reason="retry", error=error, ran_for=0, ended=0)], 0)
         make_due(id)
-        lifecycle.move_due(["default"])
+        recover.move_due(["default"])
     assert [entry["exception"] for entry in Message.objects.get().errors] == [f"E{n}" for n in range(3, 13)]
 
 
 def test_outcomes_of_many_are_written_together_and_each_by_itself():
     ids = put(6)
     deliveries = claim()
-    assert succeed(*reversed(deliveries[:4])) == set(ids[:4])
+    assert complete(*reversed(deliveries[:4])) == set(ids[:4])
     assert set(fail(*deliveries[4:], delay=9)) == set(ids[4:])
-    assert succeed(*deliveries) == set()
+    assert complete(*deliveries) == set()
 
 
 @pytest.mark.parametrize(("attempts", "place"), [(2, "delayed"), (1, "dead")])
@@ -254,7 +255,7 @@ def test_timed_out_beyond_its_hard_limit_it_failed(attempts, place):
         told.append((delivery.id, hard))
 
     signals.task_timed_out.connect(note)
-    lifecycle.fail_timed_out(id, delivery.delivery, max_attempts=attempts, ran_for=12.5, worker="w")
+    end.fail_timed_out(id, delivery.delivery, max_attempts=attempts, ran_for=12.5, worker="w")
     signals.task_timed_out.disconnect(note)
     assert state(id) == place
     assert told == [(id, True)]
@@ -266,9 +267,9 @@ def test_timed_out_beyond_its_hard_limit_it_failed(attempts, place):
 def test_timed_out_under_an_older_delivery_nothing_happens():
     (id,) = put()
     old = claim_one()
-    hand_back(old)
-    lifecycle.fail_timed_out(id, old.delivery, max_attempts=1, ran_for=1, worker="w")
-    lifecycle.fail_timed_out(10**9, 1, max_attempts=1, ran_for=1, worker="w")
+    requeue(old)
+    end.fail_timed_out(id, old.delivery, max_attempts=1, ran_for=1, worker="w")
+    end.fail_timed_out(10**9, 1, max_attempts=1, ran_for=1, worker="w")
     assert state(id) == "ready"
 
 
@@ -277,7 +278,7 @@ def test_timed_out_under_an_older_delivery_nothing_happens():
 
 def test_redriven_it_is_ready_with_fresh_attempts():
     (id,) = put()
-    give_up(claim_one())
+    dead_letter(claim_one())
     assert lifecycle.redrive([id, 10**9]).ids == [id]
     message = Message.objects.get(id=id)
     assert (message.attempts, message.delivery, len(message.errors)) == (0, 2, 1)
@@ -296,7 +297,7 @@ def test_discarded_while_it_waits_it_is_archived_at_once(where):
 
 def test_discarded_as_a_dead_letter_it_is_archived_with_a_note():
     (id,) = put()
-    give_up(claim_one())
+    dead_letter(claim_one())
     assert lifecycle.discard_dead([id, 10**9]) == [id]
     assert (state(id), Archived.objects.get().note) == ("discarded", "It was a dead letter.")
 
@@ -316,11 +317,11 @@ def test_paused_and_resumed_a_queue_says_by_whom():
 def test_it_is_found_wherever_it_is():
     ready, running, delayed, done, dead, gone = put(6)
     deliveries = {d.id: d for d in claim()}
-    hand_back(deliveries[ready])
+    requeue(deliveries[ready])
     fail(deliveries[delayed], delay=60)
-    succeed(deliveries[done], result='"x"')
-    give_up(deliveries[dead])
-    hand_back(deliveries[gone])
+    complete(deliveries[done], result='"x"')
+    dead_letter(deliveries[dead])
+    requeue(deliveries[gone])
     lifecycle.discard([gone])
     assert {id: state(id) for id in (ready, running, delayed, done, dead, gone)} == {
         ready: "ready",
@@ -337,18 +338,18 @@ def test_it_is_found_wherever_it_is():
 def test_what_was_settled_under_this_delivery_is_known():
     put(4)
     done, later, dead, running = claim()
-    succeed(done)
+    complete(done)
     fail(later, delay=60)
-    give_up(dead)
-    assert lifecycle.settled_before([done, later, dead, running]) == {done.id, later.id, dead.id}
+    dead_letter(dead)
+    assert end.settled_before([done, later, dead, running]) == {done.id, later.id, dead.id}
     done.delivery += 1
-    assert lifecycle.settled_before([done]) == set()
+    assert end.settled_before([done]) == set()
 
 
 def test_inside_a_callers_transaction_a_transition_is_part_of_it():
     ids = put(2)
     delivery, _ = claim()
     with transaction.atomic():
-        succeed(delivery)
+        complete(delivery)
         transaction.set_rollback(True)
     assert {state(id) for id in ids} == {"running"}

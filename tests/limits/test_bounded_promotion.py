@@ -22,7 +22,7 @@ from django_pgbus.tasks import lifecycle
 from tests.jobs import noop
 from tests.limits import constrained
 from tests.limits.constrained import alone, claim_and_pick_up, enqueue, one, parked, slots, unique_and_one
-from tests.queueing import COMMITTED, long_server_uptime, state, succeed  # noqa: F401
+from tests.queueing import COMMITTED, complete, long_server_uptime, state  # noqa: F401
 from tests.races.guards import skipping_promotion_check, started
 
 pytestmark = [COMMITTED, pytest.mark.extended]
@@ -113,7 +113,7 @@ def test_waiters_that_find_no_slot_are_passed_over_a_bounded_number_of_times(mon
     claim_and_pick_up()
     assert parked() == waiting
     monkeypatch.setattr(promoting, "MAX_WAITERS_PER_KEY", 1)
-    succeed(holder)
+    complete(holder)
     assert [state(id) for id in waiting] == ["ready", "parked", "parked"]
 
 
@@ -185,7 +185,7 @@ def test_a_task_without_constraints_costs_nothing_more(django_assert_num_queries
     assert ["pg_notify" in query["sql"] for query in queries] == [False, True]
     (delivery,) = lifecycle.claim(Claimer(), [Level("default", 0)], 1, "0" * 32, 30.0)
     with django_assert_num_queries(1):
-        succeed(delivery)
+        complete(delivery)
     assert Message.objects.count() == 1
     assert connection.get_autocommit()
 
@@ -197,5 +197,5 @@ def test_discard_parked_of_a_uniqueness_key_settles_its_waiters_and_leaves_the_h
     assert concurrency.discard_parked("k") == 0, "nobody waits for a slot of that name"
     assert concurrency.discard_parked("k", waits_for="key", up_to=waiting[1]) == 2
     assert [state(id) for id in waiting] == ["discarded", "discarded", "parked"]
-    succeed(holder)
+    complete(holder)
     assert state(waiting[2]) == "ready"

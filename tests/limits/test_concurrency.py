@@ -9,6 +9,7 @@ from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import ConcurrencyLimitExceeded, concurrency, enqueue_many
+from django_pgbus.jobs import recover
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Semaphore, Slot
 from django_pgbus.queues.message import Level
@@ -30,14 +31,14 @@ from tests.queueing import (
     COMMITTED,
     claim,
     claim_one,
+    complete,
+    dead_letter,
     expire_leases,
     fail,
-    give_up,
-    hand_back,
     make_due,
+    requeue,
     snooze,
     state,
-    succeed,
 )
 
 pytestmark = COMMITTED
@@ -60,7 +61,7 @@ def test_success_frees_the_slot_and_lets_in_the_next():
     assert parked() == [third]
     deliveries = claim_and_pick_up().taken
     assert [d.id for d in deliveries] == [first, second]
-    assert succeed(deliveries[0]) == {first}
+    assert complete(deliveries[0]) == {first}
     assert state(third) == "ready"
     assert slots() == {second: 2, third: 1}
 
@@ -72,7 +73,7 @@ def test_the_best_priority_goes_first_then_the_oldest():
     for _ in range(4):
         delivery = run(levels=[*(Level("default", p) for p in (5, 0))])
         order.append(delivery.id)
-        succeed(delivery)
+        complete(delivery)
     assert order[1:] == [high, low, old]
 
 
@@ -84,13 +85,13 @@ def test_a_failed_run_keeps_its_slot_without_a_lease():
     assert Slot.objects.get().leased_until is None
     assert (state(first), state(second)) == ("delayed", "parked")
     make_due(first)
-    lifecycle.move_due(["default"])
+    recover.move_due(["default"])
     assert run().id == first
 
 
 def test_a_dead_letter_frees_its_slot():
     first, second = enqueue(one, "a"), enqueue(one, "a")
-    give_up(run())
+    dead_letter(run())
     assert (state(first), state(second)) == ("dead", "ready")
 
 
@@ -102,15 +103,15 @@ def test_a_snooze_gives_the_slot_back_and_parks_until_it_is_due():
     row = BlockedExecution.objects.get()
     assert (row.due_at is not None, row.delivery, row.attempts) == (True, delivery.delivery, 0)
     make_parked_due(first)
-    lifecycle.move_due(["default"])
+    recover.move_due(["default"])
     assert state(first) == "parked"
-    succeed(run())
+    complete(run())
     assert state(first) == "ready"
 
 
 def test_a_hand_back_keeps_the_slot_without_a_lease():
     first = enqueue(one, "a")
-    hand_back(run())
+    requeue(run())
     assert state(first) == "ready"
     assert Slot.objects.get().leased_until is None
 
@@ -135,9 +136,9 @@ def test_a_task_that_is_not_due_is_no_candidate_and_holds_no_slot():
     now = enqueue(one, "a")
     assert state(now) == "ready"
     make_parked_due(later)
-    lifecycle.move_due(["default"])
+    recover.move_due(["default"])
     assert state(later) == "parked"
-    succeed(run())
+    complete(run())
     assert state(later) == "ready"
 
 
@@ -150,7 +151,7 @@ def test_a_delivery_whose_slot_is_gone_is_parked_once_more_and_costs_no_attempt(
     row = BlockedExecution.objects.get()
     assert (row.id, row.attempts) == (first, 0)
     assert row.delivery > claimed.delivery
-    assert succeed(claimed) == set()
+    assert complete(claimed) == set()
 
 
 def test_a_slot_that_was_freed_by_a_person_is_taken_again_at_pick_up():
@@ -170,7 +171,7 @@ def test_discard_drops_at_enqueue_and_nothing_remains():
     assert Message.objects.count() == 1
     assert parked() == []
     assert [model.objects.count() for model in (Archived, Delayed)] == [0, 0]
-    succeed(run())
+    complete(run())
     assert state(enqueue(one_or_none, "a")) == "ready"
     assert state(first) == "succeeded"
 
@@ -197,7 +198,7 @@ def test_raise_counts_who_is_parked():
     assert state(second) == "parked"
     assert state(enqueue(one_or_error, "a")) == "ready"  # one that is not due does not count
     make_parked_due(second)
-    lifecycle.move_due([])
+    recover.move_due([])
     BlockedExecution.objects.update(due_at=None)
     Slot.objects.all().delete()
     with pytest.raises(ConcurrencyLimitExceeded):
@@ -232,7 +233,7 @@ def test_a_running_holder_that_falls_silent_is_presumed_dead():
     assert lifecycle.presume_dead(10) == 1
     assert (state(first), state(second)) == ("ready", "ready")
     assert slots("a") == {second: 1}
-    assert succeed(delivery) == set()
+    assert complete(delivery) == set()
     again = claim()
     assert {d.id: d.delivery for d in again}[first] > delivery.delivery
     picked = lifecycle.pick_up(again)
@@ -255,7 +256,7 @@ def test_release_leaves_a_running_holder_its_slot_unless_told():
     assert concurrency.release("a", even_running=True) == 1
     assert slots("a") == {second: 1}
     assert state(first) == "ready"
-    assert succeed(delivery) == set()
+    assert complete(delivery) == set()
 
 
 def test_discard_parked_settles_only_what_was_shown():
@@ -269,11 +270,11 @@ def test_discard_parked_settles_only_what_was_shown():
 def test_a_redrive_takes_a_slot_again_or_is_parked():
     first = enqueue(one, "a")
     old = run()
-    give_up(old)
+    dead_letter(old)
     second = enqueue(one, "a")
     assert lifecycle.redrive([first]).ids == [first]
     assert (state(first), state(second)) == ("parked", "ready")
-    succeed(run())
+    complete(run())
     again = run()
     assert (again.id, again.attempts) == (first, 1)
     assert again.delivery > old.delivery
@@ -282,7 +283,7 @@ def test_a_redrive_takes_a_slot_again_or_is_parked():
 
 def test_a_redrive_under_raise_says_why_it_cannot():
     first = enqueue(one_or_error, "a")
-    give_up(run())
+    dead_letter(run())
     enqueue(one_or_error, "a")
     redriven = lifecycle.redrive([first])
     assert redriven.ids == []
@@ -323,7 +324,7 @@ def test_a_task_gone_from_the_code_keeps_its_stored_limit(monkeypatch):
 
     monkeypatch.delattr(constrained, "one")
     assert lifecycle.let_in(["a"]) == 0
-    give_up(run())
+    dead_letter(run())
     assert [state(id) for id in ids] == ["dead", "ready"]
 
 
@@ -340,7 +341,7 @@ def test_a_paused_queue_is_passed_over():
     stopped = int(one.using(queue_name="slow").enqueue("a").id)
     following = enqueue(one, "a")
     lifecycle.pause_queue("slow")
-    succeed(run())
+    complete(run())
     assert (state(stopped), state(following)) == ("parked", "ready")
 
 

@@ -19,7 +19,7 @@ from django_pgbus.tasks.compat import InvalidTask
 from tests.jobs import noop
 from tests.limits import constrained
 from tests.limits.constrained import alone, enqueue, one, one_or_error, parked, run, two
-from tests.queueing import COMMITTED, claim, give_up, state, succeed
+from tests.queueing import COMMITTED, claim, complete, dead_letter, state
 from tests.races.guards import patch_lifecycle
 from tests.running import a_worker
 from tests.sessions import until
@@ -77,7 +77,7 @@ def test_a_damaged_parked_job_stops_no_promotion(document, monkeypatch):
 def test_a_dead_letter_whose_constraints_cannot_be_read_is_redriven_and_fails_with_that_reason():
     bad, good = enqueue(one_or_error, "a"), enqueue(one_or_error, "b")
     for delivery in lifecycle.pick_up(claim()).taken:
-        give_up(delivery)
+        dead_letter(delivery)
     DeadLetter.objects.filter(id=bad).update(constraints="[]")
     assert sorted(lifecycle.redrive([bad, good]).ids) == [bad, good]
 
@@ -105,7 +105,7 @@ def test_code_that_exits_when_it_is_imported_ends_no_thread(monkeypatch):
 def test_a_redrive_is_held_to_the_limit_that_is_declared_now(now, expected, monkeypatch):
     """It was one at once when it was enqueued, and another runs."""
     first = enqueue(one_or_error, "a")
-    give_up(run())
+    dead_letter(run())
     enqueue(one_or_error, "a")
     run()
     limit = None if now is None else Limit(to=now, key=one_or_error.limit.key, on_conflict="raise")
@@ -146,5 +146,5 @@ def test_the_capacity_that_is_shown_is_the_one_that_decides_under_raise_too():
     with transaction.atomic():
         enqueue(one_or_error, "a")
     assert Semaphore.objects.get().capacity == 1
-    succeed(run())
+    complete(run())
     assert parked() == []

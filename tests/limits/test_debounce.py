@@ -7,6 +7,7 @@ import pytest
 from asgiref.sync import async_to_sync
 
 from django_pgbus import Batch, InvalidKey, Limit, Unique, cancel, debounce, enqueue_many, task
+from django_pgbus.jobs import recover
 from django_pgbus.jobs.document import options_in
 from django_pgbus.models import Delayed, Message
 from django_pgbus.tasks import lifecycle
@@ -14,7 +15,7 @@ from django_pgbus.tasks.compat import InvalidTask, task_enqueued
 from django_pgbus.tasks.payload import prepare
 from django_pgbus.testing import assert_enqueued, run_enqueued
 from tests.limits.debounced import exclusive, hourly, let_pass, limited, reindex, secret, uncapped
-from tests.queueing import claim_one, fail, make_due, snooze, state, succeed
+from tests.queueing import claim_one, complete, fail, make_due, snooze, state
 
 pytestmark = pytest.mark.django_db
 
@@ -30,7 +31,7 @@ def values():
 
 def move(result):
     make_due(int(result.id))
-    lifecycle.move_due(["default"])
+    recover.move_due(["default"])
 
 
 def test_each_call_postpones_the_job_up_to_at_most_and_the_last_arguments_win():
@@ -142,7 +143,7 @@ def test_a_limit_keeps_the_second_job_waiting_for_the_first(declared):
     second = declared.enqueue("a", 3)
     move(second)
     assert (start(), state(int(second.id))) == (None, "parked")
-    succeed(running)
+    complete(running)
     assert values() == [3]
 
 

@@ -2,8 +2,8 @@
 
 import pytest
 
+from django_pgbus.jobs import recover
 from django_pgbus.models import Delayed
-from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
 from tests.limits.debounced import let_pass, limited, quick, reindex
 from tests.queueing import COMMITTED, make_due, state
@@ -46,7 +46,7 @@ def test_a_worker_skips_the_job_until_the_callers_transaction_ends(commits):
     with sessions(2) as (caller, worker):
         caller.open()
         caller.do(reindex.enqueue, "a", 2)
-        assert len(worker.do(lifecycle.move_due, ["default"])) == 1
+        assert len(worker.do(recover.move_due, ["default"])) == 1
         end(caller, commits)
     assert ran() == [(other.id, None), (first.id, 2 if commits else 1)]
 
@@ -57,7 +57,7 @@ def test_a_call_during_the_move_makes_a_new_job_unless_the_move_fails(commits):
     make_due(int(first.id))
     with sessions(2) as (caller, worker):
         worker.open()
-        worker.do(lifecycle.move_due, ["default"])
+        worker.do(recover.move_due, ["default"])
         begun = caller.begin(reindex.enqueue, "a", 2)
         caller.wait_until_blocked()
         end(worker, commits)

@@ -31,7 +31,7 @@ from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.task import PgbusTask, limits
 from django_pgbus.testing import run_enqueued
 from tests.limits.constrained import claim_and_pick_up, parked, slots
-from tests.queueing import COMMITTED, long_server_uptime, state, succeed  # noqa: F401
+from tests.queueing import COMMITTED, complete, long_server_uptime, state  # noqa: F401
 
 if django.VERSION >= (6, 0):
     from django.tasks import task as stock_task
@@ -360,7 +360,7 @@ def test_a_key_is_computed_once_when_it_is_enqueued():
     globals()["counted"].enqueue(1)
     globals()["counted"].enqueue(2)
     for _ in range(2):
-        succeed(*claim_and_pick_up().taken)
+        complete(*claim_and_pick_up().taken)
     assert calls == [1, 2]
     assert parked() == []
 

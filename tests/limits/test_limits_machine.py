@@ -20,6 +20,7 @@ from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, concurrency
+from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits import constraints
 from django_pgbus.limits.concurrency import slots as slots_module
@@ -40,7 +41,7 @@ from tests.limits.constrained import (
     unique,
     unique_and_one,
 )
-from tests.queueing import COMMITTED, LEASE, claim, fail, give_up, hand_back, release, snooze, succeed
+from tests.queueing import COMMITTED, LEASE, claim, complete, dead_letter, fail, release, requeue, snooze
 from tests.races.guards import patch_lifecycle
 from tests.sessions import execute
 from tests.tiers import examples
@@ -129,7 +130,7 @@ class Machine(RuleBasedStateMachine):
     def time_comes(self):
         execute("UPDATE pgbus_delayed SET due_at = statement_timestamp()")
         execute("UPDATE pgbus_blocked_executions SET due_at = statement_timestamp() WHERE due_at IS NOT NULL")
-        lifecycle.move_due(["default", "slow"])
+        recover.move_due(["default", "slow"])
 
     # --- workers --------------------------------------------------------------------------------------
 
@@ -147,7 +148,7 @@ class Machine(RuleBasedStateMachine):
         return [level for level in LEVELS if level.queue not in paused]
 
     @precondition(lambda self: self.runs)
-    @rule(data=st.data(), how=st.sampled_from([succeed, fail, snooze, give_up, hand_back]), again=st.booleans())
+    @rule(data=st.data(), how=st.sampled_from([complete, fail, snooze, dead_letter, requeue]), again=st.booleans())
     def a_run_ends(self, data, how, again):
         """Also one that was superseded long ago, and also twice."""
         run = data.draw(st.sampled_from(self.runs))
@@ -184,7 +185,7 @@ class Machine(RuleBasedStateMachine):
     @rule(data=st.data(), started=st.booleans())
     def a_child_is_reaped(self, data, started):
         run = data.draw(st.sampled_from(self.runs))
-        lifecycle.reap([HeldMessage(id=run.id, delivery=run.delivery, started=started, running=started)])
+        recover.reap([HeldMessage(id=run.id, delivery=run.delivery, started=started, running=started)])
         self.runs.remove(run)
 
     @rule()
@@ -201,7 +202,7 @@ class Machine(RuleBasedStateMachine):
         KeyReaper().reap()
         self.nobody_looked = False
 
-    @rule(data=st.data(), how=st.sampled_from([succeed, give_up, snooze, fail]))
+    @rule(data=st.data(), how=st.sampled_from([complete, dead_letter, snooze, fail]))
     def a_process_dies_before_it_looks_again(self, data, how):
         """A producer, or a worker that has just settled."""
         if not self.runs:
@@ -319,7 +320,7 @@ class Machine(RuleBasedStateMachine):
             self.claim(100, False)
             self.no_key_has_more_runs_than_allowed()
             for run in self.runs:
-                succeed(run)
+                complete(run)
             self.runs.clear()
             if not execute(LEFT):
                 break

@@ -9,6 +9,7 @@ import pytest
 from django.db import transaction
 
 from django_pgbus import Batch, Rate, enqueue_many, ensures_uniqueness, limits_concurrency, limits_rate, task
+from django_pgbus.jobs import recover
 from django_pgbus.limits.rate import tokens as rate_state
 from django_pgbus.limits.rate.tokens import delete_idle
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
@@ -17,11 +18,11 @@ from django_pgbus.models import Batch as BatchRow
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.compat import InvalidTask
-from django_pgbus.tasks.execution.outcomes import HandBack, outcome_if_skipped
+from django_pgbus.tasks.execution.outcomes import Requeued, outcome_if_skipped
 from django_pgbus.testing import run_enqueued
 from django_pgbus.worker.pools.late_starts import replace_missed_token
 from tests.limits.constrained import claim_and_pick_up, enqueue, keys, parked, slots
-from tests.queueing import claim, fail, make_due, state, succeed
+from tests.queueing import claim, complete, fail, make_due, state
 from tests.running import a_worker
 from tests.sessions import execute, sessions, until
 
@@ -74,7 +75,7 @@ def let_pass(seconds):
 def start_all():
     taken = claim_and_pick_up(levels=[Level("default", 5), Level("default", 0)]).taken
     if taken:
-        succeed(*taken)
+        complete(*taken)
     return [delivery.id for delivery in taken]
 
 
@@ -148,7 +149,7 @@ def test_a_retry_takes_a_token_and_waiting_costs_no_attempt():
     id = enqueue(hourly)
     fail(*claim_and_pick_up().taken)
     make_due(id)
-    lifecycle.move_due(["default"])
+    recover.move_due(["default"])
     assert len(claim_and_pick_up().parked) == 1
     let_pass(3700)
     assert [delivery.attempts for delivery in claim_and_pick_up().taken] == [2]
@@ -232,7 +233,7 @@ def test_a_missed_start_time_is_refused_and_can_be_replaced():
     enqueue(hourly)
     (delivery,) = claim_and_pick_up().taken
     missed = delivery.start = delivery.start._replace(earliest=0.0, latest=0.0)
-    assert isinstance(outcome_if_skipped(delivery), HandBack)
+    assert isinstance(outcome_if_skipped(delivery), Requeued)
     replace_missed_token(delivery)
     assert delivery.start.earliest > 0
     missed = delivery.start = missed._replace(next_at=missed.next_at - 60)  # Another job has taken a token since.

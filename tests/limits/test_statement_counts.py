@@ -8,7 +8,7 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import enqueue, keys, one, run, slots, unique
-from tests.queueing import COMMITTED, claim, long_server_uptime, succeed  # noqa: F401
+from tests.queueing import COMMITTED, claim, complete, long_server_uptime  # noqa: F401
 from tests.sessions import execute
 
 pytestmark = COMMITTED
@@ -27,7 +27,7 @@ def test_settling_frees_only_what_the_job_can_hold(task):
     enqueue(task, "a")
     delivery = run()
     with CaptureQueriesContext(connection) as queries:
-        succeed(delivery)
+        complete(delivery)
     # BEGIN, archive the job, free its slot or key, COMMIT, and look for a waiting job.
     assert len(queries) == 5
     assert (slots(), keys()) == ({}, {})
@@ -37,7 +37,7 @@ def test_a_limited_and_a_unique_job_that_settle_together_free_both():
     enqueue(one, "a")
     enqueue(unique, "b")
     first, second = lifecycle.pick_up(claim()).taken
-    succeed(first, second)
+    complete(first, second)
     assert (slots(), keys()) == ({}, {})
 
 
@@ -45,5 +45,5 @@ def test_a_limited_and_a_unique_job_that_settle_together_free_both():
 def test_a_job_with_unreadable_constraints_still_frees_what_it_holds(task):
     enqueue(task, "a")
     execute("UPDATE pgbus_messages SET constraints = '[]'")
-    succeed(run())
+    complete(run())
     assert (slots(), keys()) == ({}, {})

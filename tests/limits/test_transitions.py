@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 
 from django_pgbus import Batch, ensures_uniqueness, limits_concurrency, task
+from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits.uniqueness import keys as unique_keys
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
@@ -34,16 +35,16 @@ from tests.queueing import (
     COMMITTED,
     LEASE,
     claim,
+    complete,
+    dead_letter,
     expire_leases,
     fail,
-    give_up,
-    hand_back,
     holding,
     long_server_uptime,  # noqa: F401
     release,
+    requeue,
     snooze,
     state,
-    succeed,
 )
 from tests.races.guards import skipping_promotion_check
 
@@ -147,7 +148,7 @@ class Job:
 
     def dead(self) -> None:
         self.running()
-        give_up(self.delivery)
+        dead_letter(self.delivery)
 
     def marked(self) -> None:
         self.started()
@@ -194,7 +195,7 @@ class Job:
 
     def reap(self) -> None:
         held = HeldMessage(id=self.id, delivery=self.delivery.delivery, started=self.delivery.started, running=True)
-        assert lifecycle.reap([held]) == [self.id]
+        assert recover.reap([held]) == [self.id]
         assert Message.objects.get(id=self.id).suspect
 
     def released_by_a_look(self) -> None:
@@ -266,7 +267,7 @@ TABLE = {
     ),
     "promote one that ran before": Row(
         start=Job.parked_until_due,
-        do=lambda job: (lifecycle.discard([job.behind]), make_parked_due(job.id), lifecycle.move_due(["default"])),
+        do=lambda job: (lifecycle.discard([job.behind]), make_parked_due(job.id), recover.move_due(["default"])),
         place="ready", delivery=0, attempts=0, slot="NULL", until=True, executing=False,
     ),
     "promote one that is not due": Row(
@@ -297,7 +298,7 @@ TABLE = {
         slot="set", until=True, executing=True, promotes=False,
     ),
     "succeed": Row(
-        start=Job.running, do=lambda job: succeed(job.delivery), place="succeeded", delivery=0, attempts=1, **GONE
+        start=Job.running, do=lambda job: complete(job.delivery), place="succeeded", delivery=0, attempts=1, **GONE
     ),
     "fail": Row(
         start=Job.running, do=lambda job: fail(job.delivery, delay=60), place="delayed", delivery=0, attempts=1,
@@ -312,11 +313,11 @@ TABLE = {
         slot="-", until=True, executing=False,
     ),
     "hand back": Row(
-        start=Job.running, do=lambda job: hand_back(job.delivery), place="ready", delivery=1, attempts=0,
+        start=Job.running, do=lambda job: requeue(job.delivery), place="ready", delivery=1, attempts=0,
         slot="NULL", until=True, executing=False, promotes=False,
     ),
     "hand back before the pick-up": Row(
-        start=Job.claimed, do=lambda job: hand_back(job.delivery), place="ready", delivery=1, attempts=0,
+        start=Job.claimed, do=lambda job: requeue(job.delivery), place="ready", delivery=1, attempts=0,
         slot="NULL", until=True, executing=False, promotes=False,
     ),
     "hand back by a person": Row(
@@ -367,7 +368,9 @@ TABLE = {
         start=Job.running, do=Job.presumed_dead, place="ready", delivery=1, attempts=0,
         slot="-", until=True, executing=False, promotes=True,
     ),
-    "give up": Row(start=Job.running, do=lambda job: give_up(job.delivery), place="dead", delivery=0, attempts=1, **GONE),
+    "give up": Row(
+        start=Job.running, do=lambda job: dead_letter(job.delivery), place="dead", delivery=0, attempts=1, **GONE
+    ),
     "discard, ready": Row(
         start=Job.ready, do=lambda job: lifecycle.discard([job.id]), place="discarded", delivery=0, attempts=0, **GONE
     ),
@@ -387,7 +390,7 @@ TABLE = {
         slot="-", until=True, executing=False, promotes=True,
     ),
     "succeed, marked": Row(
-        start=Job.marked, do=lambda job: succeed(job.delivery), place="succeeded", delivery=0, attempts=1, **GONE
+        start=Job.marked, do=lambda job: complete(job.delivery), place="succeeded", delivery=0, attempts=1, **GONE
     ),
     "fail, marked": Row(
         start=Job.marked, do=lambda job: fail(job.delivery), place="discarded", delivery=0, attempts=1, **GONE
@@ -396,14 +399,14 @@ TABLE = {
         start=Job.marked, do=lambda job: snooze(job.delivery), place="discarded", delivery=0, attempts=0, **GONE
     ),
     "give up, marked": Row(
-        start=Job.marked, do=lambda job: give_up(job.delivery), place="discarded", delivery=0, attempts=1, **GONE
+        start=Job.marked, do=lambda job: dead_letter(job.delivery), place="discarded", delivery=0, attempts=1, **GONE
     ),
     "hand back, marked": Row(
-        start=Job.marked, do=lambda job: hand_back(job.delivery), place="discarded", delivery=0, attempts=1, **GONE
+        start=Job.marked, do=lambda job: requeue(job.delivery), place="discarded", delivery=0, attempts=1, **GONE
     ),
     "child reaped, marked": Row(
         start=Job.marked,
-        do=lambda job: lifecycle.reap([HeldMessage(id=job.id, delivery=job.delivery.delivery, started=True)]),
+        do=lambda job: recover.reap([HeldMessage(id=job.id, delivery=job.delivery.delivery, started=True)]),
         place="discarded", delivery=0, attempts=1, **GONE,
     ),
     "silent, marked": Row(start=Job.marked, do=Job.lapse, place="discarded", delivery=0, attempts=1, **GONE),
@@ -442,11 +445,11 @@ def test_a_redrive_under_raise_has_its_slot_or_stays(strategy: str) -> None:
     job.id = enqueue(DECIDED[strategy], *ARGS)
     (job.delivery,) = claim()
     job.pick_up()
-    give_up(job.delivery)
+    dead_letter(job.delivery)
     before = look(job.id)[1]
     job.redrive()
     assert look(job.id) == ("ready", before + 1, 0, "NULL", strategy == UNTIL)
-    give_up(*lifecycle.pick_up(claim()).taken)
+    dead_letter(*lifecycle.pick_up(claim()).taken)
     enqueue(DECIDED[strategy], "b", "limit-a")
     assert lifecycle.redrive([job.id]).ids == []
     assert state(job.id) == "dead"
@@ -457,9 +460,9 @@ def test_a_parked_row_carries_all_that_the_message_had() -> None:
     with Batch():
         id = enqueue(one, "a")
     fail(*lifecycle.pick_up(claim()).taken, delay=0)
-    lifecycle.move_due(["default"])
+    recover.move_due(["default"])
     (delivery,) = claim()
-    lifecycle.reap([HeldMessage(id=id, delivery=delivery.delivery, started=True)])
+    recover.reap([HeldMessage(id=id, delivery=delivery.delivery, started=True)])
     before = Message.objects.values().get(id=id)
     Slot.objects.all().delete()
     (delivery,) = claim()

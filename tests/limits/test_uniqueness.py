@@ -6,6 +6,7 @@ import pytest
 from django.db import transaction
 
 from django_pgbus import JobNotUnique, concurrency, enqueue_many
+from django_pgbus.jobs import recover
 from django_pgbus.limits.sweeps import KeyReaper
 from django_pgbus.limits.uniqueness.keys import discard_lock
 from django_pgbus.models import Archived, BlockedExecution, Message, UniquenessKey
@@ -29,15 +30,15 @@ from tests.limits.constrained import (
 from tests.queueing import (
     COMMITTED,
     claim_one,
+    complete,
+    dead_letter,
     expire_leases,
     fail,
-    give_up,
-    hand_back,
     make_due,
     release,
+    requeue,
     snooze,
     state,
-    succeed,
 )
 
 pytestmark = COMMITTED
@@ -84,18 +85,18 @@ def test_log_says_so_and_discard_is_silent(caplog):
 
 def test_the_key_is_held_until_the_job_is_settled():
     first = enqueue(unique, "a")
-    for step in (hand_back, lambda d: fail(d, delay=60)):
+    for step in (requeue, lambda d: fail(d, delay=60)):
         delivery = run()
         assert keys() == {"a": first}
         step(delivery)
         assert keys() == {"a": first}
     make_due(first)
-    lifecycle.move_due(["default"])
-    succeed(run())
+    recover.move_due(["default"])
+    complete(run())
     assert not keys()
 
 
-@pytest.mark.parametrize("settle", [succeed, give_up])
+@pytest.mark.parametrize("settle", [complete, dead_letter])
 def test_settling_frees_the_key(settle):
     enqueue(unique, "a")
     settle(run())
@@ -125,7 +126,7 @@ def test_only_its_own_key_is_freed():
     delivery = run()
     assert discard_lock("a", first)
     second = enqueue(unique, "a")
-    succeed(delivery)
+    complete(delivery)
     assert keys() == {"a": second}
 
 
@@ -134,7 +135,7 @@ def test_discard_lock_frees_exactly_the_one_that_was_shown():
     assert not discard_lock("a", first + 1)
     assert discard_lock("a", first)
     assert not keys()
-    assert succeed(run()) == {first}
+    assert complete(run()) == {first}
 
 
 def test_duplicates_inside_a_batch_are_refused_each_for_itself():
@@ -167,11 +168,11 @@ def test_the_reaper_frees_a_key_only_on_proof():
 
 def test_a_redrive_takes_its_key_again_or_says_who_holds_it():
     first = enqueue(unique, "a")
-    give_up(run())
+    dead_letter(run())
     second = enqueue(unique, "a")
     redriven = lifecycle.redrive([first])
     assert (redriven.ids, redriven.refused[first].holder) == ([], second)
-    succeed(run())
+    complete(run())
     assert lifecycle.redrive([first]).ids == [first]
     assert keys() == {"a": first}
 
@@ -181,7 +182,7 @@ def test_a_unique_and_limited_task_takes_both_or_neither():
     with pytest.raises(JobNotUnique):
         unique_and_one.enqueue("a")
     assert (keys(), slots()) == ({"a": first}, {first: 1})
-    succeed(run())
+    complete(run())
     assert (keys(), slots()) == ({}, {})
 
 
@@ -194,14 +195,14 @@ def test_many_may_wait_and_one_runs():
     assert [d.id for d in picked.taken] == [first]
     row = BlockedExecution.objects.get()
     assert (row.id, row.waits_for, row.key, row.attempts) == (second, "key", "a", 0)
-    succeed(picked.taken[0])
+    complete(picked.taken[0])
     assert (state(second), keys()) == ("ready", {"a": second})
     assert UniquenessKey.objects.get().delivery is None  # kept for it until it is picked up
     assert run().id == second
     assert keys() == {"a": second}
 
 
-@pytest.mark.parametrize("step", [succeed, give_up, fail, snooze, hand_back])
+@pytest.mark.parametrize("step", [complete, dead_letter, fail, snooze, requeue])
 def test_whatever_ends_the_run_frees_the_key(step):
     enqueue(alone, "a")
     delivery = run()
@@ -224,7 +225,7 @@ def test_a_key_whose_delivery_lapsed_is_taken_over_and_the_old_run_fenced_out():
     expire_leases(first)
     new = run(limit=1)
     assert new.id == second
-    assert succeed(old) == set()
+    assert complete(old) == set()
     assert keys() == {"a": second}
     assert state(first) == "ready"
 
@@ -235,7 +236,7 @@ def test_a_key_whose_holder_was_released_by_a_look_is_free_for_another():
     expire_leases(first)
     release(first)
     assert run(limit=1).id == second
-    assert succeed(old) == set()
+    assert complete(old) == set()
 
 
 def test_its_own_key_from_an_earlier_delivery_is_its_own():
@@ -265,7 +266,7 @@ def test_a_delivery_takes_slot_and_key_together_or_neither():
     assert slots() == {first: 1}
     third = enqueue(alone_and_one, "b", "2")
     assert run().id == third
-    succeed(running)  # the key is free; the slot is not, and the second waits for that now
+    complete(running)  # the key is free; the slot is not, and the second waits for that now
     row = BlockedExecution.objects.get()
     assert (row.id, row.waits_for, row.key) == (second, "semaphore", "2")
 
@@ -277,7 +278,7 @@ def test_crossed_waits_for_slot_and_key_end():
     for _ in range(20):
         for delivery in claim_and_pick_up().taken:
             done.append(delivery.id)
-            succeed(delivery)
+            complete(delivery)
         if len(done) == 4:
             break
     assert sorted(done) == ids

@@ -16,6 +16,7 @@ import pytest
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
+from django_pgbus.jobs import recover
 from django_pgbus.queues import claimer as line_module
 from django_pgbus.queues import wake
 from django_pgbus.queues.claimer import Claimer
@@ -25,15 +26,15 @@ from tests.queueing import (
     COMMITTED,
     LEASE,
     claim,
+    complete,
+    dead_letter,
     expire_leases,
     fail,
-    give_up,
-    hand_back,
     make_due,
     put,
     release,
+    requeue,
     snooze,
-    succeed,
 )
 from tests.sessions import Session, execute
 from tests.tiers import examples
@@ -194,20 +195,20 @@ class Machine(RuleBasedStateMachine):
             self.tasks[id].lapsed = True
 
     @precondition(lambda self: self.runs)
-    @rule(data=st.data(), end=st.sampled_from([succeed, retry, snooze, give_up, hand_back]), newest=st.booleans())
+    @rule(data=st.data(), end=st.sampled_from([complete, retry, snooze, dead_letter, requeue]), newest=st.booleans())
     def end_a_run(self, data, end, newest):
         valid_ones = [run for run in self.runs if self._is_valid(run)]
         run = data.draw(st.sampled_from(valid_ones if newest and valid_ones else self.runs))
         task, valid = self.tasks[run.id], self._is_valid(run)
         written = end(run)
-        if end is hand_back:
+        if end is requeue:
             assert bool(written) == (valid and not task.marked)
         else:
             assert bool(written) == valid
         if valid:
-            places = {succeed: "succeeded", retry: "delayed", snooze: "delayed", give_up: "dead", hand_back: "ready"}
-            task.place = "discarded" if task.marked and end is not succeed else places[end]
-            task.delivery += end is hand_back and not task.marked
+            places = {complete: "succeeded", retry: "delayed", snooze: "delayed", dead_letter: "dead", requeue: "ready"}
+            task.place = "discarded" if task.marked and end is not complete else places[end]
+            task.delivery += end is requeue and not task.marked
             task.lapsed = task.marked = False
         self._spread()
 
@@ -222,7 +223,7 @@ class Machine(RuleBasedStateMachine):
     def come_due(self, data):
         id = data.draw(st.sampled_from([id for id, task in self.tasks.items() if task.place == "delayed"]))
         make_due(id)
-        assert len(lifecycle.move_due(["a", "b"])) == 1
+        assert len(recover.move_due(["a", "b"])) == 1
         self.tasks[id].place = "ready"
 
     @precondition(lambda self: self.tasks)

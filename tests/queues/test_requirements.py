@@ -15,7 +15,7 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
 from tests.doctor.support import findings, worker_row
 from tests.jobs import noop
-from tests.queueing import COMMITTED, claim, give_up, put, state
+from tests.queueing import COMMITTED, claim, dead_letter, put, state
 from tests.running import run_burst
 
 
@@ -112,7 +112,7 @@ def test_code_that_lacks_the_feature_keeps_the_requirement_when_it_moves_the_job
     stored = Constraints(requires=frozenset({"teleport"}), limit=limit).text()
     assert Message.objects.get().constraints == stored
 
-    give_up(*claim(worker=worker_row(features="teleport").id))
+    dead_letter(*claim(worker=worker_row(features="teleport").id))
     assert DeadLetter.objects.get().id == id
     lifecycle.redrive([id])
 

@@ -8,14 +8,14 @@ from django_pgbus.models import Archived, DeadLetter, Level, Worker
 from django_pgbus.queues import message, sweeps
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.sweeps import SWEEPS, purge_unresponsive_workers
-from tests.queueing import COMMITTED, claim, claim_one, fail, give_up, put, state, succeed
+from tests.queueing import COMMITTED, claim, claim_one, complete, dead_letter, fail, put, state
 from tests.sessions import execute, sessions
 
 pytestmark = COMMITTED
 
 PURGES = {
-    "archive": (sweeps.purge_archive, succeed, "finished_at", Archived),
-    "dead_letters": (sweeps.purge_dead_letters, give_up, "died_at", DeadLetter),
+    "archive": (sweeps.purge_archive, complete, "finished_at", Archived),
+    "dead_letters": (sweeps.purge_dead_letters, dead_letter, "died_at", DeadLetter),
 }
 
 
@@ -71,7 +71,7 @@ def test_two_purges_share_the_work_and_wait_for_nobody(kind, monkeypatch):
 def test_a_redrive_in_progress_is_passed_over(settings):
     settings.PGBUS = {"DEAD_LETTER_RETENTION": 0}
     (id,) = put()
-    give_up(claim_one())
+    dead_letter(claim_one())
     with sessions() as person:
         person.open()
         person.do(lifecycle.redrive, [id])
@@ -95,7 +95,7 @@ def test_levels_unused_for_a_day_are_forgotten_and_used_ones_are_not():
     (delayed,) = list(claim(levels=[message.Level("delayed", 0)]))
     fail(delayed, delay=3600)
     put(queue="unused")
-    succeed(*claim(levels=[message.Level("unused", 0)]))
+    complete(*claim(levels=[message.Level("unused", 0)]))
     assert Level.objects.count() == 3
     assert sweeps.delete_unused_levels() == 0
     execute("UPDATE pgbus_levels SET seen_at = statement_timestamp() - interval '2 days'")

@@ -7,6 +7,7 @@ from datetime import timedelta
 import pytest
 from django.db import connection
 
+from django_pgbus.jobs import recover
 from django_pgbus.models import Delayed, Level, QueueState
 from django_pgbus.queues import stats
 from django_pgbus.queues.stats import Count
@@ -58,7 +59,7 @@ def test_names_come_from_every_table_that_has_them() -> None:
 
 def test_a_wait_counts_from_the_line_not_from_the_enqueueing() -> None:
     delayed = rows.a_delayed(enqueued_at=rows.now() - timedelta(days=2), due_at=rows.now() - timedelta(seconds=1))
-    lifecycle.move_due(["default"])
+    recover.move_due(["default"])
     (queue,) = stats.queues()
     assert queue.ready == Count(1), delayed
     assert queue.oldest_ready is not None
@@ -67,7 +68,7 @@ def test_a_wait_counts_from_the_line_not_from_the_enqueueing() -> None:
 
 def test_a_job_handed_back_waits_anew() -> None:
     job = rows.a_running(ready_at=rows.now() - timedelta(hours=5))
-    lifecycle.hand_back([(job.pk, job.delivery)])
+    recover.requeue([(job.pk, job.delivery)])
     (queue,) = stats.queues()
     assert queue.oldest_ready is not None
     assert queue.oldest_ready < 3600

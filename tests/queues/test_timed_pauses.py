@@ -14,7 +14,7 @@ from django_pgbus.queues import stats
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
 from tests.limits import constrained
-from tests.queueing import COMMITTED, long_server_uptime, state, succeed  # noqa: F401
+from tests.queueing import COMMITTED, complete, long_server_uptime, state  # noqa: F401
 from tests.running import a_worker, run_burst
 from tests.sessions import execute, sessions, until
 
@@ -139,7 +139,7 @@ class TestCommitted:
         waiting = constrained.enqueue(constrained.one, "key")
         running = constrained.run()
         pause_queue("default", until=HOUR)
-        succeed(running)
+        complete(running)
         lifecycle.let_in(["key"], [])
         assert state(waiting) == "parked"
         pass_time(2)

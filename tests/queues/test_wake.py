@@ -15,7 +15,7 @@ from django_pgbus.postgres.listen import CHANNEL, Calm
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from tests.queueing import COMMITTED, claim_one, expire_leases, give_up, hand_back, put, release, work
+from tests.queueing import COMMITTED, claim_one, dead_letter, expire_leases, put, release, requeue, work
 from tests.sessions import TIMEOUT_SECONDS, sessions, until
 
 pytestmark = COMMITTED
@@ -209,10 +209,10 @@ def test_whatever_comes_back_into_the_line_is_told_of(way, notes):
     delivery = claim_one()
     notes.clear()
     if way == "redrive":
-        give_up(delivery)
+        dead_letter(delivery)
         lifecycle.redrive([id])
     elif way == "hand back":
-        hand_back(delivery)
+        requeue(delivery)
     else:
         expire_leases(id)
         release(id)

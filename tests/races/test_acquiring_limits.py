@@ -9,13 +9,14 @@ from __future__ import annotations
 import pytest
 from django.db import OperationalError, transaction
 
+from django_pgbus.jobs import recover
 from django_pgbus.models import BlockedExecution, Message, Slot
 from django_pgbus.queues import queue
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.fetch import FetchLoop
 from tests import jobs
 from tests.limits.constrained import alone, alone_and_one, alone_or_none, enqueue, keys, one, parked, slots, two, unique
-from tests.queueing import COMMITTED, claim, expire_leases, put, release, state, succeed
+from tests.queueing import COMMITTED, claim, complete, expire_leases, put, release, state
 from tests.races.guards import fails_if, patch_lifecycle, skipping_promotion_check, started, without
 from tests.running import a_worker
 from tests.sessions import execute, sessions, until
@@ -77,7 +78,7 @@ def test_a_pick_up_that_fails_runs_nothing_and_costs_nothing(when, worker):  # n
 def test_a_hand_back_between_claim_and_pick_up_keeps_the_slot():
     id = enqueue(one, "a")
     (delivery,) = claim()
-    assert lifecycle.hand_back([(delivery.id, delivery.delivery)]) == [id]
+    assert recover.requeue([(delivery.id, delivery.delivery)]) == [id]
     assert lifecycle.pick_up([delivery]).lost == [delivery]
     assert slots("a") == {id: 1}
     assert Slot.objects.get().leased_until is None
@@ -108,7 +109,7 @@ def test_a_discard_between_claim_and_pick_up_is_told_with_the_next_beat_and_hold
     (delivery,) = claim()
     assert lifecycle.discard([id]).marked == {id}
     assert lifecycle.pick_up([delivery]).taken == [delivery]
-    assert lifecycle.hand_back([(id, delivery.delivery)]) == []
+    assert recover.requeue([(id, delivery.delivery)]) == []
     assert (state(id), slots("a")) == ("discarded", {waiting: 1})
 
 
@@ -153,11 +154,11 @@ def test_a_slot_is_freed_by_the_transaction_of_a_transactional_job():
     delivery = started(one, "a")
     waiting = enqueue(one, "a")
     with pytest.raises(ZeroDivisionError), transaction.atomic():
-        succeed(delivery)
+        complete(delivery)
         1 / 0  # noqa: B018
     assert slots("a") == {delivery.id: 1}
     with transaction.atomic():
-        succeed(delivery)
+        complete(delivery)
         assert state(waiting) == "parked"
     assert slots("a") == {waiting: 1}
 

@@ -21,7 +21,7 @@ from django_pgbus.models import BatchCount, Message, UniquenessKey
 from django_pgbus.tasks import lifecycle
 from tests.batches.tasks import CALLBACKS, called
 from tests.jobs import noop
-from tests.queueing import COMMITTED, claim, give_up, succeed
+from tests.queueing import COMMITTED, claim, complete, dead_letter
 from tests.races.guards import (
     fails_if,
     outcome_of,
@@ -60,7 +60,7 @@ def test_of_two_who_finish_one_passes_over():
     """Without the lock both enqueue the callbacks; without SKIP LOCKED the second waits for the first's commit."""
     batch, deliveries = opened()
     with skipping_promotion_check():
-        succeed(*deliveries)
+        complete(*deliveries)
     with sessions(2) as (ann, bob):
         ann.open()
         assert ann.do(finish._finish_one, batch.id)[0] is not None
@@ -78,7 +78,7 @@ def test_a_member_that_ends_while_the_batch_is_locked_is_found_by_who_locked_it(
     def fold_then_let_bob_settle(id: int):
         standing = fold(id)
         if bob is not None and not done:
-            done.append(bob.do(succeed, second))
+            done.append(bob.do(complete, second))
         return standing
 
     done: list = []
@@ -87,7 +87,7 @@ def test_a_member_that_ends_while_the_batch_is_locked_is_found_by_who_locked_it(
         mock.patch.object(counts, "FOLD_THRESHOLD_ROWS", 0),
         mock.patch.object(finish.counts, "fold", fold_then_let_bob_settle),
     ):
-        succeed(first)
+        complete(first)
     assert (done, called()) == ([{second.id}], ENDED)
 
 
@@ -96,8 +96,8 @@ def test_each_of_two_uncommitted_settlements_leaves_the_end_to_the_later():
     with sessions(2) as (ann, bob):
         ann.open()
         bob.open()
-        ann.do(succeed, first)
-        bob.do(succeed, second)
+        ann.do(complete, first)
+        bob.do(complete, second)
         ann.commit()
         assert called() == {}
         bob.commit()
@@ -111,7 +111,7 @@ def test_twenty_members_that_end_at_the_same_instant_end_it_once():
     def end(delivery) -> None:
         try:
             start.wait(20)
-            succeed(delivery)
+            complete(delivery)
         finally:
             connections.close_all()
 
@@ -124,7 +124,7 @@ def test_twenty_members_that_end_at_the_same_instant_end_it_once():
 def test_who_settles_the_last_one_and_dies_leaves_it_to_the_sweep():
     _batch, deliveries = opened()
     with skipping_promotion_check():
-        succeed(*deliveries)
+        complete(*deliveries)
     assert called() == {}
     assert BatchFinisher().sweep() == 1
     assert (BatchFinisher().sweep(), called()) == (0, ENDED)
@@ -133,7 +133,7 @@ def test_who_settles_the_last_one_and_dies_leaves_it_to_the_sweep():
 def test_who_finishes_and_dies_before_the_commit_has_finished_nothing():
     batch, deliveries = opened()
     with skipping_promotion_check():
-        succeed(*deliveries)
+        complete(*deliveries)
     with sessions() as ann:
         ann.open()
         assert ann.do(finish._finish_one, batch.id)[0] is not None
@@ -151,9 +151,9 @@ def test_settling_and_enqueueing_wait_for_nobody_who_holds_the_batch():
     with sessions(2) as (ann, bob):
         ann.open()
         assert ann.do(counts.lock_unfinished, [batch.id]) == [batch.id]
-        assert run_without_blocking(bob, succeed, first) == {first.id}
+        assert run_without_blocking(bob, complete, first) == {first.id}
         ann.commit()
-    assert at_once_here(succeed, second) == {second.id}
+    assert at_once_here(complete, second) == {second.id}
 
 
 def at_once_here(call, *args):
@@ -195,11 +195,11 @@ def test_a_batch_that_is_open_again_is_not_finished_meanwhile():
 
     with sessions() as caller:
         again = caller.do(begin)
-        succeed(*deliveries)
+        complete(*deliveries)
         assert called() == {}
         caller.do(end, again)
         assert called() == {}
-        succeed(*claim())
+        complete(*claim())
     assert (called(), batch.progress().total) == (ENDED, 2)
 
 
@@ -208,7 +208,7 @@ def test_a_batch_whose_last_member_ended_while_it_was_open_ends_with_the_block()
     with sessions() as caller:
         caller.open()
         assert caller.do(finish.reopen, batch.id)
-        succeed(*deliveries)
+        complete(*deliveries)
         assert called() == {}
         caller.do(lifecycle.let_in_after_commit, (), (), [batch.id])
         caller.commit()
@@ -220,7 +220,7 @@ def test_a_batch_whose_last_member_ended_while_it_was_open_in_a_block_that_raise
     with sessions() as caller:
         caller.open()
         assert caller.do(finish.reopen, batch.id)
-        succeed(*deliveries)
+        complete(*deliveries)
         caller.roll_back()
     assert called() == {}
     assert BatchFinisher().sweep() == 1
@@ -230,7 +230,7 @@ def test_a_batch_whose_last_member_ended_while_it_was_open_in_a_block_that_raise
 def test_opening_one_again_that_is_being_finished_waits_and_is_told():
     batch, deliveries = opened()
     with skipping_promotion_check():
-        succeed(*deliveries)
+        complete(*deliveries)
 
     def again() -> None:
         with Batch.get(batch.id):
@@ -251,7 +251,7 @@ def test_under_repeatable_read_a_member_added_before_the_lock_was_had_is_seen():
     """By the snapshot of the statement that asked for the lock, the batch would be finished without it."""
     batch, deliveries = opened(1)
     with skipping_promotion_check():
-        succeed(*deliveries)
+        complete(*deliveries)
     lock = counts.lock_unfinished
 
     def add() -> None:
@@ -273,7 +273,7 @@ def test_a_batch_that_cannot_be_finished_keeps_no_other_from_its_end(caplog):
     broken, deliveries = opened(1)
     whole, more = opened(1)
     with skipping_promotion_check():
-        succeed(*deliveries, *more)
+        complete(*deliveries, *more)
     execute("UPDATE pgbus_batches SET callbacks = '[]' WHERE id = %s", [broken.id])
     assert BatchFinisher().sweep() == 1
     assert f"Could not finish batch {broken.id};" in caplog.text
@@ -307,7 +307,7 @@ def test_the_repair_counts_nobody_as_lost_who_is_there():
     batch, deliveries = opened()
     assert lifecycle.repair_batches([batch.id]) == 0
     assert batch.progress().failed == 0
-    succeed(*deliveries)
+    complete(*deliveries)
     assert called() == ENDED
 
 
@@ -325,12 +325,12 @@ def test_the_repair_passes_over_a_batch_that_is_open():
 def test_a_dead_letter_redriven_while_its_batch_ends_counts_once():
     batch, (first, second) = opened()
     with sessions() as person:
-        give_up(first)
+        dead_letter(first)
         person.open()
         assert person.do(lifecycle.redrive, [first.id]).members == {first.id: batch.id}
-        succeed(second)
+        complete(second)
         person.commit()
-    succeed(*claim())
+    complete(*claim())
     assert (batch.progress().succeeded, batch.progress().failed, called()) == (1, 1, {"finish": 1, "failure": 1})
 
 
@@ -340,7 +340,7 @@ def test_a_caller_that_rolls_back_has_added_nothing():
         with Batch.get(batch.id) as again:
             again.add(noop)
         raise ZeroDivisionError
-    succeed(*deliveries)
+    complete(*deliveries)
     assert (called(), batch.progress().total) == (ENDED, 1)
 
 
@@ -385,7 +385,7 @@ def dying_before_step(nth: int, call, *args) -> int | None:
 
 
 def settle_all(deliveries: list) -> None:
-    succeed(*deliveries)
+    complete(*deliveries)
 
 
 def open_a_batch() -> None:
@@ -410,7 +410,7 @@ def test_killed_between_any_two_steps_of_the_end_it_ends_once():
         before = called()
         batch, deliveries = opened()
         died += dying_before_step(nth, settle_all, deliveries) is None  # a wake-up that was said lately is no step
-        succeed(*deliveries)  # if it had not been committed, the next delivery of the same jobs
+        complete(*deliveries)  # if it had not been committed, the next delivery of the same jobs
         BatchFinisher().sweep()
         assert BatchFinisher().sweep() == 0
         after = called()

@@ -9,7 +9,7 @@ from django_pgbus.jobs.outcomes import KeyConflict, LimitReached
 from django_pgbus.models import DeadLetter
 from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import enqueue, keys, one, one_or_error, parked, run, slots, unique, unique_and_one
-from tests.queueing import COMMITTED, give_up, state, succeed
+from tests.queueing import COMMITTED, complete, dead_letter, state
 from tests.races.guards import fails_if, outcome_of, run_without_blocking, started, waits, without
 from tests.sessions import sessions
 
@@ -18,7 +18,7 @@ pytestmark = [COMMITTED, pytest.mark.races]
 
 def dead(task, *args):
     delivery = started(task, *args)
-    give_up(delivery)
+    dead_letter(delivery)
     return delivery.id
 
 
@@ -119,13 +119,13 @@ def test_two_dead_letters_of_one_key_and_the_first_has_it():
 
 def test_a_redrive_makes_no_completion_wait():
     running = started(one_or_error, "a")
-    give_up(running)
+    dead_letter(running)
     id, other = running.id, started(one, "a")
     assert redrive(id).refused == {id: LimitReached(key="a", to=1)}
     with sessions(2) as (person, worker):
         person.open()
         assert person.do(redrive, id).ids == []
-        assert run_without_blocking(worker, succeed, other) == {other.id}
+        assert run_without_blocking(worker, complete, other) == {other.id}
         assert person.do(redrive, id).ids == [id]
         waiting = run_without_blocking(worker, enqueue, one, "a")
         person.commit()
@@ -134,8 +134,8 @@ def test_a_redrive_makes_no_completion_wait():
 
 def test_the_run_that_died_cannot_come_back_after_the_redrive():
     delivery = started(unique_and_one, "a")
-    give_up(delivery)
+    dead_letter(delivery)
     redrive(delivery.id)
-    assert succeed(delivery) == set()
+    assert complete(delivery) == set()
     assert (keys(), slots()) == ({"a": delivery.id}, {delivery.id: 1})
     assert run().delivery > delivery.delivery + 1

@@ -6,19 +6,20 @@ import json
 
 import pytest
 
+from django_pgbus.jobs import recover
+from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.lifecycle import HeldMessage
 from tests.queueing import (
     COMMITTED,
     claim_one,
+    dead_letter,
     expire_leases,
     fail,
     fails_without,
-    give_up,
-    hand_back,
     make_due,
     put,
     release,
+    requeue,
     snooze,
 )
 
@@ -27,17 +28,17 @@ pytestmark = [COMMITTED, pytest.mark.races]
 
 def retry(delivery):
     fail(delivery)
-    lifecycle.move_due(["default"])
+    recover.move_due(["default"])
 
 
 def wait(delivery):
     snooze(delivery)
     make_due(delivery.id)
-    lifecycle.move_due(["default"])
+    recover.move_due(["default"])
 
 
 def reap(delivery):
-    lifecycle.reap([HeldMessage(id=delivery.id, delivery=delivery.delivery, started=True)])
+    recover.reap([HeldMessage(id=delivery.id, delivery=delivery.delivery, started=True)])
 
 
 def let_lapse(delivery):
@@ -46,11 +47,11 @@ def let_lapse(delivery):
 
 
 def redrive(delivery):
-    give_up(delivery)
+    dead_letter(delivery)
     lifecycle.redrive([delivery.id])
 
 
-WAYS = {"retry": retry, "snooze": wait, "hand back": hand_back, "reap": reap, "lapse": let_lapse, "redrive": redrive}
+WAYS = {"retry": retry, "snooze": wait, "hand back": requeue, "reap": reap, "lapse": let_lapse, "redrive": redrive}
 
 
 def through_everything_twice():
@@ -93,7 +94,7 @@ def test_attempts_are_counted_apart_from_deliveries(way, attempts):
 def test_five_deploys_over_one_long_job_do_not_use_up_its_attempts():
     put()
     for _ in range(5):
-        hand_back(claim_one())
+        requeue(claim_one())
     delivery = claim_one()
     assert (delivery.attempts, delivery.errors) == (1, None)
 

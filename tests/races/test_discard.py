@@ -5,11 +5,13 @@ from __future__ import annotations
 import pytest
 from django.db import connection
 
+from django_pgbus.jobs import end, recover
+from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.models import Archived, Message
 from django_pgbus.queues import heartbeat, sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.execution.executor import Executor, HandBack
+from django_pgbus.tasks.execution.executor import Executor, Requeued
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests import jobs
 from tests.queueing import (
@@ -18,18 +20,18 @@ from tests.queueing import (
     LEASE,
     claim,
     claim_one,
+    complete,
+    dead_letter,
     expire_leases,
     fail,
-    give_up,
-    hand_back,
     holding,
     make_due,
     mutated_statement,
     put,
     release,
+    requeue,
     snooze,
     state,
-    succeed,
 )
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, sessions, until
@@ -38,7 +40,7 @@ pytestmark = [COMMITTED, pytest.mark.races]
 
 
 def reap(delivery):
-    lifecycle.reap([lifecycle.HeldMessage(id=delivery.id, delivery=delivery.delivery, started=True)])
+    recover.reap([HeldMessage(id=delivery.id, delivery=delivery.delivery, started=True)])
 
 
 def let_lapse(delivery):
@@ -47,14 +49,14 @@ def let_lapse(delivery):
 
 
 def time_out(delivery):
-    lifecycle.fail_timed_out(delivery.id, delivery.delivery, max_attempts=5, ran_for=1, worker="w")
+    end.fail_timed_out(delivery.id, delivery.delivery, max_attempts=5, ran_for=1, worker="w")
 
 
 ENDINGS = {
     "fail": fail,
     "snooze": snooze,
-    "give up": give_up,
-    "hand back": hand_back,
+    "give up": dead_letter,
+    "hand back": requeue,
     "reap": reap,
     "lapse": let_lapse,
     "time out": time_out,
@@ -76,7 +78,7 @@ def test_a_marked_run_that_succeeds_all_the_same_has_succeeded():
     (id,) = put()
     delivery = claim_one()
     lifecycle.discard([id])
-    assert succeed(delivery) == {id}
+    assert complete(delivery) == {id}
     assert (state(id), Archived.objects.get().note) == ("succeeded", "The discard came too late.")
 
 
@@ -122,7 +124,7 @@ def test_what_moves_while_the_discard_waits_is_found_where_it_went():
     make_due(id)
     with sessions(2) as (mover, person):
         mover.open()
-        assert len(mover.do(lifecycle.move_due, ["default"])) == 1
+        assert len(mover.do(recover.move_due, ["default"])) == 1
         discard = person.begin(lifecycle.discard, [id])
         person.wait_until_blocked()
         mover.commit()
@@ -156,7 +158,7 @@ def test_each_is_told_apart():
     ids = put(3)
     running, later, ready = claim()
     snooze(later)
-    hand_back(ready)
+    requeue(ready)
     found = lifecycle.discard([*ids, 10**9])
     assert found.settled == {later.id, ready.id}
     assert found.marked == {running.id}
@@ -217,8 +219,8 @@ def test_a_discarded_job_that_had_not_started_does_not_start():
     lifecycle.discard([delivery.id])
     heartbeat.renew(holding(delivery), LEASE)
     outcome = Executor(worker="w", watch=TimeoutWatch()).prepare(delivery).sync()
-    assert type(outcome) is HandBack
-    hand_back(outcome.delivery)
+    assert type(outcome) is Requeued
+    requeue(outcome.delivery)
     assert state(int(result.id)) == "discarded"
     assert jobs.calls == []
 

@@ -8,6 +8,7 @@ import pytest
 from django.db import transaction
 from django.utils import timezone
 
+from django_pgbus.jobs import recover
 from django_pgbus.models import Archived, Delayed, Message
 from django_pgbus.queues import delayed, sql, sweeps, wake
 from django_pgbus.tasks import lifecycle
@@ -36,13 +37,13 @@ def test_due_exactly_now_is_due():
     id = later()
     with transaction.atomic(), sessions():
         execute("UPDATE pgbus_delayed SET due_at = statement_timestamp()")
-        assert len(lifecycle.move_due(["default"])) == 1
+        assert len(recover.move_due(["default"])) == 1
     assert state(id) == "ready"
 
 
 def test_one_moment_before_is_not():
     id = later()
-    assert lifecycle.move_due(["default"]) == []
+    assert recover.move_due(["default"]) == []
     assert state(id) == "delayed"
 
 
@@ -64,10 +65,10 @@ def test_a_mover_that_rolls_back_moved_nothing():
     make_due(id)
     with sessions() as mover:
         mover.open()
-        mover.do(lifecycle.move_due, ["default"])
+        mover.do(recover.move_due, ["default"])
         mover.roll_back()
     assert state(id) == "delayed"
-    assert len(lifecycle.move_due(["default"])) == 1
+    assert len(recover.move_due(["default"])) == 1
 
 
 def test_moved_ones_get_fresh_positions_in_the_order_of_their_due_times():
@@ -77,7 +78,7 @@ def test_moved_ones_get_fresh_positions_in_the_order_of_their_due_times():
     execute(
         "UPDATE pgbus_delayed SET due_at = statement_timestamp() - interval '1 millisecond' WHERE id = %s", [second]
     )
-    lifecycle.move_due(["default"])
+    recover.move_due(["default"])
     assert [d.id for d in claim()] == [*fresh, first, second]
 
 
@@ -85,14 +86,14 @@ def test_an_older_task_is_not_overtaken_for_ever_by_those_that_retry():
     (retrying,) = put()
     fail(claim_one())
     (waiting,) = put()
-    lifecycle.move_due(["default"])
+    recover.move_due(["default"])
     assert [d.id for d in claim()] == [waiting, retrying]
 
 
 def test_movers_serve_their_own_queues_and_the_dispatcher_the_rest():
     mine, forgotten = later(queue="mine"), later(queue="forgotten")
     make_due(mine, forgotten)
-    assert [row[0] for row in lifecycle.move_due(["mine"])] == ["mine"]
+    assert [row[0] for row in recover.move_due(["mine"])] == ["mine"]
     assert sweeps.move_overdue() == 1
     assert state(forgotten) == "ready"
 

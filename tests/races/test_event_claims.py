@@ -19,6 +19,8 @@ from django_pgbus.events import claiming
 from django_pgbus.events import claims as verbs
 from django_pgbus.events import sweeps as claim_sweeps
 from django_pgbus.events.claims import completed
+from django_pgbus.jobs import end as job_end
+from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits import promoting
 from django_pgbus.models import Archived, DeadLetter, Delayed, EventCount, Message, ProcessedEvent
@@ -39,17 +41,17 @@ from tests.events.sample_handlers import (
 from tests.queueing import (
     COMMITTED,
     LEASE,
+    complete,
+    dead_letter,
     expire_leases,
     fail,
-    give_up,
-    hand_back,
     holding,
     make_due,
     release,
+    requeue,
     server_started,
     snooze,
     state,
-    succeed,
 )
 from tests.races.guards import (
     combined_mutations,
@@ -147,14 +149,14 @@ def redelivered(delivery):
 def comes_to_one_run(event, running=()):
     """Let everything come to its end that is there, and see that it was done once, and nothing of it is left."""
     for run in running:
-        succeed(run)
+        complete(run)
     for _ in range(10):
         pass_by(LEASE + 1)
         release(*Message.objects.filter(leased_until__isnull=False).values_list("id", flat=True))
         make_due(*Delayed.objects.values_list("id", flat=True))
-        lifecycle.move_due(["@events"])
+        recover.move_due(["@events"])
         if found := claim_events():
-            succeed(*pick_up(*found).taken)
+            complete(*pick_up(*found).taken)
         if not copies(event):
             break
     assert copies(event) == [], "it is somewhere for ever"
@@ -296,7 +298,7 @@ def test_of_two_messages_in_one_claim_the_first_runs_and_the_other_is_skipped():
 @pytest.mark.parametrize("when", ["before it is decided", "while it is decided"])
 def test_a_claim_that_is_purged_between_insert_and_read_is_claimed(when, monkeypatch):
     event, holder, duplicate = holder_and_duplicate()
-    succeed(holder)
+    complete(holder)
     with sessions() as sweeper:
 
         def purged(real):
@@ -341,7 +343,7 @@ def test_a_silent_claim_is_taken_over_once_its_holder_is_fenced_out():
         assert pick_up(duplicate).taken == [duplicate]
     assert is_held(event, duplicate)
     assert (state(holder.id), lifecycle.find(holder.id).delivery) == ("ready", holder.delivery + 1)
-    assert succeed(holder) == set()
+    assert complete(holder) == set()
     assert [one["delivery"] for one in said] == [duplicate]
     assert said[0]["age"] >= 0
     comes_to_one_run(event, [duplicate])
@@ -370,7 +372,7 @@ def test_the_only_copy_of_an_event_is_never_skipped_for_its_own_claim():
     """Redelivered while its claim is live, it waits for the end of that lease, and no attempt counts."""
     event = uuid.uuid4()
     holder = picked_up(event)
-    lifecycle.hand_back([(holder.id, holder.delivery)], even_running=True)
+    recover.requeue([(holder.id, holder.delivery)], even_running=True)
     again = redelivered(holder)
     began = time.monotonic()
     with told(signals.event_waits) as said:
@@ -392,7 +394,7 @@ def test_the_only_copy_of_an_event_is_never_skipped_for_its_own_claim():
 @pytest.mark.parametrize("known", ["by the claim", "by the cache"])
 def test_what_is_completed_is_skipped(known):
     event, holder, duplicate, third = holder_and_duplicate(2)
-    succeed(holder)
+    complete(holder)
     if known == "by the claim":
         completed.clear()
     with told(signals.event_skipped) as said:
@@ -483,13 +485,13 @@ def test_a_claim_is_not_taken_over_from_a_holder_that_was_not_fenced_out():
         worker.sql("SELECT 1 FROM pgbus_messages WHERE id = %s FOR UPDATE", holder.id)
         assert run_without_blocking(taker, pick_up, duplicate).contested == [duplicate]
         assert is_held(event, holder)
-        assert worker.do(succeed, holder) == {holder.id}
+        assert worker.do(complete, holder) == {holder.id}
         worker.commit()
     assert pick_up(duplicate).skipped == [duplicate]
     comes_to_one_run(event)
 
 
-@pytest.mark.parametrize("end", [succeed, fail, give_up, hand_back, snooze])
+@pytest.mark.parametrize("end", [complete, fail, dead_letter, requeue, snooze])
 def test_a_holder_that_comes_back_during_the_take_over_finds_itself_superseded(end):
     event, holder, duplicate = silent_holder_and_duplicate()
     with sessions(2) as (taker, worker):
@@ -503,7 +505,7 @@ def test_a_holder_that_comes_back_during_the_take_over_finds_itself_superseded(e
     comes_to_one_run(event, [duplicate])
 
 
-@pytest.mark.parametrize("end", [succeed, fail, give_up, hand_back, snooze])
+@pytest.mark.parametrize("end", [complete, fail, dead_letter, requeue, snooze])
 def test_a_silent_holder_that_ends_first_has_ended(end):
     event, holder, duplicate = silent_holder_and_duplicate()
     with sessions(2) as (worker, taker):
@@ -515,9 +517,9 @@ def test_a_silent_holder_that_ends_first_has_ended(end):
         picked = begun.result(20)
     if picked.contested:
         picked = pick_up(duplicate)
-    assert (picked.skipped if end is succeed else picked.taken) == [duplicate]
-    assert held_by(event) == ((holder.id, holder.delivery, True) if end is succeed else (duplicate.id, 1, False))
-    if end is give_up:
+    assert (picked.skipped if end is complete else picked.taken) == [duplicate]
+    assert held_by(event) == ((holder.id, holder.delivery, True) if end is complete else (duplicate.id, 1, False))
+    if end is dead_letter:
         assert DeadLetter.objects.get().id == holder.id
         lifecycle.redrive([holder.id])
     comes_to_one_run(event, [duplicate] if picked.taken else [])
@@ -625,7 +627,7 @@ def test_what_has_ended_is_stamped_no_more():
 def test_a_beat_never_arms_a_completed_claim_again():
     event = uuid.uuid4()
     holder = picked_up(event)
-    assert succeed(holder) == {holder.id}
+    assert complete(holder) == {holder.id}
     verbs.renew_leases([holder])  # a beat that renewed the message just before it was settled
     assert claim_of(event).leased_until is None
 
@@ -672,7 +674,7 @@ def test_after_a_restart_no_claim_is_taken_over_for_the_length_of_a_lease(monkey
     assert pick_up(duplicate).skipped == [duplicate]
     beat(holder)
     assert is_held(event, holder)
-    assert succeed(holder) == {holder.id}
+    assert complete(holder) == {holder.id}
 
 
 # --- an operator --------------------------------------------------------------------------------------
@@ -683,7 +685,7 @@ def test_a_running_one_that_an_operator_hands_back_is_not_run_beside_itself_and_
     """Its run is told with the next beat; until then, or until the lease is over, nobody begins anew."""
     event = uuid.uuid4()
     holder = picked_up(event)
-    assert lifecycle.hand_back([(holder.id, holder.delivery)], even_running=True) == [holder.id]
+    assert recover.requeue([(holder.id, holder.delivery)], even_running=True) == [holder.id]
     again = redelivered(holder)
     picked = pick_up(again)
     assert picked.taken == []
@@ -698,7 +700,7 @@ def test_what_an_operator_handed_back_is_there_if_its_run_dies():
     holder = picked_up(event)
     publish_once(event)
     (duplicate,) = claim_events()
-    lifecycle.hand_back([(holder.id, holder.delivery)], even_running=True)
+    recover.requeue([(holder.id, holder.delivery)], even_running=True)
     again = redelivered(holder)
     assert pick_up(duplicate).skipped == [duplicate]
     assert pick_up(again).waiting == [again]
@@ -706,11 +708,11 @@ def test_what_an_operator_handed_back_is_there_if_its_run_dies():
     comes_to_one_run(event)
 
 
-@pytest.mark.parametrize("end", [succeed, fail, give_up, hand_back, snooze])
+@pytest.mark.parametrize("end", [complete, fail, dead_letter, requeue, snooze])
 def test_a_run_that_was_handed_back_by_an_operator_ends_nothing(end):
     event = uuid.uuid4()
     holder = picked_up(event)
-    lifecycle.hand_back([(holder.id, holder.delivery)], even_running=True)
+    recover.requeue([(holder.id, holder.delivery)], even_running=True)
     assert not end(holder)
     assert is_held(event, holder), "its claim lasts as long as a lease: it was not told yet"
     comes_to_one_run(event)
@@ -719,7 +721,7 @@ def test_a_run_that_was_handed_back_by_an_operator_ends_nothing(end):
 def test_a_dead_letter_that_is_redriven_while_a_duplicate_runs_is_skipped_under_its_event():
     event = uuid.uuid4()
     dead = picked_up(event)
-    give_up(dead)
+    dead_letter(dead)
     assert claim_of(event) is None
     holder = picked_up(event)
     assert lifecycle.redrive([dead.id]).ids == [dead.id]
@@ -732,8 +734,8 @@ def test_a_dead_letter_that_is_redriven_while_a_duplicate_runs_is_skipped_under_
 def test_a_dead_letter_that_is_redriven_after_its_event_was_done_is_skipped():
     event = uuid.uuid4()
     dead = picked_up(event)
-    give_up(dead)
-    succeed(picked_up(event))
+    dead_letter(dead)
+    complete(picked_up(event))
     age(3600 * 24 * 30, event)
     assert claim_sweeps.purge_claims() == 0, "a copy of it may still come"
     completed.clear()
@@ -746,7 +748,7 @@ def test_a_dead_letter_that_is_redriven_after_its_event_was_done_is_skipped():
 def test_a_dead_letter_whose_event_nobody_has_done_runs():
     event = uuid.uuid4()
     dead = picked_up(event)
-    give_up(dead)
+    dead_letter(dead)
     lifecycle.redrive([dead.id])
     again = redelivered(dead)
     assert pick_up(again).taken == [again]
@@ -762,7 +764,7 @@ def test_a_duplicate_is_not_skipped_for_a_holder_whose_message_is_gone():
     assert picked.taken == []
     assert copies(event) == [duplicate.id]
     assert beat(holder).superseded == [holder]
-    assert succeed(holder) == set()
+    assert complete(holder) == set()
     comes_to_one_run(event)
 
 
@@ -786,7 +788,7 @@ def test_a_duplicate_of_a_holder_that_is_to_be_discarded_and_succeeds_is_skipped
 def test_a_duplicate_of_a_holder_that_waits_for_itself_is_skipped():
     """The message of the holder is among the delayed: it will run."""
     event, holder, duplicate = holder_and_duplicate()
-    lifecycle.hand_back([(holder.id, holder.delivery)], even_running=True)
+    recover.requeue([(holder.id, holder.delivery)], even_running=True)
     assert pick_up(redelivered(holder)).waiting
     assert state(holder.id) == "delayed"
     assert pick_up(duplicate).skipped == [duplicate]
@@ -797,7 +799,7 @@ def test_a_duplicate_of_a_holder_that_waits_for_itself_is_skipped():
 
 
 def reap(delivery, *, running):
-    return lifecycle.reap([HeldMessage(id=delivery.id, delivery=delivery.delivery, started=running, running=running)])
+    return recover.reap([HeldMessage(id=delivery.id, delivery=delivery.delivery, started=running, running=running)])
 
 
 @pytest.mark.parametrize("running", [False, True], ids=["before the handler", "in the handler"])
@@ -852,7 +854,7 @@ def test_a_crash_before_the_completion_is_committed_leaves_message_and_claim():
     holder = picked_up(event)
     with sessions() as worker:
         worker.open()
-        assert worker.do(succeed, holder) == {holder.id}
+        assert worker.do(complete, holder) == {holder.id}
         worker.roll_back()
     assert (state(holder.id), is_held(event, holder)) == ("running", True)
     assert holder not in completed
@@ -861,7 +863,7 @@ def test_a_crash_before_the_completion_is_committed_leaves_message_and_claim():
 
 def test_a_crash_after_the_completion_was_committed_changes_nothing():
     event, holder, duplicate = holder_and_duplicate()
-    assert succeed(holder) == {holder.id}
+    assert complete(holder) == {holder.id}
     completed.clear()
     assert held_by(event) == (holder.id, holder.delivery, True)
     assert pick_up(duplicate).skipped == [duplicate]
@@ -883,7 +885,7 @@ def test_a_suspect_that_has_to_wait_for_its_own_claim_stays_a_suspect():
         assert pick_up(again).taken == [again]
     else:
         make_due(holder.id)
-        lifecycle.move_due(["@events"])
+        recover.move_due(["@events"])
         again = redelivered(again)
         assert pick_up(again).taken == [again]
     assert again.level.suspect
@@ -944,7 +946,7 @@ def run_beside_another():
 @fails_if(COMPLETES_OTHERS)
 def test_a_completion_whose_claim_is_anothers_rolls_back_and_its_neighbours_do_not():
     event, holder, duplicate, neighbour = run_beside_another()
-    assert succeed(holder, neighbour) == {neighbour.id}
+    assert complete(holder, neighbour) == {neighbour.id}
     assert (state(holder.id), state(neighbour.id)) == ("running", "succeeded"), "nothing of it is archived"
     assert is_held(event, duplicate)
     comes_to_one_run(event, [duplicate])
@@ -953,8 +955,8 @@ def test_a_completion_whose_claim_is_anothers_rolls_back_and_its_neighbours_do_n
 @fails_if(COMPLETES_OTHERS)
 def test_a_completion_that_comes_after_anothers_rolls_back():
     event, holder, duplicate, _ = run_beside_another()
-    assert succeed(duplicate) == {duplicate.id}
-    assert succeed(holder) == set()
+    assert complete(duplicate) == {duplicate.id}
+    assert complete(holder) == set()
     assert held_by(event) == (duplicate.id, duplicate.delivery, True)
     comes_to_one_run(event)
 
@@ -963,8 +965,8 @@ def test_of_two_completions_at_the_same_time_one_counts():
     event, holder, duplicate, _ = run_beside_another()
     with sessions(2) as (ann, bob):
         ann.open()
-        assert ann.do(succeed, duplicate) == {duplicate.id}
-        begun = bob.begin(succeed, holder)
+        assert ann.do(complete, duplicate) == {duplicate.id}
+        begun = bob.begin(complete, holder)
         assert waits(bob, begun)
         ann.commit()
         assert begun.result(20) == set()
@@ -975,7 +977,7 @@ def test_a_run_whose_claim_was_deleted_by_hand_counts_all_the_same():
     event = uuid.uuid4()
     holder = picked_up(event)
     ProcessedEvent.objects.all().delete()
-    assert succeed(holder) == {holder.id}
+    assert complete(holder) == {holder.id}
     assert held_by(event) == (holder.id, holder.delivery, True)
     comes_to_one_run(event)
 
@@ -990,7 +992,7 @@ def test_a_silent_run_that_nobody_took_over_completes():
 
 def test_a_completion_repeated_after_a_lost_reply_is_a_success(completer, superseded):  # noqa: F811
     event, holder, duplicate = holder_and_duplicate()
-    assert succeed(holder) == {holder.id}  # committed, and the reply was lost
+    assert complete(holder) == {holder.id}  # committed, and the reply was lost
     completer.settle(success(holder))
     assert superseded == []
     assert (completer.done, completer.superseded) == (1, 0)
@@ -1036,15 +1038,15 @@ def discards_what_lapses(delivery):
 
 
 def times_out(delivery):
-    lifecycle.fail_timed_out(delivery.id, delivery.delivery, max_attempts=5, ran_for=1.0, worker="w")
+    job_end.fail_timed_out(delivery.id, delivery.delivery, max_attempts=5, ran_for=1.0, worker="w")
     return state(delivery.id) == "delayed"
 
 
 ENDS = {
     "fails": fail,
     "snoozes": snooze,
-    "gives up": give_up,
-    "is handed back": hand_back,
+    "gives up": dead_letter,
+    "is handed back": requeue,
     "is reaped": lambda delivery: reap(delivery, running=True),
     "is discarded": discards_it,
     "is discarded while it waits": discards_what_waits,
@@ -1064,7 +1066,7 @@ def test_a_delivery_that_ends_without_having_done_it_releases_its_claim(end):
     publish_once(event)
     (next_one,) = [one for one in claim_events() if one.id != holder.id]
     assert pick_up(next_one).taken == [next_one]
-    assert succeed(next_one) == {next_one.id}
+    assert complete(next_one) == {next_one.id}
 
 
 @pytest.mark.parametrize("end", ENDS)
@@ -1095,7 +1097,7 @@ def test_an_older_delivery_of_the_same_message_releases_nothing():
 def test_what_is_completed_is_released_by_nobody():
     event = uuid.uuid4()
     holder = picked_up(event)
-    succeed(holder)
+    complete(holder)
     assert verbs.release([(holder.id, holder.delivery)]) == set()
     assert held_by(event) == (holder.id, holder.delivery, True)
 
@@ -1103,7 +1105,7 @@ def test_what_is_completed_is_released_by_nobody():
 def test_a_copy_that_is_skipped_or_waits_releases_nothing():
     event, holder, duplicate = holder_and_duplicate()
     assert pick_up(duplicate).skipped == [duplicate]
-    assert not hand_back(duplicate)
+    assert not requeue(duplicate)
     assert not fail(duplicate)
     assert is_held(event, holder)
 
@@ -1185,7 +1187,7 @@ def test_only_what_is_completed_is_remembered():
     fail(holder, delay=60)
     assert len(completed) == 0
     assert pick_up(third).taken == [third]
-    succeed(third)
+    complete(third)
     assert third in completed
     comes_to_one_run(event)
 
@@ -1194,7 +1196,7 @@ def test_a_completion_that_is_not_committed_is_not_remembered():
     event = uuid.uuid4()
     holder = picked_up(event)
     with transaction.atomic():
-        succeed(holder)
+        complete(holder)
         transaction.set_rollback(True)
     assert holder not in completed
     comes_to_one_run(event)
@@ -1204,7 +1206,7 @@ def test_a_completion_seen_in_a_transaction_that_is_rolled_back_is_not_remembere
     """As in a test of a project: what it saw there never was."""
     event, holder, duplicate = holder_and_duplicate()
     with transaction.atomic():
-        succeed(holder)
+        complete(holder)
         assert pick_up(duplicate).skipped == [duplicate]
         transaction.set_rollback(True)
     assert holder not in completed
@@ -1214,7 +1216,7 @@ def test_a_completion_seen_in_a_transaction_that_is_rolled_back_is_not_remembere
 
 def test_a_completion_that_lost_its_claim_is_not_remembered():
     event, holder, duplicate, _ = run_beside_another()
-    succeed(holder)
+    complete(holder)
     assert holder not in completed
     comes_to_one_run(event, [duplicate])
 
@@ -1244,14 +1246,14 @@ def test_expired_entries_leave_the_cache_before_it_is_full(monkeypatch):
 
 def done_long_ago():
     event = uuid.uuid4()
-    succeed(picked_up(event))
+    complete(picked_up(event))
     age(3600 * 24 * 8, event)
     return event
 
 
 def test_a_claim_completed_long_ago_is_forgotten_and_a_younger_one_is_not():
     old, young = done_long_ago(), uuid.uuid4()
-    succeed(picked_up(young))
+    complete(picked_up(young))
     assert claim_sweeps.purge_claims() == 1
     assert (claim_of(old), held_by(young)[2]) == (None, True)
 
@@ -1319,7 +1321,7 @@ def test_a_claim_is_kept_while_a_copy_of_its_event_may_still_come(where):
     if where in {"running", "dead"}:
         delivery = claim_event()
         if where == "dead":
-            give_up(delivery)
+            dead_letter(delivery)
     assert claim_sweeps.purge_claims() == 0
     completed.clear()
     if where == "dead":
@@ -1357,7 +1359,7 @@ def skips():
 def test_skips_are_counted_by_reason_once_each():
     event, holder, *duplicates = holder_and_duplicate(6)
     pick_up(*duplicates[:3])
-    succeed(holder)
+    complete(holder)
     completed.clear()
     pick_up(*duplicates[3:4])
     pick_up(*duplicates[4:])

@@ -14,6 +14,7 @@ from tests.queueing import (
     SUSPECTS,
     claim,
     claim_one,
+    complete,
     expire_leases,
     fails_without,
     holding,
@@ -24,7 +25,6 @@ from tests.queueing import (
     server_started,
     snooze,
     state,
-    succeed,
 )
 from tests.sessions import execute, sessions, until
 
@@ -46,7 +46,7 @@ def held_below_the_base(line):
     """One message leased for long, many others done: the base has passed it."""
     put(20)
     first, *others = claim(line)
-    succeed(*others)
+    complete(*others)
     until(lambda: look(line) and line.floors[DEFAULT].base >= first.position)
     return first
 

@@ -14,6 +14,7 @@ import pytest
 
 from django_pgbus import signals
 from django_pgbus.events import claims
+from django_pgbus.jobs import end, recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits.concurrency import slots as slot_verbs
 from django_pgbus.models import Archived, Message, ProcessedEvent, Slot, Subscription
@@ -28,13 +29,13 @@ from tests.queueing import (
     LEASE,
     claim,
     claim_one,
+    complete,
+    dead_letter,
     fail,
-    give_up,
     holding,
     put,
     snooze,
     state,
-    succeed,
 )
 from tests.races.test_lost_replies import completer, success, superseded  # noqa: F401  (fixtures)
 from tests.sessions import execute
@@ -94,22 +95,22 @@ def everything():
 
 
 def reap(delivery):
-    return lifecycle.reap([HeldMessage(id=delivery.id, delivery=delivery.delivery, claimed_at=delivery.claimed_at)])
+    return recover.reap([HeldMessage(id=delivery.id, delivery=delivery.delivery, claimed_at=delivery.claimed_at)])
 
 
 def time_out(delivery):
-    return lifecycle.fail_timed_out(
+    return end.fail_timed_out(
         delivery.id, delivery.delivery, claimed_at=delivery.claimed_at, max_attempts=5, ran_for=1.0, worker="w"
     )
 
 
 ENDINGS = {
-    "success": succeed,
+    "success": complete,
     "retry": fail,
     "snooze": snooze,
-    "dead letter": give_up,
-    "hand back": lambda delivery: lifecycle.hand_back([delivery.token]),
-    "hand back from a buffer": lambda delivery: lifecycle.hand_back_uncontested([delivery])[0],
+    "dead letter": dead_letter,
+    "hand back": lambda delivery: recover.requeue([delivery.token]),
+    "hand back from a buffer": lambda delivery: recover.requeue_uncontested([delivery])[0],
     "crash": reap,
     "hard timeout": time_out,
 }
@@ -150,14 +151,14 @@ def test_a_claim_that_was_lost_does_not_settle_the_next_claim_of_its_job():
     Message.objects.update(leased_until=None, claimed_at=None, worker=None, delivery=0, attempts=0)
     new = claim_one(worker=uuid.UUID(int=1))
     assert new.delivery == old.delivery
-    assert succeed(old) == set()
-    assert succeed(new) == {new.id}
+    assert complete(old) == set()
+    assert complete(new) == {new.id}
 
 
 def test_a_lost_delivery_does_not_carry_out_the_discard_of_the_new_job():
     old, new = reissued(plain_job)
     lifecycle.discard([new.id])
-    lifecycle.hand_back([old.token])
+    recover.requeue([old.token])
     assert state(new.id) == "running"
 
 
@@ -186,9 +187,9 @@ def test_one_pick_up_tells_two_events_with_one_id_apart():
 
 def test_the_end_of_the_new_job_is_not_taken_for_a_lost_reply():
     old, new = reissued(plain_job)
-    succeed(new)
-    assert lifecycle.settled_before([old]) == set()
-    assert lifecycle.settled_before([new]) == {new.id}
+    complete(new)
+    assert end.settled_before([old]) == set()
+    assert end.settled_before([new]) == {new.id}
 
 
 # --- what a process remembers -------------------------------------------------------------------------
@@ -198,7 +199,7 @@ def claimed_and_passed(line):
     """Run jobs and poll until the base of `line` has passed them; return the first."""
     put(5)
     deliveries = claim(line)
-    succeed(*deliveries)
+    complete(*deliveries)
     floor = line.floors[DEFAULT]
     floor.base = floor.floor = deliveries[-1].position
     assert not line.poll([DEFAULT], [], LEASE).new_server
@@ -243,7 +244,7 @@ def test_a_producer_announces_its_levels_to_a_new_server():
 def test_an_event_whose_completion_was_lost_is_handled_again_before_any_poll():
     event = uuid.uuid4()
     old = sample_handlers.picked_up(event)
-    succeed(old)
+    complete(old)
     lose_everything_from(old)
     change_server()
     sample_handlers.publish_once(event)

@@ -17,16 +17,16 @@ from tests.queueing import (
     SAME_HELD,
     SAME_OUTCOME,
     claim_one,
+    complete,
+    dead_letter,
     expire_leases,
     fail,
-    give_up,
-    hand_back,
     holding,
     mutated_statement,
     put,
     release,
+    requeue,
     snooze,
-    succeed,
 )
 from tests.sessions import sessions
 
@@ -42,11 +42,11 @@ RELEASED = "message.leased_until IS NOT NULL", "true"
 OLDER_HELD = "message.delivery = held.delivery", "true"
 # What a run may come to, and the guards of its statement: against an older delivery, against a released one.
 ENDINGS = {
-    "complete": (succeed, "SUCCEED", OLDER, RELEASED),
+    "complete": (complete, "SUCCEED", OLDER, RELEASED),
     "fail": (fail, "RESCHEDULE", OLDER, RELEASED),
     "snooze": (snooze, "RESCHEDULE", OLDER, RELEASED),
-    "give up": (give_up, "DEAD_LETTER", OLDER, RELEASED),
-    "hand back": (hand_back, "REQUEUE", OLDER_HELD, RELEASED),
+    "give up": (dead_letter, "DEAD_LETTER", OLDER, RELEASED),
+    "hand back": (requeue, "REQUEUE", OLDER_HELD, RELEASED),
     "renew": (renew, "RENEW", (SAME_HELD, "true"), ("message.leased_until > statement_timestamp()", "true")),
 }
 
@@ -62,7 +62,7 @@ def taken_over(delivery):
 
 
 def handed_back_by_its_supervisor(delivery):
-    assert hand_back(delivery) == [delivery.id]
+    assert requeue(delivery) == [delivery.id]
     assert claim_one().delivery > delivery.delivery
 
 
@@ -108,7 +108,7 @@ def test_a_run_that_comes_back_before_anybody_looked_is_settled():
     (id,) = put()
     delivery = claim_one()
     expire_leases(id)
-    assert succeed(delivery) == {id}
+    assert complete(delivery) == {id}
 
 
 def test_an_older_renewal_cannot_shorten_its_successors_lease():

@@ -12,7 +12,7 @@ from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.workflows import store
 from django_pgbus.workflows.run import WorkflowRun
-from tests.queueing import COMMITTED, claim_one, succeed
+from tests.queueing import COMMITTED, claim_one, complete
 from tests.races.guards import waits
 from tests.sessions import TIMEOUT_SECONDS, sessions
 from tests.workflows.families import SCRIPT, children_of, echo, finished, run, start, state_of
@@ -40,7 +40,7 @@ def before(owner, name, action):
 
 
 def end_the_child():
-    succeed(claim_one(levels=[Level("children", 0)]), result="7")
+    complete(claim_one(levels=[Level("children", 0)]), result="7")
 
 
 def parent_id():

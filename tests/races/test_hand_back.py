@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from django.db import transaction
 
+from django_pgbus.jobs import recover
 from django_pgbus.models import Message, Slot
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
@@ -15,15 +16,15 @@ from tests.queueing import (
     LEASE,
     claim,
     claim_one,
+    complete,
+    dead_letter,
     expire_leases,
     fail,
-    give_up,
     holding,
     put,
     release,
     snooze,
     state,
-    succeed,
 )
 from tests.races.guards import patch_lifecycle
 from tests.running import a_worker
@@ -31,7 +32,7 @@ from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
-ENDINGS = {"succeed": succeed, "fail": fail, "snooze": snooze, "give up": give_up}
+ENDINGS = {"succeed": complete, "fail": fail, "snooze": snooze, "give up": dead_letter}
 ENDED = {"succeed": "succeeded", "fail": "delayed", "snooze": "delayed", "give up": "dead"}
 
 
@@ -46,7 +47,7 @@ def test_it_is_ready_again_and_its_worker_hears_of_it_with_the_next_beat():
     message = Message.objects.get(id=id)
     assert (message.leased_until, message.delivery, message.attempts, message.suspect) == (None, 2, 0, False)
     assert heartbeat.renew(holding(delivery), LEASE).superseded == [delivery]
-    assert succeed(delivery) == set()
+    assert complete(delivery) == set()
     assert [(d.id, d.delivery) for d in claim()] == [(id, 3)]
 
 
@@ -62,7 +63,7 @@ def test_what_was_claimed_since_the_person_looked_is_left_alone():
     delivery = claim_one()
     assert lifecycle.hand_back_running([id], seen) == []
     assert lifecycle.hand_back_running([id], now()) == [id]
-    assert succeed(delivery) == set()
+    assert complete(delivery) == set()
 
 
 def test_what_is_being_discarded_is_left_alone():
@@ -117,14 +118,14 @@ def test_of_two_people_one_takes_it():
 def test_one_that_was_claimed_anew_between_look_and_lock_is_left_alone(monkeypatch):
     (id,) = put()
     claim()
-    hand_back = lifecycle.hand_back
+    requeue = recover.requeue
 
     def meanwhile(pairs, **more):
-        hand_back(pairs)
+        requeue(pairs)
         claim_one()
-        return hand_back(pairs, **more)
+        return requeue(pairs, **more)
 
-    patch_lifecycle(monkeypatch, "hand_back", meanwhile)
+    patch_lifecycle(monkeypatch, "requeue", meanwhile)
     assert lifecycle.hand_back_running([id]) == []
     assert (state(id), Message.objects.get(id=id).delivery) == ("running", 3)
 
@@ -144,7 +145,7 @@ def test_one_that_rolls_back_leaves_the_run_alone():
         person.open()
         person.do(lifecycle.hand_back_running, [id])
         person.roll_back()
-    assert succeed(delivery) == {id}
+    assert complete(delivery) == {id}
 
 
 def lose_the_lease(ids):

@@ -9,7 +9,7 @@ from django.db import connection, transaction
 
 from django_pgbus.models import Message
 from django_pgbus.queues import heartbeat
-from tests.queueing import COMMITTED, LEASE, claim, claim_one, fails_without, holding, leased_for, put, succeed
+from tests.queueing import COMMITTED, LEASE, claim, claim_one, complete, fails_without, holding, leased_for, put
 from tests.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -71,7 +71,7 @@ def test_what_was_settled_here_meanwhile_is_not_called_superseded():
     delivery = claim_one()
     held = holding(delivery)
     deliveries = held.all
-    held.all = lambda: (deliveries(), succeed(delivery), held.drop([delivery]))[0]
+    held.all = lambda: (deliveries(), complete(delivery), held.drop([delivery]))[0]
     assert heartbeat.renew(held, LEASE).superseded == []
     assert not delivery.superseded
 

@@ -12,7 +12,7 @@ import pytest
 from django_pgbus.queues import claimer as line_module
 from django_pgbus.queues.claimer import FLOOR_DELAY_SECONDS, Claimer
 from django_pgbus.queues.message import Level
-from tests.queueing import COMMITTED, DEFAULT, LEASE, claim, claim_one, put, succeed
+from tests.queueing import COMMITTED, DEFAULT, LEASE, claim, claim_one, complete, put
 from tests.sessions import sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -85,7 +85,7 @@ def test_a_late_commit_is_found_by_a_look_after_the_worker_was_idle(clock):
     line = Claimer()
     put()
     look(line, clock)
-    succeed(claim_one(line=line))
+    complete(claim_one(line=line))
     with sessions() as producer:
         producer.open()
         (id,) = producer.do(put)
@@ -192,7 +192,7 @@ def test_wake_ups_that_come_late_do_not_hold_the_floor_down(clock):
     for _ in range(40):
         put()
         (delivery,) = claim(line)
-        succeed(delivery)
+        complete(delivery)
         clock.pass_(0.01)
         line.lower(DEFAULT, delivery.position)
     assert delivery.position - line.floors[DEFAULT].floor < 20

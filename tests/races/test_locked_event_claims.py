@@ -16,7 +16,7 @@ from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
 from tests.events.sample_handlers import ONCE, claim_events, pick_up, picked_up, publish_once
 from tests.jobs import noop
-from tests.queueing import COMMITTED, LEASE, holding, long_server_uptime, state, succeed  # noqa: F401
+from tests.queueing import COMMITTED, LEASE, complete, holding, long_server_uptime, state  # noqa: F401
 from tests.running import a_worker
 from tests.sessions import execute, sessions, until
 
@@ -189,7 +189,7 @@ def test_a_copy_whose_constraints_do_not_say_so_claims_nothing_and_completes_not
     execute("UPDATE pgbus_messages SET constraints = %s::json", [constraints])
     deliveries = claim_events()
     assert pick_up(*deliveries).taken == deliveries
-    assert succeed(*deliveries) == {delivery.id for delivery in deliveries}
+    assert complete(*deliveries) == {delivery.id for delivery in deliveries}
     assert not ProcessedEvent.objects.exists()
 
 

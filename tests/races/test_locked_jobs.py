@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from django_pgbus.jobs import recover
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops import completer
 from tests.limits.constrained import enqueue, one
-from tests.queueing import COMMITTED, claim, expire_leases, put, release, state, succeed
+from tests.queueing import COMMITTED, claim, complete, expire_leases, put, release, state
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, sessions, until
 from tests.worker.test_fetch_loop import worker  # noqa: F401  (a fixture)
@@ -56,10 +57,10 @@ def test_a_locked_slot_keeps_no_other_from_going_back():
     with sessions() as caller:
         caller.open()
         caller.sql("SELECT FROM pgbus_semaphore_slots WHERE message_id = %s FOR NO KEY UPDATE", locked)
-        returned, contested = lifecycle.hand_back_uncontested(deliveries)
+        returned, contested = recover.requeue_uncontested(deliveries)
         caller.commit()
     assert (returned, [delivery.id for delivery in contested]) == ([other], [locked])
-    assert lifecycle.hand_back_uncontested(contested) == ([locked], [])
+    assert recover.requeue_uncontested(contested) == ([locked], [])
 
 
 def test_a_result_waits_for_the_lock_and_counts_while_nobody_has_released_its_lapsed_lease():
@@ -69,7 +70,7 @@ def test_a_result_waits_for_the_lock_and_counts_while_nobody_has_released_its_la
     with sessions(2) as (caller, completer):
         caller.open()
         caller.sql("SELECT FROM pgbus_messages WHERE id = %s FOR UPDATE", id)
-        settling = completer.begin(succeed, delivery)
+        settling = completer.begin(complete, delivery)
         completer.wait_until_blocked()
         assert release(id) == []
         caller.roll_back()

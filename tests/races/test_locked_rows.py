@@ -6,6 +6,7 @@ import time
 
 import pytest
 
+from django_pgbus.jobs import recover
 from django_pgbus.models import Archived
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.heartbeat import HeldDeliveries
@@ -13,7 +14,7 @@ from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from tests.jobs import noop
 from tests.limits.constrained import alone, alone_or_none, enqueue, keys, one, parked, run, slots, unique
-from tests.queueing import COMMITTED, LEASE, claim, fail, make_due, state, succeed
+from tests.queueing import COMMITTED, LEASE, claim, complete, fail, make_due, state
 from tests.races.guards import patch_lifecycle
 from tests.running import a_worker
 from tests.sessions import sessions, until
@@ -41,7 +42,7 @@ def test_a_pick_up_waits_for_no_caller_that_releases_its_slot():
         person.open()
         assert person.do(lifecycle.release, "a") == 1
         make_due(id)
-        lifecycle.move_due(["default"])
+        recover.move_due(["default"])
         (delivery,) = lifecycle.pick_up(claim()).contested
         person.commit()
     assert lifecycle.pick_up([delivery]).parked == [delivery]
@@ -80,7 +81,7 @@ def test_a_newcomer_does_not_overtake_who_was_parked_for_the_key():
     waiter = enqueue(alone, "k")
     assert lifecycle.pick_up(claim()).parked
     newcomer = enqueue(alone, "k")  # it stands in the line before the waiter comes back to it
-    succeed(holder)
+    complete(holder)
     picked = lifecycle.pick_up(claim())
     assert [d.id for d in picked.taken] == [waiter]
     assert parked("k") == [newcomer]
@@ -92,7 +93,7 @@ def test_a_key_is_kept_for_a_waiter_only_while_it_may_be_claimed():
     waiter = int(alone.using(queue_name="slow").enqueue("k").id)
     slow = [Level("slow", 0)]
     assert lifecycle.pick_up(claim(levels=slow)).parked
-    succeed(holder)
+    complete(holder)
     assert keys() == {"k": waiter}
     newcomer = enqueue(alone, "k")
     lifecycle.pause_queue("slow")
@@ -116,7 +117,7 @@ def test_a_beat_between_commit_and_look_supersedes_nobody(end, monkeypatch):
     patch_lifecycle(monkeypatch, "let_in", lambda *args: found.append(heartbeat.renew(held, LEASE)))
     if end == "settled":
         delivery.ended = True  # as the capsule says before the outcome is written
-        succeed(delivery)
+        complete(delivery)
     else:
         assert lifecycle.pick_up([delivery]).parked == [delivery]
     assert [beat.superseded for beat in found] == [[]]

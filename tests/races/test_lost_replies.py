@@ -14,12 +14,13 @@ from django.db import OperationalError, connections
 
 from django_pgbus import signals
 from django_pgbus.insights.stats import Window, overall
+from django_pgbus.jobs import recover
+from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues import sql
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.execution.executor import HandBack, Superseded
-from django_pgbus.tasks.lifecycle import DeadLettered, Rescheduled, Success
+from django_pgbus.tasks.execution.executor import Requeued, Superseded
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.reports import Reporter
 from tests.insights.rows import NUMBERS
@@ -28,14 +29,14 @@ from tests.queueing import (
     ERROR,
     claim,
     claim_one,
+    complete,
+    dead_letter,
     expire_leases,
     fail,
-    give_up,
-    hand_back,
     put,
     release,
+    requeue,
     state,
-    succeed,
 )
 from tests.sessions import sessions
 
@@ -55,7 +56,7 @@ def death(delivery):
 
 
 def back(delivery):
-    return HandBack(delivery=delivery, ran_for=0.1)
+    return Requeued(delivery=delivery, ran_for=0.1)
 
 
 @pytest.fixture
@@ -145,7 +146,7 @@ def test_one_that_was_put_off_may_have_moved_on_before_the_repetition(then, comp
     losing_its_reply(monkeypatch, "RESCHEDULE")
     with pytest.raises(OperationalError):
         completer.settle(outcome)
-    lifecycle.move_due(["default"])
+    recover.move_due(["default"])
     if then == "it runs again":
         claim_one()
     before = Message.objects.values().get(id=id)
@@ -159,16 +160,16 @@ def test_one_that_was_superseded_is_told_so(how, completer, superseded, caplog):
     (id,) = put()
     old = claim_one()
     if how == "handed back":
-        hand_back(old)
+        requeue(old)
     else:
         expire_leases(id)
         release(id)
     if how == "taken over":
         claim_one()
     elif how == "dead":
-        give_up(claim_one())
+        dead_letter(claim_one())
     elif how == "done by its successor":
-        succeed(claim_one())
+        complete(claim_one())
     completer.settle(success(old))
     assert superseded == [old]
     assert f"#{id} (delivery 1, attempt 1) was superseded" in caplog.text
@@ -179,9 +180,9 @@ def test_one_that_was_superseded_is_told_so(how, completer, superseded, caplog):
 def test_a_repeated_hand_back_changes_nothing():
     (id,) = put()
     delivery = claim_one()
-    assert hand_back(delivery) == [id]
+    assert requeue(delivery) == [id]
     row = Message.objects.values().get()
-    assert hand_back(delivery) == []
+    assert requeue(delivery) == []
     assert Message.objects.values().get() == row
 
 
@@ -205,7 +206,7 @@ def test_a_hand_back_that_fails_is_no_reason_to_forget_the_others(completer, mon
     def broken(pairs):
         raise RuntimeError("no")
 
-    monkeypatch.setattr(lifecycle, "hand_back", broken)
+    monkeypatch.setattr(recover, "requeue", broken)
     completer.settle(success(done), back(returned))
     assert [state(id) for id in ids] == ["succeeded", "running"]
     assert len(completer.held) == 0, "its lease lapses"

@@ -16,7 +16,7 @@ from django.db import connection
 
 from django_pgbus.queues import sql
 from django_pgbus.queues.claimer import Claimer
-from tests.queueing import COMMITTED, DEFAULT, LEASE, claim, claim_one, mutated_statement, put, succeed
+from tests.queueing import COMMITTED, DEFAULT, LEASE, claim, claim_one, complete, mutated_statement, put
 from tests.sessions import execute, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -49,7 +49,7 @@ def work_off(line, number=1):
     """Claim and finish what is there."""
     claimed = claim(line)
     assert len(claimed) == number
-    succeed(*claimed)
+    complete(*claimed)
     return max(delivery.position for delivery in claimed)
 
 

@@ -14,6 +14,8 @@ import pytest
 from django.db import OperationalError, transaction
 
 from django_pgbus import limits_concurrency, task
+from django_pgbus.jobs import end as job_end
+from django_pgbus.jobs import recover
 from django_pgbus.jobs import sql as tasks_sql
 from django_pgbus.limits import admission, promoting
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
@@ -38,7 +40,7 @@ from tests.limits.constrained import (
     unique_and_one,
     unique_or_error,
 )
-from tests.queueing import COMMITTED, claim_one, give_up, snooze, state, succeed
+from tests.queueing import COMMITTED, claim_one, complete, dead_letter, snooze, state
 from tests.races.guards import (
     fails_if,
     long_lock_timeout,  # noqa: F401  (a fixture for all tests here)
@@ -79,7 +81,7 @@ def test_a_job_that_is_parked_while_the_slot_is_freed_is_let_in(order):
             match step:
                 case "settle":
                     worker.open()
-                    assert worker.do(succeed, delivery) == {delivery.id}
+                    assert worker.do(complete, delivery) == {delivery.id}
                 case "its commit":
                     worker.commit()
                 case "park":
@@ -97,10 +99,10 @@ def test_whatever_frees_a_slot_lets_in_who_was_parked_meanwhile(end):
     """The park is not committed yet when the slot is freed; without the looks it is stranded."""
     delivery = started(one, "a")
     ends = {
-        "succeed": lambda: succeed(delivery),
+        "succeed": lambda: complete(delivery),
         "snooze": lambda: snooze(delivery),
-        "give up": lambda: give_up(delivery),
-        "discard": lambda: (lifecycle.hand_back([(delivery.id, delivery.delivery)]), lifecycle.discard([delivery.id])),
+        "give up": lambda: dead_letter(delivery),
+        "discard": lambda: (recover.requeue([(delivery.id, delivery.delivery)]), lifecycle.discard([delivery.id])),
         "presumed dead": lambda: (expire_job_and_slot_leases(delivery), lifecycle.presume_dead(10)),
         "release": lambda: lifecycle.release("a", even_running=True),
     }
@@ -121,7 +123,7 @@ def test_a_job_that_is_parked_for_a_key_while_it_is_freed_is_let_in():
     with sessions(2) as (other, worker):
         other.open()
         assert [d.id for d in other.do(claim_and_pick_up).parked] == [second]
-        settlement = worker.begin(succeed, holder)
+        settlement = worker.begin(complete, holder)
         worker.wait_until_blocked()
         other.commit()
         assert settlement.result(20) == {holder.id}
@@ -133,7 +135,7 @@ def test_a_pick_up_that_meets_a_settlement_waits_and_has_the_key():
     second = enqueue(alone, "a")
     with sessions(2) as (worker, other):
         worker.open()
-        worker.do(succeed, holder)
+        worker.do(complete, holder)
         picking = other.begin(claim_and_pick_up)
         other.wait_until_blocked()
         worker.commit()
@@ -156,7 +158,7 @@ def test_the_sweep_lets_in_who_waits_for_what_a_process_freed_and_died():
     waits_for_slot, waits_for_key = enqueue(one, "a"), enqueue(alone, "k")
     claim_and_pick_up()
     with skipping_promotion_check():
-        succeed(running, alone_there)
+        complete(running, alone_there)
     assert parked() == [waits_for_slot, waits_for_key]
     assert PromotionSweep().sweep() == 2
     assert [state(waits_for_slot), state(waits_for_key)] == ["ready", "ready"]
@@ -219,7 +221,7 @@ def test_a_completion_waits_for_no_callers_transaction():
         third = run_without_blocking(worker, enqueue, two, "b")
         waiting = run_without_blocking(worker, enqueue, two, "a")
         assert state(waiting) == "parked"
-        assert run_without_blocking(worker, succeed, delivery) == {delivery.id}
+        assert run_without_blocking(worker, complete, delivery) == {delivery.id}
         assert state(waiting) == "parked", "its semaphore is the caller's"
         caller.commit()
     assert slots("a") == {accepted: 2, waiting: 1}
@@ -247,8 +249,8 @@ def test_a_parked_delivery_has_settled_nothing():
     run()
     enqueue(alone, "a")
     (old,) = claim_and_pick_up().parked
-    assert lifecycle.settled_before([old]) == set()
-    assert succeed(old) == set()
+    assert job_end.settled_before([old]) == set()
+    assert complete(old) == set()
 
 
 @pytest.mark.parametrize("through", ["parked for a slot", "parked for a key", "snoozed", "redriven"])
@@ -275,11 +277,11 @@ def test_no_way_round_repeats_a_delivery_number(through):
             assert lifecycle.pick_up([delivery]).taken == [delivery]
             snooze(delivery)
             make_parked_due(id)
-            lifecycle.move_due(["default"])
+            recover.move_due(["default"])
         else:
-            give_up(delivery)
+            dead_letter(delivery)
             assert lifecycle.redrive([id]).ids == [id]
-        assert succeed(delivery) == set()
+        assert complete(delivery) == set()
         where = BlockedExecution.objects.filter(id=id).first() or Message.objects.get(id=id)
         assert where.delivery >= delivery.delivery
     assert numbers == sorted(set(numbers))
@@ -297,11 +299,11 @@ def test_a_parked_job_never_ages_out():
         sweep.function()
     assert [state(id) for id in waiting] == ["parked", "parked"]
     assert slots("a") == {holder.id: 1}
-    succeed(holder)
+    complete(holder)
     assert state(waiting[0]) == "ready"
 
 
-@pytest.mark.parametrize("end", [succeed, give_up, snooze])
+@pytest.mark.parametrize("end", [complete, dead_letter, snooze])
 def test_a_settlement_that_rolls_back_leaves_slot_and_key_as_they_were(end):
     """Slot, key and message are one transaction: a process that dies in it has settled nothing."""
     delivery = started(alone_and_one, "k", "s")
@@ -320,7 +322,7 @@ class Died(BaseException):
     """The process ended here."""
 
 
-@pytest.mark.parametrize("end", [succeed, give_up, snooze])
+@pytest.mark.parametrize("end", [complete, dead_letter, snooze])
 @pytest.mark.parametrize("step", ["slots.free", "keys.free", "counts.settled"])
 def test_a_process_that_dies_while_it_settles_has_settled_nothing(step, end, monkeypatch):
     """At whatever step, in a transaction of its own: no caller's keeps it together."""
@@ -362,7 +364,7 @@ def test_an_enqueue_whose_commit_was_not_answered_is_there_with_all_it_took(task
         delivery = run()
         assert keys() == {"a": delivery.id}
         assert slots() == {delivery.id: 1}
-        succeed(delivery)
+        complete(delivery)
     assert (keys(), slots(), parked()) == ({}, {}, [])
     task.enqueue("a")
 
@@ -373,9 +375,9 @@ def test_a_job_whose_code_is_gone_is_promoted_and_its_key_goes_with_it(monkeypat
     waiting = enqueue(unique_and_one, "a")
     assert state(waiting) == "parked"
     monkeypatch.delattr(constrained, "unique_and_one")
-    succeed(holder)
+    complete(holder)
     assert state(waiting) == "ready"
-    give_up(run())
+    dead_letter(run())
     assert (state(waiting), keys(), slots()) == ("dead", {}, {})
 
 

@@ -11,7 +11,7 @@ from django_pgbus.queues import queue
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
 from tests import jobs
-from tests.queueing import COMMITTED, DEFAULT, LEASE, claim_one, put, succeed, work
+from tests.queueing import COMMITTED, DEFAULT, LEASE, claim_one, complete, put, work
 from tests.running import a_worker
 from tests.sessions import sessions, until
 
@@ -38,7 +38,7 @@ def test_a_claim_before_the_pause_may_finish():
     put()
     delivery = claim_one()
     lifecycle.pause_queue("default")
-    assert succeed(delivery) == {delivery.id}
+    assert complete(delivery) == {delivery.id}
 
 
 def test_two_who_pause_and_the_first_is_remembered():

@@ -11,6 +11,7 @@ import pytest
 from django.db import OperationalError, transaction
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, concurrency, enqueue_many
+from django_pgbus.jobs import recover
 from django_pgbus.limits import sql
 from django_pgbus.limits.concurrency import slots as slots_module
 from django_pgbus.limits.constraints import limit_for_parked
@@ -33,7 +34,7 @@ from tests.limits.constrained import (
     two,
     unique_or_error,
 )
-from tests.queueing import COMMITTED, give_up, mutated_statement, state, succeed
+from tests.queueing import COMMITTED, complete, dead_letter, mutated_statement, state
 from tests.races.guards import (
     fails_if,
     outcome_of,
@@ -146,8 +147,8 @@ def test_two_who_move_what_is_due_pass_each_other_over():
     make_parked_due(later)
     with sessions(2) as (ann, bob):
         ann.open()
-        ann.do(lifecycle.move_due, ["default"])
-        run_without_blocking(bob, lifecycle.move_due, ["default"])
+        ann.do(recover.move_due, ["default"])
+        run_without_blocking(bob, recover.move_due, ["default"])
         ann.commit()
     assert slots("a") == {later: 1}
 
@@ -283,7 +284,7 @@ def test_a_refusal_holds_no_lock_until_its_callers_transaction_ends():
         caller.open()
         assert caller.do(lambda: one_or_none.enqueue("a").status) == "FAILED"
         assert outcome_of(caller.begin(enqueue, one_or_error, "a")) is ConcurrencyLimitExceeded
-        assert run_without_blocking(worker, succeed, delivery) == {delivery.id}
+        assert run_without_blocking(worker, complete, delivery) == {delivery.id}
         assert state(waiting) == "ready", "its semaphore is free, though the caller's transaction is open"
         caller.commit()
 
@@ -291,7 +292,7 @@ def test_a_refusal_holds_no_lock_until_its_callers_transaction_ends():
 def test_a_place_that_was_kept_for_a_job_whose_key_is_held_is_given_back():
     """Both or neither: the next of the batch has the place."""
     enqueue(unique_or_error, "a")
-    give_up(claim_and_pick_up().taken[0])
+    dead_letter(claim_and_pick_up().taken[0])
     dead = DeadLetter.objects.get().id
     holder = enqueue(constrained.unique, "a")
     redriven = lifecycle.redrive([dead])
@@ -318,9 +319,9 @@ def test_a_limit_that_is_lowered_is_honoured_at_the_next_promotion(monkeypatch):
     third = enqueue(two, "a")
     deliveries = {delivery.id: delivery for delivery in claim_and_pick_up().taken}
     declare(monkeypatch, two, to=1)
-    succeed(deliveries[first])
+    complete(deliveries[first])
     assert (state(third), slots("a")) == ("parked", {second: 2})
-    succeed(deliveries[second])
+    complete(deliveries[second])
     assert (state(third), slots("a")) == ("ready", {third: 1})
     assert Semaphore.objects.get().capacity == 1
 

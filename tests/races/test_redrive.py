@@ -7,7 +7,7 @@ import pytest
 from django_pgbus.models import DeadLetter, Message
 from django_pgbus.queues import sql
 from django_pgbus.tasks import lifecycle
-from tests.queueing import COMMITTED, claim_one, give_up, put, state, succeed
+from tests.queueing import COMMITTED, claim_one, complete, dead_letter, put, state
 from tests.sessions import TIMEOUT_SECONDS, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -20,7 +20,7 @@ def redrive(ids):
 @pytest.fixture
 def dead():
     (id,) = put()
-    give_up(claim_one())
+    dead_letter(claim_one())
     return id
 
 
@@ -60,7 +60,7 @@ def test_it_runs_again_with_fresh_attempts_its_history_and_a_higher_delivery(dea
     delivery = claim_one()
     assert (delivery.id, delivery.attempts, delivery.delivery > 1) == (dead, 1, True)
     assert "ValueError" in delivery.errors
-    assert succeed(delivery) == {dead}
+    assert complete(delivery) == {dead}
 
 
 def test_a_claim_waits_for_no_redrive(dead):
@@ -76,9 +76,9 @@ def test_a_claim_waits_for_no_redrive(dead):
 def test_the_run_that_died_cannot_come_back_after_the_redrive(dead):
     (old_id,) = put()
     old = claim_one()
-    give_up(old)
+    dead_letter(old)
     redrive([old_id])
-    assert succeed(old) == set()
+    assert complete(old) == set()
     assert state(old_id) == "ready"
 
 

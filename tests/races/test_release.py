@@ -10,12 +10,13 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus import concurrency
+from django_pgbus.jobs import recover
 from django_pgbus.limits.concurrency import slots as slots_module
 from django_pgbus.models import Delayed, Slot
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import claim_and_pick_up, enqueue, one, parked, slots
-from tests.queueing import COMMITTED, LEASE, SAME_HELD, claim, claim_one, fail, holding, make_due, state, succeed
+from tests.queueing import COMMITTED, LEASE, SAME_HELD, claim, claim_one, complete, fail, holding, make_due, state
 from tests.races.guards import (
     fails_if,
     outcome_of,
@@ -85,7 +86,7 @@ def test_a_release_that_meets_a_claim_leaves_the_slot():
         def meanwhile(seen):
             with sessions() as worker:
                 worker.do(make_due, delivery.id)
-                worker.do(lifecycle.move_due, ["default"])
+                worker.do(recover.move_due, ["default"])
                 assert worker.do(claim_one).id == delivery.id
             return real(seen)
 
@@ -105,7 +106,7 @@ def test_a_release_passes_over_what_is_being_picked_up():
         assert run_without_blocking(person, release_all) == 0, "locked means live"
         worker.commit()
     assert slots("a") == {id: 1}
-    assert succeed(delivery) == {id}
+    assert complete(delivery) == {id}
 
 
 @fails_if(without("LOCK_LEASED", "FOR UPDATE OF message"))
@@ -134,7 +135,7 @@ def test_a_pick_up_that_waited_for_its_eviction_finds_itself_lost():
         assert waits(worker, begun)
         person.commit()
         assert begun.result(20).lost == [delivery]
-    assert (state(id), succeed(delivery)) == ("ready", set())
+    assert (state(id), complete(delivery)) == ("ready", set())
 
 
 @fails_if(without("CLAIM", "SKIP LOCKED"))
@@ -162,7 +163,7 @@ def test_release_of_all_never_goes_past_the_limit(comes_back_by):
     if comes_back_by == "beat":
         assert heartbeat.renew(holding(old), LEASE).superseded == [old]
     else:
-        assert succeed(old) == set()
+        assert complete(old) == set()
     assert (slots("a"), parked()) == ({second: 1}, [old.id])
 
 

@@ -6,12 +6,13 @@ from datetime import timedelta
 
 import pytest
 
+from django_pgbus.jobs import recover
 from django_pgbus.models import BlockedExecution, Delayed, Message, Slot
 from django_pgbus.queues import delayed, wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import enqueue, make_parked_due, one
-from tests.queueing import COMMITTED, claim, claim_one, fail, make_due, put, snooze, state, succeed, work
+from tests.queueing import COMMITTED, claim, claim_one, complete, fail, make_due, put, snooze, state, work
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, sessions, until
 
@@ -67,7 +68,7 @@ def test_while_a_mover_has_it_the_person_waits_and_it_is_in_the_line_once():
     make_due(id)
     with sessions(2) as (mover, person):
         mover.open()
-        assert len(mover.do(lifecycle.move_due, ["default"])) == 1
+        assert len(mover.do(recover.move_due, ["default"])) == 1
         asked = person.begin(lifecycle.run_now, [id])
         person.wait_until_blocked()
         mover.commit()
@@ -80,7 +81,7 @@ def test_a_mover_that_rolls_back_leaves_it_to_the_person():
     make_due(id)
     with sessions(2) as (mover, person):
         mover.open()
-        mover.do(lifecycle.move_due, ["default"])
+        mover.do(recover.move_due, ["default"])
         asked = person.begin(lifecycle.run_now, [id])
         person.wait_until_blocked()
         mover.roll_back()
@@ -144,10 +145,10 @@ def test_one_that_rolls_back_leaves_everything_as_it_was():
 def test_what_a_worker_claimed_meanwhile_is_left_to_it():
     id = later()
     make_due(id)
-    lifecycle.move_due(["default"])
+    recover.move_due(["default"])
     delivery = claim_one()
     assert lifecycle.run_now([id]).left == {id}
-    assert succeed(delivery) == {id}
+    assert complete(delivery) == {id}
 
 
 def test_one_that_is_tried_again_runs_with_the_slot_that_it_kept():
@@ -166,7 +167,7 @@ def test_one_that_is_parked_gets_no_slot_that_is_taken():
     assert running.id == other
     assert lifecycle.run_now([id]).parked == {id}
     assert (state(id), BlockedExecution.objects.get(id=id).due_at) == ("parked", None)
-    succeed(running)
+    complete(running)
     assert [d.id for d in lifecycle.pick_up(claim()).taken] == [id]
 
 
@@ -181,7 +182,7 @@ def test_while_a_mover_makes_it_due_the_person_waits_and_one_slot_is_given():
     make_parked_due(id)
     with sessions(2) as (mover, person):
         mover.open()
-        mover.do(lifecycle.move_due, ["default"])
+        mover.do(recover.move_due, ["default"])
         asked = person.begin(lifecycle.run_now, [id])
         person.wait_until_blocked()
         mover.commit()

@@ -10,6 +10,7 @@ from __future__ import annotations
 import pytest
 from django.db import connection, transaction
 
+from django_pgbus.jobs import recover
 from django_pgbus.models import Level, Message
 from django_pgbus.queues import wake
 from django_pgbus.tasks import lifecycle
@@ -175,7 +176,7 @@ def test_without_hooks_nothing_is_said_and_everything_stored(notes):
         lifecycle.pause_queue("default")
         lifecycle.resume_queue("default")
         lifecycle.redrive([id])
-        lifecycle.hand_back([(id, 1)])
+        recover.requeue([(id, 1)])
         connection.commit()
     finally:
         connection.set_autocommit(True)

@@ -32,18 +32,18 @@ from tests.queueing import (
     SAME_HELD,
     SAME_OUTCOME,
     claim_one,
+    complete,
+    dead_letter,
     expire_leases,
     fail,
-    give_up,
-    hand_back,
     holding,
     mutated_statement,
     release,
+    requeue,
     resolve_statement,
     server_started,
     snooze,
     state,
-    succeed,
 )
 from tests.races.guards import fails_if, run_without_blocking, skipping_promotion_check, started, waits, without
 from tests.sessions import execute, sessions
@@ -140,11 +140,11 @@ def test_a_beat_starts_no_lease_before_the_pick_up():
 
 # How a run may end, and the statement whose guards fence it.
 ENDINGS = {
-    "succeed": (succeed, "SUCCEED", OLDER),
+    "succeed": (complete, "SUCCEED", OLDER),
     "fail": (fail, "RESCHEDULE", OLDER),
     "snooze": (snooze, "concurrency.PARK", (SAME_HELD, "true")),
-    "give up": (give_up, "DEAD_LETTER", OLDER),
-    "hand back": (hand_back, "REQUEUE", OLDER_HELD),
+    "give up": (dead_letter, "DEAD_LETTER", OLDER),
+    "hand back": (requeue, "REQUEUE", OLDER_HELD),
 }
 
 
@@ -189,7 +189,7 @@ def test_a_holder_that_beats_at_this_moment_is_not_presumed_dead():
         heart.commit()
         assert sweeper.do(lifecycle.presume_dead, 10) == 0
     assert (state(waiting), slots("a")) == ("parked", {delivery.id: 1})
-    assert succeed(delivery) == {delivery.id}
+    assert complete(delivery) == {delivery.id}
 
 
 @fails_if(without("LOCK_UNLESS_LOCKED", "SKIP LOCKED"))
@@ -200,7 +200,7 @@ def test_a_holder_that_settles_at_this_moment_is_not_presumed_dead():
     expire_job_and_slot_leases(delivery)
     with sessions(2) as (worker, sweeper):
         worker.open()
-        assert worker.do(succeed, delivery) == {delivery.id}
+        assert worker.do(complete, delivery) == {delivery.id}
         assert run_without_blocking(sweeper, lifecycle.presume_dead, 10) == 0
         worker.commit()
         assert sweeper.do(lifecycle.presume_dead, 10) == 0
@@ -277,7 +277,7 @@ def test_the_sweep_presumes_dead_and_lets_in_the_next(monkeypatch):
     expire_job_and_slot_leases(delivery)
     assert PromotionSweep().sweep() == 1
     assert (state(delivery.id), slots("a")) == ("ready", {waiting: 1})
-    succeed(*claim_and_pick_up().taken)
+    complete(*claim_and_pick_up().taken)
     assert slots("a") == {delivery.id: 1}
 
 
@@ -309,14 +309,14 @@ def test_one_lapsed_lease_never_becomes_a_chain_of_runs(comes_back_by):
     if comes_back_by == "beat":
         assert renew(old).superseded == [old]
     else:
-        assert not {"completion": succeed, "failure": fail, "hand back": hand_back}[comes_back_by](old)
+        assert not {"completion": complete, "failure": fail, "hand back": requeue}[comes_back_by](old)
     assert slots("a") == {following[0]: 1}
     assert claim_and_pick_up().taken == []
     assert fenced_in() == following[:1], "the limit is one at once"
     done, running = [], picked.taken
     while running:
         assert len(fenced_in()) == 1
-        done += succeed(*running)
+        done += complete(*running)
         running = claim_and_pick_up().taken
     assert sorted(done) == sorted([old.id, *following])
     assert (slots(), parked()) == ({}, [])
@@ -331,10 +331,10 @@ def test_a_job_that_is_taken_over_keeps_its_slot_and_runs_once_fenced_in():
     release(old.id)
     (new,) = claim_and_pick_up().taken
     assert fenced_in() == [old.id]
-    assert succeed(old) == set()
+    assert complete(old) == set()
     assert renew(old).superseded == [old]
     assert slots("a") == {old.id: 1}
-    assert succeed(new) == {old.id}
+    assert complete(new) == {old.id}
     assert slots("a") == {waiting: 1}
 
 
@@ -362,7 +362,7 @@ def test_a_run_that_finishes_while_the_sweep_looks():
     waiting = [enqueue(one, "a") for _ in range(2)]
     with sessions(2) as (worker, sweeper):
         worker.open()
-        worker.do(succeed, delivery)
+        worker.do(complete, delivery)
         assert run_without_blocking(sweeper, PromotionSweep().sweep) == 0
         worker.commit()
         assert sweeper.do(PromotionSweep().sweep) == 0
@@ -380,14 +380,14 @@ def test_a_run_that_finishes_while_somebody_lets_in():
     first, second = started(two, "a"), started(two, "a")
     with skipping_promotion_check():
         waiting = [enqueue(two, "a") for _ in range(3)]
-        succeed(first)
+        complete(first)
     with sessions() as worker, pytest.MonkeyPatch.context() as patch:
         real = slots_module._promote_locked
 
         def meanwhile(*args):
             patch.setattr(slots_module, "_promote_locked", real)
             moved = real(*args)
-            assert run_without_blocking(worker, succeed, second) == {second.id}
+            assert run_without_blocking(worker, complete, second) == {second.id}
             return moved
 
         patch.setattr(slots_module, "_promote_locked", meanwhile)

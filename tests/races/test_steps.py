@@ -19,7 +19,7 @@ from django_pgbus.queues.heartbeat import renew
 from django_pgbus.tasks.execution.executor import Superseded
 from django_pgbus.workflows import sql, store
 from tests.architecture.statements import LockGuard
-from tests.queueing import COMMITTED, LEASE, claim_one, expire_leases, hand_back, holding, release, state
+from tests.queueing import COMMITTED, LEASE, claim_one, expire_leases, holding, release, requeue, state
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, execute, repeatable_read_session, sessions, until
 from tests.workflows.scripted import (
@@ -98,7 +98,7 @@ def test_a_step_that_waited_for_a_requeue_is_refused():
     job, delivery = scripted.enqueue(), claim_one()
     with sessions(2) as (requeuer, old):
         requeuer.open()
-        requeuer.do(hand_back, delivery)
+        requeuer.do(requeue, delivery)
         written = old.begin(write_step, delivery)
         old.wait_until_blocked()
         requeuer.commit()

@@ -11,11 +11,13 @@ import uuid
 
 import pytest
 
+from django_pgbus.jobs import end as job_end
+from django_pgbus.jobs import recover
+from django_pgbus.jobs.outcomes import DeadLettered, HeldMessage
 from django_pgbus.models import Message
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.lifecycle import HeldMessage
 from tests.queueing import (
     COMMITTED,
     DEFAULT,
@@ -23,14 +25,14 @@ from tests.queueing import (
     SUSPECTS,
     claim,
     claim_one,
+    complete,
     expire_leases,
     fail,
     fails_without,
-    hand_back,
     holding,
     put,
     release,
-    succeed,
+    requeue,
 )
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -60,13 +62,13 @@ def run_until_dead(killer):
     ran = [d for d in ran if d not in spent]
     dies = next((place for place, d in enumerate(ran) if d.id == killer), None)
     if dies is None:
-        succeed(*ran)
+        complete(*ran)
     else:
         last_start = max(dies + 1, THREADS)
         survived = ran[:dies][: max(0, dies - THREADS)]
-        succeed(*survived)
+        complete(*survived)
         started = {d.id for d in ran[:last_start]}
-        lifecycle.reap(held([d for d in ran if d not in survived], started))
+        recover.reap(held([d for d in ran if d not in survived], started))
     return spent
 
 
@@ -80,12 +82,8 @@ def test_one_of_a_hundred_kills_its_process_and_no_innocent_runs_out_of_attempts
         if gone := run_until_dead(killer):
             spent += gone
             for delivery in gone:
-                lifecycle.give_up(
-                    [
-                        lifecycle.DeadLettered(
-                            delivery=delivery, reason="exhausted", error=None, ran_for=0, ended=0, not_run=True
-                        )
-                    ],
+                job_end.dead_letter(
+                    [DeadLettered(delivery=delivery, reason="exhausted", error=None, ran_for=0, ended=0, not_run=True)],
                     0,
                 )
     assert [d.id for d in spent] == [killer]
@@ -98,7 +96,7 @@ def test_one_of_a_hundred_kills_its_process_and_no_innocent_runs_out_of_attempts
 def test_an_attempt_counts_only_if_it_had_started():
     put(3)
     first, second, third = claim()
-    lifecycle.reap(held([first, second, third], {first.id}))
+    recover.reap(held([first, second, third], {first.id}))
     assert attempts() == {first.id: 1, second.id: 0, third.id: 0}
     assert set(Message.objects.values_list("suspect", flat=True)) == {True}
 
@@ -106,11 +104,11 @@ def test_an_attempt_counts_only_if_it_had_started():
 def test_if_a_suspect_ran_only_its_attempt_counts():
     put(3)
     first, *rest = claim()
-    lifecycle.reap(held([first], {first.id}))
+    recover.reap(held([first], {first.id}))
     (suspect,) = claim(levels=[SUSPECTS])
-    hand_back(*rest)
+    requeue(*rest)
     neighbours = claim(levels=[DEFAULT])
-    lifecycle.reap(held([suspect, *neighbours], {d.id for d in neighbours}))
+    recover.reap(held([suspect, *neighbours], {d.id for d in neighbours}))
     assert attempts() == {first.id: 2, **{d.id: 0 for d in neighbours}}
 
 
@@ -121,7 +119,7 @@ def test_without_a_supervisor_the_look_judges_in_the_same_way():
     expire_leases(first.id)
     heartbeat.renew(holding(*rest), LEASE)
     release(first.id)
-    hand_back(*rest)
+    requeue(*rest)
     worker = uuid.uuid4()
     (suspect,) = claim(levels=[SUSPECTS], worker=worker)
     neighbours = claim(levels=[DEFAULT], worker=worker)
@@ -136,7 +134,7 @@ def test_without_a_supervisor_the_look_judges_in_the_same_way():
 def test_a_suspect_of_another_process_excuses_nobody():
     put(2)
     first, second = claim()
-    lifecycle.reap(held([first], {first.id}))
+    recover.reap(held([first], {first.id}))
     (suspect,) = claim(levels=[SUSPECTS], worker=uuid.uuid4())
     second.started = True
     heartbeat.renew(holding(second), LEASE)
@@ -164,26 +162,26 @@ def test_a_lapsed_run_counts_if_a_beat_had_said_that_it_started():
 def test_suspects_form_a_level_of_their_own():
     put(2)
     suspect, other = claim()
-    lifecycle.reap(held([suspect], {suspect.id}))
-    hand_back(other)
+    recover.reap(held([suspect], {suspect.id}))
+    requeue(other)
     assert [d.id for d in claim(levels=[DEFAULT])] == [other.id]
     assert [d.id for d in claim(levels=[SUSPECTS])] == [suspect.id]
 
 
-@pytest.mark.parametrize("end", [fail, hand_back], ids=["fails", "is handed back"])
+@pytest.mark.parametrize("end", [fail, requeue], ids=["fails", "is handed back"])
 def test_a_normal_outcome_clears_the_mark_and_a_hand_back_does_not(end):
     put()
     delivery = claim_one()
-    lifecycle.reap(held([delivery], {delivery.id}))
+    recover.reap(held([delivery], {delivery.id}))
     end(claim_one())
-    lifecycle.move_due(["default"])
-    assert Message.objects.get().suspect is (end is hand_back)
+    recover.move_due(["default"])
+    assert Message.objects.get().suspect is (end is requeue)
 
 
 def test_a_culprit_that_is_reaped_twice_counts_once():
     """The supervisor repeats a repair whose reply was lost."""
     put()
     delivery = claim_one()
-    assert lifecycle.reap(held([delivery], {delivery.id})) == [delivery.id]
-    assert lifecycle.reap(held([delivery], {delivery.id})) == []
+    assert recover.reap(held([delivery], {delivery.id})) == [delivery.id]
+    assert recover.reap(held([delivery], {delivery.id})) == []
     assert attempts() == {delivery.id: 1}

@@ -37,18 +37,18 @@ from tests.queueing import (
     SAME_OUTCOME,
     claim,
     claim_one,
+    complete,
+    dead_letter,
     expire_leases,
     fail,
-    give_up,
-    hand_back,
     holding,
     mutated_statement,
     release,
+    requeue,
     resolve_statement,
     server_started,
     snooze,
     state,
-    succeed,
 )
 from tests.races.guards import (
     combined_mutations,
@@ -68,11 +68,11 @@ OLDER = SAME_OUTCOME, "true"
 OLDER_HELD = "message.delivery = held.delivery", "true"
 RELEASED = "message.leased_until IS NOT NULL", "true"
 ENDINGS = {
-    "success": (succeed, "SUCCEED", OLDER),
+    "success": (complete, "SUCCEED", OLDER),
     "failure": (fail, "RESCHEDULE", OLDER),
     "snooze": (snooze, "RESCHEDULE", OLDER),
-    "giving up": (give_up, "DEAD_LETTER", OLDER),
-    "hand back": (hand_back, "REQUEUE", OLDER_HELD),
+    "giving up": (dead_letter, "DEAD_LETTER", OLDER),
+    "hand back": (requeue, "REQUEUE", OLDER_HELD),
 }
 
 
@@ -148,7 +148,7 @@ def test_a_holder_whose_message_is_locked_is_alive():
         worker.sql("SELECT 1 FROM pgbus_messages WHERE id = %s FOR UPDATE", old.id)
         assert run_without_blocking(taker, lifecycle.pick_up, [new]).parked == [new]
         assert keys() == {"a": old.id}
-        assert worker.do(succeed, old) == {old.id}
+        assert worker.do(complete, old) == {old.id}
         worker.commit()
     assert (state(new.id), keys()) == ("ready", {"a": new.id})  # kept for it until it is picked up
 
@@ -377,7 +377,7 @@ def test_crossed_waits_hold_nobody_up():
     assert (keys(), slots()) == ({"k": second}, {second: 1})
     row = BlockedExecution.objects.get()
     assert (row.id, row.waits_for, row.key) == (first, "semaphore", "s")
-    succeed(second_delivery)
+    complete(second_delivery)
     assert run().id == first
 
 
@@ -410,12 +410,12 @@ def test_a_waiter_that_finds_no_slot_waits_for_that_and_the_next_has_the_key():
             lifecycle.let_in([limit])
             assert [d.id for d in claim_and_pick_up().parked] == ids[-1:]
     Slot.objects.filter(message_id=blocked_by.id).update(key="s2")  # the place of the first waiter is another's now
-    succeed(holder)
+    complete(holder)
     first, second = ids
     assert (state(first), state(second)) == ("parked", "ready")
     row = BlockedExecution.objects.get()
     assert (row.waits_for, row.key) == ("semaphore", "s2")
-    succeed(blocked_by)
+    complete(blocked_by)
     assert PromotionSweep().sweep() in (0, 1)
     assert slots("t") == {second: 1}
 
@@ -434,7 +434,7 @@ def test_the_sweep_lets_in_who_waits_behind_a_silent_holder(released):
         release(old.id)
     PromotionSweep().sweep()
     assert state(waiting) == "ready"
-    assert succeed(old) == set()
+    assert complete(old) == set()
     assert keys() == {"a": waiting}
 
 
@@ -444,7 +444,7 @@ def test_a_holder_that_beats_is_left_alone_by_the_sweep():
     claim_and_pick_up()
     assert PromotionSweep().sweep() == 0
     assert (state(waiting), keys()) == ("parked", {"a": holder.id})
-    assert succeed(holder) == {holder.id}
+    assert complete(holder) == {holder.id}
 
 
 def test_a_settlement_waits_for_no_caller_who_takes_the_key_that_it_has_freed(monkeypatch):
@@ -453,7 +453,7 @@ def test_a_settlement_waits_for_no_caller_who_takes_the_key_that_it_has_freed(mo
     stays, goes = enqueue(alone, "a"), enqueue(alone, "b")
     claim_and_pick_up()
     with skipping_promotion_check():
-        succeed(*holders)
+        complete(*holders)
     with sessions(2) as (caller, worker):
         caller.open()
         caller.do(enqueue, unique, "a")

@@ -8,25 +8,25 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.utils import OperationalError
 
 from django_pgbus import signals
+from django_pgbus.jobs import end
+from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
 from django_pgbus.models import Archived
 from django_pgbus.queues import heartbeat
-from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.executor import Committed, Executor, Superseded
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
-from django_pgbus.tasks.lifecycle import DeadLettered, Rescheduled
 from tests.events.test_publishing import heard
 from tests.queueing import (
     COMMITTED,
     LEASE,
     claim_one,
+    complete,
     expire_leases,
     fail,
-    hand_back,
     holding,
     leased_for,
     release,
+    requeue,
     state,
-    succeed,
 )
 from tests.races import effects
 from tests.sessions import TIMEOUT_SECONDS, execute, repeatable_read_session, sessions
@@ -101,10 +101,10 @@ def test_without_it_the_effect_of_a_superseded_run_stays():
     """What the transaction is for: an ordinary task has its effect twice."""
     effects.loose_effect.enqueue(7)
     old = claim_one()
-    hand_back(old)
+    requeue(old)
     new = claim_one()
     for delivery in (old, new):
-        succeed(run(delivery).delivery)
+        complete(run(delivery).delivery)
     assert values() == [7, 7]
 
 
@@ -256,8 +256,8 @@ def test_a_failure_written_while_the_commit_is_still_on_its_way_changes_nothing(
     id, delivery = job
     with sessions(2) as (lost, completer):
         lost.open()
-        lost.do(succeed, delivery)
-        assert completer.do(lifecycle.settled_before, [delivery]) == set()
+        lost.do(complete, delivery)
+        assert completer.do(end.settled_before, [delivery]) == set()
         failure = completer.begin(fail, delivery)
         completer.wait_until_blocked()
         lost.commit()

@@ -7,11 +7,11 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from django.db import connections
 
+from django_pgbus.jobs import recover
 from django_pgbus.models import Archived, Message
 from django_pgbus.queues import sql
 from django_pgbus.queues.claimer import Claimer
-from django_pgbus.tasks import lifecycle
-from tests.queueing import COMMITTED, DEFAULT, LEASE, Level, claim, claim_one, mutated_statement, put, succeed
+from tests.queueing import COMMITTED, DEFAULT, LEASE, Level, claim, claim_one, complete, mutated_statement, put
 from tests.sessions import TIMEOUT_SECONDS, execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -97,7 +97,7 @@ def test_workers_that_race_run_everything_once():
             while idle < 50:
                 claimed = claim(line, 7)
                 idle = 0 if claimed else idle + 1
-                done.extend(succeed(*claimed))
+                done.extend(complete(*claimed))
                 if not claimed:
                     line.rescan_soon()
                     line.poll([DEFAULT], ["default"], LEASE)
@@ -125,5 +125,5 @@ def test_movers_and_claims_of_other_queues_are_left_alone():
     put(1, queue="mine")
     put(1, queue="theirs")
     assert claim_one(levels=[Level("mine", 0)]).queue == "mine"
-    assert lifecycle.move_due(["mine"]) == []
+    assert recover.move_due(["mine"]) == []
     assert execute("SELECT queue FROM pgbus_messages WHERE leased_until IS NULL") == [("theirs",)]

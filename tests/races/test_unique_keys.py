@@ -15,6 +15,7 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, enqueue_many
 from django_pgbus.jobs import create
+from django_pgbus.jobs import end as job_end
 from django_pgbus.jobs import sql as tasks_sql
 from django_pgbus.jobs.outcomes import Rescheduled
 from django_pgbus.limits import admission
@@ -35,7 +36,7 @@ from tests.limits.constrained import (
     unique_or_none,
     unique_within,
 )
-from tests.queueing import COMMITTED, give_up, hand_back, state, succeed
+from tests.queueing import COMMITTED, complete, dead_letter, requeue, state
 from tests.races.guards import fails_if, outcome_of, run_without_blocking, started, waits, without
 from tests.races.test_lost_replies import completer, death, retry, success, superseded  # noqa: F401  (fixtures)
 from tests.sessions import TIMEOUT_SECONDS, sessions
@@ -81,7 +82,7 @@ def test_who_waited_and_drops_returns_the_result_of_the_winner():
     assert Message.objects.count() == 1
 
 
-@pytest.mark.parametrize("settle", [succeed, give_up])
+@pytest.mark.parametrize("settle", [complete, dead_letter])
 def test_an_enqueue_waits_for_a_settlement_that_frees_its_key_and_wins(settle):
     delivery = started(unique, "a")
     with sessions(2) as (worker, web):
@@ -100,7 +101,7 @@ def test_a_settlement_waits_for_no_enqueue_that_is_refused():
     with sessions(2) as (caller, worker):
         caller.open()
         assert outcome_of(caller.begin(enqueue, unique, "a")) is JobNotUnique
-        assert run_without_blocking(worker, succeed, delivery) == {delivery.id}
+        assert run_without_blocking(worker, complete, delivery) == {delivery.id}
         caller.commit()
     assert keys() == {}
 
@@ -114,11 +115,11 @@ def tried_once(monkeypatch):
 @fails_if(tried_once)
 def test_a_holder_that_vanishes_before_it_is_named_leaves_the_key_to_the_enqueue(vanish):
     delivery = started(unique, "a")
-    hand_back(delivery)
+    requeue(delivery)
     with sessions() as other, pytest.MonkeyPatch.context() as patch:
         real = unique_keys.holders
         ways = {
-            "succeeds": lambda: succeed(run()),
+            "succeeds": lambda: complete(run()),
             "is discarded": lambda: lifecycle.discard([delivery.id]),
             "loses its lock": lambda: discard_lock("a", delivery.id),
         }
@@ -372,7 +373,7 @@ def test_the_reaper_leaves_a_key_that_was_taken_anew_meanwhile(place):
 
 def test_the_reaper_leaves_a_key_whose_job_was_redriven_meanwhile():
     delivery = started(unique, "a")
-    give_up(delivery)
+    dead_letter(delivery)
     UniquenessKey.objects.create(key="z", message_id=delivery.id, strategy="until_executed", queue="default")
     lifecycle.redrive([delivery.id])
     assert sweeps.reap(["a", "z"]) == []
@@ -430,14 +431,14 @@ def test_what_was_settled_is_freed_once_though_the_reply_to_its_commit_was_lost(
         else outcome(delivery)
     )
     with pytest.MonkeyPatch.context() as patch:
-        name = {"delayed": "put_off", "parked": "put_off", "dead": "give_up"}.get(place, "succeed")
-        real = getattr(lifecycle, name)
+        name = {"delayed": "reschedule", "parked": "reschedule", "dead": "dead_letter"}.get(place, "complete")
+        real = getattr(job_end, name)
 
         def loses_its_reply(*args):
             real(*args)
             raise OperationalError("server closed the connection unexpectedly")
 
-        patch.setattr(lifecycle, name, loses_its_reply)
+        patch.setattr(job_end, name, loses_its_reply)
         with pytest.raises(OperationalError):
             completer.settle(made)
     assert state(delivery.id) == place

@@ -19,7 +19,7 @@ from django_pgbus.workflows.run import WorkflowRun
 from django_pgbus.workflows.waiting import _take_message
 from tests.architecture.statements import LockGuard
 from tests.limits.constrained import enqueue, keys, slots
-from tests.queueing import COMMITTED, claim, fail, hand_back, put, state
+from tests.queueing import COMMITTED, claim, fail, put, requeue, state
 from tests.races.guards import outcome_of, run_without_blocking
 from tests.running import a_worker
 from tests.sessions import repeatable_read_session, sessions, until
@@ -27,8 +27,8 @@ from tests.workflows.waiting import (
     dying_after_commit,
     execute_only,
     let_time_pass,
-    put_off,
     receives,
+    reschedule,
     result,
     run_next,
     sleeper,
@@ -98,7 +98,7 @@ def interleave(order, sender, worker, workflow, *, dying=(), rolls_back=False):
 
     sides = {
         "sender": stages("sender", sender, workflows.send, "k", id),
-        "sleeper": stages("sleeper", worker, put_off, outcome),
+        "sleeper": stages("sleeper", worker, reschedule, outcome),
     }
     for side in order:
         next(sides[side])
@@ -160,7 +160,7 @@ def test_a_message_that_the_sweep_checked_before_the_job_went_to_sleep():
     workflows.send("k", id)
     with sessions() as worker, dying_after_commit():
         worker.open()
-        worker.do(put_off, outcome)
+        worker.do(reschedule, outcome)
         assert waking.wake_missed() == 1
         worker.commit()
     waking.wake_missed()
@@ -294,7 +294,7 @@ def test_a_run_that_dies_after_receiving_leaves_the_message_to_its_replay():
     id = enqueue(receives)
     workflows.send("k", id)
     execute_only(delivery := start())
-    hand_back(delivery)
+    requeue(delivery)
     assert_received(id)
 
 
@@ -353,7 +353,7 @@ def test_a_limited_job_releases_its_slot_and_needs_one_to_continue():
     running = start()
     workflows.send("k", id)
     assert (state(id), list(slots())) == ("parked", [other])
-    put_off(execute_only(running))
+    reschedule(execute_only(running))
     run_next()
     assert result(id) == id
 
@@ -372,7 +372,7 @@ def test_sleeping_waking_and_receiving_follow_the_lock_order():
     guard = LockGuard()
     with connection.execute_wrapper(guard):
         ids = [enqueue(receives), enqueue(limited), enqueue(unique)]
-        put_off(*[execute_only(start()) for _ in ids])
+        reschedule(*[execute_only(start()) for _ in ids])
         with dying_after_commit():
             for _ in ids:
                 workflows.send("k")

@@ -11,7 +11,7 @@ from django.db import transaction
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.streams import partitions
 from tests.architecture.statements import all_statements
-from tests.queueing import claim, put, succeed
+from tests.queueing import claim, complete, put
 from tests.sessions import execute
 from tests.settings import XID_EPOCH
 from tests.streams.logs import declared, made, payloads  # noqa: F401
@@ -52,7 +52,7 @@ def test_ids_and_positions_beyond_32_bits():
     try:
         ids = put(2)
         assert min(ids) > 1 << 40
-        assert succeed(*claim()) == set(ids)
+        assert complete(*claim()) == set(ids)
         assert log.append("far") > 1 << 40
         assert payloads(log, after=1 << 40) == ["far"]
     finally:

@@ -10,6 +10,7 @@ from asgiref.sync import async_to_sync
 from django.utils.translation import gettext_lazy
 
 from django_pgbus import aget_progress, areport_progress, get_progress, report_progress, signals, task
+from django_pgbus.jobs import recover
 from django_pgbus.models import StoredProgress
 from django_pgbus.progress import reporting as writing
 from django_pgbus.progress import store
@@ -20,14 +21,14 @@ from django_pgbus.testing import run_enqueued
 from tests.queueing import (
     COMMITTED,
     claim_one,
+    complete,
+    dead_letter,
     expire_leases,
     fail,
-    give_up,
     holding,
     long_server_uptime,  # noqa: F401
     put,
     release,
-    succeed,
 )
 from tests.running import a_worker, run_burst
 from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
@@ -155,7 +156,7 @@ class TestAttempts:
         assert shown(id) == (7, 10, "")
         fail(first)
         assert shown(id) is None
-        lifecycle.move_due(["default"])
+        recover.move_due(["default"])
         second = claim_one()
         assert shown(id) is None
         report(second, 1)
@@ -170,7 +171,7 @@ class TestAttempts:
         assert not StoredProgress.objects.exists()
         second = claim_one()
         store.write({second: ProgressReport(2, 10, ""), first: ProgressReport(9, 10, "")})
-        succeed(second)
+        complete(second)
         report(first, 9)
         assert shown(id) == (2, 10, "")
 
@@ -185,7 +186,7 @@ class TestAttempts:
         (id,) = put()
         delivery = claim_one()
         report(delivery, 4)
-        give_up(delivery)
+        dead_letter(delivery)
         assert shown(id) == (4, 10, "")
         lifecycle.redrive([id])
         claim_one()
@@ -196,8 +197,8 @@ class TestAttempts:
         running, archived, dead, gone = deliveries = [claim_one(limit=1) for _ in ids]
         for delivery in deliveries:
             report(delivery, 1)
-        succeed(archived, gone)
-        give_up(dead)
+        complete(archived, gone)
+        dead_letter(dead)
         execute("DELETE FROM pgbus_archive WHERE id = %s", [gone.id])
         assert store.purge() == 0
         execute("UPDATE pgbus_progress SET check_at = statement_timestamp()")

@@ -11,7 +11,7 @@ import pytest
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Level
-from django_pgbus.tasks.execution.executor import Committed, HandBack
+from django_pgbus.tasks.execution.executor import Committed, Requeued
 from django_pgbus.worker.loops import completer as module
 from django_pgbus.worker.reports import Reporter, ReportReader, Reports
 from django_pgbus.worker.supervisor import child as read_pacing
@@ -79,7 +79,7 @@ def test_short_successes_share_a_write_and_a_wake_up(completer):
         lambda: success(level=Level("default", 0, suspect=True)),
         lambda: Rescheduled(delivery=job(), delay=0.0, reason="retry", error=None, ran_for=0.0, ended=0.0),
         lambda: DeadLettered(delivery=job(), reason="exhausted", error=None, ran_for=0.0, ended=0.0),
-        lambda: HandBack(delivery=job(), ran_for=0.0),
+        lambda: Requeued(delivery=job(), ran_for=0.0),
     ],
     ids=["long", "constrained", "batch", "cancelled", "suspect", "retry", "dead", "requeued"],
 )

@@ -12,11 +12,11 @@ import pytest
 from asgiref.sync import SyncToAsync
 
 from django_pgbus import signals, task
+from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks.compat import task_finished, task_started
-from django_pgbus.tasks.execution.executor import Executor, HandBack, Success
+from django_pgbus.tasks.execution.executor import Executor, Requeued, Success
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
-from django_pgbus.tasks.lifecycle import DeadLettered, Rescheduled
 from django_pgbus.worker.pools.coroutines import CoroutinePool
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests.processes.harness import until
@@ -101,11 +101,11 @@ def test_a_run_that_is_cancelled_before_its_first_step_is_handed_back(pool, outc
     blocked.set()
     until(lambda: not pool.pending)
     # It ran to its end without a pause in which it could be cancelled, or was cancelled: told in any case.
-    assert [type(outcome) for outcome in outcomes] == [HandBack]
+    assert [type(outcome) for outcome in outcomes] == [Requeued]
 
 
 @pytest.mark.parametrize(
-    ("signal", "expected"), [(task_started, HandBack), (task_finished, Success)], ids=["started", "finished"]
+    ("signal", "expected"), [(task_started, Requeued), (task_finished, Success)], ids=["started", "finished"]
 )
 def test_a_run_that_is_cancelled_while_receivers_hear_of_it(pool, outcomes, signal, expected):
     heard, go_on = threading.Event(), threading.Event()
@@ -274,7 +274,7 @@ def test_a_receiver_that_exits_leaves_a_failure_a_failure(pool, outcomes, announ
 
 @pytest.mark.parametrize(
     ("state", "expected"),
-    [({}, Rescheduled), ({"attempts": 3}, DeadLettered), ({"hand_back": True}, HandBack)],
+    [({}, Rescheduled), ({"attempts": 3}, DeadLettered), ({"hand_back": True}, Requeued)],
     ids=["attempts left", "attempts used up", "cancelled"],
 )
 def test_an_async_run_that_ends_without_an_outcome_is_a_failed_attempt(monkeypatch, announced, state, expected):

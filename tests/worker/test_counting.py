@@ -15,7 +15,7 @@ from django_pgbus.insights.recording import Tally
 from django_pgbus.insights.stats import Window, by_queue, by_task, overall
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
 from django_pgbus.models import RunCount
-from django_pgbus.tasks.execution.executor import Committed, HandBack, Superseded
+from django_pgbus.tasks.execution.executor import Committed, Requeued, Superseded
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.supervisor.child_state import HeldJob, TimedOut
 from django_pgbus.worker.supervisor.exit_codes import ExitReason
@@ -23,7 +23,7 @@ from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, Rep
 from tests import jobs
 from tests.events import sample_handlers
 from tests.insights.rows import NUMBERS, a_delivery
-from tests.queueing import COMMITTED, claim, claim_one, hand_back, put
+from tests.queueing import COMMITTED, claim, claim_one, put, requeue
 from tests.running import a_worker, run_burst
 from tests.sessions import execute, until
 
@@ -153,7 +153,7 @@ ENDED = {"error": None, "ended": 0.0}
         (outcome(Rescheduled, reason="snoozed", delay=1.0, **ENDED), "SNOOZED"),
         (outcome(DeadLettered, reason="exhausted", **ENDED), "DEAD"),
         (outcome(Superseded), "SUPERSEDED"),
-        (outcome(HandBack), "HANDED_BACK"),
+        (outcome(Requeued), "HANDED_BACK"),
     ],
     ids=lambda value: value if isinstance(value, str) else type(value).__name__,
 )
@@ -259,7 +259,7 @@ def settled(*deliveries):
 def test_of_two_deliveries_of_a_message_that_end_together_one_has_succeeded():
     put()
     old = claim_one()
-    hand_back(old)
+    requeue(old)
     settled(old, claim_one())
     assert numbers(overall(HOUR)) == {"succeeded": 1, "superseded": 1}
 

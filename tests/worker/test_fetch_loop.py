@@ -10,6 +10,8 @@ import pytest
 from django.db import OperationalError, connections
 from psycopg.errors import LockNotAvailable
 
+from django_pgbus.jobs import recover
+from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.models import Message
 from django_pgbus.queues import queue
 from django_pgbus.queues.heartbeat import HeldDeliveries
@@ -29,13 +31,13 @@ from tests.queueing import (  # noqa: F401
     COMMITTED,
     SUSPECTS,
     claim,
+    complete,
+    dead_letter,
     expire_leases,
-    give_up,
     long_server_uptime,
     put,
     release,
     state,
-    succeed,
 )
 from tests.races.guards import patch_lifecycle
 from tests.running import a_plan
@@ -188,7 +190,7 @@ def test_after_a_lost_connection_nothing_is_claimed_of_a_queue_that_was_paused_m
     put()
     w = worker()
     w.settle()
-    succeed(*w.shelf.take_back())
+    complete(*w.shelf.take_back())
     w.session.do(w.loop.disconnect)
     queue.pause("default")
     put(3)
@@ -234,13 +236,13 @@ def test_a_buffer_that_could_not_be_handed_back_is_handed_back_later(worker, mon
     w = worker()
     w.settle()
     w.shelf.went_stale = list(w.shelf.buffer)
-    real = lifecycle.hand_back
+    real = recover.requeue
 
     def lost(pairs):
-        patch_lifecycle(monkeypatch, "hand_back", real)
+        patch_lifecycle(monkeypatch, "requeue", real)
         raise OperationalError("the connection is lost")
 
-    patch_lifecycle(monkeypatch, "hand_back", lost)
+    patch_lifecycle(monkeypatch, "requeue", lost)
     with pytest.raises(OperationalError):
         w.step()
     assert (w.shelf.buffered, len(w.held)) == (0, 1)
@@ -253,13 +255,13 @@ def test_draining_hands_back_the_buffers_even_when_the_first_try_fails(worker, m
     put(3)
     w = worker()
     w.settle()
-    real = lifecycle.hand_back
+    real = recover.requeue
 
     def lost(pairs):
-        patch_lifecycle(monkeypatch, "hand_back", real)
+        patch_lifecycle(monkeypatch, "requeue", real)
         raise OperationalError("the connection is lost")
 
-    patch_lifecycle(monkeypatch, "hand_back", lost)
+    patch_lifecycle(monkeypatch, "requeue", lost)
     w.loop.drain()
     with pytest.raises(OperationalError):
         w.step()
@@ -274,7 +276,7 @@ def suspects(*queues):
     for name in queues:
         (id,) = put(queue=name)
         (delivery,) = claim(levels=[Level(name, 0)])
-        lifecycle.reap([lifecycle.HeldMessage(id=id, delivery=delivery.delivery, started=True)])
+        recover.reap([HeldMessage(id=id, delivery=delivery.delivery, started=True)])
 
 
 def test_a_suspect_is_taken_alone_and_only_into_an_empty_buffer(worker):
@@ -288,7 +290,7 @@ def test_a_suspect_is_taken_alone_and_only_into_an_empty_buffer(worker):
     assert not any(d.level.suspect for d in w.shelf.buffer), "two innocents are buffered"
     assert w.shelf.buffered == 2, "and no more are taken"
     done = w.shelf.take_back()
-    succeed(*done)
+    complete(*done)
     w.held.drop(done)
     w.settle()
     assert [d.level.suspect for d in w.shelf.buffer].count(True) == 1
@@ -301,7 +303,7 @@ def test_the_suspects_of_one_queue_group_do_not_wait_for_those_of_another(worker
     for _shelf in w.shelves:
         w.settle()
         done = [d for s in w.shelves for d in s.take_back()]
-        succeed(*done)
+        complete(*done)
         w.held.drop(done)
     assert not Message.objects.exists()
     suspects("second")
@@ -318,7 +320,7 @@ def test_it_is_idle_only_if_nothing_it_holds_can_enqueue_more(worker):
     w.settle()
     assert not w.loop.idle
     done = w.shelf.take_back()
-    succeed(*done)
+    complete(*done)
     w.held.drop(done)
     assert not w.loop.idle
     w.settle()
@@ -380,13 +382,13 @@ def test_what_is_not_paused_stays_buffered_though_the_rest_cannot_be_handed_back
     w = worker("*")
     w.settle()
     queue.pause("default")
-    real = lifecycle.hand_back
+    real = recover.requeue
 
     def fails(*args):
-        patch_lifecycle(monkeypatch, "hand_back", real)
+        patch_lifecycle(monkeypatch, "requeue", real)
         raise OperationalError("lost")
 
-    patch_lifecycle(monkeypatch, "hand_back", fails)
+    patch_lifecycle(monkeypatch, "requeue", fails)
     with pytest.raises(OperationalError):
         w.settle()
     w.settle()
@@ -413,7 +415,7 @@ def test_a_reconnect_starts_again_from_floor_zero(worker):
     put(3)
     w = worker()
     w.settle()
-    succeed(*w.shelf.take_back())
+    complete(*w.shelf.take_back())
     w.settle()
     w.session.do(w.loop.disconnect)
     w.step()
@@ -445,7 +447,7 @@ def test_a_marked_message_never_returns_to_the_line(worker):
 def test_a_burst_is_over_when_dead_letters_are_the_only_thing_left(worker):
     """Dead letters are nobody's work."""
     put()
-    give_up(*claim())
+    dead_letter(*claim())
     w = worker(burst=True)
     w.settle()
     w.settle()

@@ -15,7 +15,7 @@ from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import sql
 from django_pgbus.worker.loops.heartbeat import HeartbeatLoop
-from tests.queueing import COMMITTED, LEASE, claim, hand_back, leased_for, long_server_uptime, put  # noqa: F401
+from tests.queueing import COMMITTED, LEASE, claim, leased_for, long_server_uptime, put, requeue  # noqa: F401
 from tests.running import a_plan
 from tests.sessions import execute, sessions
 
@@ -85,7 +85,7 @@ def test_it_tells_of_what_was_superseded_and_of_what_is_to_be_discarded_once(hea
     one = hearts()
     gone, doomed, fine = claim()
     one.held.add([gone, doomed, fine])
-    hand_back(gone)
+    requeue(gone)
     lifecycle.discard([doomed.id])
     for _ in range(2):
         one.beat()

@@ -20,7 +20,7 @@ from django_pgbus.streams import logs, partitions, sweeps
 from django_pgbus.testing import fire_schedules
 from django_pgbus.worker import sequences
 from tests.jobs import noop
-from tests.queueing import claim, put, succeed
+from tests.queueing import claim, complete, put
 from tests.schedules.rows import no_schedules_in_code
 from tests.sessions import execute, sessions
 from tests.streams.logs import age, declared, made, numbers, payloads  # noqa: F401
@@ -79,7 +79,7 @@ def test_the_grants_that_the_doctor_names_are_enough_for_jobs():
     assert "django_migrations" in follow_the_doctor()
     with as_role():
         ids = put(2)
-        assert succeed(*claim()) == set(ids)
+        assert complete(*claim()) == set(ids)
         assert sequences.advance_all() == 0
 
 

@@ -18,7 +18,7 @@ from django_pgbus.streams import logs
 from django_pgbus.worker import sequences
 from django_pgbus.worker.loops.sweeps import SWEEPS
 from django_pgbus.workflows import chain, get_chain
-from tests.queueing import claim, put, succeed
+from tests.queueing import claim, complete, put
 from tests.sessions import execute, sessions
 from tests.streams.logs import declared, group, made, payloads  # noqa: F401
 from tests.workflows.chained import add
@@ -142,7 +142,7 @@ def test_ids_that_a_chain_has_reserved_are_not_issued_again(first, copy, fixture
 
 def test_jobs_enqueued_after_loaddata_get_new_ids(fixture_file):
     put(2)
-    succeed(*claim())
+    complete(*claim())
     (waiting,) = put()
     with Batch() as batch:
         pass
@@ -152,7 +152,7 @@ def test_jobs_enqueued_after_loaddata_get_new_ids(fixture_file):
     call_command("loaddata", fixture_file, verbosity=0)
     assert Message.objects.get().position > position, "a running worker has passed the old position"
     assert put() == [batch.id + 1]
-    assert succeed(*claim()) == {waiting, batch.id + 1}
+    assert complete(*claim()) == {waiting, batch.id + 1}
 
 
 def test_loaddata_replaces_what_migrate_created_under_other_ids(fixture_file):

@@ -10,11 +10,11 @@ import uuid
 
 import pytest
 
+from django_pgbus.jobs import recover
+from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.models import Message
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Level
-from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.lifecycle import HeldMessage
 from django_pgbus.worker.shared_memory import Scoreboard, cells_for
 from django_pgbus.worker.supervisor.child_state import ChildState, HeldJob
 from tests import jobs
@@ -70,7 +70,7 @@ def test_only_what_was_running_is_a_suspect():
     ids = [int(jobs.noop.enqueue().id) for _ in range(4)]
     deliveries = {d.id: d for d in Claimer().claim([Level("default", 0)], 4, uuid.uuid4(), 30.0)}
     known = [(True, True), (True, False), (False, False), (False, None)]  # started, running
-    lifecycle.reap(
+    recover.reap(
         HeldMessage(id=id, delivery=deliveries[id].delivery, started=started, running=running)
         for id, (started, running) in zip(ids, known, strict=True)
     )

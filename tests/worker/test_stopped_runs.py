@@ -21,7 +21,7 @@ from django_pgbus import task
 from django_pgbus.models import EntryException
 from django_pgbus.streams import logs
 from django_pgbus.tasks.execution import programs
-from django_pgbus.tasks.execution.executor import Executor, HandBack, Superseded
+from django_pgbus.tasks.execution.executor import Executor, Requeued, Superseded
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests.queueing import COMMITTED
@@ -232,7 +232,7 @@ def test_a_sync_run_that_is_cancelled_by_force(worker, what):
     others = running("other")
     job.discard = job.interrupt = True
     worker.watch.force(job)
-    assert type(outcome_of_stopped(worker)) is HandBack
+    assert type(outcome_of_stopped(worker)) is Requeued
     assert running("other") == others
 
 
@@ -251,7 +251,7 @@ def test_an_async_run_that_is_cancelled(worker, what):
     until(lambda: running("stopped") and running("other"))
     job.hand_back = True
     worker.coroutines.cancel(job)
-    assert type(outcome_of_stopped(worker)) is HandBack
+    assert type(outcome_of_stopped(worker)) is Requeued
     assert running("other")
 
 
@@ -267,7 +267,7 @@ def test_an_async_run_that_waits_behind_the_statement_of_another_does_not_cancel
     until(lambda: SyncToAsync.single_thread_executor._work_queue.qsize())
     job.hand_back = True
     worker.coroutines.cancel(job)
-    assert type(outcome_of_stopped(worker)) is HandBack
+    assert type(outcome_of_stopped(worker)) is Requeued
     assert running("other")
 
 

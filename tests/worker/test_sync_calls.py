@@ -12,7 +12,7 @@ from django.db import ProgrammingError, connections
 
 from django_pgbus import task
 from django_pgbus.tasks.execution import awaiting
-from django_pgbus.tasks.execution.executor import HandBack
+from django_pgbus.tasks.execution.executor import Requeued
 from tests.queueing import state
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, execute, until
@@ -69,7 +69,7 @@ def test_a_run_is_handed_back_only_once_its_call_has_ended(pool, outcomes):  # n
     assert outcomes == []
     gate.set()
     until(lambda: not asyncio.all_tasks(pool._loop))
-    assert type(outcomes[0]) is HandBack
+    assert type(outcomes[0]) is Requeued
 
 
 def test_a_run_whose_call_outlasts_the_hard_limit_is_stuck_and_one_that_waited_behind_it_is_not(pool, outcomes):  # noqa: F811

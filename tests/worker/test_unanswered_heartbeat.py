@@ -32,7 +32,7 @@ def test_runs_are_told_and_nothing_is_claimed_while_the_heart_waits(monkeypatch)
     with a_worker(lease=1.0, beat=0.2) as worker:
         assert runs.wait(TIMEOUT_SECONDS)
         monkeypatch.setattr(heartbeat, "renew", lambda *args: answered.wait() and real(*args))
-        monkeypatch.setattr("django_pgbus.tasks.lifecycle.release_lapsed", lambda *args: [])  # A new claim tells too.
+        monkeypatch.setattr("django_pgbus.jobs.recover.requeue_expired", lambda *args: [])  # A new claim tells too.
         try:
             assert told.wait(TIMEOUT_SECONDS)
             until(lambda: not worker.process._fetch_loop.may_claim)

@@ -14,7 +14,7 @@ from django_pgbus.limits.sweeps import ChildCanceller
 from django_pgbus.models import Archived, Delayed, Message
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from tests.queueing import COMMITTED, claim, claim_one, give_up, make_due, put
+from tests.queueing import COMMITTED, claim, claim_one, dead_letter, make_due, put
 from tests.sessions import execute
 from tests.workflows.families import (
     adds_a_job,
@@ -43,7 +43,7 @@ def running(id):
 
 
 def discard_dead_letter(id):
-    give_up(running(id))
+    dead_letter(running(id))
     assert state_of(*children_of(id)) == {"ready"}
     lifecycle.discard_dead([id])
 

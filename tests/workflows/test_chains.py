@@ -14,6 +14,7 @@ from django.utils import translation
 
 from django_pgbus import Batch, cancel, workflows
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobNotUnique
+from django_pgbus.jobs import end, recover
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.models import Batch as StoredBatch
 from django_pgbus.tasks import lifecycle, middleware, tracing
@@ -51,7 +52,7 @@ def run_unsettled():
 
 
 def settle(*outcomes):
-    return lifecycle.succeed(outcomes, time.monotonic())
+    return end.complete(outcomes, time.monotonic())
 
 
 def test_each_link_gets_the_previous_result_before_its_own_arguments():
@@ -195,7 +196,7 @@ def test_a_superseded_run_enqueues_nothing():
     result = chain(add, add).enqueue(0)
     stale = run_unsettled()
     queueing.expire_leases(stale.delivery.id)
-    lifecycle.release_lapsed([stale.delivery.id], 0)
+    recover.requeue_expired([stale.delivery.id], 0)
     assert settle(stale) == set()
     assert [str(job.id) for job in Message.objects.all()] == [result.id]
     assert finished(result).return_value == 2
@@ -206,7 +207,7 @@ def test_storing_a_success_again_after_a_lost_reply_enqueues_once():
     result = chain(add, add).enqueue(0)
     success = run_unsettled()
     assert (settle(success), settle(success)) == ({int(result.id)}, set())
-    assert lifecycle.settled_before([success.delivery]) == {int(result.id)}
+    assert end.settled_before([success.delivery]) == {int(result.id)}
     assert [str(job.id) for job in Message.objects.all()] == [result.job_ids[1]]
 
 

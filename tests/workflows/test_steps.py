@@ -21,10 +21,10 @@ from django_pgbus.jobs.outcomes import Rescheduled, Success
 from django_pgbus.models import DeadLetter, Message
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.current import current_job
-from django_pgbus.tasks.execution.executor import HandBack
+from django_pgbus.tasks.execution.executor import Requeued
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import run as run_module
-from tests.queueing import claim_one, hand_back
+from tests.queueing import claim_one, requeue
 from tests.sessions import execute
 from tests.workflows.scripted import (
     ascripted,
@@ -355,7 +355,7 @@ def test_a_cancelled_job_stores_its_running_step_and_starts_no_other():
     with running(workflow):
         outcome = outcome_of(claim_one())
 
-    assert isinstance(outcome, HandBack)
+    assert isinstance(outcome, Requeued)
     assert (outcome.delivery.discard, stored(job), effects()) == (True, {"a": True}, [])
 
 
@@ -366,9 +366,9 @@ def test_a_stopping_worker_stores_one_step_per_run_and_counts_no_attempt():
             delivery = claim_one()
             delivery.draining = True
             progress.append((type(outcome_of(delivery)), len(stored(job))))
-            hand_back(delivery)
+            requeue(delivery)
 
-    assert progress == [(HandBack, 1), (HandBack, 2), (Success, 3)]
+    assert progress == [(Requeued, 1), (Requeued, 2), (Success, 3)]
     assert (Message.objects.get().attempts, len(effects())) == (0, 3)
 
 

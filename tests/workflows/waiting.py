@@ -7,8 +7,9 @@ from contextlib import contextmanager
 from unittest import mock
 
 from django_pgbus import task, workflows
+from django_pgbus.jobs import end, recover
 from django_pgbus.jobs.outcomes import AwaitedStep, Rescheduled
-from django_pgbus.tasks import lifecycle, payload
+from django_pgbus.tasks import payload
 from django_pgbus.testing.inline import _InlineExecutor
 from django_pgbus.workflows import store, waking
 from django_pgbus.workflows.models import WorkflowMessage, WorkflowWait
@@ -39,9 +40,9 @@ def run_next():
 
 
 def suspend(*deliveries, key="k"):
-    """Put claimed jobs to sleep as if they had called receive(), and return the result of put_off()."""
+    """Put claimed jobs to sleep as if they had called receive(), and return the result of reschedule()."""
     wait = AwaitedStep(step="it", key=key)
-    return put_off(
+    return reschedule(
         *(
             Rescheduled(delivery=one, delay=3600, reason="snoozed", error=None, ran_for=0, ended=0, wait=wait)
             for one in deliveries
@@ -49,8 +50,8 @@ def suspend(*deliveries, key="k"):
     )
 
 
-def put_off(*outcomes):
-    return lifecycle.put_off(outcomes, time.monotonic())
+def reschedule(*outcomes):
+    return end.reschedule(outcomes, time.monotonic())
 
 
 def sleeper(workflow=receives, *args, **kwargs):
@@ -65,7 +66,7 @@ def let_time_pass(id):
     """End a delayed job's sleep or timeout, and move the job to its queue."""
     execute("UPDATE pgbus_steps SET due_at = statement_timestamp() WHERE job_id = %s AND state = 'waiting'", [id])
     make_due(id)
-    lifecycle.move_due(["default"])
+    recover.move_due(["default"])
 
 
 def result(id):

@@ -64,8 +64,8 @@ MUTATIONS = (
     ),
     Mutation(
         "superseded-transactional-job-commits",
-        old="bool(lifecycle.succeed([success], success.ended))",
-        new="lifecycle.succeed([success], success.ended) is not None",
+        old="bool(end.complete([success], success.ended))",
+        new="end.complete([success], success.ended) is not None",
         tests=("tests/races/test_transactional.py",),
     ),
     # Concurrency limits and unique keys

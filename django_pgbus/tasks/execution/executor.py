@@ -52,8 +52,8 @@ from django_pgbus.tasks.execution.job_run import (
 )
 from django_pgbus.tasks.execution.outcomes import (
     Committed,
-    HandBack,
     Outcome,
+    Requeued,
     StepPending,
     Superseded,
     WorkerStopping,
@@ -76,7 +76,7 @@ from django_pgbus.tasks.execution.running_result import history
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS, TimeoutWatch
 from django_pgbus.tasks.masking import Masked
 
-__all__ = ["START_RETRY_SECONDS", "Committed", "Executor", "HandBack", "JobRun", "Outcome", "Superseded"]
+__all__ = ["START_RETRY_SECONDS", "Committed", "Executor", "JobRun", "Outcome", "Requeued", "Superseded"]
 
 # A stored traceback omits its leading frames in these modules, so that it starts in the project's code.
 _OWN_MODULES: Final = (
@@ -348,13 +348,13 @@ class Executor:
         if run.delivery.discard and (run.delivery.cancel_seen or isinstance(error, JobCancelled)):
             # The job was cancelled. Once it has been told so, treat any exception as the cancellation rather than as a
             # failure, because a library can wrap JobCancelled in another exception.
-            return HandBack(delivery=run.delivery, ran_for=time.monotonic() - run.began)
+            return Requeued(delivery=run.delivery, ran_for=time.monotonic() - run.began)
         if (seconds := backoff.snooze_seconds(error, run.delivery.delivery)) is not None:
             return snoozed(type(self), run.call, seconds)
         if isinstance(error, StepPending):
             return snoozed(type(self), run.call, error.seconds, error.wait)
         if isinstance(error, WorkerStopping):
-            return HandBack(delivery=run.delivery, ran_for=time.monotonic() - run.began)
+            return Requeued(delivery=run.delivery, ran_for=time.monotonic() - run.began)
         if isinstance(error, TaskTimeout):
             send_safely(signals.task_timed_out.send_robust, sender=type(self), delivery=run.delivery, hard=False)
         return self._failed(run, error, run.runnable.policy.max_attempts)

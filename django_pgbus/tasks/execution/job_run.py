@@ -11,9 +11,9 @@ from asgiref.sync import sync_to_async
 from django.db import DatabaseError, OperationalError, connections
 
 from django_pgbus.conf import database
+from django_pgbus.jobs import end
 from django_pgbus.jobs.outcomes import Success
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution import outcomes, scope
 from django_pgbus.tasks.execution.awaiting import await_uncancelled
 from django_pgbus.tasks.execution.failures import Scrub
@@ -96,7 +96,7 @@ def forbids_retry(run: JobRun, error: BaseException) -> bool:
 def archived(run: JobRun, success: Success) -> bool:
     """Archive a transactional job and return whether it still had its lease. Raises InvalidPayload like `encoded_result`."""
     try:
-        return bool(lifecycle.succeed([success], success.ended))
+        return bool(end.complete([success], success.ended))
     except DatabaseError as error:
         if not outcomes.is_refusal(error):
             raise
@@ -109,7 +109,7 @@ def settled_before(run: JobRun) -> bool:
     for _ in range(10):
         connections[database()].close()
         try:
-            return bool(lifecycle.settled_before([run.delivery]))
+            return bool(end.settled_before([run.delivery]))
         except OperationalError:
             # Wait for the database to come back. The tries are limited, because the answer no longer matters once the
             # job's lease has expired.

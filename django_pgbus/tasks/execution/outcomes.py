@@ -37,36 +37,36 @@ class Superseded:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class HandBack:
+class Requeued:
     """The run was cancelled by a shutdown or a discard request. It does not count as an attempt."""
 
     delivery: Delivery
     ran_for: float
 
 
-Outcome = HandBack | Success | Rescheduled | DeadLettered | Committed | Superseded
+Outcome = Requeued | Success | Rescheduled | DeadLettered | Committed | Superseded
 
 
-def outcome_if_skipped(delivery: Delivery) -> Superseded | HandBack | None:
+def outcome_if_skipped(delivery: Delivery) -> Superseded | Requeued | None:
     """Return an outcome if the job lost its lease or was discarded while it waited to start, otherwise None."""
     # The lease may have expired unnoticed, for example while this process was suspended.
     if delivery.may_be_taken_over(time.monotonic()):
         return Superseded(delivery=delivery, ran_for=0.0)
-    # An operator asked to discard the job. With that request, `HandBack` archives the job as discarded instead of
+    # An operator asked to discard the job. With that request, `Requeued` archives the job as discarded instead of
     # requeueing it.
     if delivery.discard:
-        return HandBack(delivery=delivery, ran_for=0.0)
+        return Requeued(delivery=delivery, ran_for=0.0)
     if delivery.start is not None and time.monotonic() > delivery.start.latest:
-        return HandBack(delivery=delivery, ran_for=0.0)  # Starting this late could exceed the job's rate limit.
+        return Requeued(delivery=delivery, ran_for=0.0)  # Starting this late could exceed the job's rate limit.
     return None
 
 
-def outcome_if_cancelled(call: Call) -> Superseded | HandBack | None:
+def outcome_if_cancelled(call: Call) -> Superseded | Requeued | None:
     """Return an outcome if a lost lease, a shutdown or a discard request cancelled the run, otherwise None."""
     if call.delivery.superseded:
         return Superseded(delivery=call.delivery, ran_for=time.monotonic() - call.began)
     if call.delivery.hand_back or call.delivery.discard:
-        return HandBack(delivery=call.delivery, ran_for=time.monotonic() - call.began)
+        return Requeued(delivery=call.delivery, ran_for=time.monotonic() - call.began)
     return None
 
 
@@ -87,7 +87,7 @@ def record_for_tracing(trace: tracing.Running, outcome: Outcome) -> Outcome:
             trace.outcome = "succeeded"
         case Superseded():
             trace.outcome = "superseded"
-        case HandBack():
+        case Requeued():
             trace.outcome = "handed_back"
         case DeadLettered():
             trace.outcome = "dead"

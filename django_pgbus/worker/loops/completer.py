@@ -10,15 +10,15 @@ from typing import Any, Final, TypeVar
 from django_pgbus import signals
 from django_pgbus.insights.counting import Counter
 from django_pgbus.insights.recording import RunOutcome
+from django_pgbus.jobs import end, recover
 from django_pgbus.jobs.outcomes import EXPIRED, DeadLettered, Rescheduled, Success
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.progress.reporting import ProgressWriter
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution import outcomes as unstorable
 from django_pgbus.tasks.execution import reporting
-from django_pgbus.tasks.execution.executor import Committed, HandBack, Outcome, Superseded
+from django_pgbus.tasks.execution.executor import Committed, Outcome, Requeued, Superseded
 from django_pgbus.worker.loops.base import ConnectedLoop
 from django_pgbus.worker.reports import Reporter
 
@@ -158,11 +158,11 @@ class Completer(ConnectedLoop):
         # Store each job's last progress report before its outcome, so that the report can be read as soon as the job has
         # finished.
         self._progress.write([outcome.delivery for outcome in batch if outcome.delivery.progress is not None])
-        self._write(Success, by_type[Success], lifecycle.succeed, overrides)
-        self._write(Rescheduled, by_type[Rescheduled], lifecycle.put_off, overrides)
-        self._write(DeadLettered, by_type[DeadLettered], lifecycle.give_up, overrides)
-        self._requeue([outcome.delivery for outcome in by_type[HandBack] if not outcome.delivery.discard], overrides)
-        self._archive_cancelled([outcome for outcome in by_type[HandBack] if outcome.delivery.discard], overrides)
+        self._write(Success, by_type[Success], end.complete, overrides)
+        self._write(Rescheduled, by_type[Rescheduled], end.reschedule, overrides)
+        self._write(DeadLettered, by_type[DeadLettered], end.dead_letter, overrides)
+        self._requeue([outcome.delivery for outcome in by_type[Requeued] if not outcome.delivery.discard], overrides)
+        self._archive_cancelled([outcome for outcome in by_type[Requeued] if outcome.delivery.discard], overrides)
         for outcome in by_type[Superseded]:
             self._report_superseded(outcome.delivery)
         # Update the statistics last. If the connection is lost above, the batch is written again and would be counted
@@ -205,7 +205,7 @@ class Completer(ConnectedLoop):
         if missing:
             # These outcomes were not written. Either an earlier try stored them and the reply to its COMMIT was lost, or
             # this worker has lost its lease on the job.
-            before = lifecycle.settled_before([outcome.delivery for outcome in missing])
+            before = end.settled_before([outcome.delivery for outcome in missing])
             for outcome in missing:
                 if outcome.delivery.id not in before:
                     overrides[outcome.delivery] = RunOutcome.SUPERSEDED
@@ -224,14 +224,14 @@ class Completer(ConnectedLoop):
     def _requeue(self, deliveries: Sequence[Delivery], overrides: Overrides) -> None:
         returned: Sequence[int] = ()
         try:
-            returned = lifecycle.hand_back([delivery.token for delivery in deliveries])
+            returned = recover.requeue([delivery.token for delivery in deliveries])
         except Exception as error:
             if self.is_loss(error):
                 raise
             signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
         overrides.update((delivery, None) for delivery in deliveries if delivery.id not in returned)
 
-    def _archive_cancelled(self, outcomes: Sequence[HandBack], overrides: Overrides) -> None:
+    def _archive_cancelled(self, outcomes: Sequence[Requeued], overrides: Overrides) -> None:
         """
         Archive cancelled jobs by rescheduling them. The SQL statement sees the cancel request and discards them instead.
 
@@ -243,7 +243,7 @@ class Completer(ConnectedLoop):
             for one in outcomes
         ]
         overrides.update((one.delivery, None) for one in outcomes)
-        self._write(Rescheduled, retries, lifecycle.put_off, overrides)
+        self._write(Rescheduled, retries, end.reschedule, overrides)
 
     def _one_by_one(
         self, outcomes: Sequence[O], settle: Callable[[Sequence[O], float], Any], overrides: Overrides
@@ -268,9 +268,9 @@ class Completer(ConnectedLoop):
         substitute = unstorable.substitute(outcome, refusal)
         try:
             if isinstance(substitute, Rescheduled):
-                written = lifecycle.put_off([substitute], time.monotonic())
+                written = end.reschedule([substitute], time.monotonic())
             else:
-                written = lifecycle.give_up([substitute], time.monotonic())
+                written = end.dead_letter([substitute], time.monotonic())
         except Exception as error:
             if self.is_loss(error) or unstorable.is_temporary(error):
                 raise

@@ -18,6 +18,7 @@ from uuid import UUID
 
 from django_pgbus import signals
 from django_pgbus.events import claims
+from django_pgbus.jobs import recover
 from django_pgbus.postgres.listen import Calm
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import is_connection_loss
@@ -366,7 +367,7 @@ class FetchLoop(ConnectedLoop):
 
     def _move_due(self) -> None:
         self._next_due = float("inf")
-        moved = lifecycle.move_due(self._queues())
+        moved = recover.move_due(self._queues())
         self._may_have_work |= bool(moved)
         if len(moved) >= delayed.MAX_JOBS_PER_MOVE:
             self._next_due = 0.0  # The batch was full, so more delayed jobs may be due.
@@ -414,7 +415,7 @@ class FetchLoop(ConnectedLoop):
             self._claimer.rescan_soon()
         self._next_due = now + min(polled.due_in.values(), default=float("inf"))
         self._paced.release_in(polled.release_in)
-        if polled.expired_leases and (released := lifecycle.release_lapsed(polled.expired_leases, self._plan.lease)):
+        if polled.expired_leases and (released := recover.requeue_expired(polled.expired_leases, self._plan.lease)):
             signals.leases_released.send_robust(sender=type(self), count=len(released))
             self._suspects.waiting = True
         self._suspects.waiting |= any(level.suspect for level in polled.free)
@@ -471,7 +472,7 @@ class FetchLoop(ConnectedLoop):
         self._to_requeue.extend(deliveries)
         if not self._to_requeue or (not deliveries and time.monotonic() < self._next_requeue):
             return
-        returned, contested = lifecycle.hand_back_uncontested(self._to_requeue)
+        returned, contested = recover.requeue_uncontested(self._to_requeue)
         back, self._to_requeue = set(self._to_requeue).difference(contested), contested
         self._next_requeue = time.monotonic() + CONTENDED_RETRY_SECONDS if contested else 0.0
         if back:

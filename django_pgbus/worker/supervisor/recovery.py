@@ -21,13 +21,12 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
 from django_pgbus.insights.counting import count_at_once
-from django_pgbus.jobs import outcomes
+from django_pgbus.jobs import end, outcomes, recover
 from django_pgbus.limits import sweeps
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.queues import queue
 from django_pgbus.streams.consuming import leases
-from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import sql
 from django_pgbus.worker.loops.base import Loop, backoff
 from django_pgbus.worker.supervisor.child_state import HeldJob, TimedOut
@@ -174,7 +173,7 @@ class DatabaseRepairs:
     def reap(self, held: Sequence[HeldJob]) -> None:
         """Requeue a crashed process's jobs and mark them as possible causes. Count an attempt for each that had started."""
         self._connect()
-        lifecycle.reap(
+        recover.reap(
             [
                 outcomes.HeldMessage(
                     id=job.id,
@@ -191,14 +190,14 @@ class DatabaseRepairs:
     def hand_back(self, held: Sequence[HeldJob]) -> None:
         """Requeue jobs without counting an attempt."""
         self._connect()
-        lifecycle.hand_back(
+        recover.requeue(
             (job.id, job.delivery) if job.claimed_at is None else (job.id, job.delivery, job.claimed_at) for job in held
         )
 
     def fail_timed_out(self, held: HeldJob, timed_out: TimedOut, worker: uuid.UUID) -> None:
         """Record a failed attempt for the job whose hard timeout ended the process."""
         self._connect()
-        settled = lifecycle.fail_timed_out(
+        settled = end.fail_timed_out(
             held.id,
             held.delivery,
             claimed_at=held.claimed_at,
@@ -212,7 +211,7 @@ class DatabaseRepairs:
     def hand_back_unreported(self, worker: uuid.UUID) -> None:
         """Requeue the jobs that the process had claimed but not yet reported to the supervisor."""
         self._connect()
-        lifecycle.hand_back(queue.held_by(worker))
+        recover.requeue(queue.held_by(worker))
 
     def release_ranges(self, worker: uuid.UUID, *, stopped: bool) -> None:
         """Expire the process's leases on stream entries, so that other workers can take them over."""
