@@ -6,13 +6,12 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import Any, Final
 
-from django.core.exceptions import PermissionDenied
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import SinglePageAdmin, with_statement_timeout
+from django_pgbus.admin.common.base import SinglePageAdmin
 from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.brokers import stats
@@ -38,22 +37,20 @@ HEALTH_LABELS: Final[dict[InboxHealth, tuple[str, Text]]] = {
 class BrokersAdmin(SinglePageAdmin):
     """A single read-only page. The admin lists it only if a broker is configured."""
 
+    page_template = "brokers.html"
+
     def get_model_perms(self, request: HttpRequest) -> dict[str, bool]:
         """Return no permissions if there is no broker, which hides the page from the index and the sidebar."""
         return super().get_model_perms(request) if get_settings().BROKERS else {}
 
-    @with_statement_timeout
-    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
-        """Render the page."""
-        if not self.has_view_permission(request):
-            raise PermissionDenied
-        context = self._context(request) if get_settings().BROKERS else {}
-        return self.page(request, "brokers.html", {"title": _("Brokers"), **context, **(extra_context or {})})
-
-    def _context(self, request: HttpRequest) -> dict[str, Any]:
+    def page_context(self, request: HttpRequest) -> dict[str, Any]:
+        """Return the context for the page."""
+        if not get_settings().BROKERS:
+            return {"title": _("Brokers")}
         config, relays, situation = get_config(), stats.relays(), job_status.read_snapshot()
         dead_url = self.link(request, DeadLetter, q=RECEIVE_AGAIN)
         return {
+            "title": _("Brokers"),
             "origin": config.origin,
             "relays": [self._relay(request, relay, situation) for relay in relays],
             "most": formatting.number(len(relays)) if len(stats.declared_relays()) > len(relays) else "",

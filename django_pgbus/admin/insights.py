@@ -9,15 +9,14 @@ from datetime import datetime
 from typing import Any, Final
 from urllib.parse import urlencode
 
-from django.core.exceptions import PermissionDenied
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest
 from django.utils.formats import date_format
 from django.utils.timezone import is_aware, localtime
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import SinglePageAdmin, with_statement_timeout
+from django_pgbus.admin.common.base import SinglePageAdmin
 from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.errors.entry import Error
@@ -72,18 +71,17 @@ class InsightFilters:
 class InsightsAdmin(SinglePageAdmin):
     """The admin page with statistics about finished runs."""
 
-    @with_statement_timeout
-    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
-        """Show the statistics for the selected time window, optionally for one task or queue."""
-        if not self.has_view_permission(request):
-            raise PermissionDenied
+    page_template = "insights.html"
+
+    def page_context(self, request: HttpRequest) -> dict[str, Any]:
+        """Return the context for the statistics for the selected time window, optionally for one task or queue."""
         filters = InsightFilters.of(request)
         overall = stats.overall(filters.window, filters.task, filters.queue)
         tasks = stats.by_task(filters.window, MAX_TASKS + 1, filters.order, filters.task, filters.queue)
         queues = stats.by_queue(filters.window, MAX_QUEUES + 1, filters.task, filters.queue)
         points = stats.series(filters.window, filters.task, filters.queue)
         errors_url = self.link(request, Error)
-        context = {
+        return {
             "title": _("Insights"),
             "windows": [
                 {"label": label, "url": filters.url(window=window), "chosen": window is filters.window}
@@ -101,7 +99,6 @@ class InsightsAdmin(SinglePageAdmin):
             "tasks": _table(tasks, MAX_TASKS, filters, "task", errors_url),
             "queues": _table(queues, MAX_QUEUES, filters, "queue", errors_url),
         }
-        return self.page(request, "insights.html", {**context, **(extra_context or {})})
 
 
 # --- numbers ------------------------------------------------------------------------------------------------

@@ -8,16 +8,14 @@ from typing import Any, Final
 
 from django.contrib import messages
 from django.contrib.admin.utils import quote
-from django.core.exceptions import PermissionDenied
 from django.db import transaction
 from django.db.models import Model
-from django.http import HttpRequest, HttpResponse, QueryDict
+from django.http import HttpRequest, QueryDict
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus import concurrency
 from django_pgbus.admin.common import formatting, payloads
-from django_pgbus.admin.common.base import with_statement_timeout
 from django_pgbus.admin.common.objects import AdminLog, ObjectAction, ObjectActionAdmin, UserMessage
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.batches.models import Batch
@@ -81,7 +79,20 @@ def _next_start(seconds: float) -> str:
 # form fields record what the operator saw, so that jobs that arrive later are not affected.
 
 
-class Release(ObjectAction):
+class KeyAction(ObjectAction):
+    """
+    An action on one key.
+
+    A key may contain any character, so it is passed in the confirmation page's query string instead of its path. Hidden
+    form fields record what the operator saw, so that jobs that arrive later are not affected.
+    """
+
+    def key(self, found: Any) -> str:
+        """Return the key's masked name."""
+        return str(found.name or found.key)
+
+
+class Release(KeyAction):
     """
     Release the slots of a concurrency key.
 
@@ -165,7 +176,7 @@ class Release(ObjectAction):
             yield text % {"number": formatting.number(len(kept))}, messages.WARNING
 
 
-class DiscardParked(ObjectAction):
+class DiscardParked(KeyAction):
     """Discard the jobs that wait for a slot of a concurrency key, except those newer than the confirmation page."""
 
     name = "discard_parked"
@@ -213,7 +224,7 @@ class DiscardParked(ObjectAction):
         yield text, messages.SUCCESS if done else messages.WARNING
 
 
-class DiscardLock(ObjectAction):
+class DiscardLock(KeyAction):
     """Release a uniqueness key if the job or batch shown to the operator still holds it. The job or batch is unchanged."""
 
     name = "discard_lock"
@@ -330,19 +341,17 @@ HOLDER_STATES: Final[dict[str, tuple[type[Model] | None, Text]]] = {
 class LocksAdmin(ObjectActionAdmin):
     """A single page for uniqueness keys and limits. Each of the two sections requires its own view permission."""
 
+    page_template = "locks.html"
     object_actions = LOCK_ACTIONS
 
     def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         """Return whether the user may view at least one of the sections."""
         return self.has_all(request, VIEW_LIMITED) or self.has_all(request, VIEW_UNIQUE)
 
-    @with_statement_timeout
-    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
-        """Render the locks page, restricted to the searched key if there is one."""
-        if not self.has_view_permission(request):
-            raise PermissionDenied
+    def page_context(self, request: HttpRequest) -> dict[str, Any]:
+        """Return the context for the locks page, restricted to the searched key if there is one."""
         search = request.GET.get("q", "")
-        context = {
+        return {
             "title": _("Locks"),
             "search": formatting.printable(search),
             "all_url": self.url("changelist"),
@@ -350,7 +359,6 @@ class LocksAdmin(ObjectActionAdmin):
             "limited": self._limited(request, search) if self.has_all(request, VIEW_LIMITED) else None,
             "rates": self._rates(request, search) if self.has_all(request, VIEW_LIMITED) else None,
         }
-        return self.page(request, "locks.html", {**context, **(extra_context or {})})
 
     # --- uniqueness ---------------------------------------------------------------------------------------
 

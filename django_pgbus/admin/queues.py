@@ -21,7 +21,7 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.actions import SEEN_AT_FIELD
-from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.common.base import PgbusAdmin, SinglePageAdmin, with_statement_timeout
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.admin.common.progress import ActionProgress
 from django_pgbus.conf import database
@@ -78,8 +78,10 @@ RESUME: Final = QueueAction(
 )
 
 
-class QueueAdmin(PgbusAdmin):
+class QueueAdmin(SinglePageAdmin):
     """A single page that lists every known queue, including those without a `QueueState` row."""
+
+    page_template = "queues.html"
 
     def get_urls(self) -> list[URLPattern]:
         """Return the URLs of the list, the actions and the history. A queue has a database row only once paused."""
@@ -103,21 +105,17 @@ class QueueAdmin(PgbusAdmin):
         user: Any = request.user
         return self.has_view_permission(request) and user.has_perm(PURGE_PERMISSION)
 
-    @with_statement_timeout
-    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
-        """Render the list of queues."""
-        if not self.has_view_permission(request):
-            raise PermissionDenied
+    def page_context(self, request: HttpRequest) -> dict[str, Any]:
+        """Return the context for the list of queues."""
         queues, workers = stats.queues(), worker_stats.workers()
         may_pause = self.has_pause_permission(request)
-        context = {
+        return {
             "title": _("Queues"),
             "rows": [self._row(request, queue, workers, may_pause=may_pause) for queue in queues],
             "may_pause": may_pause,
             "may_purge": self.has_purge_permission(request),
             "most": formatting.number(stats.MAX_QUEUES) if len(queues) >= stats.MAX_QUEUES else "",
         }
-        return self.page(request, "queues.html", {**context, **(extra_context or {})})
 
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None

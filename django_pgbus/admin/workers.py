@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from django.core.exceptions import PermissionDenied
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import SinglePageAdmin, with_statement_timeout
+from django_pgbus.admin.common.base import SinglePageAdmin
 from django_pgbus.admin.common.formatting import path_html, status_html
 from django_pgbus.queues.models import Message
 from django_pgbus.reporting import job_status
@@ -35,19 +34,17 @@ MAX_QUEUES_CHARACTERS: Final = 200
 class WorkerAdmin(SinglePageAdmin):
     """A single page that lists every worker process seen in the last hour."""
 
-    @with_statement_timeout
-    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
-        """Render the list of workers."""
-        if not self.has_view_permission(request):
-            raise PermissionDenied
+    page_template = "workers.html"
+
+    def page_context(self, request: HttpRequest) -> dict[str, Any]:
+        """Return the context for the list of workers."""
         now, held = job_status.read_snapshot(), running_jobs()
         workers, jobs_url = now.workers, self.link(request, Message)
-        context = {
+        return {
             "title": _("Workers"),
             "rows": [_row(worker, held.get(worker.id), now, jobs_url) for worker in workers],
             "most": formatting.number(stats.MAX_WORKERS) if len(workers) >= stats.MAX_WORKERS else "",
         }
-        return self.page(request, "workers.html", {**context, **(extra_context or {})})
 
 
 def _row(worker: WorkerStats, held: WorkerJobs | None, now: SystemSnapshot, jobs_url: str) -> dict[str, Any]:

@@ -109,7 +109,7 @@ class Unfinished:
 def unfinished() -> Unfinished:
     """Return the number of unfinished batches and the age of the oldest one."""
     row = sql.COUNT_UNFINISHED.row(limit=MAX_COUNT)
-    return Unfinished(number=_count(row.number), oldest=row.oldest)
+    return Unfinished(number=Count.capped(row.number), oldest=row.oldest)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -139,11 +139,11 @@ def member_counts(id: int) -> Places:
     # If counting stopped at the limit, the ready and running counts are both lower bounds: an unread job may be either.
     more = row.in_line > MAX_COUNT
     return Places(
-        ready=Count(min(row.ready, MAX_COUNT), more),
-        running=Count(min(row.running, MAX_COUNT), more),
-        delayed=_count(row.delayed),
-        parked=_count(row.parked),
-        dead=_count(row.dead),
+        ready=Count.capped(row.ready, more=more),
+        running=Count.capped(row.running, more=more),
+        delayed=Count.capped(row.delayed),
+        parked=Count.capped(row.parked),
+        dead=Count.capped(row.dead),
     )
 
 
@@ -165,8 +165,3 @@ def _batch_stats(row: Any) -> BatchStats:
         succeeded=Count(row.succeeded, more),
         failed=Count(row.failed, more),
     )
-
-
-def _count(number: int) -> Count:
-    """Turn a row count that stopped at `MAX_COUNT` + 1 into a `Count` that shows whether there are more rows."""
-    return Count(min(number, MAX_COUNT), number > MAX_COUNT)

@@ -95,11 +95,11 @@ def counts() -> Counts:
     # If counting stopped at the limit, the ready and running counts are both lower bounds: an unread job may be either.
     more = row.in_line > MAX_COUNT
     return Counts(
-        ready=Count(min(row.ready, MAX_COUNT), more),
-        running=Count(min(row.running, MAX_COUNT), more),
-        delayed=_count(row.delayed),
-        dead=_count(row.dead),
-        processed=_count(row.processed),
+        ready=Count.capped(row.ready, more=more),
+        running=Count.capped(row.running, more=more),
+        delayed=Count.capped(row.delayed),
+        dead=Count.capped(row.dead),
+        processed=Count.capped(row.processed),
     )
 
 
@@ -147,11 +147,6 @@ def handled(topics: Iterable[str]) -> set[str]:
         suffixes=[suffixes for _, suffixes in found],
     )
     return {topic for (topic,) in rows}
-
-
-def _count(number: int) -> Count:
-    """Turn a row count that stopped at `MAX_COUNT` + 1 into a `Count` that shows whether there are more rows."""
-    return Count(min(number, MAX_COUNT), number > MAX_COUNT)
 
 
 # --- Read-only statistics about idempotency claims and event counts, for the admin, the metrics and the MCP tools
@@ -218,9 +213,9 @@ def counters() -> ClaimCounts:
     row = stats_sql.COUNTERS.row(limit=MAX_COUNT, lease=_lease())
     more = row.pending > MAX_COUNT
     return ClaimCounts(
-        running=Count(min(row.pending - row.silent, MAX_COUNT), more),
-        silent=Count(min(row.silent, MAX_COUNT), more),
-        completed=Count(min(row.completed, MAX_COUNT), row.completed > MAX_COUNT),
+        running=Count.capped(row.pending - row.silent, more=more),
+        silent=Count.capped(row.silent, more=more),
+        completed=Count.capped(row.completed),
     )
 
 

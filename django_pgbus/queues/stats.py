@@ -29,6 +29,11 @@ class Count:
     number: int
     more: bool = False
 
+    @classmethod
+    def capped(cls, number: int, most: int = MAX_COUNT, *, more: bool = False) -> Count:
+        """Return the result of a query that read up to `most` + 1 rows. The extra row shows that there are more."""
+        return cls(min(number, most), more or number > most)
+
     def __str__(self) -> str:
         return f"{self.shown:,}{'+' if self.more else ''}"
 
@@ -129,7 +134,9 @@ def delays() -> dict[str, Delays]:
     """Return the due and retrying counts for each queue that has delayed jobs."""
     rows = stats_sql.DELAYS.rows(limit=MAX_COUNT, budget=DELAYS_ROW_BUDGET, most=MAX_QUEUES)
     return {
-        row.queue: Delays(due=_count(row.due, row.of_queue), retrying=Count(row.retrying, row.number > row.of_queue))
+        row.queue: Delays(
+            due=Count.capped(row.due, row.of_queue), retrying=Count(row.retrying, row.number > row.of_queue)
+        )
         for row in rows
     }
 
@@ -152,13 +159,13 @@ def pauses() -> Pauses:
 
 def recent_dead_letters(seconds: float, limit: int = MAX_COUNT) -> Count:
     """Count the dead letters that were created in the last `seconds` seconds and still exist."""
-    return _count(stats_sql.RECENT_DEAD_LETTERS.row(seconds=seconds, limit=limit).number, limit)
+    return Count.capped(stats_sql.RECENT_DEAD_LETTERS.row(seconds=seconds, limit=limit).number, limit)
 
 
 def ahead(queue: str, priority: int, suspect: bool, position: int) -> Count:  # noqa: FBT001
     """Count the ready jobs in a queue that workers will claim before the job at `position`."""
     row = stats_sql.AHEAD.row(queue=queue, priority=priority, suspect=suspect, position=position, limit=MAX_COUNT)
-    return _count(row.number)
+    return Count.capped(row.number)
 
 
 def running_ids() -> list[int]:
@@ -182,18 +189,13 @@ def ids_by_due_time(offset: int, limit: int, *, queue: str | None = None, latest
 def _queue_stats(row: Any) -> QueueStats:
     return QueueStats(
         name=row.queue,
-        ready=_count(row.placed - row.running, row.of_level, more=row.more),
+        ready=Count.capped(row.placed - row.running, row.of_level, more=row.more),
         running=Count(row.running, row.more_running),
-        delayed=_count(row.delayed, row.of_queue),
-        dead=_count(row.dead, row.of_queue),
+        delayed=Count.capped(row.delayed, row.of_queue),
+        dead=Count.capped(row.dead, row.of_queue),
         oldest_ready=row.oldest_ready,
         next_due=row.next_due,
         paused_at=row.paused_at,
         paused_by=row.paused_by,
         paused_until=row.paused_until,
     )
-
-
-def _count(number: int, most: int = MAX_COUNT, *, more: bool = False) -> Count:
-    """Build a Count from a query that read up to `most` + 1 rows. The extra row shows that there are more."""
-    return Count(min(number, most), True) if more or number > most else Count(number)

@@ -53,7 +53,7 @@ def alarms() -> Alarms:
     return Alarms(
         refusing=tuple(f"{row.stream}/{row.group}" for row in rows if row.refuses),
         paused=tuple(f"{row.stream}/{row.group}" for row in rows if row.is_paused),
-        dead=sum((_count(row.dead, OVERVIEW_COUNT_LIMIT) for row in rows), Count(0)),
+        dead=sum((Count.capped(row.dead, OVERVIEW_COUNT_LIMIT) for row in rows), Count(0)),
         backing_off=tuple(f"{row.stream}/{row.group}" for row in rows if row.backs_off),
     )
 
@@ -247,7 +247,7 @@ def _stream(
         has_log=row.has_log,
         head=row.head,
         entries=kept,
-        partitions=Count(min(row.partitions, MAX_PARTITIONS), row.partitions > MAX_PARTITIONS),
+        partitions=Count.capped(row.partitions, MAX_PARTITIONS),
         bytes=row.bytes,
         oldest=oldest.position if oldest else None,
         oldest_at=oldest.appended_at if oldest else None,
@@ -276,11 +276,11 @@ def _group(row: Any, next_entries: dict[int, Any], limit: int, writer: Writer | 
         head=row.head,
         lag_seconds=oldest.seconds if oldest else None,
         waiting_seconds=waiting.seconds if waiting else None,
-        leases=_count(row.leases, limit),
+        leases=Count.capped(row.leases, limit),
         has_expired_lease=has_expired_lease,
-        ready=_count(row.ready, limit),
-        running=_count(row.running, limit),
-        dead=_count(row.dead, limit),
+        ready=Count.capped(row.ready, limit),
+        running=Count.capped(row.running, limit),
+        dead=Count.capped(row.dead, limit),
         refusal=_refusal(row),
         holds=(),
         backoff=_backoff(row),
@@ -346,8 +346,3 @@ def _entries(stream: StreamState, row: Any) -> int:
     positions: int = max(0, min(row.upper, stream.head + 1) - max(row.lower, stream.oldest))
     is_full = row.upper <= stream.head
     return min(int(row.analyzed), positions) if is_full and row.analyzed >= 0 else positions
-
-
-def _count(number: int, limit: int) -> Count:
-    """Convert the result of a query that counted up to `limit` + 1 rows into a `Count`."""
-    return Count(min(number, limit), number > limit)

@@ -53,6 +53,18 @@ def with_statement_timeout(view: View[Self, P]) -> View[Self, P]:
     return cast("View[Self, P]", wrapper)
 
 
+def viewing(view: View[Self, P]) -> View[Self, P]:
+    """Require the page's view permission, and run the view with a statement timeout."""
+
+    @wraps(view)
+    def wrapper(self: Self, request: HttpRequest, *args: P.args, **kwargs: P.kwargs) -> HttpResponse:
+        if not self.has_view_permission(request):
+            raise PermissionDenied
+        return view(self, request, *args, **kwargs)
+
+    return with_statement_timeout(cast("View[Self, P]", wrapper))
+
+
 class PgbusAdmin(ModelAdmin):
     """A read-only ModelAdmin for a pgbus table, with size and time limits on its queries."""
 
@@ -139,13 +151,18 @@ class PgbusAdmin(ModelAdmin):
     def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
         """Extend the template context of the detail page. A hook for subclasses."""
 
-    @with_statement_timeout
+    @viewing  # Django checks the permission only after loading the row, which reveals whether the row exists.
     def history_view(self, request: HttpRequest, object_id: str, extra_context: dict[str, Any] | None = None) -> Any:
         """Render the admin log entries of one row."""
-        # Check the permission first. Django checks it only after loading the row, which reveals whether the row exists.
-        if not self.has_view_permission(request):
-            raise PermissionDenied
         return super().history_view(request, object_id, extra_context)
+
+    def not_found(self, request: HttpRequest, object_id: str) -> HttpResponse:
+        """Redirect to the admin's index with Django's message that the object does not exist."""
+        return self._get_obj_does_not_exist_redirect(request, self.opts, object_id)  # type: ignore[attr-defined,no-any-return]
+
+    def route(self, name: str, route: str, view: Callable[..., Any]) -> URLPattern:
+        """Return the URL pattern of a view that `url(name)` links to."""
+        return path(route, self.admin_site.admin_view(view), name=f"pgbus_{self.opts.model_name}_{name}")
 
     def page(
         self, request: HttpRequest, template: str, context: dict[str, Any], *, status: int = 200
@@ -178,9 +195,19 @@ class PgbusAdmin(ModelAdmin):
 
 
 class SinglePageAdmin(PgbusAdmin):
-    """An admin with one page, `changelist_view`, and no pages for single objects."""
+    """An admin whose main page is not a list of rows. It renders `page_template` with `page_context()`."""
+
+    page_template: ClassVar[str]
 
     def get_urls(self) -> list[URLPattern]:
         """Return the URL of the page."""
-        view = self.admin_site.admin_view(self.changelist_view)
-        return [path("", view, name=f"pgbus_{self.opts.model_name}_changelist")]
+        return [self.route("changelist", "", self.changelist_view)]
+
+    @viewing
+    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
+        """Render the page."""
+        return self.page(request, self.page_template, {**self.page_context(request), **(extra_context or {})})
+
+    def page_context(self, request: HttpRequest) -> dict[str, Any]:
+        """Return the template context of the page."""
+        raise NotImplementedError

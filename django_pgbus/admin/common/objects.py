@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, ClassVar
 from urllib.parse import urlencode
 
@@ -13,13 +14,11 @@ from django.contrib.admin.models import CHANGE, LogEntry
 from django.core.exceptions import PermissionDenied
 from django.db.models import Model
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect, QueryDict
-from django.urls import URLPattern, path
+from django.urls import URLPattern
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.common.base import SinglePageAdmin, with_statement_timeout
 from django_pgbus.reporting.job_status import Text
-
-# --- The base class of admin actions on objects that have no detail page, such as a key or a subscription ---
 
 UserMessage = tuple[str, int]  # A message for the user, and its django.contrib.messages level.
 
@@ -70,31 +69,24 @@ class ObjectAction(ABC):
         return form.get("post") == "yes"
 
     def key(self, found: Any) -> str:
-        """Return the key to display on the confirmation page."""
-        return str(found.name or found.key)
+        """Return a key to display on the confirmation page, if its title does not name the object."""
+        return ""
 
     def template(self, found: Any) -> str:
         """Return the template name of the confirmation page."""
         return "confirm.html"
 
 
-# --- The base class of admin pages with actions on objects that have no detail page, such as a key or a subscription
-
-
-class ObjectActionAdmin(PgbusAdmin):
+class ObjectActionAdmin(SinglePageAdmin):
     """A single admin page with a confirmation view per action. The query string identifies the action's object."""
 
     object_actions: ClassVar[tuple[ObjectAction, ...]] = ()
 
     def get_urls(self) -> list[URLPattern]:
         """Return the URLs of the page and its actions. Keys may contain any character, so they are not part of the path."""
-        wrap, name = self.admin_site.admin_view, self.opts.model_name
-        return [
-            path("", wrap(self.changelist_view), name=f"pgbus_{name}_changelist"),
-            *(
-                path(f"{action.name}/", wrap(self._view(action)), name=f"pgbus_{name}_{action.name}")
-                for action in self.object_actions
-            ),
+        return super().get_urls() + [
+            self.route(action.name, f"{action.name}/", partial(self._handle_action, action=action))
+            for action in self.object_actions
         ]
 
     def may(self, request: HttpRequest, action: ObjectAction) -> bool:
@@ -113,12 +105,6 @@ class ObjectActionAdmin(PgbusAdmin):
     def home(self, request: HttpRequest) -> str:
         """Return the URL to redirect to after an action."""
         return self.url("changelist")
-
-    def _view(self, action: ObjectAction) -> Callable[..., HttpResponse]:
-        def view(request: HttpRequest) -> HttpResponse:
-            return self._handle_action(request, action)
-
-        return view
 
     @with_statement_timeout
     def _handle_action(self, request: HttpRequest, action: ObjectAction) -> HttpResponse:

@@ -13,7 +13,7 @@ from django.core.exceptions import PermissionDenied
 from django.db import transaction
 from django.db.models import Q, QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect
-from django.urls import URLPattern, path
+from django.urls import URLPattern
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.translation import gettext, override
@@ -21,7 +21,7 @@ from django.utils.translation import gettext_lazy as _
 from django.views.decorators.debug import sensitive_post_parameters, sensitive_variables
 
 from django_pgbus.admin.common import formatting, payloads
-from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.common.base import PgbusAdmin, viewing
 from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.schedules.actions import ACTIONS, action_view, has_permission
 from django_pgbus.admin.schedules.forms import MISSED_CHOICES, OVERLAP_CHOICES, ScheduleForm, why_not_editable
@@ -64,19 +64,21 @@ class ScheduleAdmin(PgbusAdmin):
     def get_urls(self) -> list[URLPattern]:
         """Return the URLs of the list, the forms and the actions."""
         hide_arguments = sensitive_post_parameters("args", "kwargs")
-        views: list[tuple[str, str, Callable[..., Any]]] = [
-            ("", "changelist", self.changelist_view),
-            ("upcoming/", "upcoming", self.upcoming_view),
-            ("add/", "add", hide_arguments(self.add_view)),
-            ("<path:object_id>/change/", "change", self.change_view),
-            ("<path:object_id>/history/", "history", self.history_view),
-            ("<path:object_id>/edit/", "edit", hide_arguments(self._guard("change", form_view))),
+        return [
+            self.route("changelist", "", self.changelist_view),
+            self.route("upcoming", "upcoming/", self.upcoming_view),
+            self.route("add", "add/", hide_arguments(self.add_view)),
+            self.route("change", "<path:object_id>/change/", self.change_view),
+            self.route("history", "<path:object_id>/history/", self.history_view),
+            self.route("edit", "<path:object_id>/edit/", hide_arguments(self._guard("change", form_view))),
+        ] + [
+            self.route(
+                action.name,
+                f"<path:object_id>/{action.name}/",
+                self._guard(action.permission, partial(action_view, action=action)),
+            )
+            for action in ACTIONS
         ]
-        for action in ACTIONS:
-            view = self._guard(action.permission, partial(action_view, action=action))
-            views.append((f"<path:object_id>/{action.name}/", action.name, view))
-        wrap = self.admin_site.admin_view
-        return [path(route, wrap(view), name=f"pgbus_schedule_{name}") for route, name, view in views]
 
     def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         """Require `view_schedule`. Django would also accept `change_schedule`."""
@@ -93,11 +95,9 @@ class ScheduleAdmin(PgbusAdmin):
 
     # --- views --------------------------------------------------------------------------------------------
 
-    @with_statement_timeout
+    @viewing
     def upcoming_view(self, request: HttpRequest) -> HttpResponse:
         """Show what runs in the next 24 hours."""
-        if not self.has_view_permission(request):
-            raise PermissionDenied
         return self.page(request, "schedule/upcoming.html", upcoming_context(self, request))
 
     def add_view(
@@ -108,15 +108,13 @@ class ScheduleAdmin(PgbusAdmin):
             raise PermissionDenied
         return form_view(self, request) if request.method in METHODS else HttpResponseNotAllowed(METHODS)
 
-    @with_statement_timeout
+    @viewing
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
         """Show one schedule. The list and the admin log link here."""
-        if not self.has_view_permission(request):
-            raise PermissionDenied
         if (schedule := self.get_object(request, unquote(object_id))) is None:
-            return self._not_found(request, object_id)
+            return self.not_found(request, object_id)
         return self.page(request, "schedule/detail.html", detail_context(self, request, schedule))
 
     def _guard(self, verb: str, view: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
@@ -128,13 +126,9 @@ class ScheduleAdmin(PgbusAdmin):
             if request.method not in METHODS:
                 return HttpResponseNotAllowed(METHODS)
             schedule = self.get_object(request, unquote(object_id))
-            return self._not_found(request, object_id) if schedule is None else view(self, request, schedule)
+            return self.not_found(request, object_id) if schedule is None else view(self, request, schedule)
 
         return guarded
-
-    def _not_found(self, request: HttpRequest, object_id: str) -> HttpResponse:
-        response: HttpResponse = self._get_obj_does_not_exist_redirect(request, self.opts, object_id)  # type: ignore[attr-defined]
-        return response
 
     # --- the list -----------------------------------------------------------------------------------------
 

@@ -19,13 +19,12 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.actions import JOBS_PER_TRANSACTION, MAX_LISTED_JOBS
-from django_pgbus.admin.common.objects import AdminLog, UserMessage
+from django_pgbus.admin.common.objects import AdminLog, ObjectAction, UserMessage
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.admin.streams.group_actions import (
     VIEW,
     GroupAction,
     SelectedGroup,
-    StreamAction,
     find_group,
     find_stream,
     log_stream_change,
@@ -50,7 +49,7 @@ class SelectedEntries:
     entries: tuple[FailedEntryDetail, ...]
 
 
-class EntryAction(StreamAction):
+class EntryAction(ObjectAction):
     """Base class for actions on individually selected failed entries."""
 
     gone: ClassVar[Text] = _("Nothing was changed: no failed entries were selected, or they no longer exist.")

@@ -47,15 +47,7 @@ class SelectedGroup:
         return {"stream": formatting.printable(self.stream.name), "group": formatting.printable(self.state.name)}
 
 
-class StreamAction(ObjectAction):
-    """Base class for actions on a stream, its groups or its entries."""
-
-    def key(self, found: Any) -> str:
-        """Return an empty string, because the confirmation's title already names what the action applies to."""
-        return ""
-
-
-class GroupAction(StreamAction):
+class GroupAction(ObjectAction):
     """Base class for actions on a consumer group."""
 
     gone: ClassVar[Text] = _("Nothing was changed: this consumer group no longer exists.")
@@ -125,7 +117,7 @@ class ResumeGroup(GroupAction):
         yield gettext("Group %(group)s has been resumed.") % found.names, messages.SUCCESS
 
 
-class OverrideRetention(StreamAction):
+class OverrideRetention(ObjectAction):
     """Toggle whether expired stream entries may be deleted even if a consumer group has not handled them."""
 
     name = "override"

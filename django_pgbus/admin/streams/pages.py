@@ -13,14 +13,13 @@ from typing import Any, Final
 from urllib.parse import urlencode
 
 from django.contrib.admin.utils import unquote
-from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
-from django.urls import URLPattern, path
+from django.urls import URLPattern
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import with_statement_timeout
+from django_pgbus.admin.common.base import viewing
 from django_pgbus.admin.common.event_copies import mask_all_values
 from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.common.objects import ObjectAction, ObjectActionAdmin
@@ -59,16 +58,16 @@ ENTRY_LABELS: Final[dict[str, tuple[StatusKind, Text]]] = {
 class StreamsAdmin(ObjectActionAdmin):
     """A list of the streams, a page for each, and a page for each failed entry."""
 
+    page_template = "streams.html"
     object_actions = (PAUSE, RESUME, REWIND, OVERRIDE, REDRIVE, DISCARD, REDRIVE_DEAD, DISCARD_DEAD)
 
     def get_urls(self) -> list[URLPattern]:
         """Return the URLs of the list, the actions and the pages of a single stream."""
-        wrap, name = self.admin_site.admin_view, self.opts.model_name
         return [
             *super().get_urls(),
-            path("<path:object_id>/entry/<int:entry>/", wrap(self.entry_view), name=f"pgbus_{name}_entry"),
-            path("<path:object_id>/history/", wrap(self.history_view), name=f"pgbus_{name}_history"),
-            path("<path:object_id>/change/", wrap(self.change_view), name=f"pgbus_{name}_change"),
+            self.route("entry", "<path:object_id>/entry/<int:entry>/", self.entry_view),
+            self.route("history", "<path:object_id>/history/", self.history_view),
+            self.route("change", "<path:object_id>/change/", self.change_view),
         ]
 
     def home(self, request: HttpRequest) -> str:
@@ -78,23 +77,19 @@ class StreamsAdmin(ObjectActionAdmin):
 
     # --- the list -----------------------------------------------------------------------------------------
 
-    @with_statement_timeout
-    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
-        """Return the list of streams."""
-        if not self.has_view_permission(request):
-            raise PermissionDenied
+    def page_context(self, request: HttpRequest) -> dict[str, Any]:
+        """Return the context for the list of streams."""
         search = clean_parameter(request.GET, "q", MAX_SEARCH_LENGTH)
         found = stats.overview(stats.MAX_STREAMS + 1, search)
         shown = found[: stats.MAX_STREAMS]
         situation = job_status.read_snapshot()
-        context = {
+        return {
             "title": _("Streams"),
             "rows": [self._row(stream, situation) for stream in shown],
             "search": formatting.printable(search),
             "all_url": self.url("changelist"),
             "most": formatting.number(len(shown)) if len(found) > len(shown) else "",
         }
-        return self.page(request, "streams.html", {**context, **(extra_context or {})})
 
     def _row(self, stream: StreamState, situation: SystemSnapshot) -> dict[str, Any]:
         worst = stream.worst
@@ -115,16 +110,14 @@ class StreamsAdmin(ObjectActionAdmin):
 
     # --- one stream ---------------------------------------------------------------------------------------
 
-    @with_statement_timeout
+    @viewing
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
         """Show one stream. A `group` in the query string limits the failed entries and leases to that group."""
-        if not self.has_view_permission(request):
-            raise PermissionDenied
         stream = self._get_stream(object_id)
         if stream is None:
-            return self._not_found_redirect(request, object_id)
+            return self.not_found(request, object_id)
         chosen = next((group for group in stream.groups if group.name == request.GET.get("group")), None)
         groups = stream.groups if chosen is None else (chosen,)
         situation = job_status.read_snapshot()
@@ -148,10 +141,6 @@ class StreamsAdmin(ObjectActionAdmin):
     def _get_stream(self, object_id: str) -> StreamState | None:
         id = parsed_id(unquote(object_id))
         return None if id is None else stats.stream(id)
-
-    def _not_found_redirect(self, request: HttpRequest, object_id: str) -> HttpResponse:
-        missing: HttpResponse = self._get_obj_does_not_exist_redirect(request, self.opts, object_id)  # type: ignore[attr-defined]
-        return missing
 
     def _groups(self, request: HttpRequest, stream: StreamState, situation: SystemSnapshot) -> dict[str, Any]:
         rows = [self._group(request, stream, group, situation) for group in stream.groups]
@@ -276,15 +265,13 @@ class StreamsAdmin(ObjectActionAdmin):
 
     # --- a failed entry -----------------------------------------------------------------------------------
 
-    @with_statement_timeout
+    @viewing
     def entry_view(self, request: HttpRequest, object_id: str, entry: int) -> HttpResponse:
         """Show a failed entry with its payload and last error."""
-        if not self.has_view_permission(request):
-            raise PermissionDenied
         stream = self._get_stream(object_id)
         found = next(iter(stats.failed(stream.id, [entry], 1)), None) if stream and parsed_id(entry) else None
         if stream is None or found is None:
-            return self._not_found_redirect(request, object_id if stream is None else str(entry))
+            return self.not_found(request, object_id if stream is None else str(entry))
         position = formatting.number(found.position)
         context = {
             "title": gettext("Entry %(position)s of group %(group)s")

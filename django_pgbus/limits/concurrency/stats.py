@@ -142,7 +142,9 @@ class ParkedByKind(NamedTuple):
 def parked(limit: int = MAX_SCAN_ROWS) -> ParkedByKind:
     """Return the counts of parked jobs, each capped at `limit`."""
     rows = stats_sql.PARKED.rows(limit=limit, reach=MAX_SCAN_ROWS)
-    return ParkedByKind(**{row.waits_for: Parked(number=_count(row.number, limit), oldest=row.oldest) for row in rows})
+    return ParkedByKind(
+        **{row.waits_for: Parked(number=Count.capped(row.number, limit), oldest=row.oldest) for row in rows}
+    )
 
 
 def totals() -> ConcurrencyTotals:
@@ -153,7 +155,7 @@ def totals() -> ConcurrencyTotals:
         parked=for_slots,
         parked_for_keys=for_keys,
         parked_for_rates=for_rates,
-        slots=_count(row.held, MAX_COUNT),
+        slots=Count.capped(row.held, MAX_COUNT),
         at_limit=Count(row.at_limit, row.held > MAX_COUNT),
     )
 
@@ -194,7 +196,7 @@ def describe_keys(stored: Sequence[str], max_inspected: int = MAX_INSPECTED_PER_
 def waiting_for(unique_keys: Sequence[str]) -> dict[str, Count]:
     """Return the number of jobs waiting for each of these uniqueness keys. Keys that no job waits for are omitted."""
     rows = stats_sql.WAITING_FOR.rows(keys=list(unique_keys), each=MAX_WAITERS)
-    return {row.key: _count(row.number, MAX_WAITERS) for row in rows}
+    return {row.key: Count.capped(row.number, MAX_WAITERS) for row in rows}
 
 
 def slot_of(message: int) -> SlotStats | None:
@@ -206,7 +208,7 @@ def slot_of(message: int) -> SlotStats | None:
 def ahead(waits_for: str, key: str, priority: int, id: int) -> Count:
     """Return how many due jobs wait for the same concurrency or uniqueness key and will get it before this job."""
     row = stats_sql.AHEAD.row(waits_for=waits_for, key=key, priority=priority, id=id, limit=MAX_WAITERS)
-    return _count(row.number, MAX_WAITERS)
+    return Count.capped(row.number, MAX_WAITERS)
 
 
 def _key(row: Any, holders: Sequence[SlotHolder]) -> KeyStats:
@@ -217,14 +219,14 @@ def _key(row: Any, holders: Sequence[SlotHolder]) -> KeyStats:
         key=row.key,
         name=row.name,
         capacity=row.capacity,
-        slots=_count(row.slots, MAX_COUNT),
+        slots=Count.capped(row.slots, MAX_COUNT),
         beating=row.beating,
         waiting=row.waiting,
         silent=row.silent,
         beating_until=row.beating_until,
         silent_since=row.silent_since,
         leased=frozenset(row.leased or ()),
-        parked=_count(row.parked, MAX_COUNT),
+        parked=Count.capped(row.parked, MAX_COUNT),
         not_due=row.not_due,
         highest=row.highest,
         oldest=row.oldest,
@@ -232,8 +234,3 @@ def _key(row: Any, holders: Sequence[SlotHolder]) -> KeyStats:
         holders=tuple(holders),
         backend=locked,
     )
-
-
-def _count(number: int, most: int) -> Count:
-    """Turn the result of a count with `LIMIT most + 1` into a `Count` that shows whether there are more rows."""
-    return Count(min(number, most), number > most)

@@ -44,7 +44,7 @@ def keys(wanted: Sequence[str] | None = None) -> list[RateStats]:
                 name=row.name,
                 rate=rate,
                 next_in=0.0 if rate is None else rate.token_at(row.next_in, 0.0),
-                waiting=Count(min(row.number, MAX_COUNTED_PER_KEY), row.number > MAX_COUNTED_PER_KEY),
+                waiting=Count.capped(row.number, MAX_COUNTED_PER_KEY),
                 sample=row.sample,
             )
         )

@@ -50,8 +50,7 @@ class LockStats:
 def total(limit: int | None = None) -> Count:
     """Return the number of held keys. Counting stops at `limit`."""
     most = MAX_COUNT if limit is None else limit
-    number = sql.TOTAL.row(limit=most).number
-    return Count(min(number, most), number > most)
+    return Count.capped(sql.TOTAL.row(limit=most).number, most)
 
 
 def locks(search: str = "", most: int = MAX_KEYS) -> list[LockStats]:
