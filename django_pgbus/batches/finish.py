@@ -19,13 +19,13 @@ from django.db import connections, transaction
 from django_pgbus import signals
 from django_pgbus.batches import counts, sql
 from django_pgbus.conf import database
-from django_pgbus.jobs import document as job_options
+from django_pgbus.jobs.document import Document, storable_headers
 from django_pgbus.jobs.outcomes import KeyConflict
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.postgres import is_connection_loss, retrying
 from django_pgbus.postgres.keys import shown, stored
 from django_pgbus.queues import delayed
-from django_pgbus.tasks import middleware, tracing
+from django_pgbus.tasks import tracing
 from django_pgbus.workflows import mailbox, store
 
 # The most times that one call of `finish` checks whether its batches have ended. A periodic sweep finishes any that are
@@ -81,16 +81,16 @@ def _as_stored(callback: Callback, context: str) -> dict[str, Any]:
     """Return a callback as a dict. It includes the context and tracing headers, because another process enqueues it."""
     members = asdict(callback)
     if not callback.options:
-        del members[job_options.KEY]
+        del members["options"]
     if context:
-        members[middleware.KEY] = context
+        members["context"] = context
     if not tracing.hooks:
         return members
     about = tracing.Sending(operation="create", destination=callback.queue, task=callback.task)
     with tracing.sending(about):
         pass
-    headers = tracing.kept(about.headers)
-    return {**members, tracing.KEY: headers} if headers else members
+    headers = storable_headers(about.headers)
+    return {**members, "trace": headers} if headers else members
 
 
 def reopen(id: int) -> bool:
@@ -194,14 +194,17 @@ def _enqueue_callbacks(row: Any) -> None:
     payload = json.dumps({"args": [argument], "kwargs": {}}, ensure_ascii=False)
     for event, callback in json.loads(row.callbacks).items():
         if ended.get(event):
-            document = job_options.carried(payload, callback.get(job_options.KEY, {}))
-            document = middleware.carried(document, callback.get(middleware.KEY, ""))
+            document = Document(
+                options=callback.get("options", {}),
+                context=callback.get("context", ""),
+                trace=callback.get("trace", {}),
+            )
             delayed.send(
                 callback["queue"],
                 callback["priority"],
                 callback["task"],
                 callback["backend"],
-                [tracing.carried(document, callback.get(tracing.KEY, {}))],
+                [document.around(payload)],
                 timedelta(seconds=callback["due_in"]),
             )
 

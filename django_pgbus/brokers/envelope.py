@@ -26,8 +26,9 @@ from typing import Any, Final, NamedTuple, NoReturn
 from django_pgbus.conf import get_settings
 from django_pgbus.events.topics import check_topic
 from django_pgbus.exceptions import InvalidPayload, PgbusError
+from django_pgbus.jobs.document import storable_headers
 from django_pgbus.streams.stream import check_stream_name
-from django_pgbus.tasks import normalize, policy, tracing
+from django_pgbus.tasks import normalize, policy
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.typed_values import TYPES, restore
 
@@ -148,7 +149,7 @@ def trace_headers(headers: Mapping[str, str] | None) -> dict[str, str]:
     """Return those of a message's headers that carry its trace and can be stored with a job."""
     if not headers:
         return {}
-    return tracing.kept({name.lower(): value for name, value in headers.items() if name.lower() in TRACE_HEADERS})
+    return storable_headers({name.lower(): value for name, value in headers.items() if name.lower() in TRACE_HEADERS})
 
 
 def parse(body: bytes) -> ParsedMessage:

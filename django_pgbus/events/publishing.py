@@ -21,6 +21,7 @@ from django_pgbus.events import sql
 from django_pgbus.events.event import CAUSE, CORRELATION, current, new_id
 from django_pgbus.events.topics import check_topic, lookups
 from django_pgbus.exceptions import InvalidPayload, InvalidTopic
+from django_pgbus.jobs.document import PLAIN, Document
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
@@ -137,22 +138,23 @@ def _publish(
     if not pairs:
         return []
     options = {"priority": None if priority is None else checked_priority(priority), "delay": _checked_delay(delay)}
-    tail = f',"headers":{_headers(headers, correlation_id)}}}'
-    if get_settings().MIDDLEWARE:
-        tail = middleware.carried(tail, middleware.capture())
+    shared = _headers(headers, correlation_id)
+    bodies = [event_body(payload, shared) for _, payload in pairs]
+    document = Document(context=middleware.capture()) if get_settings().MIDDLEWARE else PLAIN
     topics = [topic for topic, _ in pairs]
     if not tracing.hooks:
-        return _store_and_signal(ids, topics, _bodies(pairs, tail), options)
+        return _store_and_signal(ids, topics, [document.around(body) for body in bodies], options)
     one = len(pairs) == 1
     topic = topics[0] if one or len(set(topics)) == 1 else ""
     about = tracing.Sending(operation="publish", destination=topic, count=len(pairs), id=str(ids[0]) if one else "")
     with tracing.sending(about):
-        return _store_and_signal(ids, topics, _bodies(pairs, tracing.carried(tail, about.headers)), options)
+        document = document._replace(trace=about.headers)
+        return _store_and_signal(ids, topics, [document.around(body) for body in bodies], options)
 
 
-def _bodies(pairs: Sequence[tuple[str, str]], tail: str) -> list[str]:
-    """Return the stored JSON of each event. `tail` is the text that follows every payload: `,"headers":{...}}`."""
-    return [f'{{"payload":{body}{tail}' for _, body in pairs]
+def event_body(payload: str, headers: str) -> str:
+    """Return the body of an event's jobs, given the JSON of its payload and of its headers."""
+    return f'{{"payload":{payload},"headers":{headers}}}'
 
 
 def _store_and_signal(

@@ -1,34 +1,97 @@
 """
-The options that are stored with a single job: the overrides of `using()`, and the job's expiry.
+The JSON document in a job's `payload` column.
 
-They are the "options" member of the payload document. It precedes "args", so a payload that starts with `PLAIN_PREFIX` has
-no options and needs no parsing:
+Only this module knows its members and their order:
 
-    {"options":{"max_attempts":2,"expires":60.0,"due_in":10.0},"args":[],"kwargs":{}}
+    {"slot":"2026-01-01T09:00:00+01:00",     the run time for which a schedule enqueued the job
+     "options":{"max_attempts":2},           the overrides of `using()`, and the job's expiry
+     "chain":{"ids":[7,8],"next":[...]},     the links that follow (`workflows/links.py`)
+     "args":[],"kwargs":{},"types":[...],    the body (`tasks/payload.py`); an event has "payload" and "headers" instead
+     "context":{"language":"de"},            what the middleware captured
+     "trace":{"traceparent":"..."}}          the tracing headers
 
-The deadline is stored relative to the job's `enqueued_at`, so that it follows the database's clock without an extra query.
+All members but the body are optional. The order is part of the stored format: a reader finds a member by its position,
+without parsing the arguments, and so do the statements that look for a slot, a debounced job's `due_in` or a chain's ids.
+Workers ignore members and options that they do not know.
 """
 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, NamedTuple
 
-KEY: Final = "options"
-PLAIN_PREFIX: Final = '{"args"'
+from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.tasks.payload import decode_value
+from django_pgbus.tasks.scrubbing import MASK
 
-_START: Final = f'"{KEY}":'
-_SLOT_PREFIX: Final = '{"slot":"'
+PLAIN_PREFIX: Final = '{"args"'  # A payload that starts like this has no slot, options or chain.
+# The most characters allowed in all header names and values together. W3C Baggage requires support for this size.
+MAX_HEADER_CHARACTERS: Final = 8192
+
+_SLOT: Final = '{"slot":"'
+_OPTIONS: Final = '"options":'
+_CHAIN: Final = '"chain":'
+_CONTEXT: Final = '"context"'
+_TRACE: Final = ',"trace":'
+_NEVER_SHOWN: Final = re.compile(f'{_CONTEXT}|"chain"')
 _MAX_NUMBER: Final = 1e12  # above any timestamp up to the year 9999
 _LATEST: Final = datetime(9999, 12, 30, tzinfo=UTC).timestamp()  # later dates overflow in other time zones
-_decode = json.JSONDecoder().raw_decode
+_decode: Final = json.JSONDecoder().raw_decode
+# Compact, as orjson writes it. payload.py parses a payload a second time if orjson would write it differently.
+_encode: Final = json.JSONEncoder(separators=(",", ":")).encode
+
+
+class Document(NamedTuple):
+    """The members that surround the body of a payload. `chain` and `context` are JSON."""
+
+    slot: str = ""
+    options: Mapping[str, Any] = {}
+    chain: str = ""
+    context: str = ""
+    trace: Mapping[str, str] = {}
+
+    def __repr__(self) -> str:
+        """Omit the members, because error trackers send the repr of local variables."""
+        return "<Document>"
+
+    def around(self, body: str) -> str:
+        """Return the payload to store. `body` is a JSON object that is not empty."""
+        if not any(self):
+            return body
+        headers = storable_headers(self.trace)
+        return "".join(
+            (
+                f'{_SLOT}{self.slot}",' if self.slot else "{",
+                _options_member(self.options),
+                self.chain and f"{_CHAIN}{self.chain},",
+                body.strip()[1:-1],
+                self.context and f",{_CONTEXT}:{self.context}",
+                f"{_TRACE}{_encode(headers)}}}" if headers else "}",
+            )
+        )
+
+
+PLAIN: Final = Document()
+
+
+# --- slot and options -----------------------------------------------------------------------------
+
+
+def slot_in(document: str) -> datetime | None:
+    """Return the run time for which a schedule enqueued the job, or None."""
+    if not document.startswith(_SLOT):
+        return None
+    return datetime.fromisoformat(document[len(_SLOT) : document.index('"', len(_SLOT))])
 
 
 class JobOptions(NamedTuple):
     """
     The stored options of one job. None means that the task's own value applies, or that the job does not expire.
+
+    The deadline is relative to `enqueued_at`, so that it follows the database's clock without an extra query.
 
     expires: the seconds from when the job is first due until it expires.
     due_in, due_at: the job's `run_after`, in seconds after the enqueue or in seconds since 1970.
@@ -71,25 +134,13 @@ def to_store(task: Any, due: datetime | timedelta | None) -> dict[str, float]:
     return options
 
 
-def carried(document: str, options: Mapping[str, float]) -> str:
-    """
-    Return the JSON payload `document` with the options inserted as its first key.
-
-    In a scheduled job, the first key is the scheduled run time, so the options come second.
-    """
-    if not options:
-        return document
-    at = document.index(",") + 1 if document.startswith(_SLOT_PREFIX) else 1
-    return f"{document[:at]}{_START}{json.dumps(options, separators=(',', ':'))},{document[at:]}"
-
-
 def options_in(document: str | None) -> JobOptions:
     """Return the options in a task's stored payload. Unknown options and invalid values are ignored."""
-    if document is None or (found := _find(document)) is None:
+    if document is None or not (stored := _find_options(document).options):
         return NO_OPTIONS
     valid = {
         name: value
-        for name, value in found.options.items()
+        for name, value in stored.items()
         if name in JobOptions._fields and type(value) in {int, float} and 0 < value < _MAX_NUMBER
     }
     if type(valid.get("max_attempts")) is not int:
@@ -108,30 +159,97 @@ def for_error_entry(document: str) -> dict[str, int]:
 
 
 def without_expiry(document: str) -> str:
-    """Return the JSON payload `document` without the job's expiry time. The other options are kept."""
-    if (found := _find(document)) is None or "expires" not in found.options:
-        return document
-    return carried(document[: found.start] + document[found.end + 1 :], options_in(document).overrides())
+    """Return a stored payload without the job's expiry. The other options are kept."""
+    found = _find_options(document)
+    kept = {name: value for name, value in found.options.items() if name not in {"expires", "due_in", "due_at"}}
+    return found.replaced(document, kept) if "expires" in found.options else document
 
 
-def after_options(document: str) -> int:
-    """Return the index at which the payload's first member after the options begins."""
-    return 1 if (found := _find(document)) is None else found.end + 1
+def with_delay(document: str, delay: timedelta) -> str:
+    """Return a payload whose expiry, if any, counts from `delay` after the enqueue. DEBOUNCE needs `due_in` to be first."""
+    found = _find_options(document)
+    delayed = {"due_in": delay.total_seconds(), **found.options}
+    return found.replaced(document, delayed) if "expires" in found.options else document
 
 
-class _Member(NamedTuple):
+class _Options(NamedTuple):
+    """The "options" member with its comma, as a slice of a payload. The slice is empty if there are no options."""
+
     options: dict[str, Any]
     start: int
-    end: int  # the index of the comma after the member
+    end: int
+
+    def replaced(self, document: str, options: Mapping[str, Any]) -> str:
+        return document[: self.start] + _options_member(options) + document[self.end :]
 
 
-def _find(document: str) -> _Member | None:
-    """Locate the options without parsing the arguments, which may contain a key of the same name."""
-    start = document.find(",") + 1 if document.startswith(_SLOT_PREFIX) else 1
-    if not document.startswith(_START, start):
-        return None
+def _options_member(options: Mapping[str, Any]) -> str:
+    return f"{_OPTIONS}{_encode(options)}," if options else ""
+
+
+def _find_options(document: str) -> _Options:
+    start = document.find(",") + 1 if document.startswith(_SLOT) else 1
+    options, end = _member_at(document, start, _OPTIONS)
+    found = isinstance(options, dict) and document.startswith(",", end)
+    return _Options(options, start, end + 1) if found else _Options({}, start, start)
+
+
+def _member_at(document: str, start: int, key: str) -> tuple[Any, int]:
+    """Return the value (None if unreadable) and the end of the member that begins with `key` at `start`."""
     try:
-        options, end = _decode(document, start + len(_START))
+        return _decode(document, start + len(key)) if document.startswith(key, start) else (None, start)
     except (ValueError, RecursionError):
-        return None
-    return _Member(options, start, end) if isinstance(options, dict) and document.startswith(",", end) else None
+        return None, start
+
+
+# --- chain, context and trace ---------------------------------------------------------------------
+
+
+def has_chain(document: str) -> bool:
+    """Return whether a task's stored payload belongs to a link of a chain."""
+    return not document.startswith(PLAIN_PREFIX) and document.startswith(_CHAIN, _find_options(document).end)
+
+
+def chain_member(document: str) -> Any:
+    """Return the decoded "chain" member, or None if it is missing or is not JSON."""
+    return _member_at(document, _find_options(document).end, _CHAIN)[0]
+
+
+def context_in(document: str) -> dict[str, Any]:
+    """Return the context in a stored payload, by middleware name. Raises InvalidPayload if it is malformed."""
+    if _CONTEXT not in document:
+        return {}
+    # Parse the whole document, because an argument may have a key of the same name.
+    members = decode_value(document)
+    found = members.get("context", {}) if isinstance(members, dict) else None
+    if not isinstance(found, dict):
+        raise InvalidPayload("The stored middleware context is malformed: expected a JSON object.")
+    return found
+
+
+def without_context(document: str) -> str:
+    """Return a malformed payload for display, masked from where the middleware context or a chain's links could begin."""
+    found = _NEVER_SHOWN.search(document)
+    return f"{document[: found.end()]}:{MASK}" if found else document
+
+
+def headers_in(document: str) -> dict[str, str]:
+    """Return the tracing headers in a stored payload, or an empty dict if they are missing or unreadable."""
+    # This cannot match inside a string, where the quotes would be escaped.
+    found, end = _member_at(document, document.rfind(_TRACE), _TRACE)
+    # Accept only the last key of the outermost object. An argument may have a key of the same name.
+    if not isinstance(found, dict) or document[end:] != "}":
+        return {}
+    return {name: value for name, value in found.items() if isinstance(value, str)}
+
+
+def storable_headers(headers: Mapping[str, str]) -> dict[str, str]:
+    """Return the tracing headers that can be stored: those in printable ASCII that fit within the size limit."""
+    found: dict[str, str] = {}
+    remaining = MAX_HEADER_CHARACTERS
+    for name, value in headers.items():
+        is_text = all(isinstance(text, str) and text.isascii() and text.isprintable() for text in (name, value))
+        if is_text and len(name) + len(value) <= remaining:
+            found[name] = value
+            remaining -= len(name) + len(value)
+    return found

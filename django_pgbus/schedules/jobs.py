@@ -6,12 +6,13 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from django_pgbus.exceptions import InvalidSchedule
+from django_pgbus.jobs.document import Document, slot_in, to_store
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.backend import Outcome, PgbusBackend
 from django_pgbus.tasks.compat import AnyTask
+from django_pgbus.tasks.enqueueing import due_of
 from django_pgbus.tasks.execution import scope
-from django_pgbus.tasks.payload import SLOT_PREFIX
 
 
 def current_slot() -> datetime | None:
@@ -21,10 +22,7 @@ def current_slot() -> datetime | None:
     The time has the UTC offset of the schedule's time zone. It stays the same in retries.
     """
     job = scope.running_job()
-    if job is None or not job.payload.startswith(SLOT_PREFIX):
-        return None
-    start = len(SLOT_PREFIX)
-    return datetime.fromisoformat(job.payload[start : job.payload.index('"', start)])
+    return None if job is None else slot_in(job.payload)
 
 
 def backend_of(task: AnyTask) -> PgbusBackend:
@@ -45,10 +43,12 @@ def enqueue_slots(task: AnyTask, slots: Sequence[tuple[Definition, datetime]]) -
 
     If a uniqueness key or a concurrency limit refuses a job, the exception is returned in place of its result.
     """
-    return backend_of(task).enqueue_payloads(task, [_payload(definition, slot) for definition, slot in slots])
+    return backend_of(task).enqueue_payloads(task, [_payload(task, definition, slot) for definition, slot in slots])
 
 
-def _payload(definition: Definition, slot: datetime) -> payload.Payload:
+def _payload(task: AnyTask, definition: Definition, slot: datetime) -> payload.Payload:
     args, kwargs = payload.decode(definition.payload)
     local = slot.astimezone(definition.timing.zone).isoformat()
-    return payload.Payload(f'{SLOT_PREFIX}{local}",{definition.payload.lstrip()[1:]}', args, kwargs)
+    return payload.Payload(
+        Document(slot=local, options=to_store(task, due_of(task))).around(definition.payload), args, kwargs
+    )

@@ -14,6 +14,7 @@ from asgiref.sync import sync_to_async
 
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.jobs.document import PLAIN, Document
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import enqueueing, lifecycle, middleware, results, tracing
 from django_pgbus.tasks.calls import check_arguments
@@ -93,14 +94,15 @@ class PgbusBackend(BaseTaskBackend):
         path = checked_path(task)
         arguments = prepare(args, kwargs)
         check_arguments(task, arguments.args, arguments.kwargs)
-        arguments = enqueueing.with_job_options(task, arguments)
-        if get_settings().MIDDLEWARE:
-            arguments = _with_context(arguments, middleware.capture())
+        around = Document(context=middleware.capture()) if get_settings().MIDDLEWARE else PLAIN
         if not tracing.hooks:
+            arguments = enqueueing.with_job_options(task, arguments, around)
             return cast("TaskResult[P, R]", enqueueing.store_one(self, task, path, arguments))
         trace = tracing.Sending(operation="send", destination=task.queue_name, task=path)
         with tracing.sending(trace):
-            result = enqueueing.store_one(self, task, path, _with_headers(arguments, trace))
+            result = enqueueing.store_one(
+                self, task, path, enqueueing.with_job_options(task, arguments, around._replace(trace=trace.headers))
+            )
             trace.id = result.id
         return cast("TaskResult[P, R]", result)
 
@@ -111,13 +113,19 @@ class PgbusBackend(BaseTaskBackend):
         self._validate_once(task)
         path = checked_path(task)
         arguments = [_prepare_row(task, index, row) for index, row in enumerate(rows)]
-        if arguments and (context := middleware.capture()):
-            arguments = [_with_context(one, context) for one in arguments]
+        around = Document(context=middleware.capture()) if arguments and get_settings().MIDDLEWARE else PLAIN
         if not tracing.hooks or not arguments:
-            return enqueueing.store_many(self, task, path, arguments)
+            return enqueueing.store_many(
+                self, task, path, [enqueueing.with_job_options(task, one, around) for one in arguments]
+            )
         trace = tracing.Sending(operation="send", destination=task.queue_name, task=path, count=len(arguments))
         with tracing.sending(trace):
-            return enqueueing.store_many(self, task, path, [_with_headers(one, trace) for one in arguments])
+            return enqueueing.store_many(
+                self,
+                task,
+                path,
+                [enqueueing.with_job_options(task, one, around._replace(trace=trace.headers)) for one in arguments],
+            )
 
     def enqueue_payloads(self, task: AnyTask, payloads: Sequence[Payload]) -> list[enqueueing.ResultOrError]:
         """
@@ -128,7 +136,6 @@ class PgbusBackend(BaseTaskBackend):
         self.validate_task(task)
         for one in payloads:
             check_arguments(task, one.args, one.kwargs)
-        payloads = [enqueueing.with_job_options(task, one) for one in payloads]
         return enqueueing.insert(self, task, checked_path(task), payloads, block=None, ignore_on_conflict=True)
 
     def get_result(self, result_id: str) -> AnyTaskResult:
@@ -150,14 +157,6 @@ def is_foreign(result: AnyTaskResult) -> bool:
     return result.backend in task_backends.settings and not isinstance(task_backends[result.backend], PgbusBackend)
 
 
-def _with_context(arguments: Payload, context: str) -> Payload:
-    return arguments._replace(text=middleware.carried(arguments.text, context))
-
-
-def _with_headers(arguments: Payload, trace: tracing.Sending) -> Payload:
-    return arguments._replace(text=tracing.carried(arguments.text, trace.headers))
-
-
 def _prepare_row(task: AnyTask, index: int, row: Any) -> Payload:
     match row:
         case [list() | tuple() as args, Mapping() as kwargs]:
@@ -170,7 +169,7 @@ def _prepare_row(task: AnyTask, index: int, row: Any) -> Payload:
         check_arguments(task, arguments.args, arguments.kwargs)
     except InvalidPayload as error:
         raise type(error)(f"rows[{index}]: {error}", path=f"rows[{index}].{error.path}") from None
-    return enqueueing.with_job_options(task, arguments)
+    return arguments
 
 
 def _check_priority(priority: Any) -> None:

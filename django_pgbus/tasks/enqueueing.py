@@ -34,11 +34,11 @@ EARLIEST_DUE: Final = datetime(1, 1, 3, tzinfo=UTC)
 LATEST_DUE: Final = datetime(9999, 12, 30, tzinfo=UTC)
 
 
-def with_job_options(task: AnyTask, payload: Payload) -> Payload:
-    """Return the payload with the task's expiry and the options that `using()` has changed, if there are any."""
-    if not (getattr(task, "overridden", None) or getattr(task, "expires", None)):
-        return payload
-    return payload._replace(text=document.carried(payload.text, document.to_store(task, due_of(task))))
+def with_job_options(task: AnyTask, payload: Payload, around: document.Document = document.PLAIN) -> Payload:
+    """Return the payload with the members of `around`, the task's expiry and the options that `using()` has changed."""
+    if getattr(task, "overridden", None) or getattr(task, "expires", None):
+        around = around._replace(options=document.to_store(task, due_of(task)))
+    return payload if around is document.PLAIN else payload._replace(text=around.around(payload.text))
 
 
 def store_one(backend: BaseTaskBackend, task: AnyTask, path: str, payload: Payload) -> AnyTaskResult:

@@ -1,18 +1,14 @@
 """
 Load the classes in `PGBUS["MIDDLEWARE"]`, and store the context that they capture.
 
-The context is the "context" member of the payload document, with one entry per middleware that captured something:
-
-    {"args":[],"kwargs":{},"context":{"language":"de"}}
-
-It therefore stays with the job through retries and redrives. `execution/wrapping.py` applies the middleware to a run.
+The context is a member of the payload (`jobs/document.py`), with one entry per middleware that captured something. It
+therefore stays with the job through retries and redrives. `execution/wrapping.py` applies the middleware to a run.
 """
 
 from __future__ import annotations
 
 import contextlib
 import json
-import re
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from dataclasses import dataclass
@@ -25,14 +21,10 @@ from django.utils.module_loading import import_string
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks.payload import decode_value, encode_value
-from django_pgbus.tasks.scrubbing import MASK
+from django_pgbus.tasks.payload import encode_value
 
 KEY: Final = "context"
 MAX_CONTEXT_BYTES: Final = 16_384  # for all middleware together, as JSON
-
-_QUOTED_KEY: Final = f'"{KEY}"'
-_NEVER_SHOWN: Final = re.compile(f'{_QUOTED_KEY}|"chain"')
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -137,30 +129,3 @@ def encode_context(values: dict[str, Any]) -> str:
         )
     # Escape non-ASCII characters, so that a database of any encoding can store the context.
     return text if text.isascii() else json.dumps(json.loads(text), separators=(",", ":"))
-
-
-def carried(document: str, context: str) -> str:
-    """
-    Return the JSON payload `document`, a non-empty object, with the middleware context from `capture()` appended.
-
-    Tracing headers must be added after this, because they must be the last key.
-    """
-    return f"{document[:-1]},{_QUOTED_KEY}:{context}}}" if context else document
-
-
-def context_in(document: str) -> dict[str, Any]:
-    """Return the context in a stored payload, by middleware name. Raises InvalidPayload if it is malformed."""
-    if _QUOTED_KEY not in document:
-        return {}
-    # Parse the whole document, because an argument may have a key of the same name.
-    members = decode_value(document)
-    found = members.get(KEY, {}) if isinstance(members, dict) else None
-    if not isinstance(found, dict):
-        raise InvalidPayload("The stored middleware context is malformed: expected a JSON object.")
-    return found
-
-
-def without_context(document: str) -> str:
-    """Return a malformed payload for display, masked from where the middleware context or a chain's links could begin."""
-    found = _NEVER_SHOWN.search(document)
-    return f"{document[: found.end()]}:{MASK}" if found else document

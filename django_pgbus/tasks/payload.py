@@ -37,9 +37,6 @@ _decode = json.JSONDecoder().raw_decode
 # The errors that a JSON library raises for an invalid value. `to_json_types` then finds the exact cause.
 _JSON_ERRORS = (TypeError, ValueError, OverflowError, RecursionError)
 
-# How the JSON payload of a scheduled job begins. The run time is stored as the payload's first key, so the job tables need
-# no column for it. Workers of older releases ignore that key.
-SLOT_PREFIX: Final = '{"slot":"'
 # A return value and its list of types (which marks values such as UUIDs and dates) are passed around as one string,
 # joined by this separator. The archive has a column for each. The JSON that is written here never contains a raw
 # newline.

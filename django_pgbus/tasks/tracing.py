@@ -11,7 +11,6 @@ the arguments. Headers are stored in the JSON payload, so they stay with the job
 
 from __future__ import annotations
 
-import json
 import time
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
@@ -19,15 +18,10 @@ from dataclasses import dataclass, field
 from typing import Any, Final, Generic, TypeVar
 
 from django_pgbus import signals
+from django_pgbus.jobs.document import headers_in
 from django_pgbus.queues.message import Delivery
 
-KEY: Final = "trace"  # the payload key that holds the headers
-# The most characters allowed in all header names and values together. W3C Baggage requires support for this size.
-MAX_HEADER_CHARACTERS: Final = 8192
 PART: Final = "tracing of a message"  # the `part` argument of `loop_failed` when a hook raises
-
-_START: Final = f',"{KEY}":'
-_decode: Final = json.JSONDecoder().raw_decode
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -174,44 +168,3 @@ def _report_hook_error(error: BaseException) -> None:
     if type(error) not in _reported_errors:
         _reported_errors.add(type(error))
         signals.loop_failed.send_robust(sender=None, part=PART, exception=error)
-
-
-# --- headers in the JSON payload ------------------------------------------------------------------
-
-
-def kept(headers: Mapping[str, str]) -> dict[str, str]:
-    """Return the headers that can be stored: those in printable ASCII that fit within the size limit."""
-    found: dict[str, str] = {}
-    remaining = MAX_HEADER_CHARACTERS
-    for name, value in headers.items():
-        if _is_printable_ascii(name) and _is_printable_ascii(value) and len(name) + len(value) <= remaining:
-            found[name] = value
-            remaining -= len(name) + len(value)
-    return found
-
-
-def carried(document: str, headers: Mapping[str, str]) -> str:
-    """Return `document`, a non-empty JSON object, with the headers appended as its last key."""
-    if not headers or not (taken := kept(headers)):
-        return document
-    # Use compact separators, as orjson does. payload.py parses a payload a second time if orjson would write it differently.
-    return f"{document[:-1]}{_START}{json.dumps(taken, separators=(',', ':'))}}}"
-
-
-def headers_in(document: str) -> dict[str, str]:
-    """Return the headers stored in a JSON payload, or an empty dict if they are missing or unreadable."""
-    at = document.rfind(_START)  # This cannot match inside a string, where the quotes would be escaped.
-    if at < 0:
-        return {}
-    try:
-        found, end = _decode(document, at + len(_START))
-    except (ValueError, RecursionError):
-        return {}
-    # Accept only the last key of the outermost object. An argument may have a key of the same name.
-    if document[end:] != "}" or not isinstance(found, dict):
-        return {}
-    return {name: value for name, value in found.items() if isinstance(value, str)}
-
-
-def _is_printable_ascii(text: object) -> bool:
-    return isinstance(text, str) and text.isascii() and text.isprintable()

@@ -23,7 +23,7 @@ from django_pgbus.limits import constraints
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues.message import Delivery
 from django_pgbus.signals import send_to_each
-from django_pgbus.tasks import middleware, payload, results, tracing
+from django_pgbus.tasks import payload, results, tracing
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, task_enqueued
 from django_pgbus.tasks.execution.reporting import send_safely
 from django_pgbus.tasks.listeners import has_effect
@@ -50,13 +50,16 @@ def next_job(delivery: Delivery, result: str) -> NewJob | None:
         message = f"The next link of the chain, {link.task}, cannot be enqueued: {error}"
         raise InvalidPayload(message, path="result") from None
     options = {name: value for name, value in document.options_in(link.payload)._asdict().items() if value}
-    text = document.carried(links.carried(arguments.text, rest), options)
-    if context := middleware.context_in(delivery.payload):
-        text = middleware.carried(text, json.dumps(context, separators=(",", ":")))
+    context = document.context_in(delivery.payload)
     id = rest.ids[rest.position]
     return NewJob(
         task=link.task,
-        payload=tracing.carried(text, _trace_headers(delivery, link, id)),
+        payload=document.Document(
+            options=options,
+            chain=links.encoded(rest),
+            context=json.dumps(context, separators=(",", ":")) if context else "",
+            trace=_trace_headers(delivery, link, id),
+        ).around(arguments.text),
         queue=link.queue,
         priority=link.priority,
         backend=link.backend,
@@ -94,7 +97,7 @@ def _trace_headers(delivery: Delivery, link: links.Link, id: int) -> dict[str, s
     trace = tracing.Sending(operation="create", destination=link.queue, task=link.task)
     with tracing.sending(trace):
         trace.id = str(id)
-    return trace.headers or tracing.headers_in(delivery.payload)
+    return trace.headers or document.headers_in(delivery.payload)
 
 
 # --- Enqueue the next links of chains, as a step of `complete` -----------------------------------------------

@@ -6,13 +6,14 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple, TypeAlias
 
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.jobs.document import slot_in
 from django_pgbus.jobs.sql import TRACK_STARTED_JOBS
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task, TaskResult
 from django_pgbus.tasks.execution import scope
 from django_pgbus.tasks.lookup import checked_path
-from django_pgbus.tasks.payload import SLOT_PREFIX, Payload, prepare
+from django_pgbus.tasks.payload import Payload, prepare
 
 CallLike: TypeAlias = AnyTask | tuple[AnyTask, Sequence[Any]] | tuple[AnyTask, Sequence[Any], Mapping[str, Any]]
 
@@ -97,5 +98,5 @@ def _hint(value: Any) -> str:
 
 def count_for_schedule(ids: Sequence[int]) -> None:
     """If a schedule enqueued the running job, let its overlap="skip" also wait for these jobs. Locks: none."""
-    if (job := scope.running_job()) is not None and job.payload.startswith(SLOT_PREFIX):
+    if (job := scope.running_job()) is not None and slot_in(job.payload):
         TRACK_STARTED_JOBS.count(job=job.id, ids=list(ids))

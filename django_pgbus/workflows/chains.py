@@ -12,6 +12,7 @@ from django.db import transaction
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.jobs.document import Document
 from django_pgbus.jobs.sql import ALLOCATE_IDS
 from django_pgbus.limits.constraints import declares_any
 from django_pgbus.tasks import enqueueing, middleware, tracing
@@ -149,10 +150,8 @@ def _check_size(remaining: Sequence[links.Link]) -> None:
 
 
 def _store_first(first: Call, stored: links.StoredChain, context: str, headers: Mapping[str, str]) -> AnyTaskResult:
-    payload = enqueueing.with_job_options(
-        first.task, first.payload._replace(text=links.carried(first.payload.text, stored))
-    )
-    payload = payload._replace(text=tracing.carried(middleware.carried(payload.text, context), headers))
+    around = Document(chain=links.encoded(stored), context=context, trace=headers)
+    payload = enqueueing.with_job_options(first.task, first.payload, around)
     (outcome,) = enqueueing.store_many(first.backend, first.task, first.path, [payload], id=stored.ids[0])
     if isinstance(outcome, Exception):
         raise outcome

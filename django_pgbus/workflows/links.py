@@ -1,8 +1,6 @@
 """
 The "chain" member of a payload, which holds the links that follow a job.
 
-It comes after the options and before "args", so a job outside a chain is recognised without parsing its payload:
-
     {"chain":{"ids":[7,8],"next":[{"task":"shop.tasks.upload","payload":"...",...}]},"args":[],"kwargs":{}}
 
 "ids" has the job id of every link, past and future. They are reserved when the chain is enqueued.
@@ -14,14 +12,12 @@ import json
 from typing import Any, Final, NamedTuple
 
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.jobs import document as job_options
+from django_pgbus.jobs.document import chain_member, has_chain
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK, masked
 from django_pgbus.tasks.payload import decode
 
-_START: Final = '"chain":'
 _MAX_ID: Final = 2**63 - 1
-_decode: Final = json.JSONDecoder().raw_decode
 _encode: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
 
 
@@ -67,29 +63,17 @@ def encoded(chain: StoredChain) -> str:
     return _encode({"ids": chain.ids, "next": remaining})
 
 
-def carried(document: str, chain: StoredChain) -> str:
-    """Return the JSON payload `document` with the chain as its first key. Options must be added after this."""
-    return f"{{{_START}{encoded(chain)},{document[1:]}"
-
-
-def has_chain(document: str) -> bool:
-    """Return whether a task's stored payload belongs to a link of a chain."""
-    return not document.startswith(job_options.PLAIN_PREFIX) and document.startswith(
-        _START, job_options.after_options(document)
-    )
-
-
 def chain_in(document: str) -> StoredChain | None:
     """Return the chain in a task's stored payload, or None. Raises InvalidPayload if it is malformed."""
     if not has_chain(document):
         return None
     try:
-        member, _ = _decode(document, job_options.after_options(document) + len(_START))
+        member = chain_member(document)
         chain = StoredChain(tuple(member["ids"]), tuple(_link(one) for one in member["next"]))
         if chain.position >= 0 and all(type(id) is int and 0 < id <= _MAX_ID for id in chain.ids):
             return chain
-    except (ValueError, TypeError, LookupError, RecursionError):
-        pass  # The error is not chained, because a JSONDecodeError carries the whole document.
+    except (TypeError, LookupError):
+        pass  # The error is not chained, because its frames hold the links' arguments.
     raise InvalidPayload('The stored "chain" is malformed: expected job ids and a list of links.', path="chain")
 
 

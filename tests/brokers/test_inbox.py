@@ -19,11 +19,12 @@ from django_pgbus.brokers.inbox.dead_letters import unescaped
 from django_pgbus.brokers.transports import Incoming, get_transport
 from django_pgbus.exceptions import JobNotUnique, MessageRefused
 from django_pgbus.jobs import document as job_options
+from django_pgbus.jobs.document import context_in, headers_in
 from django_pgbus.models import BlockedExecution, DeadLetter, Delayed, Message, ReceivedMessage
 from django_pgbus.signals import message_rejected
 from django_pgbus.streams import logs
 from django_pgbus.streams.stream import streams
-from django_pgbus.tasks import lifecycle, middleware, tracing
+from django_pgbus.tasks import lifecycle, middleware
 from django_pgbus.testing import run_enqueued
 from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import SUBJECT, inbox_settings, job, message
@@ -149,7 +150,7 @@ def test_trace_and_middleware_context_are_kept_and_other_members_are_not(configu
     store(message("a", body, traceparent=TRACE, authorization="secret"))
     (document,) = documents()
     assert json.loads(document).keys() == {"args", "kwargs", "context", "trace"}
-    assert (middleware.context_in(document), tracing.headers_in(document)) == ({"tenant": 7}, {"traceparent": TRACE})
+    assert (context_in(document), headers_in(document)) == ({"tenant": 7}, {"traceparent": TRACE})
     assert Message.objects.values_list("batch_id", "backend").get() == (None, "default")
 
 

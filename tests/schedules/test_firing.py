@@ -13,11 +13,12 @@ from django.db import OperationalError
 from django.test import override_settings
 
 from django_pgbus import current_slot, run_schedule, schedule, task
+from django_pgbus.jobs.document import Document, headers_in
 from django_pgbus.models import Message, Schedule
 from django_pgbus.schedules import firing, store
 from django_pgbus.schedules.firing import Firer
 from django_pgbus.schedules.missed import MAX_RECORDS, read_skips
-from django_pgbus.tasks import lifecycle, tracing
+from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.compat import BaseTaskBackend, task_enqueued
 from django_pgbus.testing import enqueued, run_enqueued
 from tests.running import run_burst
@@ -184,8 +185,8 @@ class TestCurrentSlot:
     def test_with_tracing_headers(self):
         schedule("one", plain, cron=HOURLY)
         fire(at(1))
-        traced = tracing.carried(Message.objects.get().payload, {"traceparent": "00-1-2-01"})
-        assert tracing.headers_in(traced)
+        traced = Document(trace={"traceparent": "00-1-2-01"}).around(Message.objects.get().payload)
+        assert headers_in(traced)
         Message.objects.update(payload=traced)
         assert run_enqueued()[0].return_value == at(1).isoformat()
 

@@ -35,7 +35,6 @@ from django_pgbus.jobs import document as job_options
 from django_pgbus.jobs import end
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot, UniquenessKey
 from django_pgbus.queues import heartbeat
-from django_pgbus.schedules.jobs import SLOT_PREFIX
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.execution import outcomes
@@ -265,9 +264,9 @@ def test_an_argument_named_options_is_not_read_as_options():
 
 
 def test_options_follow_the_slot_of_a_schedule():
-    document = SLOT_PREFIX + '2026-01-01T00:00:00+00:00","args":[],"kwargs":{}}'
-    carried = job_options.carried(document, {"expires": 5})
-    assert carried.startswith(SLOT_PREFIX)
+    document = '{"slot":"2026-01-01T00:00:00+00:00","args":[],"kwargs":{}}'
+    carried = job_options.Document("2026-01-01T00:00:00+00:00", {"expires": 5}).around('{"args":[],"kwargs":{}}')
+    assert job_options.slot_in(carried).year == 2026
     assert job_options.options_in(carried).expires == 5
     assert job_options.without_expiry(carried) == document
 

@@ -36,6 +36,7 @@ from django_pgbus.admin.common import event_copies, payloads
 from django_pgbus.checks import check_project
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
+from django_pgbus.jobs.document import context_in, headers_in
 from django_pgbus.middleware import Middleware
 from django_pgbus.models import Archived, DeadLetter, Message
 from django_pgbus.observability.mcp import payloads as mcp_payloads
@@ -297,7 +298,7 @@ def test_tracing_headers_stay_readable():
     finally:
         tracing.unregister(hook)
     stored = lifecycle.find(int(result.id)).payload
-    assert (tracing.headers_in(stored), middleware.context_in(stored)) == ({"span": "1"}, {"tenant": "acme"})
+    assert (headers_in(stored), context_in(stored)) == ({"span": "1"}, {"tenant": "acme"})
 
 
 @pytest.mark.parametrize(

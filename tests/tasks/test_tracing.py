@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from django_pgbus import JobNotUnique, signals
+from django_pgbus.jobs.document import MAX_HEADER_CHARACTERS, Document, headers_in, storable_headers
 from django_pgbus.models import Message
 from django_pgbus.tasks import tracing
 from django_pgbus.tasks.payload import decode, encode
@@ -152,14 +153,14 @@ def test_a_hook_is_given_no_arguments():
 )
 def test_headers_are_found_where_they_were_put_and_nowhere_else(args, kwargs):
     document = encode(args, kwargs)
-    assert tracing.headers_in(document) == {}
-    assert tracing.carried(document, {}) == document
-    carrying = tracing.carried(document, {"traceparent": "00-1-2-01", "tracestate": 'a="b\\c"'})
+    assert headers_in(document) == {}
+    assert Document(trace={}).around(document) == document
+    carrying = Document(trace={"traceparent": "00-1-2-01", "tracestate": 'a="b\\c"'}).around(document)
     assert json.loads(carrying) == {
         **json.loads(document),
         "trace": {"traceparent": "00-1-2-01", "tracestate": 'a="b\\c"'},
     }
-    assert tracing.headers_in(carrying) == {"traceparent": "00-1-2-01", "tracestate": 'a="b\\c"'}
+    assert headers_in(carrying) == {"traceparent": "00-1-2-01", "tracestate": 'a="b\\c"'}
     assert decode(carrying) == (list(args), kwargs)
     assert carrying == json.dumps(json.loads(carrying), separators=(",", ":")), "as compact as the rest"
 
@@ -175,16 +176,16 @@ def test_headers_are_found_where_they_were_put_and_nowhere_else(args, kwargs):
     ],
 )
 def test_what_cannot_be_read_carries_no_headers(text):
-    assert tracing.headers_in(text) == {}
+    assert headers_in(text) == {}
 
 
 @pytest.mark.parametrize("value", ["\x00", "\ud800", "é", "a\nb", 7, None, "x" * 9000])
 def test_a_header_that_cannot_travel_is_left_out(value):
-    document = tracing.carried('{"args":[],"kwargs":{}}', {"bad": value, "good": "1"})
-    assert tracing.headers_in(document) == {"good": "1"}
+    document = Document(trace={"bad": value, "good": "1"}).around('{"args":[],"kwargs":{}}')
+    assert headers_in(document) == {"good": "1"}
 
 
 def test_headers_are_bounded_together():
     many = {f"name-{number}": "x" * 100 for number in range(1000)}
-    kept = tracing.kept(many)
-    assert 0 < sum(len(name) + len(value) for name, value in kept.items()) <= tracing.MAX_HEADER_CHARACTERS
+    kept = storable_headers(many)
+    assert 0 < sum(len(name) + len(value) for name, value in kept.items()) <= MAX_HEADER_CHARACTERS

@@ -15,9 +15,10 @@ from django.utils import translation
 from django_pgbus import Batch, cancel, workflows
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobNotUnique
 from django_pgbus.jobs import end, recover
+from django_pgbus.jobs.document import context_in, headers_in
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.models import Batch as StoredBatch
-from django_pgbus.tasks import lifecycle, middleware, tracing
+from django_pgbus.tasks import lifecycle, tracing
 from django_pgbus.tasks.compat import InvalidTask, TaskResultDoesNotExist, task_enqueued
 from django_pgbus.tasks.execution.executor import Executor
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
@@ -324,8 +325,8 @@ def test_middleware_context_and_trace_headers_pass_on(settings):
     run_enqueued()
     payloads = [lifecycle.find(int(id)).payload for id in result.job_ids]
     assert sent == list(result.job_ids[:2])
-    assert [tracing.headers_in(one)["span"] for one in payloads] == ["0", "1", "1"]
-    assert [middleware.context_in(one) for one in payloads] == [{"language": "de"}] * 3
+    assert [headers_in(one)["span"] for one in payloads] == ["0", "1", "1"]
+    assert [context_in(one) for one in payloads] == [{"language": "de"}] * 3
 
 
 @pytest.mark.parametrize(

@@ -18,9 +18,9 @@ from django_pgbus.events import running
 from django_pgbus.events.event import CAUSE, CORRELATION
 from django_pgbus.events.handlers import Handler
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.jobs.document import without_context
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.tasks.masking import MASK, masked_by_key, secrets_in, without
-from django_pgbus.tasks.middleware import without_context
 
 # --- Format the payload, headers and errors of an event copy (the job that delivers an event to one handler)
 # Values under keys that the handler declares sensitive are masked at any depth. If the handler cannot be imported, its

@@ -22,12 +22,12 @@ from django.utils.translation import gettext, ngettext
 
 from django_pgbus.admin.common.formatting import age, number, period, printable
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.jobs.document import without_context
 from django_pgbus.limits import constraints, secret_keys
 from django_pgbus.limits.constraints import Constraints
 from django_pgbus.limits.rate.policy import Rate
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.masking import MASK, masked, secrets_of, value_without
-from django_pgbus.tasks.middleware import without_context
 from django_pgbus.tasks.payload import decode, decode_leniently
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.scrubbing import Scrubber

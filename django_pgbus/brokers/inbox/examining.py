@@ -19,10 +19,11 @@ from django_pgbus.brokers.transports.base import Incoming
 from django_pgbus.conf import get_settings
 from django_pgbus.events import publishing, topics
 from django_pgbus.exceptions import MessageRefused, PgbusError
+from django_pgbus.jobs.document import Document
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.values import storable
 from django_pgbus.reprs import short_repr, shorten
-from django_pgbus.tasks import enqueueing, middleware, tracing
+from django_pgbus.tasks import enqueueing, middleware
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.compat import AnyTask, InvalidTask
@@ -112,9 +113,7 @@ class Examiner:
             task = task.using(**overrides)
         payload = prepare(job.args, job.kwargs)
         check_arguments(task, payload.args, payload.kwargs)
-        payload = enqueueing.with_job_options(task, payload)
-        if job.context or message.headers:
-            payload = payload._replace(text=self._with_context(payload.text, job.context, message))
+        payload = enqueueing.with_job_options(task, payload, self._document(job.context, message))
         group = (job.task, task.queue_name, task.priority, task.run_after)
         return JobToEnqueue(task, payload, group, _takes_locks(task), has_secrets)
 
@@ -122,14 +121,13 @@ class Examiner:
         if not any(topics.matches(pattern, event.topic) for pattern in self._inbox.topics):
             raise self._not_listed("topic", event.topic, "TOPICS")
         headers = encode_value(event.headers, "headers", "The headers take")
-        document = f'{{"payload":{publishing.encode_payload(event.payload)},"headers":{headers}}}'
-        return EventToPublish(event.topic, self._with_context(document, event.context, message))
+        body = publishing.event_body(publishing.encode_payload(event.payload), headers)
+        return EventToPublish(event.topic, self._document(event.context, message).around(body))
 
-    def _with_context(self, document: str, context: dict[str, Any], message: Incoming) -> str:
-        """Append the context of the middleware that is installed here, and the trace, to a job's payload."""
+    def _document(self, context: dict[str, Any], message: Incoming) -> Document:
+        """Return the message's trace, and its context for the middleware that is installed here."""
         known = {name: value for name, value in context.items() if name in self._middleware and value is not None}
-        document = middleware.carried(document, middleware.encode_context(known))
-        return tracing.carried(document, envelope.trace_headers(message.headers))
+        return Document(context=middleware.encode_context(known), trace=envelope.trace_headers(message.headers))
 
     def _not_listed(self, kind: str, name: str, key: str) -> MessageRefused:
         return MessageRefused(

@@ -35,7 +35,10 @@ def store(
     keys = [_stored_key(task, rule, payload) for payload in payloads]
     at_most = None if rule.at_most is None else as_timedelta(rule.at_most)
     wait = as_timedelta(rule.wait)
-    last = {key: _expiring_after(wait, work) for key, work in zip(keys, works, strict=True)}
+    last = {
+        key: replace(work, payload=document.with_delay(work.payload, wait))
+        for key, work in zip(keys, works, strict=True)
+    }
     jobs = enqueue_debounced(last, wait, at_most)
     by_key = {}
     for key, payload in dict(zip(keys, payloads, strict=True)).items():
@@ -44,19 +47,6 @@ def store(
         if is_new:
             task_enqueued.send(type(backend), task_result=by_key[key])
     return [by_key[key] for key in keys]
-
-
-def _expiring_after(wait: timedelta, work: NewJob) -> NewJob:
-    """
-    Add the debounce delay to the job's options as `due_in`, so that `expires` counts from the job's due time.
-
-    `due_in` must be the first option, because the DEBOUNCE statement updates it at that position.
-    """
-    if document.options_in(work.payload).expires is None:
-        return work
-    return replace(
-        work, payload=work.payload.replace('"options":{', f'"options":{{"due_in":{wait.total_seconds()},', 1)
-    )
 
 
 def _stored_key(task: AnyTask, rule: Debounce, payload: Payload) -> str:

@@ -19,7 +19,7 @@ from django.utils.dateparse import parse_datetime
 
 from django_pgbus.conf import get_settings
 from django_pgbus.events.handlers import Handler
-from django_pgbus.jobs.document import options_in
+from django_pgbus.jobs.document import options_in, without_context
 from django_pgbus.jobs.stats import JobDetails
 from django_pgbus.observability.mcp import formatting
 from django_pgbus.reporting.masking import UNREADABLE, Code, code_at, masked_event, masked_payload
@@ -28,7 +28,6 @@ from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.masking import MASK as MASK
 from django_pgbus.tasks.masking import masked_by_key as masked_keys
 from django_pgbus.tasks.masking import secrets_in, value_without, without
-from django_pgbus.tasks.middleware import without_context
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.workflows.links import hides_result

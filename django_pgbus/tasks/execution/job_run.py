@@ -12,6 +12,7 @@ from django.db import DatabaseError, OperationalError, connections
 
 from django_pgbus.conf import database
 from django_pgbus.jobs import end
+from django_pgbus.jobs.document import has_chain
 from django_pgbus.jobs.outcomes import Success
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution import outcomes, scope
@@ -19,7 +20,7 @@ from django_pgbus.tasks.execution.awaiting import await_uncancelled
 from django_pgbus.tasks.execution.failures import Scrub
 from django_pgbus.tasks.execution.outcomes import Outcome
 from django_pgbus.tasks.execution.runnable import Call, Runnable
-from django_pgbus.workflows import advancing, links
+from django_pgbus.workflows import advancing
 
 if TYPE_CHECKING:
     from django_pgbus.tasks.execution.executor import Executor
@@ -81,7 +82,7 @@ async def aencoded_result(run: JobRun, value: Any) -> str:
 
 
 def _is_link(delivery: Delivery) -> bool:
-    return delivery.topic is None and links.has_chain(delivery.payload)
+    return delivery.topic is None and has_chain(delivery.payload)
 
 
 def forbids_retry(run: JobRun, error: BaseException) -> bool:

@@ -19,13 +19,14 @@ from django.core.exceptions import ImproperlyConfigured
 from django.db import connections
 
 from django_pgbus.conf import database
+from django_pgbus.jobs.document import context_in
 from django_pgbus.postgres.cleanup import depth
 from django_pgbus.tasks.execution.failures import describe
 from django_pgbus.tasks.execution.outcomes import Committed
 from django_pgbus.tasks.execution.reporting import report_error
 from django_pgbus.tasks.execution.runnable import Call, Runnable
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS, TimeoutWatch
-from django_pgbus.tasks.middleware import Middleware, WrappedJob, context_in, installed
+from django_pgbus.tasks.middleware import Middleware, WrappedJob, installed
 
 T = TypeVar("T")
 Layers = Sequence[tuple[Middleware, Any]]  # each middleware with its context, outermost first
