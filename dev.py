@@ -9,7 +9,6 @@ Set up a development environment and run a command in it. Needs only Python 3.11
     python3 dev.py bench  [arguments of tools/benchmarks/run.py]
     python3 dev.py chaos  [arguments of tools/chaos/run.py]
     python3 dev.py soak   [arguments of tools/soak]
-    python3 dev.py mutations [--list] [names of mutations]
     python3 dev.py run    [arguments of python: any program in tools/ or docs/]
     python3 dev.py tox    [arguments of tox]
 
@@ -74,7 +73,6 @@ COMMANDS = {
     "chaos": ("pool,orjson", "test", [["python", "tools/chaos/run.py"]], {}),
     "soak": ("pool,orjson", "test", [["python", "-m", "tools.soak"]], {}),
     "run": ("pool,orjson", "test", [["python"]], {}),
-    "mutations": ("pool,orjson", "test", [["python", "-m", "tools.mutations"]], {}),
     "tox": ("pool", "tox", [["python", "-m", "tox"]], {"UV_PYTHON_DOWNLOADS": "never"}),
 }
 

@@ -2,29 +2,23 @@
 
 from __future__ import annotations
 
-import functools
 import time
 import uuid
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
-from django_pgbus.batches import sql as batches_sql
-from django_pgbus.events import sql as idempotency_sql
 from django_pgbus.jobs import end, recover
-from django_pgbus.jobs import sql as tasks_sql
 from django_pgbus.jobs.outcomes import DeadLettered, NewJob, Rescheduled, Success
-from django_pgbus.limits import sql as concurrency_sql
-from django_pgbus.limits.uniqueness import sql as uniqueness_sql
 from django_pgbus.postgres import Statement
-from django_pgbus.queues import sql, wake
+from django_pgbus.queues import wake
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.streams import sql as streams_sql
 from django_pgbus.tasks import lifecycle
+from tests.mutations import sql_modules
 from tests.sessions import execute
 
 LEASE = 30.0
@@ -38,15 +32,6 @@ UP_SINCE = "pg_postmaster_start_time() +"  # Includes "+" to skip uses that iden
 # The SQL conditions that distinguish a delivery from a later delivery of the same job.
 SAME_OUTCOME = "(message.delivery, message.claimed_at) = (outcome.delivery, to_timestamp(outcome.claimed_at / 1e6))"
 SAME_HELD = "(message.delivery, message.claimed_at) = (held.delivery, to_timestamp(held.claimed_at / 1e6))"
-MODULES: dict[str, Any] = {
-    "queues": sql,
-    "concurrency": concurrency_sql,
-    "uniqueness": uniqueness_sql,
-    "batches": batches_sql,
-    "idempotency": idempotency_sql,
-    "streams": streams_sql,
-    "tasks": tasks_sql,
-}
 
 
 @pytest.fixture(autouse=True)
@@ -59,10 +44,12 @@ def long_server_uptime(monkeypatch: pytest.MonkeyPatch) -> None:
 def server_started(monkeypatch: pytest.MonkeyPatch, ago: str) -> None:
     """Patch the SQL statements so that PostgreSQL appears to have started `ago` (an interval) in the past."""
     since = f"(statement_timestamp() - interval '{ago}') +"
-    for component, module in MODULES.items():
-        for name, statement in list(vars(module).items()):
-            if isinstance(statement, Statement) and UP_SINCE in statement.sql:
-                monkeypatch.setattr(module, name, mutated_statement(f"{component}.{name}", UP_SINCE, since))
+    for module in sql_modules():
+        # The tests of schedules and of statistics choose the server's start time themselves.
+        if module.__name__.endswith(".sql") and "schedules" not in module.__name__:
+            for name, statement in list(vars(module).items()):
+                if isinstance(statement, Statement) and UP_SINCE in statement.sql:
+                    monkeypatch.setattr(module, name, replace(statement, sql=statement.sql.replace(UP_SINCE, since)))
 
 
 def work(queue: str = "default", priority: int = 0, **more: Any) -> NewJob:
@@ -151,43 +138,3 @@ def leased_for(id: int) -> float | None:
         "SELECT extract(epoch FROM leased_until - clock_timestamp()) FROM pgbus_messages WHERE id = %s", [id]
     )
     return None if seconds is None else float(seconds)
-
-
-def mutated_statement(name: str, old: str, new: str = "") -> Any:
-    """
-    Return a copy of a SQL statement with `old` replaced by `new`.
-
-    `name` is a statement in `queues.sql`, or has a component prefix, as in `concurrency.FREE`.
-    """
-    module, name = resolve_statement(name)
-    statement: Any = getattr(module, name)
-    assert old in statement.sql, f"{name} does not contain {old!r}"
-    return replace(statement, sql=statement.sql.replace(old, new))
-
-
-def resolve_statement(name: str) -> tuple[Any, str]:
-    """Resolve a name like `concurrency.FREE` to the statement's module and attribute name."""
-    component, _, name = name.rpartition(".")
-    return MODULES[component or "queues"], name
-
-
-def fails_without(name: str, guard: str, instead: str = "") -> Callable[[Callable[[], None]], Callable[..., None]]:
-    """Run a test twice: normally, and with the clause `guard` removed from a SQL statement, when it must fail."""
-
-    def decorate(test: Callable[[], None]) -> Callable[..., None]:
-        cases = [True, pytest.param(False, marks=pytest.mark.mutation)]
-
-        @pytest.mark.parametrize("guarded", cases, ids=["holds", "fails without its guard"])
-        def run(guarded: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-            if guarded:
-                test()
-                return
-            monkeypatch.setattr(*resolve_statement(name), mutated_statement(name, guard, instead))
-            with pytest.raises(AssertionError):
-                test()
-
-        functools.update_wrapper(run, test)
-        del run.__wrapped__  # pytest reads the signature of `run`
-        return run
-
-    return decorate

@@ -1,1 +1,1 @@
-"""Programs for maintainers: benchmarks, chaos and soak runs, and mutation tests. They are not part of the wheel."""
+"""Programs for maintainers: benchmarks, and chaos and soak runs. They are not part of the wheel."""

@@ -10,7 +10,8 @@ from django_pgbus.batches import context
 from django_pgbus.exceptions import BatchError
 from django_pgbus.models import Message
 from tests.jobs import noop
-from tests.queueing import COMMITTED, mutated_statement
+from tests.mutations import mutated_statement
+from tests.queueing import COMMITTED
 
 pytestmark = COMMITTED
 
@@ -19,7 +20,7 @@ def test_ids_from_another_server_are_not_stored(monkeypatch):
     async def fill():
         async with Batch():
             await noop.aenqueue()
-            other = mutated_statement("tasks.SERVER", "pg_postmaster_start_time()", "to_timestamp(0)")
+            other = mutated_statement("jobs.SERVER", "pg_postmaster_start_time()", "to_timestamp(0)")
             monkeypatch.setattr(context, "SERVER", other)
 
     with pytest.raises(BatchError):

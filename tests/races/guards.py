@@ -1,9 +1,7 @@
-"""Helpers for race tests: mutations that must make a test fail, and checks for whether a session is blocked."""
+"""Helpers for race tests: skip the promotion check, and find out whether a session is blocked."""
 
 from __future__ import annotations
 
-import functools
-import inspect
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
@@ -18,10 +16,8 @@ from django_pgbus.limits import constraints, promoting
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import claim_and_pick_up, enqueue
-from tests.queueing import mutated_statement, resolve_statement
 from tests.sessions import TIMEOUT_SECONDS, Session
 
-Mutation = Callable[[pytest.MonkeyPatch], Any]
 LIFECYCLE_MODULES = (lifecycle, claim, end, create, operations, recover, promoting)
 
 
@@ -37,60 +33,6 @@ def patch_lifecycle(monkeypatch: pytest.MonkeyPatch, name: str, replacement: Any
 def long_lock_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     """Raise the lock timeout for acquiring slots and keys, so that a test can hold a lock for as long as it needs."""
     monkeypatch.setattr("django_pgbus.postgres.timeouts.BATCH_LOCK_TIMEOUT", "5s")
-
-
-def fails_if(*broken: Mutation) -> Callable[[Callable[..., None]], Callable[..., None]]:
-    """Run a test normally, and then once with each mutation applied, when it must fail."""
-
-    def decorate(test: Callable[..., None]) -> Callable[..., None]:
-        names = ["holds", *(f"fails {break_it.__doc__ or break_it.__name__}" for break_it in broken)]
-        cases = [None, *(pytest.param(break_it, marks=pytest.mark.mutation) for break_it in broken)]
-
-        @pytest.mark.parametrize("break_it", cases, ids=names)
-        def run(break_it: Mutation | None, monkeypatch: pytest.MonkeyPatch, **given: Any) -> None:
-            if break_it is None:
-                test(**given)
-                return
-            break_it(monkeypatch)
-            with pytest.raises(AssertionError):
-                test(**given)
-
-        functools.update_wrapper(run, test)
-        del run.__wrapped__
-        own = [inspect.Parameter(name, inspect.Parameter.POSITIONAL_OR_KEYWORD) for name in ("break_it", "monkeypatch")]
-        run.__signature__ = inspect.Signature([*own, *inspect.signature(test).parameters.values()])
-        return run
-
-    return decorate
-
-
-def without(name: str, *guards: str | tuple[str, str]) -> Mutation:
-    """Return a mutation that removes clauses from a SQL statement. An (old, new) pair replaces a clause."""
-
-    def break_it(monkeypatch: pytest.MonkeyPatch) -> None:
-        for guard in guards:
-            old, new = guard if isinstance(guard, tuple) else (guard, "")
-            module, statement = resolve_statement(name)
-            before, after = getattr(module, statement), mutated_statement(name, old, new)
-            monkeypatch.setattr(module, statement, after)
-            for importer in LIFECYCLE_MODULES:
-                if getattr(importer, statement, None) is before:
-                    monkeypatch.setattr(importer, statement, after)
-
-    removed = [guard if isinstance(guard, str) else guard[0] for guard in guards]
-    break_it.__doc__ = f"without {' and '.join(map(repr, removed))} in {name}"
-    return break_it
-
-
-def combined_mutations(*broken: Mutation) -> Mutation:
-    """Combine mutations, for safeguards that are redundant and so must all be removed for a test to fail."""
-
-    def break_it(monkeypatch: pytest.MonkeyPatch) -> None:
-        for one in broken:
-            one(monkeypatch)
-
-    break_it.__doc__ = ", ".join(str(one.__doc__) for one in broken)
-    return break_it
 
 
 def without_promotion_check(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -16,8 +16,9 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.fetch import FetchLoop
 from tests import jobs
 from tests.limits.constrained import alone, alone_and_one, alone_or_none, enqueue, keys, one, parked, slots, two, unique
+from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED, claim, complete, expire_leases, put, release, state
-from tests.races.guards import fails_if, patch_lifecycle, skipping_promotion_check, started, without
+from tests.races.guards import patch_lifecycle, skipping_promotion_check, started
 from tests.running import a_worker
 from tests.sessions import execute, sessions, until
 from tests.worker.test_fetch_loop import worker  # noqa: F401  (a fixture)
@@ -163,7 +164,7 @@ def test_a_slot_is_freed_by_the_transaction_of_a_transactional_job():
     assert slots("a") == {waiting: 1}
 
 
-@fails_if(without("concurrency.DISCARD", ("WHERE blocked.id = ANY", "WHERE false AND blocked.id = ANY")))
+@fails_if(without("limits.DISCARD", ("WHERE blocked.id = ANY", "WHERE false AND blocked.id = ANY")))
 def test_a_discard_that_meets_a_pick_up_that_parks_settles_the_parked_row():
     """It waits for the message and finds it gone; it looks among the parked after that, in a statement of its own."""
     started(alone, "k")

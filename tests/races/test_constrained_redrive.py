@@ -9,8 +9,9 @@ from django_pgbus.jobs.outcomes import KeyConflict, LimitReached
 from django_pgbus.models import DeadLetter
 from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import enqueue, keys, one, one_or_error, parked, run, slots, unique, unique_and_one
+from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED, complete, dead_letter, state
-from tests.races.guards import fails_if, outcome_of, run_without_blocking, started, waits, without
+from tests.races.guards import outcome_of, run_without_blocking, started, waits
 from tests.sessions import sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -49,7 +50,7 @@ def test_two_who_redrive_and_it_is_there_once():
     assert not DeadLetter.objects.exists()
 
 
-LETS_ALL_IN = "tasks.ADMIT", ("OR taken.message_id IS NOT NULL", "OR true")
+LETS_ALL_IN = "ADMIT", ("OR taken.message_id IS NOT NULL", "OR true")
 
 
 @pytest.mark.parametrize("end", ["commits", "rolls back"])

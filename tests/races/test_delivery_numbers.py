@@ -9,13 +9,13 @@ import pytest
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.tasks import lifecycle
+from tests.mutations import fails_if, without
 from tests.queueing import (
     COMMITTED,
     claim_one,
     dead_letter,
     expire_leases,
     fail,
-    fails_without,
     make_due,
     put,
     release,
@@ -69,12 +69,12 @@ def test_delivery_numbers_only_ever_rise():
     through_everything_twice()
 
 
-@fails_without("REDRIVE", "delivery + 1", "0")
+@fails_if(without("REDRIVE", ("delivery + 1", "0")))
 def test_a_redrive_starts_the_attempts_again_and_not_the_deliveries():
     through_everything_twice()
 
 
-@fails_without("CLAIM", "delivery = message.delivery + 1", "delivery = message.delivery")
+@fails_if(without("CLAIM", ("delivery = message.delivery + 1", "delivery = message.delivery")))
 def test_each_claim_has_a_number_of_its_own():
     through_everything_twice()
 

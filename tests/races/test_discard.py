@@ -14,6 +14,7 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.executor import Executor, Requeued
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests import jobs
+from tests.mutations import mutated_statement
 from tests.queueing import (
     COMMITTED,
     DEFAULT,
@@ -26,7 +27,6 @@ from tests.queueing import (
     fail,
     holding,
     make_due,
-    mutated_statement,
     put,
     release,
     requeue,

@@ -38,6 +38,7 @@ from tests.events.sample_handlers import (
     picked_up,
     publish_once,
 )
+from tests.mutations import combined_mutations, fails_if, without
 from tests.queueing import (
     COMMITTED,
     LEASE,
@@ -54,13 +55,10 @@ from tests.queueing import (
     state,
 )
 from tests.races.guards import (
-    combined_mutations,
-    fails_if,
     long_lock_timeout,  # noqa: F401  (a fixture for all tests here)
     patch_lifecycle,
     run_without_blocking,
     waits,
-    without,
 )
 from tests.races.test_lost_replies import completer, success, superseded  # noqa: F401  (fixtures)
 from tests.running import a_worker
@@ -183,19 +181,19 @@ def told(signal):
 # --- what is broken on purpose ------------------------------------------------------------------------
 
 
-ANYBODYS = without("idempotency.TAKE", ("coalesce(claim.leased_until, '-infinity') < statement_timestamp()", "true"))
-ITS_MESSAGE_MAY_BE_LEASED = without("idempotency.TAKE", ("AND message.leased_until IS NOT NULL", "AND false"))
+ANYBODYS = without("events.TAKE", ("coalesce(claim.leased_until, '-infinity') < statement_timestamp()", "true"))
+ITS_MESSAGE_MAY_BE_LEASED = without("events.TAKE", ("AND message.leased_until IS NOT NULL", "AND false"))
 WITHOUT_ITS_MESSAGE = without(
-    "idempotency.FIND",
+    "events.FIND",
     (
         "EXISTS (\n               SELECT 1",
         "true OR EXISTS (\n               SELECT 1",
     ),
 )
-STAMPS_COMPLETED = without("idempotency.RENEW_LEASES", "AND claim.completed_at IS NULL")
-STAMPS_OTHERS = without("idempotency.RENEW_LEASES", "AND claim.delivery = held.delivery")
+STAMPS_COMPLETED = without("RENEW_LEASES", "AND claim.completed_at IS NULL")
+STAMPS_OTHERS = without("RENEW_LEASES", "AND claim.delivery = held.delivery")
 COMPLETES_OTHERS = without(
-    "idempotency.COMPLETE",
+    "COMPLETE",
     "WHERE claim.message_id = excluded.message_id\n      AND claim.delivery = excluded.delivery\n"
     "      AND claim.completed_at IS NULL",
     ("DO UPDATE\n    SET", "DO UPDATE\n    SET message_id = excluded.message_id,"),
@@ -646,7 +644,7 @@ def test_a_beat_never_stamps_the_claim_of_another_delivery():
     assert is_held(event, new)
 
 
-@fails_if(without("idempotency.RENEW_LEASES", "SKIP LOCKED"))
+@fails_if(without("RENEW_LEASES", "SKIP LOCKED"))
 def test_a_beat_waits_for_no_settlement():
     event = uuid.uuid4()
     holder = picked_up(event)
@@ -768,7 +766,7 @@ def test_a_duplicate_is_not_skipped_for_a_holder_whose_message_is_gone():
     comes_to_one_run(event)
 
 
-@fails_if(without("idempotency.FIND", "AND NOT message.discard_requested"))
+@fails_if(without("events.FIND", "AND NOT message.discard_requested"))
 def test_a_duplicate_is_not_skipped_for_a_holder_that_is_to_be_discarded():
     """If its run fails, it is settled as discarded: somebody discarded that copy, not the duplicate."""
     event, holder, duplicate = holder_and_duplicate()
@@ -1080,7 +1078,7 @@ def test_a_delivery_that_ends_releases_no_claim_but_its_own(end):
 
 
 @fails_if(
-    without("idempotency.RELEASE", "AND claim.delivery = ended.delivery"),
+    without("events.RELEASE", "AND claim.delivery = ended.delivery"),
 )
 def test_an_older_delivery_of_the_same_message_releases_nothing():
     event = uuid.uuid4()
@@ -1093,7 +1091,7 @@ def test_an_older_delivery_of_the_same_message_releases_nothing():
     assert is_held(event, new)
 
 
-@fails_if(without("idempotency.RELEASE", "AND claim.completed_at IS NULL"))
+@fails_if(without("events.RELEASE", "AND claim.completed_at IS NULL"))
 def test_what_is_completed_is_released_by_nobody():
     event = uuid.uuid4()
     holder = picked_up(event)
@@ -1258,9 +1256,7 @@ def test_a_claim_completed_long_ago_is_forgotten_and_a_younger_one_is_not():
     assert (claim_of(old), held_by(young)[2]) == (None, True)
 
 
-@fails_if(
-    without("idempotency.PURGE_CLAIMS", ("claim.completed_at < statement_timestamp() - %(age)s::interval", "true"))
-)
+@fails_if(without("PURGE_CLAIMS", ("claim.completed_at < statement_timestamp() - %(age)s::interval", "true")))
 def test_a_pending_claim_is_never_forgotten():
     event = uuid.uuid4()
     holder = picked_up(event)
@@ -1276,7 +1272,7 @@ def a_month_ago():
         execute(f"UPDATE pgbus_processed_events SET {column} = {column} - interval '30 days'")
 
 
-@fails_if(without("idempotency.PURGE_ORPHANED", ("message.id = claim.message_id", "false")))
+@fails_if(without("PURGE_ORPHANED", ("message.id = claim.message_id", "false")))
 def test_a_pending_claim_is_kept_while_its_message_is_anywhere():
     event = uuid.uuid4()
     holder = picked_up(event)
@@ -1292,7 +1288,7 @@ def test_a_pending_claim_is_kept_while_its_message_is_anywhere():
     assert claim_sweeps.purge_orphaned() == 0
 
 
-@fails_if(without("idempotency.PURGE_ORPHANED", ("- %(age)s::interval", "+ interval '1 hour'")))
+@fails_if(without("PURGE_ORPHANED", ("- %(age)s::interval", "+ interval '1 hour'")))
 def test_a_claim_whose_message_is_nowhere_is_forgotten_after_a_long_silence():
     picked_up(uuid.uuid4())
     execute("DELETE FROM pgbus_messages")
@@ -1304,7 +1300,7 @@ def test_a_claim_whose_message_is_nowhere_is_forgotten_after_a_long_silence():
 
 def keeps_it(table):
     copy = f"FROM {table} AS copy\n              WHERE "
-    return without("idempotency.PURGE_CLAIMS", (copy, f"{copy}false AND "))
+    return without("PURGE_CLAIMS", (copy, f"{copy}false AND "))
 
 
 def none_is_kept(monkeypatch):

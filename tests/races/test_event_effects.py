@@ -14,8 +14,8 @@ from django_pgbus.models import Archived, ProcessedEvent
 from django_pgbus.tasks.execution.executor import Committed, Executor, Superseded
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests.events.sample_handlers import claim_event, expire_event_claim, pick_up
+from tests.mutations import fails_if
 from tests.queueing import COMMITTED, expire_leases, fail, release, state
-from tests.races.guards import fails_if
 from tests.races.test_event_claims import COMPLETES_OTHERS
 from tests.sessions import execute, sessions
 

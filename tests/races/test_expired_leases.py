@@ -7,6 +7,7 @@ import pytest
 from django_pgbus.models import Message
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.claimer import Claimer
+from tests.mutations import fails_if, without
 from tests.queueing import (
     COMMITTED,
     DEFAULT,
@@ -16,7 +17,6 @@ from tests.queueing import (
     claim_one,
     complete,
     expire_leases,
-    fails_without,
     holding,
     leased_for,
     make_due,
@@ -135,7 +135,7 @@ def test_a_released_message_is_claimed_again_from_the_end_of_the_line():
     assert again.position > held.position
 
 
-@fails_without("RENEW", "message.leased_until > statement_timestamp()", "true")
+@fails_if(without("RENEW", ("message.leased_until > statement_timestamp()", "true")))
 def test_a_lapsed_lease_is_never_renewed():
     """Not by its own holder either: somebody may have seen it lapsed, and be about to release it."""
     put()

@@ -11,6 +11,7 @@ from django_pgbus.queues import heartbeat, sql
 from django_pgbus.tasks.execution.executor import Executor, Superseded
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests import jobs
+from tests.mutations import mutated_statement
 from tests.queueing import (
     COMMITTED,
     LEASE,
@@ -22,7 +23,6 @@ from tests.queueing import (
     expire_leases,
     fail,
     holding,
-    mutated_statement,
     put,
     release,
     requeue,

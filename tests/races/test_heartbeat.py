@@ -9,7 +9,8 @@ from django.db import connection, transaction
 
 from django_pgbus.models import Message
 from django_pgbus.queues import heartbeat
-from tests.queueing import COMMITTED, LEASE, claim, claim_one, complete, fails_without, holding, leased_for, put
+from tests.mutations import fails_if, without
+from tests.queueing import COMMITTED, LEASE, claim, claim_one, complete, holding, leased_for, put
 from tests.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -84,7 +85,7 @@ def test_it_says_which_runs_have_started():
     assert dict(Message.objects.values_list("id", "started")) == {started.id: True, buffered.id: False}
 
 
-@fails_without("RENEW", "message.started OR mine.started", "mine.started")
+@fails_if(without("RENEW", ("message.started OR mine.started", "mine.started")))
 def test_a_start_once_said_stays_said():
     """A suspect counts as started from its claim on, whatever its worker has got to."""
     put()

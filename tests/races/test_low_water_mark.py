@@ -16,7 +16,8 @@ from django.db import connection
 
 from django_pgbus.queues import sql
 from django_pgbus.queues.claimer import Claimer
-from tests.queueing import COMMITTED, DEFAULT, LEASE, claim, claim_one, complete, mutated_statement, put
+from tests.mutations import mutated_statement
+from tests.queueing import COMMITTED, DEFAULT, LEASE, claim, claim_one, complete, put
 from tests.sessions import execute, sessions, until
 
 pytestmark = [COMMITTED, pytest.mark.races]

@@ -40,14 +40,13 @@ from tests.limits.constrained import (
     unique_and_one,
     unique_or_error,
 )
+from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED, claim_one, complete, dead_letter, snooze, state
 from tests.races.guards import (
-    fails_if,
     long_lock_timeout,  # noqa: F401  (a fixture for all tests here)
     run_without_blocking,
     skipping_promotion_check,
     started,
-    without,
     without_promotion_check,
 )
 from tests.sessions import sessions
@@ -171,7 +170,7 @@ def test_the_sweep_lets_in_what_is_due_and_nobody_looked_at():
     assert state(later) == "ready"
 
 
-@fails_if(without("concurrency.LOCK_FREE", "SKIP LOCKED"))
+@fails_if(without("LOCK_FREE", "SKIP LOCKED"))
 def test_the_sweep_is_correct_when_two_run_it():
     Semaphore.objects.create(key="a", capacity=2)
     with skipping_promotion_check():
@@ -206,7 +205,7 @@ def test_an_enqueue_waits_for_no_callers_transaction():
     assert state(first) == "parked"
 
 
-@fails_if(without("concurrency.LOCK_FREE", "SKIP LOCKED"), without_promotion_check)
+@fails_if(without("LOCK_FREE", "SKIP LOCKED"), without_promotion_check)
 def test_a_completion_waits_for_no_callers_transaction():
     """
     The caller holds the semaphore, since it had to be decided at once whether its job is let in.
@@ -242,7 +241,7 @@ def test_whoever_held_the_semaphore_and_rolled_back_leaves_it_to_the_sweep():
 # --- delivery numbers ---------------------------------------------------------------------------------
 
 
-@fails_if(without("concurrency.PARK", ("delivery + raised", "delivery")))
+@fails_if(without("PARK", ("delivery + raised", "delivery")))
 def test_a_parked_delivery_has_settled_nothing():
     """Its number is raised: a settlement that is repeated does not take the parked row for its own."""
     enqueue(alone, "a")

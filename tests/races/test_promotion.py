@@ -34,15 +34,14 @@ from tests.limits.constrained import (
     two,
     unique_or_error,
 )
-from tests.queueing import COMMITTED, complete, dead_letter, mutated_statement, state
+from tests.mutations import fails_if, mutated_statement, without
+from tests.queueing import COMMITTED, complete, dead_letter, state
 from tests.races.guards import (
-    fails_if,
     outcome_of,
     run_without_blocking,
     skipping_promotion_check,
     started,
     waits,
-    without,
     without_promotion_check,
 )
 from tests.sessions import execute, repeatable_read_session, sessions
@@ -59,7 +58,7 @@ def park(task, *args, number=1):
 # --- promote against promote --------------------------------------------------------------------------
 
 
-@fails_if(without("concurrency.LOCK_FREE", "FOR UPDATE SKIP LOCKED"), without("concurrency.LOCK_FREE", "SKIP LOCKED"))
+@fails_if(without("LOCK_FREE", "FOR UPDATE SKIP LOCKED"), without("LOCK_FREE", "SKIP LOCKED"))
 def test_of_two_who_promote_one_passes_over():
     """Without the lock both hand out the same place; without SKIP LOCKED the second waits for the first's commit."""
     Semaphore.objects.create(key="a", capacity=1)
@@ -93,7 +92,7 @@ def test_who_promotes_and_dies_leaves_nothing_behind():
     assert slots("a") == {first: 1}
 
 
-@fails_if(without("concurrency.CANDIDATES", "SKIP LOCKED"))
+@fails_if(without("limits.CANDIDATES", "SKIP LOCKED"))
 def test_what_a_person_discards_is_passed_over_and_the_next_goes():
     first, second = park(one, "a", number=2)
     with sessions(2) as (person, worker):
@@ -118,7 +117,7 @@ def test_a_discard_that_meets_a_promotion_looks_again_and_frees_the_slot():
     assert (state(first), slots("a")) == ("discarded", {second: 1})
 
 
-@fails_if(without("concurrency.PARKED_OF_KEY", "SKIP LOCKED"))
+@fails_if(without("PARKED_OF_KEY", "SKIP LOCKED"))
 def test_discard_parked_passes_over_what_is_being_promoted():
     first, *others = park(one, "a", number=3)
     with sessions(2) as (worker, person):
@@ -129,7 +128,7 @@ def test_discard_parked_passes_over_what_is_being_promoted():
     assert [state(id) for id in (first, *others)] == ["ready", "discarded", "discarded"]
 
 
-@fails_if(without("concurrency.CANDIDATES", "SKIP LOCKED"))
+@fails_if(without("limits.CANDIDATES", "SKIP LOCKED"))
 def test_a_promotion_passes_over_what_discard_parked_settles():
     ids = park(one, "a", number=3)
     with sessions(2) as (person, worker):
@@ -141,7 +140,7 @@ def test_a_promotion_passes_over_what_discard_parked_settles():
     assert slots() == {}
 
 
-@fails_if(without("concurrency.MAKE_DUE", "SKIP LOCKED"))
+@fails_if(without("MAKE_DUE", "SKIP LOCKED"))
 def test_two_who_move_what_is_due_pass_each_other_over():
     later = enqueue(one, "a", after=60)
     make_parked_due(later)
@@ -169,7 +168,7 @@ def counted_with_the_lock(monkeypatch):
     monkeypatch.setattr(sql, "LOCK", type("Lock", (), {"tuples": staticmethod(lock)})())
 
 
-@fails_if(without("concurrency.LOCK", "FOR UPDATE"), counted_with_the_lock)
+@fails_if(without("limits.LOCK", "FOR UPDATE"), counted_with_the_lock)
 def test_of_two_that_raise_the_second_waits_and_counts_the_first():
     """What it counts dates from after the wait: counted in the statement that waited, both would have the last place."""
     Semaphore.objects.create(key="a", capacity=1)
@@ -211,9 +210,7 @@ def test_who_makes_a_semaphore_is_waited_for_by_who_must_be_decided(task):
     assert slots("a") == {first: 1}
 
 
-@fails_if(
-    without("concurrency.TRY_TO_CREATE", ("WHERE pg_try_advisory_xact_lock(hashtextextended(missing.key, 20618))", ""))
-)
+@fails_if(without("TRY_TO_CREATE", ("WHERE pg_try_advisory_xact_lock(hashtextextended(missing.key, 20618))", "")))
 def test_who_makes_a_semaphore_is_passed_over_by_a_promotion():
     """It may be a caller's transaction; without the advisory lock, inserting the same row would wait for its end."""
     with sessions(2) as (caller, web):
@@ -372,7 +369,7 @@ def test_a_semaphore_that_is_swept_meanwhile_is_made_anew():
 
 @fails_if(
     without(
-        "concurrency.DELETE_UNUSED",
+        "DELETE_UNUSED",
         "AND NOT EXISTS (SELECT 1 FROM pgbus_semaphore_slots AS slot WHERE slot.key = semaphore.key OFFSET 0)",
     )
 )
@@ -385,7 +382,7 @@ def test_a_semaphore_that_is_used_meanwhile_stays():
             sql,
             "UNUSED",
             mutated_statement(
-                "concurrency.UNUSED",
+                "UNUSED",
                 "AND NOT EXISTS (SELECT 1 FROM pgbus_semaphore_slots AS slot WHERE slot.key = semaphore.key OFFSET 0)",
             ),
         )
@@ -393,7 +390,7 @@ def test_a_semaphore_that_is_used_meanwhile_stays():
     assert Semaphore.objects.exists()
 
 
-@fails_if(without("concurrency.LOCK_FREE", "SKIP LOCKED"))
+@fails_if(without("LOCK_FREE", "SKIP LOCKED"))
 def test_the_sweep_of_semaphores_waits_for_no_caller():
     Semaphore.objects.create(key="a", capacity=1)
     with sessions(2) as (caller, sweeper):

@@ -19,8 +19,9 @@ from django_pgbus.postgres import Statement
 from django_pgbus.streams import groups, sql
 from django_pgbus.streams.consuming import handling, leases
 from django_pgbus.streams.consuming.leases import EntryFailure
+from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED
-from tests.races.guards import fails_if, run_without_blocking, waits, without
+from tests.races.guards import run_without_blocking, waits
 from tests.sessions import execute, sessions
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries, positions
 from tests.streams.producing import append_in_vain, cursor, lapse_ranges, log_of, polls

@@ -16,15 +16,14 @@ from django_pgbus.models import Delayed, Slot
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import claim_and_pick_up, enqueue, one, parked, slots
+from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED, LEASE, SAME_HELD, claim, claim_one, complete, fail, holding, make_due, state
 from tests.races.guards import (
-    fails_if,
     outcome_of,
     run_without_blocking,
     skipping_promotion_check,
     started,
     waits,
-    without,
     without_promotion_check,
 )
 from tests.sessions import sessions
@@ -58,9 +57,7 @@ def test_a_job_whose_slot_was_released_before_its_pick_up_is_parked():
     assert slots("a") == {second: 1}
 
 
-@fails_if(
-    without("concurrency.FREE_IF_UNCHANGED", ("slot.leased_until IS NOT DISTINCT FROM seen.leased_until", "true"))
-)
+@fails_if(without("FREE_IF_UNCHANGED", ("slot.leased_until IS NOT DISTINCT FROM seen.leased_until", "true")))
 def test_a_release_that_waited_for_a_pick_up_leaves_its_slot():
     """What it saw on the slot's row is tested again after the wait: the lease has changed."""
     id = enqueue(one, "a")
@@ -74,7 +71,7 @@ def test_a_release_that_waited_for_a_pick_up_leaves_its_slot():
     assert slots("a") == {id: 1}
 
 
-@fails_if(without("concurrency.FREE_IF_UNCHANGED", ("message.leased_until IS NOT NULL", "false")))
+@fails_if(without("FREE_IF_UNCHANGED", ("message.leased_until IS NOT NULL", "false")))
 def test_a_release_that_meets_a_claim_leaves_the_slot():
     """Its job was to be tried again and stood among the delayed; it is claimed while the release is under way."""
     delivery = started(one, "a")

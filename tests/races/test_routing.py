@@ -12,8 +12,9 @@ from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.streams import groups, sql
 from django_pgbus.streams.consumers import Consumer, consumers
 from django_pgbus.streams.consuming import routing
+from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED
-from tests.races.guards import fails_if, waits, without
+from tests.races.guards import waits
 from tests.sessions import execute, sessions
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries, wait_for_other_transactions
 from tests.streams.producing import TRIES, append, append_in_vain, cursor, log_of, take_id, two_producers, undisturbed

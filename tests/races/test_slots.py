@@ -26,6 +26,7 @@ from tests.limits.constrained import (
     slots,
     two,
 )
+from tests.mutations import fails_if, mutated_statement, resolve_statement, without
 from tests.queueing import (
     COMMITTED,
     LEASE,
@@ -37,15 +38,13 @@ from tests.queueing import (
     expire_leases,
     fail,
     holding,
-    mutated_statement,
     release,
     requeue,
-    resolve_statement,
     server_started,
     snooze,
     state,
 )
-from tests.races.guards import fails_if, run_without_blocking, skipping_promotion_check, started, waits, without
+from tests.races.guards import run_without_blocking, skipping_promotion_check, started, waits
 from tests.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -92,7 +91,7 @@ def test_a_beat_renews_the_slot_with_the_message():
     assert slot_lease(delivery.id) > before
 
 
-@fails_if(without("concurrency.RENEW", "SKIP LOCKED"))
+@fails_if(without("limits.RENEW", "SKIP LOCKED"))
 def test_a_beat_waits_for_no_slot_and_renews_it_with_the_next_one():
     delivery, other = started(one, "a"), started(one, "b")
     before = slot_lease(delivery.id), slot_lease(other.id)
@@ -107,7 +106,7 @@ def test_a_beat_waits_for_no_slot_and_renews_it_with_the_next_one():
     assert slot_lease(delivery.id) > before[0]
 
 
-@fails_if(without("concurrency.RENEW", (SAME_HELD, "true")))
+@fails_if(without("limits.RENEW", (SAME_HELD, "true")))
 def test_an_older_delivery_renews_no_slot_of_its_successor():
     old = started(one, "a")
     expire_leases(old.id)
@@ -118,7 +117,7 @@ def test_an_older_delivery_renews_no_slot_of_its_successor():
     assert slot_lease(old.id) == before
 
 
-@fails_if(without("concurrency.RENEW", ("message.leased_until > statement_timestamp()", "true")))
+@fails_if(without("limits.RENEW", ("message.leased_until > statement_timestamp()", "true")))
 def test_a_run_that_lost_its_lease_renews_no_slot():
     delivery = started(one, "a")
     expire_leases(delivery.id)
@@ -128,7 +127,7 @@ def test_a_run_that_lost_its_lease_renews_no_slot():
     assert slot_lease(delivery.id) == before
 
 
-@fails_if(without("concurrency.RENEW", "AND num_nonnulls(slot.leased_until) = 1"))
+@fails_if(without("limits.RENEW", "AND num_nonnulls(slot.leased_until) = 1"))
 def test_a_beat_starts_no_lease_before_the_pick_up():
     """Claimed, not yet picked up: its slot has no lease yet, and a job that waits must not seem to run."""
     id = enqueue(one, "a")
@@ -142,7 +141,7 @@ def test_a_beat_starts_no_lease_before_the_pick_up():
 ENDINGS = {
     "succeed": (complete, "SUCCEED", OLDER),
     "fail": (fail, "RESCHEDULE", OLDER),
-    "snooze": (snooze, "concurrency.PARK", (SAME_HELD, "true")),
+    "snooze": (snooze, "PARK", (SAME_HELD, "true")),
     "give up": (dead_letter, "DEAD_LETTER", OLDER),
     "hand back": (requeue, "REQUEUE", OLDER_HELD),
 }
@@ -397,7 +396,7 @@ def test_a_run_that_finishes_while_somebody_lets_in():
 
 @fails_if(
     without(
-        "concurrency.REAP",
+        "limits.REAP",
         "AND NOT EXISTS (SELECT 1 FROM pgbus_messages AS message WHERE message.id = slot.message_id OFFSET 0)",
     )
 )
@@ -418,7 +417,7 @@ def test_the_reaper_leaves_a_slot_whose_message_came_back_meanwhile():
     assert slots("a") == {id: 1}
 
 
-@fails_if(without("concurrency.LOCK_UNOWNED", "SKIP LOCKED"))
+@fails_if(without("limits.LOCK_UNOWNED", "SKIP LOCKED"))
 def test_the_reaper_waits_for_nobody():
     id = enqueue(one, "a")
     waiting = enqueue(one, "a")

@@ -15,7 +15,7 @@ from django_pgbus.streams import groups, retry_entries, sql
 from django_pgbus.streams.consuming import leases, retries
 from django_pgbus.streams.retry_entries import RetryEntry
 from tests.architecture.plans import explained
-from tests.races.guards import fails_if, without
+from tests.mutations import fails_if, without
 from tests.races.test_stream_keys import (  # noqa: F401
     Around,
     Worker,

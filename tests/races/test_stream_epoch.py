@@ -19,8 +19,8 @@ from django_pgbus.streams import groups, logs, sql
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.fence import check_session
 from django_pgbus.streams.log_statement import log_table
+from tests.mutations import combined_mutations, fails_if, without
 from tests.queueing import COMMITTED
-from tests.races.guards import combined_mutations, fails_if, without
 from tests.sessions import execute, sessions
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 from tests.streams.producing import append, append_in_vain, cursor, followed, polls, polls_by_new_workers, take_id

@@ -10,8 +10,8 @@ from django.db import transaction
 from django_pgbus.streams import groups, retry_entries, sql
 from django_pgbus.streams.consuming import leases, routing
 from django_pgbus.streams.consuming.leases import EntryFailure
+from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED
-from tests.races.guards import fails_if, without
 from tests.races.test_stream_backlogs import a_backlog, claimed
 from tests.races.test_stream_keys import _only_these, seen, takes  # noqa: F401
 from tests.sessions import execute, sessions

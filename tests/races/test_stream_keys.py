@@ -16,8 +16,9 @@ from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import handling, keys, leases, retries
 from django_pgbus.streams.consuming.handling import RangeOutcome
 from django_pgbus.streams.consuming.leases import Range
+from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED
-from tests.races.guards import fails_if, waits, without
+from tests.races.guards import waits
 from tests.sessions import execute, sessions
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 from tests.streams.producing import lapse_ranges

@@ -17,8 +17,8 @@ from django_pgbus.streams.consuming import keys, leases
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.worker.loops.stream_claims import StreamClaimer
 from django_pgbus.worker.loops.streams import StreamLoop
+from tests.mutations import fails_if
 from tests.queueing import COMMITTED
-from tests.races.guards import fails_if
 from tests.sessions import execute, sessions, until
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 from tests.streams.producing import TRIES, append, append_in_vain, cursor, followed, polls, take_id

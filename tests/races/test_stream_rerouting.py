@@ -16,8 +16,9 @@ from django_pgbus.streams.consumers import Consumer, consume, consumers
 from django_pgbus.streams.consuming import leases, routing
 from django_pgbus.tasks.execution import runnable
 from django_pgbus.testing import consume_stream, deliver_published
+from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED
-from tests.races.guards import fails_if, waits, without
+from tests.races.guards import waits
 from tests.sessions import sessions
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries, positions
 from tests.streams.producing import append, cursor, lapse_ranges

@@ -20,8 +20,8 @@ from django_pgbus.queues.models import JsonDocument
 from django_pgbus.streams import logs, partitions
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.log_statement import log_table
+from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED
-from tests.races.guards import fails_if, without
 from tests.sessions import execute, sessions
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 from tests.streams.producing import (

@@ -18,6 +18,7 @@ from django_pgbus.models import Message
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
+from tests.mutations import fails_if, without
 from tests.queueing import (
     COMMITTED,
     DEFAULT,
@@ -28,7 +29,6 @@ from tests.queueing import (
     complete,
     expire_leases,
     fail,
-    fails_without,
     holding,
     put,
     release,
@@ -112,7 +112,7 @@ def test_if_a_suspect_ran_only_its_attempt_counts():
     assert attempts() == {first.id: 2, **{d.id: 0 for d in neighbours}}
 
 
-@fails_without("REQUEUE_EXPIRED", "AND other.started", "AND false")
+@fails_if(without("REQUEUE_EXPIRED", ("AND other.started", "AND false")))
 def test_without_a_supervisor_the_look_judges_in_the_same_way():
     put(3)
     first, *rest = claim()

@@ -31,6 +31,7 @@ from tests.limits.constrained import (
     slots,
     unique,
 )
+from tests.mutations import combined_mutations, fails_if, mutated_statement, resolve_statement, without
 from tests.queueing import (
     COMMITTED,
     LEASE,
@@ -42,23 +43,18 @@ from tests.queueing import (
     expire_leases,
     fail,
     holding,
-    mutated_statement,
     release,
     requeue,
-    resolve_statement,
     server_started,
     snooze,
     state,
 )
 from tests.races.guards import (
-    combined_mutations,
-    fails_if,
     long_lock_timeout,  # noqa: F401  (a fixture for all tests here)
     run_without_blocking,
     skipping_promotion_check,
     started,
     waits,
-    without,
 )
 from tests.sessions import execute, sessions
 

@@ -11,7 +11,8 @@ from django_pgbus.jobs import recover
 from django_pgbus.models import Archived, Message
 from django_pgbus.queues import sql
 from django_pgbus.queues.claimer import Claimer
-from tests.queueing import COMMITTED, DEFAULT, LEASE, Level, claim, claim_one, complete, mutated_statement, put
+from tests.mutations import mutated_statement
+from tests.queueing import COMMITTED, DEFAULT, LEASE, Level, claim, claim_one, complete, put
 from tests.sessions import TIMEOUT_SECONDS, execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]

@@ -36,14 +36,15 @@ from tests.limits.constrained import (
     unique_or_none,
     unique_within,
 )
+from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED, complete, dead_letter, requeue, state
-from tests.races.guards import fails_if, outcome_of, run_without_blocking, started, waits, without
+from tests.races.guards import outcome_of, run_without_blocking, started, waits
 from tests.races.test_lost_replies import completer, death, retry, success, superseded  # noqa: F401  (fixtures)
 from tests.sessions import TIMEOUT_SECONDS, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
-LETS_ALL_IN = "tasks.ADMIT", ("OR taken.message_id IS NOT NULL", "OR true")
+LETS_ALL_IN = "ADMIT", ("OR taken.message_id IS NOT NULL", "OR true")
 
 
 # --- enqueue against enqueue and settlement -----------------------------------------------------------
@@ -161,7 +162,7 @@ def bulk(letters, task=unique):
     return [letter for letter, outcome in zip(letters, outcomes, strict=True) if not isinstance(outcome, Exception)]
 
 
-@fails_if(without("tasks.ADMIT", ("ORDER BY unique_key, nth", "ORDER BY nth")))
+@fails_if(without("ADMIT", ("ORDER BY unique_key, nth", "ORDER BY nth")))
 def test_two_bulks_with_keys_in_opposite_order_do_not_deadlock():
     """Each takes its keys in ascending order, whatever the order of its rows; the key in the middle holds both up."""
     with sessions(3) as (between, ann, bob):
