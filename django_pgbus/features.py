@@ -11,7 +11,7 @@ from functools import cache
 from importlib import import_module
 from importlib.util import find_spec
 from types import ModuleType
-from typing import Final
+from typing import Any, Final
 
 # The packages below `django_pgbus`. Their hooks run in this order, which is the order in which they lock their tables.
 FEATURES: Final = (
@@ -32,3 +32,8 @@ def modules(name: str) -> tuple[ModuleType, ...]:
     """Import and return the module called `name` of every feature that has one."""
     paths = (f"django_pgbus.{feature}.{name}" for feature in FEATURES)
     return tuple(import_module(path) for path in paths if find_spec(path))
+
+
+def attributes(module: str, name: str) -> list[Any]:
+    """Return the attribute called `name` of every feature's `module` that defines it."""
+    return [getattr(found, name) for found in modules(module) if hasattr(found, name)]

@@ -12,6 +12,7 @@ import pytest
 from django.dispatch import Signal
 
 from django_pgbus import log, signals
+from django_pgbus.events import log as events_log
 
 
 def test_every_signal_has_a_line():
@@ -48,8 +49,8 @@ def test_a_dead_letter_that_was_not_run_any_more_tells_the_attempts_that_were(ca
 
 def test_an_event_without_subscribers_is_a_warning_once_for_each_topic(caplog, monkeypatch):
     caplog.set_level(logging.INFO, "django_pgbus")
-    monkeypatch.setattr(log.events, "_warned_topics", set())
-    monkeypatch.setattr(log.events, "MAX_WARNED_TOPICS", 2)
+    monkeypatch.setattr(events_log, "_warned_topics", set())
+    monkeypatch.setattr(events_log, "MAX_WARNED_TOPICS", 2)
     for topic in ("a", "a", "b", "c", "a"):
         signals.event_unrouted.send(None, topic=topic, event_id=EVENT)
     assert [message.split()[3] for _, message in said(caplog)] == ["a", "b"]

@@ -30,23 +30,14 @@ action's `permission` (on jobs) or `permissions` (on other objects).
 
 from __future__ import annotations
 
+from typing import Any
+
 from django.contrib import admin
 from django.contrib.admin.sites import AdminSite
+from django.utils.functional import SimpleLazyObject
+from django.utils.module_loading import import_string
 
-from django_pgbus.admin.batches import BatchAdmin
-from django_pgbus.admin.brokers import BrokersAdmin
 from django_pgbus.admin.errors.entry import Error
-from django_pgbus.admin.errors.page import ErrorsAdmin
-from django_pgbus.admin.events import EventsAdmin
-from django_pgbus.admin.insights import InsightsAdmin
-from django_pgbus.admin.jobs.dead_letters import DeadLetterAdmin
-from django_pgbus.admin.jobs.pages import ArchivedAdmin, DelayedAdmin, MessageAdmin
-from django_pgbus.admin.jobs.parked import ParkedAdmin
-from django_pgbus.admin.locks import LocksAdmin
-from django_pgbus.admin.queues import QueueAdmin
-from django_pgbus.admin.schedules.page import ScheduleAdmin
-from django_pgbus.admin.streams.pages import StreamsAdmin
-from django_pgbus.admin.workers import WorkerAdmin
 from django_pgbus.batches.models import Batch
 from django_pgbus.brokers.models import InboxState
 from django_pgbus.events.models import Subscription
@@ -60,28 +51,37 @@ from django_pgbus.worker.models import Worker
 __all__ = ["PAGES", "register"]
 
 PAGES = {
-    Message: MessageAdmin,
-    Delayed: DelayedAdmin,
-    BlockedExecution: ParkedAdmin,
-    Archived: ArchivedAdmin,
-    DeadLetter: DeadLetterAdmin,
-    Error: ErrorsAdmin,
-    Batch: BatchAdmin,
-    Schedule: ScheduleAdmin,
-    Subscription: EventsAdmin,  # Also shows the jobs that deliver events, and the idempotency records.
-    StreamLog: StreamsAdmin,
-    InboxState: BrokersAdmin,  # Also shows relays.
-    Semaphore: LocksAdmin,  # Also shows uniqueness keys.
-    QueueState: QueueAdmin,
-    Worker: WorkerAdmin,
-    RunCount: InsightsAdmin,
+    Message: "django_pgbus.admin.jobs.pages.MessageAdmin",
+    Delayed: "django_pgbus.admin.jobs.pages.DelayedAdmin",
+    BlockedExecution: "django_pgbus.admin.jobs.parked.ParkedAdmin",
+    Archived: "django_pgbus.admin.jobs.pages.ArchivedAdmin",
+    DeadLetter: "django_pgbus.admin.jobs.dead_letters.DeadLetterAdmin",
+    Error: "django_pgbus.admin.errors.page.ErrorsAdmin",
+    Batch: "django_pgbus.admin.batches.BatchAdmin",
+    Schedule: "django_pgbus.admin.schedules.page.ScheduleAdmin",
+    Subscription: "django_pgbus.admin.events.EventsAdmin",  # Also shows event jobs and idempotency records.
+    StreamLog: "django_pgbus.admin.streams.pages.StreamsAdmin",
+    InboxState: "django_pgbus.admin.brokers.BrokersAdmin",  # Also shows relays.
+    Semaphore: "django_pgbus.admin.locks.LocksAdmin",  # Also shows uniqueness keys.
+    QueueState: "django_pgbus.admin.queues.QueueAdmin",
+    Worker: "django_pgbus.admin.workers.WorkerAdmin",
+    RunCount: "django_pgbus.admin.insights.InsightsAdmin",
 }
 
 
 def register(site: AdminSite) -> None:
     """Register every page with a site."""
-    for model, page in PAGES.items():
-        site.register(model, page)
+    for model in PAGES:
+        site.register(model, _lazy_page)  # type: ignore[arg-type]
+
+
+def _lazy_page(model: Any, site: AdminSite) -> Any:
+    """
+    Return a proxy that imports and creates the model's ModelAdmin when it is first used, as for the URLs or the checks.
+
+    Every Django process imports this module, but many of them never use the admin.
+    """
+    return SimpleLazyObject(lambda: import_string(PAGES[model])(model, site))
 
 
 register(admin.site)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log.records import error_label, logger, logs_signal
+from django_pgbus.log import error_label, logger, logs_signal
 
 
 @logs_signal(signals.message_refused)

@@ -6,7 +6,7 @@ import logging
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log.records import error_label, job_label, logger, logs_signal, with_traceback
+from django_pgbus.log import error_label, job_label, logger, logs_signal, with_traceback
 
 MAX_WARNED_TOPICS = 1000
 _warned_topics: set[str] = set()  # topics that have already caused a "no subscription matches" warning

@@ -15,7 +15,7 @@ from django_pgbus.events.handlers import find_handler
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import payload
-from django_pgbus.tasks.execution.runnable import Call, Runnable, loaders
+from django_pgbus.tasks.execution.runnable import Call, Runnable
 from django_pgbus.tasks.masking import secrets_in, without
 from django_pgbus.tasks.typed_values import TYPES, restore
 
@@ -100,4 +100,4 @@ def decode_event_leniently(text: str) -> tuple[Any, Mapping[str, Any]]:
         return decode_event(text, typed=False)
 
 
-loaders.handler = RunnableHandler
+LOADERS = {"handler": RunnableHandler}

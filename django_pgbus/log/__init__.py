@@ -1,26 +1,167 @@
 """
 Write one log line for each signal in `signals.py`. Task arguments are never logged.
 
+This module has the logger and the decorator that connects a log line to its signal. The lines are in `jobs.py`,
+`workers.py` and each feature's `log` module. `django.setup()` imports them all, so they import other code only when a
+line needs it.
+
 Each record has a `pgbus` attribute for JSON formatters. It is a dict with the signal's name and details such as the task,
 job id, queue and attempt.
 """
 
-from django_pgbus.brokers import log as inboxes
-from django_pgbus.events import log as events
-from django_pgbus.log import jobs, workers
-from django_pgbus.log.records import FIELD_NAMES, FIELDS, RECEIVERS, logger
-from django_pgbus.schedules import log as schedules
-from django_pgbus.streams import log as streams
+from __future__ import annotations
 
-__all__ = [
-    "FIELDS",
-    "FIELD_NAMES",
-    "RECEIVERS",
-    "events",
-    "inboxes",
-    "jobs",
-    "logger",
-    "schedules",
-    "streams",
-    "workers",
-]
+import logging
+import sys
+from collections.abc import Callable, MutableMapping
+from contextvars import ContextVar
+from functools import wraps
+from typing import Any, Final
+from uuid import UUID
+
+from django.conf import settings
+from django.dispatch import Signal
+
+from django_pgbus import signals
+from django_pgbus.log.isolation import handlers_of, isolate
+from django_pgbus.tasks.compat import task_signals
+from django_pgbus.tasks.listeners import asks_for_debug
+
+# The signal arguments that become log fields. Uniqueness and limit keys are left out because they can contain user data.
+FIELDS: Final = (
+    *("age", "by", "claimed", "code", "committed", "count", "delay", "ending", "entries", "failed", "group", "handler"),
+    *("handlers", "hard", "held", "high", "holder", "limit", "low", "module", "name", "part", "paused", "pid"),
+    *("policy", "position", "positions", "queue", "reason", "reclaims", "restart", "seconds", "section", "stream"),
+    *("succeeded", "task", "topic", "total", "worker", "inbox", "message_id"),
+)
+FIELD_NAMES: Final = {"event_id": "event", "id": "batch"}
+DELIVERY_FIELDS: Final = ("task", "id", "queue", "delivery", "attempts", "batch", "event", "topic")
+
+_current_signal: ContextVar[tuple[str, dict[str, Any]]] = ContextVar("pgbus_current_signal", default=("", {}))
+
+
+class _WithFields(logging.LoggerAdapter[logging.Logger]):
+    def process(self, msg: Any, kwargs: MutableMapping[str, Any]) -> tuple[Any, MutableMapping[str, Any]]:
+        return msg, {**kwargs, "extra": {**kwargs.get("extra", {}), "pgbus": _fields(*_current_signal.get())}}
+
+
+logger = _WithFields(logging.getLogger("django_pgbus"), {})
+
+RECEIVERS: Final[dict[Signal, Callable[..., None]]] = {}
+
+
+def _fields(signal: str, named: dict[str, Any]) -> dict[str, Any]:
+    """Return the log fields for a signal's arguments, as strings and numbers."""
+    values = {name: named.get(name) for name in FIELDS} | {new: named.get(old) for old, new in FIELD_NAMES.items()}
+    delivery, exception = named.get("delivery"), named.get("exception")
+    if delivery is not None:
+        values |= {name: getattr(delivery, name, None) for name in DELIVERY_FIELDS}
+        attempts = values.pop("attempts")
+        values["attempt"] = attempts_run(delivery, exception) if signal == "task_dead_lettered" else attempts
+    if exception is not None:
+        from django_pgbus.tasks.execution.failures import path_of
+
+        values["exception"] = path_of(exception) if isinstance(exception, BaseException) else exception
+    return {"signal": signal} | {name: plain for name, value in values.items() if (plain := _plain(value)) is not None}
+
+
+def _plain(value: Any) -> Any:
+    return str(value) if isinstance(value, UUID) else value if isinstance(value, (str, int, float)) else None
+
+
+def attempts_run(delivery: Any, exception: BaseException | None) -> int:
+    """
+    Return how many times a dead-lettered job ran.
+
+    The attempt counter goes up when a worker claims the job. A job that was dead-lettered without an exception never
+    started its last attempt, so that attempt is not included.
+    """
+    attempts: int = delivery.attempts
+    return attempts - (exception is None)
+
+
+def job_label(delivery: Any, attempts: int | None = None) -> str:
+    """Return the label that identifies a job in log lines."""
+    about = "" if delivery.topic is None else f" on {delivery.topic} ({delivery.event})"
+    attempt = delivery.attempts if attempts is None else attempts
+    return f"{delivery.task} #{delivery.id}{about} (delivery {delivery.delivery}, attempt {attempt})"
+
+
+def error_label(exception: BaseException) -> str:
+    """Return the name of an exception's class. Its message may quote a secret, so only the masked traceback shows it."""
+    return type(exception).__name__
+
+
+def logs_signal(signal: Signal) -> Callable[[Callable[..., None]], Callable[..., None]]:
+    """Connect the decorated function to `signal`. Its records get the signal's arguments as fields."""
+    name = next(name for name, value in vars(signals).items() if value is signal)
+
+    def connect(function: Callable[..., None]) -> Callable[..., None]:
+        @wraps(function)
+        def write(**named: Any) -> None:
+            token = _current_signal.set((name, named))
+            try:
+                function(**named)
+            finally:
+                _current_signal.reset(token)
+
+        RECEIVERS[signal] = function
+        signal.connect(write, weak=False, dispatch_uid=f"pgbus.log.{function.__name__}")
+        return function
+
+    return connect
+
+
+# --- Make sure that a failure's traceback is logged exactly once --------------------------------------------
+
+
+def with_traceback(traceback: str = "", exc_info: BaseException | None = None, **kwargs: Any) -> dict[str, Any]:
+    """Return the keyword arguments that make a log call show the traceback that was sent with a pgbus signal."""
+    return {"exc_info": exc_info, "extra": {"pgbus_traceback": traceback}}
+
+
+def django_reaches_our_handlers(django_logger: logging.Logger = task_signals.logger) -> bool:
+    """Return whether an error that Django logs, by default about a task, reaches every destination of the pgbus logger."""
+    ours, djangos = _destinations(logging.getLogger("django_pgbus")), _destinations(django_logger)
+    return bool(ours) and ours <= djangos
+
+
+def _destinations(logger: logging.Logger) -> set[int]:
+    """Return the id() of each output stream that receives this logger's errors, or of the handler if it has no stream."""
+    if not logger.isEnabledFor(logging.ERROR):
+        return set()
+    if not (handlers := handlers_of(logger)):
+        return {id(sys.stderr)} if logging.lastResort else set()
+    return {
+        id(getattr(handler, "stream", None) or handler)
+        for handler in handlers
+        if handler.level <= logging.ERROR
+        and not isinstance(handler, logging.NullHandler)
+        and (settings.DEBUG or not asks_for_debug(handler))
+    }
+
+
+def _use_stored_traceback(record: logging.LogRecord) -> bool:
+    """Make formatters print the stored traceback, with secrets masked and limited length, instead of `exc_info`."""
+    if text := record.__dict__.pop("pgbus_traceback", None):
+        record.exc_text = text.rstrip()
+    return True
+
+
+def _masked_receiver_error(error: BaseException, named: dict[str, Any]) -> BaseException:
+    from django_pgbus.tasks.execution.reporting import masked_receiver_error
+
+    return masked_receiver_error(error, named)
+
+
+def _receiver_failed(name: str, error: BaseException) -> None:
+    """Repeat a receiver's error in the pgbus log. Without DEBUG, Django's default logging only mails it to ADMINS."""
+    if not django_reaches_our_handlers(logging.getLogger("django.dispatch")):
+        logging.getLogger("django_pgbus").error("The signal receiver %s failed; continuing.", name, exc_info=error)
+
+
+logging.getLogger("django_pgbus").addFilter(_use_stored_traceback)
+signals.receiver_error_masks.append(_masked_receiver_error)
+signals.on_receiver_error.append(_receiver_failed)
+for _name in ("django_pgbus", "django.dispatch", task_signals.logger.name):
+    isolate(logging.getLogger(_name))

@@ -1,13 +1,11 @@
-"""Log lines about jobs, uniqueness keys, concurrency limits, batches and queues."""
+"""Log lines about jobs and queues."""
 
 from __future__ import annotations
 
-import logging
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.limits import secret_keys
-from django_pgbus.log.records import (
+from django_pgbus.log import (
     attempts_run,
     django_reaches_our_handlers,
     error_label,
@@ -70,65 +68,6 @@ def _task_timed_out(*, delivery: Any, hard: bool, **kwargs: Any) -> None:
 @logs_signal(signals.task_discarded)
 def _task_discarded(*, delivery: Any, **kwargs: Any) -> None:
     logger.info("%s was cancelled or discarded.", job_label(delivery))
-
-
-@logs_signal(signals.job_not_unique)
-def _job_not_unique(*, task: str, key: str, holder: Any, policy: str, **kwargs: Any) -> None:
-    level = logging.WARNING if policy == "log" else logging.DEBUG
-    by = f"job or batch {holder}" if holder else "another job"
-    logger.log(level, "%s was dropped: %s holds the uniqueness key %.200r.", task, by, key)
-
-
-@logs_signal(signals.limit_reached)
-def _limit_reached(*, task: str, key: str, limit: int, **kwargs: Any) -> None:
-    logger.debug("%s was dropped: the key %.200r has reached its concurrency limit of %d.", task, key, limit)
-
-
-@logs_signal(signals.jobs_parked)
-def _jobs_parked(*, count: int, **kwargs: Any) -> None:
-    logger.debug("Parked %d jobs until a concurrency slot or uniqueness key is free.", count)
-
-
-@logs_signal(signals.jobs_promoted)
-def _jobs_promoted(*, count: int, **kwargs: Any) -> None:
-    logger.debug("Promoted %d parked jobs to their queues.", count)
-
-
-@logs_signal(signals.holders_presumed_dead)
-def _holders_presumed_dead(*, count: int, **kwargs: Any) -> None:
-    logger.warning("Freed the concurrency slots of %d jobs whose workers stopped sending heartbeats.", count)
-
-
-@logs_signal(signals.promotion_failed)
-def _promotion_failed(*, key: str, exception: BaseException, **kwargs: Any) -> None:
-    logger.error("Could not promote the parked jobs of the key %.200r.", secret_keys.for_log(key), exc_info=exception)
-
-
-@logs_signal(signals.key_taken_over)
-def _key_taken_over(*, key: str, **kwargs: Any) -> None:
-    logger.warning("Released the uniqueness key %.200r: its job's lease expired.", secret_keys.for_log(key))
-
-
-@logs_signal(signals.batch_finished)
-def _batch_finished(*, id: int, total: int, failed: int, **kwargs: Any) -> None:
-    logger.info("Batch %d finished: %d jobs, %d failed.", id, total, failed)
-
-
-@logs_signal(signals.batch_not_finished)
-def _batch_not_finished(*, id: int, exception: BaseException, **kwargs: Any) -> None:
-    logger.error("Could not finish batch %d; it will be tried again.", id, exc_info=exception)
-
-
-@logs_signal(signals.batch_repaired)
-def _batch_repaired(*, id: int, count: int, **kwargs: Any) -> None:
-    logger.error(
-        "Batch %d: %d member jobs no longer exist and were counted as failed. Were they deleted manually?", id, count
-    )
-
-
-@logs_signal(signals.workflow_messages_expired)
-def _workflow_messages_expired(*, count: int, **kwargs: Any) -> None:
-    logger.warning("Deleted %d workflow messages that expired before any job received them.", count)
 
 
 @logs_signal(signals.backoff_broken)

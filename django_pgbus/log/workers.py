@@ -6,7 +6,7 @@ import logging
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log.records import error_label, logger, logs_signal
+from django_pgbus.log import error_label, logger, logs_signal
 
 # Readable names for the signal argument `part`, which identifies a worker's thread. They are used only in the message
 # text: the record's `part` field keeps the original value.

@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log.records import logger, logs_signal, with_traceback
+from django_pgbus.log import logger, logs_signal, with_traceback
 
 SKIP_REASONS = {
     "missed": "no worker fired the schedule in time",

@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log.records import logger, logs_signal, with_traceback
-from django_pgbus.tasks.execution import reporting
+from django_pgbus.log import logger, logs_signal, with_traceback
 
 
 @logs_signal(signals.stream_created)
@@ -128,6 +127,8 @@ def _entry_failed(*, stream: str, group: str, position: int, exception: str, del
 
 @logs_signal(signals.entry_dead_lettered)
 def _entry_dead_lettered(*, stream: str, group: str, position: int, exception: str, **kwargs: Any) -> None:
+    from django_pgbus.tasks.execution import reporting
+
     with reporting.reported_once(kwargs.get("exc_info"), {"stream": stream, "group": group, "position": position}):
         logger.error(
             "%s/%s: entry %d failed with %s and was dead-lettered.",

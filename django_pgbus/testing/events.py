@@ -17,8 +17,8 @@ from django_pgbus.events.publishing import encode_payload
 from django_pgbus.events.running import decode_event, decode_event_leniently, event_of
 from django_pgbus.events.topics import compiled, matches
 from django_pgbus.queues.message import Delivery
-from django_pgbus.streams.consuming.running import entry_in
 from django_pgbus.streams.entry import Entry
+from django_pgbus.streams.running import entry_in
 from django_pgbus.tasks.execution.runnable import kind_of
 from django_pgbus.tasks.policy import Policy
 from django_pgbus.testing import sql

@@ -10,6 +10,7 @@ from django.contrib import admin
 from django.test import Client, override_settings
 from django.urls import clear_script_prefix, path, reverse, set_script_prefix
 from django.utils import translation
+from django.utils.module_loading import import_string
 
 from django_pgbus import admin as pages
 from django_pgbus.models import DeadLetter, QueueState
@@ -21,7 +22,7 @@ pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 site = admin.AdminSite(name="office")
 pages.register(site)
 partly = admin.AdminSite(name="partly")
-partly.register(QueueState, pages.PAGES[QueueState])
+partly.register(QueueState, import_string(pages.PAGES[QueueState]))
 urlpatterns = [
     path("admin/", admin.site.urls),
     path("office/", site.urls),

@@ -33,6 +33,7 @@ from django_pgbus import (
     task,
 )
 from django_pgbus.admin.streams import pages as admin_payloads
+from django_pgbus.brokers import apps as brokers_app
 from django_pgbus.brokers import envelope, relays
 from django_pgbus.brokers.config import MEMORY_TRANSPORT
 from django_pgbus.brokers.remote import STREAM, declare, shard_of
@@ -474,8 +475,8 @@ def test_a_rewound_relay_sends_the_same_ids_to_the_same_database(broker, sends, 
 def test_migrate_creates_the_internal_stream_only_with_remotes(db, settings, remotes, expected):
     settings.PGBUS = {**SETTINGS, "REMOTES": remotes}
     with empty_registries():
-        apps._declare_remote_relays()
-        apps._declare_streams(using="default", plan=[])
+        brokers_app.ready()
+        apps._after_migrate(using="default", plan=[])
 
         assert [one.stream for one in relays.declared()] == [name for name, _ in expected]
     logs.forget()

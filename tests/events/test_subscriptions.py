@@ -11,7 +11,7 @@ from django.db import DataError, connection, transaction
 from django.test.utils import CaptureQueriesContext, modify_settings
 
 from django_pgbus import publish, signals
-from django_pgbus.apps import _declare_subscriptions
+from django_pgbus.apps import _after_migrate
 from django_pgbus.events import handlers as declared
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import autodiscover, find_handler, handlers
@@ -226,14 +226,14 @@ def test_migrate_writes_them():
 @pytest.mark.usefixtures("only_the_examples")
 def test_migrate_of_another_database_or_back_to_before_events_writes_nothing():
     with CaptureQueriesContext(connection) as queries:
-        _declare_subscriptions(using="other", apps=apps)
+        _after_migrate(using="other", apps=apps)
     assert not queries.captured_queries
     with transaction.atomic(), connection.cursor() as cursor:
         cursor.execute("DROP TABLE pgbus_inboxes")
-        _declare_subscriptions(using="default", plan=[])
+        _after_migrate(using="default", plan=[])
         assert not table()
         transaction.set_rollback(True)
-    _declare_subscriptions(using="default", apps=apps)
+    _after_migrate(using="default", apps=apps)
     assert table()
 
 

@@ -249,9 +249,9 @@ def test_declaring_a_stream_gives_way(transactional_db, monkeypatch):
         other.open()
         other.sql("SELECT FROM pgbus_streams FOR NO KEY UPDATE")
         with pytest.raises(CommandError, match=rf"pgbus_streams.*pid {other.pid} "):
-            apps._declare_streams(using="default", plan=[])
+            apps._after_migrate(using="default", plan=[])
         other.commit()
-        apps._declare_streams(using="default", plan=[])
+        apps._after_migrate(using="default", plan=[])
     assert StreamLog.objects.get(name="ledger").retention.total_seconds() == 3600
 
 

@@ -14,11 +14,12 @@ from django.test import override_settings
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import Entry, InvalidPayload, InvalidStream, Stream, StreamDoesNotExist, signals
-from django_pgbus.apps import _declare_streams
+from django_pgbus.apps import _after_migrate
 from django_pgbus.models import ConsumerGroup, Cursor, StreamLog
 from django_pgbus.postgres.listen import Calm
 from django_pgbus.queues.wake import BURST_JOBS, Coalescer
 from django_pgbus.streams import logs, stream
+from django_pgbus.streams.apps import after_migrate
 from django_pgbus.streams.log_statement import log_table
 from tests.events.test_publishing import heard
 from tests.sessions import execute, sessions
@@ -274,18 +275,18 @@ def test_a_log_of_other_partitions_does_not():
 def test_another_database_or_a_state_before_streams_makes_nothing():
     Stream("ledger")
     with CaptureQueriesContext(connection) as queries:
-        _declare_streams(using="other", apps=apps)
+        _after_migrate(using="other", apps=apps)
     assert not queries.captured_queries
     with transaction.atomic(), connection.cursor() as cursor:
         cursor.execute("DROP TABLE pgbus_inboxes")
-        _declare_streams(using="default", plan=[])
+        _after_migrate(using="default", plan=[])
         assert not StreamLog.objects.filter(name="ledger").exists()
         transaction.set_rollback(True)
 
 
 def test_without_streams_a_flush_costs_one_statement():
     with CaptureQueriesContext(connection) as queries:
-        _declare_streams(using="default", apps=apps)
+        after_migrate("default", is_flush=True)
     assert len(queries.captured_queries) == 1
 
 

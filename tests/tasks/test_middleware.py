@@ -496,7 +496,7 @@ def test_middleware_exits_after_a_forced_cancellation(install):
 
 
 def test_routed_stream_entry_is_not_wrapped(monkeypatch):
-    monkeypatch.setattr(runnable.loaders, "entry", lambda path: runnable.Runnable())
+    monkeypatch.setitem(runnable.loaders, "entry", lambda path: runnable.Runnable())
     try:
         assert not runnable.load_path("shop.streams.follow", "entry").has_middleware
     finally:

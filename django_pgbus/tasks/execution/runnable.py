@@ -2,7 +2,7 @@
 Load a task or handler by its path, and wrap it in the interface that the executor uses to run jobs.
 
 The executor runs every job through the same steps. A `Runnable` supplies the parts that differ between tasks, event
-handlers and stream handlers. Tasks are implemented here; `events` and `streams` register their loaders in `loaders`.
+handlers and stream handlers. Tasks are implemented here; a feature lists its `LOADERS` in its `running` module.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from django.core.signals import setting_changed
 from django.dispatch import Signal
 from django.utils import timezone
 
+from django_pgbus import features
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
 from django_pgbus.jobs.document import JobOptions
@@ -274,23 +275,8 @@ Loader = Callable[[str], Runnable]
 _loaded: Final[dict[str, dict[str, Runnable]]] = {"task": {}, "handler": {}, "entry": {}}
 
 
-def _no_handlers(path: str) -> Runnable:
-    raise ImportError(f"The handler {path} cannot be run: this process has not loaded django_pgbus.events.")
-
-
-def _no_entries(path: str) -> Runnable:
-    raise ImportError(f"The handler {path} cannot be run: this process has not loaded django_pgbus.streams.")
-
-
-class _Loaders:
-    """For each kind of job, the function that turns a dotted path into a `Runnable`."""
-
-    task: Loader = staticmethod(lambda path: RunnableTask(find_task(path)))
-    handler: Loader = staticmethod(_no_handlers)
-    entry: Loader = staticmethod(_no_entries)
-
-
-loaders: Final = _Loaders()
+# For each kind of job, the function that turns a dotted path into a `Runnable`. See `load_path()` for the other kinds.
+loaders: Final[dict[str, Loader]] = {"task": lambda path: RunnableTask(find_task(path))}
 
 
 def kind_of(topic: str | None) -> str:
@@ -319,8 +305,10 @@ def load(delivery: Delivery) -> Runnable:
 
 def load_path(path: str, kind: str) -> Runnable:
     """Import and cache the runnable of this kind at a dotted path. Import errors propagate."""
-    loader: Loader = getattr(loaders, kind)
-    runnable = loader(path)
+    if kind not in loaders:
+        for module in features.modules("running"):
+            loaders.update(module.LOADERS)
+    runnable = loaders[kind](path)
     # Middleware is skipped for stream entries, which store no middleware context, and for pgbus's own jobs, which must
     # not depend on the project's middleware.
     runnable.has_middleware = (

@@ -10,7 +10,7 @@ from django_pgbus.queues.message import Delivery
 from django_pgbus.streams.consumers import Consumer, consumers
 from django_pgbus.streams.entry import Entry
 from django_pgbus.tasks import payload
-from django_pgbus.tasks.execution.runnable import Call, Runnable, loaders
+from django_pgbus.tasks.execution.runnable import Call, Runnable
 from django_pgbus.tasks.lookup import imported
 from django_pgbus.tasks.masking import secrets_in, without
 from django_pgbus.tasks.policy import Policy
@@ -80,4 +80,4 @@ def entry_in(delivery: Delivery) -> Entry:
     )
 
 
-loaders.entry = RunnableEntry
+LOADERS = {"entry": RunnableEntry}

@@ -1,0 +1,33 @@
+"""What the events feature does when Django starts, after `migrate` and during `loaddata`."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from django.db import connections
+from django.db.models.signals import pre_save
+
+from django_pgbus.events.models import Subscription
+
+
+def ready() -> None:
+    """Connect the receiver for fixtures."""
+    pre_save.connect(_replace_subscription, sender=Subscription, dispatch_uid="pgbus.fixtures")
+
+
+def after_migrate(using: str, *, is_flush: bool) -> None:
+    """Store the declared subscriptions, so that publishing works before any worker has started."""
+    from django_pgbus.events import subscriptions
+    from django_pgbus.migrations._locks import run_with_retries
+
+    if is_flush:
+        subscriptions.declare()
+    else:
+        run_with_retries(connections[using], "Storing the subscriptions", subscriptions.declare)
+
+
+def _replace_subscription(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
+    """Before a fixture's event subscription is saved, delete any copy that `migrate` created under another id."""
+    if raw:
+        same = Subscription.objects.using(using).filter(handler=instance.handler, pattern=instance.pattern)
+        same.exclude(pk=instance.pk).delete()

@@ -1,0 +1,88 @@
+"""What the streams feature does when Django starts, after `migrate` and during `loaddata`."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any
+
+from django.db import IntegrityError, connections
+from django.db.models import Q
+from django.db.models.signals import post_save, pre_save
+
+from django_pgbus.conf import database
+from django_pgbus.streams.models import Cursor, StreamLog
+
+
+def ready() -> None:
+    """Connect the receivers for fixtures."""
+    pre_save.connect(_replace_stream, sender=StreamLog, dispatch_uid="pgbus.fixtures")
+    post_save.connect(_create_log, sender=StreamLog, dispatch_uid="pgbus.fixtures")
+    pre_save.connect(_forget_transaction_id, sender=Cursor, dispatch_uid="pgbus.fixtures")
+    post_save.connect(_continue_log, sender=Cursor, dispatch_uid="pgbus.fixtures")
+
+
+def after_migrate(using: str, *, is_flush: bool) -> None:
+    """Create the declared streams."""
+    from django_pgbus.migrations._locks import run_with_retries
+    from django_pgbus.streams import stream
+
+    if is_flush:
+        stream.declare_after_flush()
+    else:
+        for name in sorted(stream.streams):
+            run_with_retries(connections[using], f"Declaring the stream {name!r}", partial(stream.declare, [name]))
+
+
+def _replace_stream(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
+    """
+    Before a fixture's stream is saved, delete any unused stream that `migrate` created with the same name or id.
+
+    A stream that matches the fixture's in name, id and partition size is kept.
+    """
+    if not raw or using != database():
+        return
+    from django_pgbus.streams import logs, logs_sql
+
+    same = StreamLog.objects.using(using).filter(Q(pk=instance.pk) | Q(name=instance.name))
+    for other in same.exclude(pk=instance.pk, name=instance.name, partition_size=instance.partition_size):
+        if logs_sql.FIND.row(name=other.name).has_log and not logs_sql.IS_UNUSED.of(other.pk).row().is_unused:
+            raise IntegrityError(
+                f"The stream {instance.name!r} with id {instance.pk} conflicts with the stream {other.name!r} with id "
+                f"{other.pk}, which is in use. Load into a freshly migrated database, or leave streams out of the fixture."
+            )
+        logs.drop(other.pk)
+        logs.forget(other.name)
+        other.delete()
+
+
+def _create_log(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
+    if raw and using == database():
+        from django_pgbus.streams import logs
+
+        logs.ensure(instance.name)
+
+
+def _forget_transaction_id(*, instance: Any, raw: bool, **kwargs: Any) -> None:
+    """
+    Clear a loaded stream cursor's `pending_head` and `pending_xid`.
+
+    These two fields depend on a transaction id, which is meaningless in another PostgreSQL cluster.
+    """
+    if raw:
+        instance.pending_head, instance.pending_xid = 0, None
+
+
+def _continue_log(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
+    """
+    After a consumer group's cursor is loaded, advance the sequence of its empty stream past that cursor.
+
+    Fixtures contain no stream entries, so new entries would otherwise get positions that the group has already passed.
+    """
+    if raw and using == database():
+        from django_pgbus.postgres.sequences import advance
+        from django_pgbus.streams import logs_sql
+        from django_pgbus.streams.log_statement import log_table
+
+        stream = Cursor.objects.using(using).filter(pk=instance.pk).values_list("group__stream", flat=True).first()
+        if stream is not None and not logs_sql.READ.of(stream).tuples(after=0, limit=1):
+            advance(f"{log_table(stream)}_position", instance.claimed)
