@@ -75,13 +75,13 @@ def claim_one(**more: Any) -> Delivery:
 
 def complete(*deliveries: Delivery, result: str = "null") -> set[int]:
     now = time.monotonic()
-    return end.complete([Success(delivery=d, result=result, ran_for=0.1, ended=now) for d in deliveries], now)
+    return set(end.complete([Success(delivery=d, result=result, ran_for=0.1, ended=now) for d in deliveries], now))
 
 
 def fail(*deliveries: Delivery, delay: float = 0.0, reason: str = "retry") -> dict[int, bool]:
     now = time.monotonic()
     error = None if reason == "snoozed" else ERROR
-    return end.reschedule(
+    return (end.snooze if reason == "snoozed" else end.retry)(
         [Rescheduled(delivery=d, delay=delay, reason=reason, error=error, ran_for=0.1, ended=now) for d in deliveries],
         now,
     )

@@ -279,7 +279,7 @@ class Batch:
             if will_commit:
                 hooks.adopt_hooks(block, self._earlier_hooks, self._callback_queue())
             if block.id is not None and will_commit:
-                lifecycle.let_in_after_commit((), (), [block.id])  # Finishes the batch if it has no members.
+                finish.finish_after_commit([block.id])  # Finishes the batch if it has no members.
         except BaseException as raised:
             late_error = raised
         end = late_error or error

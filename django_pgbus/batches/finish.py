@@ -1,7 +1,7 @@
 """
 Create, reopen and finish batches.
 
-The state of a batch's jobs changes in `lifecycle/`, which updates the batch's counts and calls `finish` after the commit.
+When a batch's jobs end, `hooks.py` updates its counts and calls `finish_batches` after the commit.
 """
 
 from __future__ import annotations
@@ -21,15 +21,17 @@ from django_pgbus.batches import counts, sql
 from django_pgbus.conf import database
 from django_pgbus.jobs.document import Document, storable_headers
 from django_pgbus.jobs.outcomes import KeyConflict
+from django_pgbus.limits.promoting import let_in_after_commit
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.postgres import is_connection_loss, retrying
+from django_pgbus.postgres.after_commit import collect
 from django_pgbus.postgres.keys import shown, stored
 from django_pgbus.queues import delayed
 from django_pgbus.tasks import tracing
-from django_pgbus.workflows import mailbox, store
+from django_pgbus.workflows import mailbox, store, waking
 
-# The most times that one call of `finish` checks whether its batches have ended. A periodic sweep finishes any that are
-# left.
+# The most times that one call of `finish_batches` checks whether its batches have ended. A periodic sweep finishes
+# any that are left.
 MAX_ROUNDS: Final = 100
 CALLBACK_NAMES: Final = ("on_finish", "on_success", "on_failure")
 
@@ -102,11 +104,14 @@ def reopen(id: int) -> bool:
     return bool(sql.REOPEN.tuples(id=id))
 
 
-def finish(ids: Iterable[int]) -> tuple[int, list[str], list[str]]:
-    """
-    Finish each of these batches that has no outstanding jobs.
+def finish_after_commit(ids: Iterable[int]) -> None:
+    """After the caller's transaction commits, finish those of the batches that have no outstanding jobs."""
+    collect(finish_batches, ids)
 
-    Return their number, the freed uniqueness keys, and the message keys of the workflows that wait for them.
+
+def finish_batches(ids: Iterable[int]) -> int:
+    """
+    Finish each of these batches that has no outstanding jobs, and return how many were finished.
 
     Each batch is finished in a separate transaction, which also enqueues its callbacks. The counts are checked again
     afterwards, because a worker that ended a job meanwhile found the batch locked and did not try to finish it.
@@ -143,7 +148,9 @@ def finish(ids: Iterable[int]) -> tuple[int, list[str], list[str]]:
         if not locked:
             break  # Other processes have locked all these batches, and will check them again.
         pending_ids &= {one.id for one in unfinished}
-    return finished, freed, to_wake
+    waking.wake_after_commit(to_wake)
+    let_in_after_commit((), freed)
+    return finished
 
 
 @contextmanager
@@ -209,12 +216,14 @@ def _enqueue_callbacks(row: Any) -> None:
             )
 
 
-def count_lost(ids: Iterable[int]) -> list[int]:
+def repair_batches(ids: Iterable[int]) -> int:
     """
-    Count the missing jobs of these batches as failed. Return the ids of the batches that appeared to miss jobs.
+    Finish batches whose remaining jobs no longer exist, and return how many were finished. Those jobs count as failed.
 
-    Jobs go missing only through manual SQL or a partial restore. Each batch is checked again under its lock, in a second
-    statement. Locks: batches (skipping).
+    Jobs go missing only through manual SQL or a partial restore. Each batch is checked again under its lock, in a
+    separate transaction.
+
+    Locks: batches (skipping), batch_counts, uniqueness_keys.
     """
     suspected = counts.missing_members(sorted(ids))
 
@@ -227,4 +236,4 @@ def count_lost(ids: Iterable[int]) -> list[int]:
     for id in suspected:
         if missing := retrying(partial(transition, id)):
             signals.batch_repaired.send_robust(sender=None, id=id, count=missing)
-    return list(suspected)
+    return finish_batches(suspected)

@@ -27,7 +27,8 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.events import claims as claim_table
 from django_pgbus.events.claims import EventClaim, Key, completed, key_of
-from django_pgbus.jobs.outcomes import PickedUp
+from django_pgbus.jobs.end import end
+from django_pgbus.jobs.outcomes import EndedJob, PickedUp
 from django_pgbus.limits import constraints
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, token_arrays
@@ -140,6 +141,9 @@ def _store(decisions: EventDecisions) -> None:
             ids=[delivery.id for delivery, *_ in skipped],
             deliveries=[delivery.delivery for delivery, *_ in skipped],
             notes=[reason for _, reason, _ in skipped],
+        )
+        end(
+            EndedJob(one.id, "skipped", constrained=True, event=one.event, delivery=one.delivery) for one, *_ in skipped
         )
         claim_table.count_skipped((reason, delivery.task) for delivery, reason, _ in skipped)
     if waiting := sorted(decisions.waiting, key=lambda one: one[0].id):

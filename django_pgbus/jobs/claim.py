@@ -10,21 +10,22 @@ from uuid import UUID
 from django.db import transaction
 
 from django_pgbus import signals
-from django_pgbus.batches import counts
 from django_pgbus.conf import database
 from django_pgbus.events import claiming
-from django_pgbus.jobs.outcomes import PickedUp, ReadyRow
+from django_pgbus.jobs.end import end
+from django_pgbus.jobs.outcomes import EndedJob, PickedUp, ReadyRow
+from django_pgbus.jobs.recover import requeue_holders
 from django_pgbus.limits import constraints, parked
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.constraints import Constraints
 from django_pgbus.limits.parked import ParkRequest
-from django_pgbus.limits.promoting import _free_expired_keys, _requeue_expired, let_in_after_commit
+from django_pgbus.limits.promoting import _free_expired_keys, let_in_after_commit
 from django_pgbus.limits.rate import pacing
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.limits.uniqueness.keys import KeyRequest
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
-from django_pgbus.queues import requirements, sql
+from django_pgbus.queues import requirements, sql, wake
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level, token_arrays
 
@@ -35,7 +36,6 @@ class _Acquired(NamedTuple):
     picked: PickedUp
     semaphores: set[str]  # concurrency keys that may now have a free slot for a waiting job
     unique_keys: set[str]  # uniqueness keys that may now be free for a waiting job
-    batches: set[int]  # batches whose last unfinished job may just have been discarded
 
 
 def claim(line: Claimer, levels: Sequence[Level], limit: int, worker: UUID, lease: float) -> list[Delivery]:
@@ -124,9 +124,9 @@ def _acquire_slots_and_keys(deliveries: Sequence[Delivery]) -> PickedUp:
 def _claim_events(deliveries: Sequence[Delivery]) -> PickedUp:
     known = claiming.find_existing(deliveries)
 
-    def requeue_holders(holders: Sequence[tuple[int, int]], lock_timeout: str | None) -> set[int]:
+    def requeue_unresponsive(holders: Sequence[tuple[int, int]], lock_timeout: str | None) -> set[int]:
         set_lock_timeout(lock_timeout)
-        return _requeue_expired(holders)
+        return requeue_holders(holders)
 
     def decide(subset: Sequence[Delivery], lock_timeout: str | None) -> claiming.EventDecisions:
         return claiming.decide(subset, _lock_leased(subset, lock_timeout), known)
@@ -134,7 +134,7 @@ def _claim_events(deliveries: Sequence[Delivery]) -> PickedUp:
     if unresponsive := sorted({(claim.message, claim.delivery) for claim in known.values() if claim.silent}):
         # Requeue the jobs that claimed these events but whose workers stopped responding. A job whose row is locked is
         # skipped, and keeps its claim on the event for now.
-        list(all_or_each(unresponsive, requeue_holders))
+        list(all_or_each(unresponsive, requeue_unresponsive))
     picked = PickedUp()
     for subset, decisions in all_or_each(deliveries, decide):
         picked.add(PickedUp(contested=list(subset)) if decisions is None else decisions.send_signals())
@@ -154,14 +154,18 @@ def _lock_leased(deliveries: Sequence[Delivery], lock_timeout: str | None) -> se
     }
 
 
+def _mark_ended(picked: PickedUp) -> None:
+    for delivery in picked.gone:
+        delivery.ended = True  # The job's row was removed on purpose: the heartbeat must not report a lost lease.
+
+
 def _after_acquiring(acquired: _Acquired) -> PickedUp:
     """After the commit, mark the jobs that this worker no longer holds, and queue the waiting jobs that can now run."""
     picked = acquired.picked
-    for delivery in (*picked.parked, *picked.dropped, *picked.lost):
-        delivery.ended = True  # The job's row was removed on purpose: the heartbeat must not report a lost lease.
+    _mark_ended(picked)
     # Check for free slots and keys again. Another transaction may have freed one before this commit, when it could not
     # yet see that these jobs are waiting.
-    let_in_after_commit(acquired.semaphores, acquired.unique_keys, acquired.batches)
+    let_in_after_commit(acquired.semaphores, acquired.unique_keys)
     return picked
 
 
@@ -215,8 +219,10 @@ def _acquire_slot_and_key(
         semaphores.update(slots.free([id for id in keep_slot if gone[id].discarded]))
     # Release the keys that were reserved for these jobs, so that a job that waits for a slot does not block its key.
     freed = keys.free([id for id, one in gone.items() if one.discarded], sorted(gone))
-    batches = counts.settled(failed=[one.batch for one in gone.values() if one.discarded])
-    return _Acquired(picked, semaphores, {*freed, *waits_for_key.values()}, batches)
+    if discarded := [EndedJob(id, "discarded", one.batch) for id, one in gone.items() if one.discarded]:
+        wake.once_committed(lambda: _mark_ended(picked))  # before the commit hooks of the features, which may take long
+        end(discarded)
+    return _Acquired(picked, semaphores, {*freed, *waits_for_key.values()})
 
 
 def _park_request(

@@ -1,240 +1,202 @@
-"""Store the outcome of a run: archive the job, reschedule it, or dead-letter it."""
+"""
+End jobs, and store the outcomes of their runs.
+
+Each way of ending has its own statement, which moves the job's row. Its caller then passes the job to `end()`, where the
+features clean up. Operators end jobs in `operations.py`, and `recover.py` ends the cancelled jobs of lost workers.
+
+The functions that store outcomes take the current monotonic time as `now`. They return {job id: whether the job was
+discarded instead, because it was cancelled or has expired}, and omit the jobs that the worker no longer had leased.
+"""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
-from typing import NamedTuple, TypeVar
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, TypeVar
 
-from django.db import connections, transaction
+from django.db import transaction
 
 from django_pgbus import signals
-from django_pgbus.batches import counts
 from django_pgbus.conf import database
-from django_pgbus.events import claiming, claims
 from django_pgbus.exceptions import TaskTimeout
-from django_pgbus.jobs import document
-from django_pgbus.jobs.claim import _lock_leased, _park_request
-from django_pgbus.jobs.operations import cancel_children_after_commit
-from django_pgbus.jobs.outcomes import EXPIRED, DeadLettered, Enqueued, FoundJobRow, NewJob, Rescheduled, Success
+from django_pgbus.jobs import document, hooks
+from django_pgbus.jobs.outcomes import (
+    Cancelled,
+    DeadLettered,
+    EndedJob,
+    EndState,
+    FoundJobRow,
+    Rescheduled,
+    StoredOutcome,
+    Success,
+    is_expired_parent,
+)
 from django_pgbus.jobs.sql import FIND
-from django_pgbus.limits import constraints, parked
-from django_pgbus.limits.concurrency import slots
-from django_pgbus.limits.promoting import let_in_after_commit, settled
-from django_pgbus.limits.uniqueness import keys
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.values import from_microseconds, seconds, texts
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, Level, token_arrays
 from django_pgbus.tasks.execution import backoff, reporting
-from django_pgbus.workflows import advancing, waking
 
-Outcome = TypeVar("Outcome", Success, Rescheduled, DeadLettered)
-
-# Row types of the statements that store a job's outcome. They are plain tuples, because naming the columns would cost
-# time for every job.
-_SucceededRow = tuple[int, int | None]  # job id, batch id
-_FailedRow = tuple[int, bool, int | None]  # job id, whether it was discarded instead, batch id
-Row = TypeVar("Row", _SucceededRow, _FailedRow)
+Outcome = TypeVar("Outcome", bound=StoredOutcome)
+Transition = Callable[[Sequence[Any], float], dict[int, bool]]
 
 
-class _SettledJob(NamedTuple):
-    """
-    The row that storing a job's outcome returns, with named columns.
-
-    It is used only if jobs have a uniqueness key, a limit or an idempotent handler, or belong to a batch.
-    """
-
-    id: int
-    discarded: bool
-    batch: int | None
-
-    @classmethod
-    def from_row(cls, row: _SucceededRow | _FailedRow) -> _SettledJob:
-        return cls(row[0], False, row[1]) if len(row) == 2 else cls(*row)
-
-
-def complete(successes: Sequence[Success], now: float) -> set[int]:
-    """
-    Archive jobs that ran successfully, and return the ids of those that this worker still had leased.
-
-    For an idempotent event handler, the same transaction marks its claim on the event as completed. If another run has
-    taken over that claim, this run's result is not stored. For a link of a chain, the same transaction enqueues the next
-    link. `now` is the current monotonic time.
-
-    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
-    """
-    links: dict[int, NewJob] = {s.delivery.id: s.delivery.next_link for s in successes if s.delivery.next_link}
-    enqueued: list[tuple[NewJob, Enqueued]] = []
-
-    def settle(ordered: Sequence[Success]) -> list[_SucceededRow]:
-        rows: list[_SucceededRow] = sql.SUCCEED.tuples(
-            **token_arrays([s.delivery for s in ordered]),
-            results=texts([s.result for s in ordered]),
-            ran_for=seconds([s.ran_for for s in ordered]),
-            ended_ago=seconds([max(0.0, now - s.ended) for s in ordered]),
-        )
-        if links:
-            # Replace the list's contents, because this runs again after a rollback.
-            enqueued[:] = advancing.enqueue_next({id: links[id] for id, _ in rows if id in links})
-        return rows
-
-    settled_now = {id for id, _ in _settle(settle, successes, succeeded=True)}
-    advancing.announce(enqueued)
-    if not connections[database()].in_atomic_block:
-        claims.completed.add(d for s in successes if claiming.claims(d := s.delivery) and d.id in settled_now)
-    return settled_now
-
-
-def reschedule(reschedules: Sequence[Rescheduled], now: float) -> dict[int, bool]:
-    """
-    Reschedule jobs that failed or snoozed.
-
-    Return {job id: True if it was discarded instead} for the jobs that this worker still had leased. A failed job keeps
-    its slot. A snoozed job releases its slot and waits for a new one once it is due. For a suspended workflow, the same
-    transaction stores what it waits for.
-
-    Locks: messages, semaphore_slots, uniqueness_keys, processed_events, workflow_waits.
-    """
-    limits = {
-        p.delivery.id: limit
-        for p in reschedules
-        if p.reason == "snoozed" and (limit := constraints.readable(p.delivery.constraints).limit)
-    }
-    rows: dict[int, bool] = {}
-    if snoozing := [put for put in reschedules if put.delivery.id in limits]:
-        rows |= waking.with_waits(snoozing, lambda: retrying(lambda: _park_until_due(snoozing, limits)))
-    others = [put for put in reschedules if put.delivery.id not in limits]
-    if not others:
-        return rows
-
-    def settle(ordered: Sequence[Rescheduled]) -> list[_FailedRow]:
-        return sql.RESCHEDULE.tuples(
-            **token_arrays([p.delivery for p in ordered]),
-            delays=[p.delay for p in ordered],
-            reasons=[p.reason for p in ordered],
-            errors=[p.error for p in ordered],
-            ran_for=[p.ran_for for p in ordered],
-            ended_ago=[max(0.0, now - p.ended) for p in ordered],
-        )
-
-    def delay() -> dict[int, bool]:
-        return {id: discarded for id, discarded, _ in _settle(settle, others, will_run_again=True)}
-
-    return rows | waking.with_waits(others, delay)
-
-
-def _park_until_due(reschedules: Sequence[Rescheduled], limits: dict[int, constraints.BoundLimit]) -> dict[int, bool]:
-    with transaction.atomic(using=database()):
-        _lock_leased([put.delivery for put in reschedules], None)
-        rows = parked.park(
-            _park_request(
-                put.delivery,
-                "semaphore",
-                limits[put.delivery.id].key,
-                limits[put.delivery.id],
-                due_in=put.delay,
-                fenced=False,
-            )
-            for put in reschedules
-        )
-        discarded = [id for id, gone in rows.items() if gone.discarded]
-        snoozed = [id for id in rows if id not in discarded]
-        let_in_after_commit(
-            slots.free(sorted(rows)),
-            keys.free(discarded, snoozed),
-            counts.settled(failed=[rows[id].batch for id in discarded]),
-        )
-        return {id: gone.discarded for id, gone in rows.items()}
-
-
-def dead_letter(gave_up: Sequence[DeadLettered], now: float) -> dict[int, bool]:
-    """
-    Move jobs to the dead letters.
-
-    Return {job id: True if it was discarded instead} for the jobs that this worker still had leased.
-
-    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
-    """
-
-    def settle(ordered: Sequence[DeadLettered]) -> list[_FailedRow]:
-        return sql.DEAD_LETTER.tuples(
-            **token_arrays([g.delivery for g in ordered]),
-            reasons=[g.reason for g in ordered],
-            not_run=[int(g.not_run) for g in ordered],
-            errors=[g.error for g in ordered],
-            ran_for=[g.ran_for for g in ordered],
-            ended_ago=[max(0.0, now - g.ended) for g in ordered],
-        )
-
-    ended = {id: discarded for id, discarded, _ in _settle(settle, gave_up)}
-    # An expired job can have children only if it has run.
-    expired = [g.delivery for g in gave_up if g.reason == EXPIRED and g.delivery.id in ended]
-    cancel_children_after_commit([one.id for one in expired if one.delivery > 1 or one.workflow is not None])
-    return ended
-
-
-class _ClaimsLost(Exception):
-    """
-    Raised to roll back the archiving of successful event handler jobs, because other runs now handle their events.
-
-    `ids` lists the jobs whose idempotency claims were taken over.
-    """
+class OutcomesRefused(Exception):
+    """Raised by an `on_end` hook to roll back the transaction, which is then repeated without the jobs in `ids`."""
 
     def __init__(self, ids: set[int]) -> None:
         self.ids = ids
 
 
-def _settle(
-    settle: Callable[[Sequence[Outcome]], list[Row]],
-    outcomes: Sequence[Outcome],
-    *,
-    will_run_again: bool = False,
-    succeeded: bool = False,
-) -> list[Row]:
+def end(jobs: Iterable[EndedJob]) -> list[Callable[[], None]]:
     """
-    Store the outcomes of jobs by calling `settle`, which runs one SQL statement, and return that statement's rows.
+    Let each feature clean up after jobs that have ended, or whose runs have ended.
 
-    The same transaction releases the jobs' slots, keys and event claims, and updates the counts of their batches. If no
-    job has constraints, a batch or a next link, the statement runs alone, without BEGIN. With `will_run_again`, jobs that
-    were not discarded keep their slot and their `until_executed` key.
+    Call this in the transaction that has moved their rows. It releases slots, keys and event claims, counts the members of
+    batches, continues chains and cancels children. Return the functions to call after that transaction.
+
+    Locks: semaphore_slots, uniqueness_keys, processed_events.
+    """
+    affected = [job for job in jobs if job.constrained or job.batch is not None or job.is_parent or job.outcome]
+    return list(filter(None, hooks.on_end(sorted(affected, key=lambda job: job.id)))) if affected else []
+
+
+def complete(outcomes: Sequence[Success], now: float) -> dict[int, bool]:
+    """
+    Archive jobs that ran successfully.
+
+    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
+    """
+
+    def write(ordered: Sequence[Success]) -> dict[int, bool]:
+        rows = sql.SUCCEED.tuples(
+            **token_arrays([one.delivery for one in ordered]),
+            results=texts([one.result for one in ordered]),
+            ran_for=seconds([one.ran_for for one in ordered]),
+            ended_ago=seconds([max(0.0, now - one.ended) for one in ordered]),
+        )
+        return {id: False for id, _ in rows}
+
+    return _store(write, outcomes, "succeeded")
+
+
+def retry(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
+    """
+    Delay jobs until their next attempt. They keep their concurrency slots.
+
+    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
+    """
+    return _store(lambda ordered: _reschedule(ordered, now), outcomes, "waiting")
+
+
+def snooze(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
+    """
+    Delay jobs without counting an attempt.
+
+    A job with a concurrency limit releases its slot, and is parked to wait for a new one once it is due. For a suspended
+    workflow, the same transaction stores what it waits for.
+
+    Locks: messages, semaphore_slots, uniqueness_keys, processed_events, workflow_waits.
+    """
+    constrained = [one for one in outcomes if one.delivery.constraints is not None]
+    found = hooks.park_snoozed(constrained) if constrained else []
+    parked = {job.id: job.state == "discarded" for jobs in found for job in jobs}
+    rest = [one for one in outcomes if one.delivery.id not in parked]
+    return parked | _store(lambda ordered: _reschedule(ordered, now), rest, "waiting")
+
+
+def dead_letter(outcomes: Sequence[DeadLettered], now: float) -> dict[int, bool]:
+    """
+    Move jobs to the dead letters, or to the archive if they have expired.
+
+    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
+    """
+
+    def write(ordered: Sequence[DeadLettered]) -> dict[int, bool]:
+        rows = sql.DEAD_LETTER.tuples(**_failure_arrays(ordered, now), not_run=[int(one.not_run) for one in ordered])
+        return {id: discarded for id, discarded, _ in rows}
+
+    return _store(write, outcomes, "dead")
+
+
+def archive_cancelled(outcomes: Sequence[Cancelled], now: float) -> dict[int, bool]:
+    """
+    Archive jobs whose runs have stopped because they were cancelled.
+
+    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
+    """
+
+    def write(ordered: Sequence[Cancelled]) -> dict[int, bool]:
+        # RESCHEDULE archives a job that has a cancel request. If a failover has lost the request, the job runs again.
+        retries = [
+            Rescheduled(delivery=one.delivery, delay=0.0, reason="retry", error=None, ran_for=one.ran_for, ended=now)
+            for one in ordered
+        ]
+        return _reschedule(retries, now)
+
+    return _store(write, outcomes, "waiting")
+
+
+def transition_for(outcome: StoredOutcome) -> Transition:
+    """Return the function that stores outcomes like this one."""
+    if type(outcome) is Success:
+        return complete
+    if type(outcome) is Rescheduled:
+        return snooze if outcome.reason == "snoozed" else retry
+    return dead_letter if type(outcome) is DeadLettered else archive_cancelled
+
+
+def _reschedule(ordered: Sequence[Rescheduled], now: float) -> dict[int, bool]:
+    rows = sql.RESCHEDULE.tuples(**_failure_arrays(ordered, now), delays=[one.delay for one in ordered])
+    return {id: discarded for id, discarded, _ in rows}
+
+
+def _failure_arrays(ordered: Sequence[Rescheduled | DeadLettered], now: float) -> dict[str, Any]:
+    return {
+        **token_arrays([one.delivery for one in ordered]),
+        "reasons": [one.reason for one in ordered],
+        "errors": [one.error for one in ordered],
+        "ran_for": [one.ran_for for one in ordered],
+        "ended_ago": [max(0.0, now - one.ended) for one in ordered],
+    }
+
+
+def _store(
+    write: Callable[[Sequence[Outcome]], dict[int, bool]], outcomes: Sequence[Outcome], state: EndState
+) -> dict[int, bool]:
+    """
+    Store outcomes with `write`, which runs one statement, and end their jobs in the same transaction.
+
+    If no job uses a feature, the statement runs alone, without BEGIN. `state` is that of the jobs that are not discarded.
     """
     ordered = sorted(outcomes, key=lambda outcome: outcome.delivery.id)
-    if all(
-        o.delivery.constraints is None and o.delivery.batch is None and o.delivery.next_link is None for o in ordered
-    ):
-        return retrying(lambda: settle(ordered))
-    constrained = {o.delivery.id for o in ordered if o.delivery.constraints is not None and o.delivery.event is None}
-    claimed = {o.delivery.id: o.delivery for o in ordered if claiming.claims(o.delivery)}
-    bound = [constraints.readable(o.delivery.constraints) for o in ordered if o.delivery.id in constrained]
-    unreadable = not all(one.needs_admission for one in bound)  # Such a job may hold anything.
+    if not (affected := {one.delivery.id: one for one in filter(_uses_feature, ordered)}):
+        return retrying(lambda: write(ordered)) if ordered else {}
 
-    def transition() -> list[Row]:
+    def transition() -> tuple[dict[int, bool], list[Callable[[], None]]]:
         with transaction.atomic(using=database()):
-            rows = settle(ordered)
-            jobs = [_SettledJob.from_row(row) for row in rows]
-            settled_ids = {job.id for job in jobs}
-            waiting = {job.id for job in jobs if will_run_again and not job.discarded}
-            batches = [job.batch for job in jobs if job.id not in waiting]
-            ended = [delivery for id, delivery in claimed.items() if id in settled_ids]
-            settled(
-                sorted(constrained & settled_ids - waiting),
-                sorted(constrained & waiting),
-                succeeded=batches if succeeded else (),
-                failed=() if succeeded else batches,
-                claimed=[] if succeeded else [(delivery.id, delivery.delivery) for delivery in ended],
-                has_slots=unreadable or any(one.limit for one in bound),
-                has_keys=unreadable or any(one.unique for one in bound),
+            written = write(ordered)
+            return written, end(
+                EndedJob.from_outcome(one, "discarded" if written[id] else state)
+                for id, one in affected.items()
+                if id in written
             )
-            if succeeded and (lost := {delivery.id for delivery in ended} - claims.complete(ended)):
-                raise _ClaimsLost(lost)
-            return rows
 
     try:
-        return retrying(transition)
-    except _ClaimsLost as lost:
-        rest = [outcome for outcome in ordered if outcome.delivery.id not in lost.ids]
-        return _settle(settle, rest, will_run_again=will_run_again, succeeded=succeeded) if rest else []
+        written, afterwards = retrying(transition)
+    except OutcomesRefused as refused:
+        return _store(write, [one for one in ordered if one.delivery.id not in refused.ids], state)
+    for function in afterwards:
+        function()
+    return written
+
+
+def _uses_feature(outcome: StoredOutcome) -> bool:
+    run = outcome.delivery
+    if run.constraints is not None or run.batch is not None or run.next_link is not None:
+        return True
+    return type(outcome) is not Success and (getattr(outcome, "wait", None) is not None or is_expired_parent(outcome))
 
 
 def settled_before(deliveries: Sequence[Delivery]) -> set[int]:
@@ -303,4 +265,4 @@ def fail_timed_out(
         return gave_up
     delay = backoff.default_delay(row.attempts)
     put = Rescheduled(delivery=held, delay=delay, reason="retry", error=error, ran_for=ran_for, ended=0.0)
-    return put if reschedule([put], 0.0).get(id) is False else None
+    return put if retry([put], 0.0).get(id) is False else None

@@ -4,17 +4,18 @@ The points at which the job core calls the features.
 To take part, a feature defines a function with the hook's name and signature in its own `hooks` module. The functions run
 in the order of `features.FEATURES`, which is the order in which they lock their tables.
 
-The core calls a hook only for jobs that use some feature, so plain jobs cost nothing. Each function picks the jobs that
-concern its feature, and runs no statement if there are none.
+When a plain job is enqueued, claimed or run, the core calls no hook. Each function picks the jobs that concern its
+feature, and runs no statement if there are none.
 """
 # mypy: disable-error-code="empty-body"
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Sequence
 from typing import Generic, ParamSpec, TypeVar
 
 from django_pgbus import features
+from django_pgbus.jobs.outcomes import EndedJob, Rescheduled
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -34,3 +35,48 @@ class Hook(Generic[P, R]):
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> list[R]:
         """Call each feature's function, and return the results."""
         return [function(*args, **kwargs) for function in self.functions()]
+
+
+# --- Ending jobs --------------------------------------------------------------------------------------------
+
+
+@Hook
+def on_end(jobs: Sequence[EndedJob]) -> Callable[[], None] | None:
+    """
+    Clean up after jobs, in the transaction that ends them or their runs. `jobs` is sorted by id.
+
+    The transaction may be rolled back and repeated. When it stores the outcomes of runs, the function that this hook
+    returns is called after its `atomic()` block. Raise `end.OutcomesRefused` to keep outcomes from being stored.
+    """
+
+
+@Hook
+def on_cancel_requested(ids: Collection[int], *, force: bool) -> None:
+    """React to the cancellation of running jobs, in the transaction that requests it. The jobs end later."""
+
+
+# --- Jobs that wait in a feature's own table ----------------------------------------------------------------
+
+
+@Hook
+def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:
+    """Store the snoozes of jobs that must wait in the feature's table, pass the jobs to `end.end`, and return them."""
+
+
+@Hook
+def cancel_parked(ids: Sequence[int], queued: Sequence[EndedJob]) -> list[EndedJob]:
+    """
+    Archive those of the jobs that wait in the feature's table as discarded, and return them for the core to end.
+
+    This transaction has already archived `queued`, and ends them afterwards.
+    """
+
+
+@Hook
+def make_due(queues: Sequence[str]) -> None:
+    """Let the jobs of these queues continue if they wait in the feature's table and their time has come."""
+
+
+@Hook
+def make_due_now(ids: Sequence[int]) -> set[int]:
+    """Make those of the jobs that wait for a time in the feature's table due now, and return their ids."""

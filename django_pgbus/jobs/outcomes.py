@@ -5,14 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Final, Protocol
+from typing import Final, Literal, Protocol
 from uuid import UUID
 
 from django_pgbus.limits.constraints import NO_CONSTRAINTS, Constraints
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery
-
-# --- The values that the functions of `tasks.lifecycle` take and return -------------------------------------
 
 # The `reason` of a `DeadLettered` outcome whose job expired before it could start. It is also stored in the `note`
 # column of the job's archive row.
@@ -90,6 +88,57 @@ class DeadLettered:
     ran_for: float
     ended: float
     not_run: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Cancelled:
+    """A run that stopped, or never started, because its job was cancelled."""
+
+    delivery: Delivery
+    ran_for: float
+
+
+StoredOutcome = Success | Rescheduled | DeadLettered | Cancelled
+# A job that is "waiting" will run again: only its run has ended.
+EndState = Literal["succeeded", "dead", "discarded", "skipped", "waiting"]
+
+
+@dataclass(slots=True)
+class EndedJob:
+    """What the features learn about a job that has ended, or whose run has ended. See `end.end`."""
+
+    id: int
+    state: EndState
+    batch: int | None = None  # the batch that has yet to count this job
+    constrained: bool = False  # whether the job may hold something to release, such as a slot or the claim on its event
+    event: UUID | None = None
+    delivery: int = 0  # the number of the job's last claim; set if `event` is
+    is_parent: bool = False  # whether the job may have child jobs, which must be cancelled with it
+    force: bool = False  # whether the job was cancelled with `force=True`
+    outcome: StoredOutcome | None = None  # set if a worker is storing the outcome of a run
+
+    @classmethod
+    def from_row(cls, row: DiscardedRow) -> EndedJob:
+        """Return the job that a statement has archived as discarded."""
+        is_parent = getattr(row, "is_parent", False)
+        return cls(row.id, "discarded", row.batch_id, row.constrained, row.event_id, row.delivery, is_parent)
+
+    @classmethod
+    def from_outcome(cls, outcome: StoredOutcome, state: EndState) -> EndedJob:
+        """Return the job whose outcome has been stored."""
+        run = outcome.delivery
+        constrained = run.constraints is not None
+        return cls(
+            run.id, state, run.batch, constrained, run.event, run.delivery, is_expired_parent(outcome), outcome=outcome
+        )
+
+
+def is_expired_parent(outcome: StoredOutcome) -> bool:
+    """Return whether the job has expired and may have children. It can have them only if it has run."""
+    run = outcome.delivery
+    return (
+        type(outcome) is DeadLettered and outcome.reason == EXPIRED and (run.delivery > 1 or run.workflow is not None)
+    )
 
 
 @dataclass(slots=True, kw_only=True)
@@ -209,7 +258,7 @@ class RunNow:
     left: frozenset[int]
 
 
-# --- Types for the rows that the lifecycle's statements return ----------------------------------------------
+# --- Types for the rows that the transitions' statements return ---------------------------------------------
 # `Statement.rows()` returns named tuples. These protocols declare their columns for the type checker and cost nothing at
 # run time. Keep them in step with the statements that their docstrings name.
 

@@ -15,11 +15,10 @@ from typing import Final
 from django.db import transaction
 
 from django_pgbus.conf import database
-from django_pgbus.jobs import sql
+from django_pgbus.jobs import operations, sql
 from django_pgbus.postgres import retrying
 from django_pgbus.queues.queue import check_name
 from django_pgbus.queues.stats import Count
-from django_pgbus.tasks import lifecycle
 
 MAX_COUNTED_ROWS: Final = 100_000  # the rows that `queue_contents()` reads in each table
 JOBS_PER_TRANSACTION: Final = 1_000
@@ -78,7 +77,7 @@ def purge_queue(
 
     def discard(ids: Sequence[int]) -> list[int]:
         with transaction.atomic(using=database()):
-            discarded = lifecycle.discard_queued(ids)
+            discarded = operations.cancel_queued(ids)
             if discarded and record is not None:
                 record(discarded)
             return discarded

@@ -2,21 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
 
 from django.db import transaction
 
-from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
-from django_pgbus.jobs.outcomes import DiscardedRow, HeldMessage, LeaseStateRow, ReadyRow, notify_ready
-from django_pgbus.limits import parked
-from django_pgbus.limits.concurrency import slots
-from django_pgbus.limits.concurrency.slots import SlotSnapshot
-from django_pgbus.limits.promoting import _Requeue, _requeue, let_in_after_commit, settled
+from django_pgbus.jobs import hooks
+from django_pgbus.jobs.end import end
+from django_pgbus.jobs.outcomes import (
+    DiscardedRow,
+    EndedJob,
+    HeldMessage,
+    LeaseStateRow,
+    ReadyRow,
+    RequeuedRow,
+    notify_ready,
+)
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
 from django_pgbus.queues import delayed, queue, sql
 from django_pgbus.queues.message import Delivery, Token
+
+
+class RequeueRequest(NamedTuple):
+    """A claimed job to requeue. `claimed_at` may be None if this transaction has read and locked the job's row."""
+
+    id: int
+    delivery: int
+    claimed_at: int | None = None
+    counted: bool = False  # whether the run counts as an attempt
+    suspect: bool = False  # whether the job may have caused a crash, and so must be rerun in isolation
 
 
 def move_due(queues: Sequence[str]) -> list[tuple[str, int, bool, int]]:
@@ -29,7 +45,7 @@ def move_due(queues: Sequence[str]) -> list[tuple[str, int, bool, int]]:
     Locks: delayed (skipping), blocked_executions (skipping).
     """
     moved = retrying(lambda: delayed.move_due(queues))
-    let_in_after_commit(*retrying(lambda: parked.make_due(queues)))
+    hooks.make_due(queues)
     return moved
 
 
@@ -46,7 +62,7 @@ def requeue(tokens: Iterable[Token | tuple[int, int]], *, even_running: bool = F
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
-    return _requeue([_Requeue(*token) for token in tokens], keeps_claims=even_running)
+    return requeue_runs([RequeueRequest(*token) for token in tokens], keeps_claims=even_running)
 
 
 def requeue_uncontested(deliveries: Sequence[Delivery]) -> tuple[list[int], list[Delivery]]:
@@ -92,9 +108,9 @@ def reap(held: Iterable[HeldMessage]) -> list[int]:
     """
     held = sorted(held, key=lambda message: message.id)
     running_suspects = _running_suspects(held)
-    return _requeue(
+    return requeue_runs(
         [
-            _Requeue(
+            RequeueRequest(
                 m.id,
                 m.delivery,
                 m.claimed_at,
@@ -133,11 +149,7 @@ def requeue_expired(ids: Iterable[int], lease: float) -> list[int]:
                 marked: list[DiscardedRow] = sql.DISCARD_MARKED.rows(
                     ids=rest, deliveries=unknown, claimed_at=unknown, lease=f"{lease} seconds"
                 )
-                settled(
-                    [row.id for row in marked if row.constrained and row.event_id is None],
-                    failed=[row.batch_id for row in marked],
-                    claimed=[(row.id, row.delivery) for row in marked if row.event_id is not None],
-                )
+                end(map(EndedJob.from_row, marked))
             return released
 
     released = retrying(transition) if wanted else []
@@ -145,55 +157,72 @@ def requeue_expired(ids: Iterable[int], lease: float) -> list[int]:
     return [row.id for row in released]
 
 
-def presume_dead(limit: int) -> int:
+def requeue_holders(holders: Sequence[tuple[int, int]]) -> set[int]:
     """
-    Free the slots of running jobs that have had no heartbeat for their limit's `duration`, and return the count.
+    Requeue those of the given (job id, delivery number) pairs whose lease has expired, and return their job ids.
 
-    Before its slot is freed, each job is requeued with a higher delivery number, to be rerun in isolation. The old run
-    therefore cannot store an outcome once another job has the slot.
+    Requeueing increments the delivery number, so the old worker can no longer store an outcome. A locked row is skipped,
+    because its worker is alive or the job's outcome is being stored.
 
-    Locks: messages (skipping), semaphore_slots, uniqueness_keys.
+    Locks: messages (skipping).
     """
-    seen = slots.expired(limit)
-    freed = _free_slots(seen, even_running=False)
-    if freed:
-        signals.holders_presumed_dead.send_robust(sender=None, count=freed)
-    return freed
-
-
-def _free_slots(
-    seen: Sequence[SlotSnapshot], *, even_running: bool, only: Collection[tuple[int, int]] | None = None
-) -> int:
-    """
-    Free the given concurrency slots, and return how many were freed.
-
-    If a worker has leased the job that holds a slot, requeue that job first.
-
-    A job with a valid lease keeps its slot, unless `even_running` is set and `only` is None or lists its (job id,
-    delivery number).
-    """
-    if not seen:
-        return 0
-    lease = f"{get_settings().VISIBILITY_TIMEOUT} seconds"
-    ids = sorted(slot.message for slot in seen)
-
-    def transition() -> int:
-        with transaction.atomic(using=database()):
-            locked_here = {id for (id,) in sql.LOCK_UNLESS_LOCKED.tuples(ids=ids)}
-            # A second statement gets a new snapshot, so it sees renewals that committed before the rows were locked.
-            states: dict[int, LeaseStateRow] = {row.id: row for row in sql.LEASE_STATES.rows(ids=ids, lease=lease)}
-            to_requeue = [
-                _Requeue(row.id, row.delivery, counted=row.started, suspect=True)
-                for row in states.values()
-                if row.id in locked_here and row.leased
-                if row.lease_expired or (even_running and (only is None or (row.id, row.delivery) in only))
+    ids = sorted({message for message, _ in holders})
+    locked = {id for (id,) in sql.LOCK_UNLESS_LOCKED.tuples(ids=ids)}
+    # A second statement gets a new snapshot, so it sees renewals that committed before the rows were locked.
+    states: dict[int, LeaseStateRow] = {
+        row.id: row for row in sql.LEASE_STATES.rows(ids=ids, lease=f"{get_settings().VISIBILITY_TIMEOUT} seconds")
+    }
+    return set(
+        requeue_runs(
+            [
+                RequeueRequest(row.id, row.delivery, counted=row.started, suspect=True)
+                for message, delivery in sorted(set(holders))
+                if (row := states.get(message)) and row.id in locked
+                if row.delivery == delivery and row.leased and row.lease_expired
             ]
-            running = {row.id for row in states.values() if row.id not in locked_here or row.leased}
-            freed = [key for _, key in slots.free_if_unchanged([slot for slot in seen if slot.message not in running])]
-            freed += slots.free(
-                sorted(_requeue(to_requeue, queue.SLOT_RELEASED_MESSAGE if even_running else queue.WORKER_LOST_MESSAGE))
-            )
-            let_in_after_commit(freed, ())
-            return len(freed)
+        )
+    )
 
-    return retrying(transition)
+
+def requeue_runs(
+    runs: Sequence[RequeueRequest], error_message: str = queue.WORKER_LOST_MESSAGE, *, keeps_claims: bool = False
+) -> list[int]:
+    """
+    Requeue claimed jobs, and return the ids of the requeued jobs. Cancelled jobs are archived instead.
+
+    `error_message` is stored for runs that count as an attempt. With `keeps_claims`, the jobs of idempotent handlers
+    keep their claims on their events.
+
+    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
+    """
+
+    def transition() -> list[RequeuedRow]:
+        with transaction.atomic(using=database()):
+            returned: list[RequeuedRow] = sql.REQUEUE.rows(
+                **_token_arrays(runs),
+                counted=[run.counted for run in runs],
+                suspects=[run.suspect for run in runs],
+                lost=error_message,
+            )
+            requeued = {row.id: row for row in returned}
+            jobs = [
+                EndedJob(run.id, "waiting", constrained=row.constrained, event=row.event_id, delivery=run.delivery)
+                for run in runs
+                if (row := requeued.get(run.id))
+            ]
+            if rest := [run for run in runs if run.id not in requeued]:
+                jobs += map(EndedJob.from_row, sql.DISCARD_MARKED.rows(**_token_arrays(rest), lease="0 seconds"))
+            end(job for job in jobs if not (keeps_claims and job.event))
+            return returned
+
+    returned = retrying(transition) if runs else []
+    notify_ready(returned)
+    return [row.id for row in returned]
+
+
+def _token_arrays(rows: Sequence[RequeueRequest]) -> dict[str, list[int | None]]:
+    return {
+        "ids": [row.id for row in rows],
+        "deliveries": [row.delivery for row in rows],
+        "claimed_at": [row.claimed_at for row in rows],
+    }

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, Literal, NamedTuple
 
+from django_pgbus.jobs.outcomes import EndedJob
 from django_pgbus.limits import sql
 
 MAX_ROWS: Final = 1000
@@ -149,16 +150,14 @@ def of_key(waits_for: str, key: str, up_to: int, limit: int, seen_at: str | None
     return [id for (id,) in rows]
 
 
-def discard(ids: Sequence[int]) -> tuple[dict[int, int | None], list[int]]:
+def discard(ids: Sequence[int]) -> list[EndedJob]:
     """
-    Discard and archive jobs that wait for a slot or a uniqueness key.
-
-    Return {job id: batch id} for those found, and the ids of the workflows among them that have child jobs.
+    Archive those of the jobs that are parked as discarded, and return them. The caller must pass them to `end.end`.
 
     Locks: blocked_executions.
     """
     rows = sql.DISCARD.rows(ids=list(ids)) if ids else []
-    return {row.id: row.batch_id for row in rows}, [row.id for row in rows if row.is_parent]
+    return [EndedJob(row.id, "discarded", row.batch_id, constrained=True, is_parent=row.is_parent) for row in rows]
 
 
 def awaited_keys(waits_for: str, after: str, limit: int) -> list[str]:

@@ -1,46 +1,34 @@
-"""
-Release the concurrency slots and uniqueness keys that jobs hold, and queue ("promote") the jobs that wait for them.
-
-Requeueing is here too because the steps call each other: promoting a job may take a key from a job whose worker is
-unresponsive, which requeues that job and releases its other resources.
-"""
+"""Queue ("promote") the jobs that wait for concurrency slots and uniqueness keys, and free those of lost workers."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
-from django.db import connections, transaction
+from django.db import transaction
 
 from django_pgbus import signals
-from django_pgbus.batches import counts, finish
 from django_pgbus.conf import database, get_settings
-from django_pgbus.events import claims
-from django_pgbus.jobs.outcomes import DiscardedRow, LeaseStateRow, ReadyRow, RequeuedRow, notify_ready
+from django_pgbus.jobs import operations
+from django_pgbus.jobs.end import end
+from django_pgbus.jobs.outcomes import LeaseStateRow, ReadyRow, notify_ready
+from django_pgbus.jobs.recover import RequeueRequest, requeue_holders, requeue_runs
 from django_pgbus.limits import constraints, parked
 from django_pgbus.limits.concurrency import slots
+from django_pgbus.limits.concurrency.slots import SlotSnapshot
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.after_commit import shared_hook
+from django_pgbus.postgres.after_commit import collect
+from django_pgbus.postgres.keys import stored
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
-from django_pgbus.queues import queue, sql, wake
-from django_pgbus.workflows import waking
+from django_pgbus.queues import queue, sql
 
 # The most concurrency keys, and the most uniqueness keys, whose waiting jobs are checked in one call of `let_in`; a
 # sweep handles the rest
 MAX_KEYS_PER_CALL: Final = 1000
 # The most waiting jobs that one call offers a free uniqueness key to. A periodic sweep handles the rest.
 MAX_WAITERS_PER_KEY: Final = 100
-
-
-class _Requeue(NamedTuple):
-    """A claimed job to requeue. `claimed_at` may be None if this transaction has read and locked the job's row."""
-
-    id: int
-    delivery: int
-    claimed_at: int | None = None
-    counted: bool = False  # whether the run counts as an attempt
-    suspect: bool = False  # whether the job may have caused a crash, and so must be rerun in isolation
+MAX_SLOTS_PER_RELEASE: Final = 10_000  # the most concurrency slots that one call frees for a key
 
 
 class _KeyPromotion(NamedTuple):
@@ -51,81 +39,17 @@ class _KeyPromotion(NamedTuple):
     needs_slot: dict[str, tuple[int, str]]
 
 
-class _PromotionHook:
-    """A commit hook that collects the concurrency keys, uniqueness keys and batches to check after a transaction."""
-
-    __slots__ = ("batches", "has_run", "keys", "semaphores")
-
-    def __init__(self) -> None:
-        self.has_run = False
-        self.semaphores: set[str] = set()
-        self.keys: set[str] = set()
-        self.batches: set[int] = set()
-
-    def run_after_commit(self) -> None:
-        """Give the collected keys and slots to waiting jobs, and finish the batches that have no jobs left."""
-        self.has_run = True
-        try:
-            let_in(self.semaphores, self.keys)
-        finally:
-            finish_batches(self.batches)
-
-
-def settled(
-    ids: Sequence[int],
-    waiting: Sequence[int] = (),
-    *,
-    succeeded: Iterable[int | None] = (),
-    failed: Iterable[int | None] = (),
-    claimed: Sequence[tuple[int, int]] = (),
-    has_slots: bool = True,
-    has_keys: bool = True,
-) -> None:
-    """
-    Release the slots, uniqueness keys and event claims of jobs that have stopped running.
-
-    Call this inside the transaction that stores the jobs' outcomes. After the commit, the freed slots and keys go to the
-    jobs that wait for them.
-
-    ids: jobs that have ended. They release everything.
-    waiting: jobs that will run again. They keep their slot (without its lease) and their `until_executed` key.
-    succeeded, failed: one batch id per job, to be counted; None for a job outside a batch.
-    claimed: (job id, delivery number) of idempotent handlers' runs that ended without handling their event.
-    has_slots, has_keys: False if none of the jobs can hold a slot, or a key. That saves the statements that free them.
-
-    Locks: semaphore_slots, uniqueness_keys, processed_events.
-    """
-    ids, waiting = sorted(ids), sorted(waiting)
-    freed: list[str] = []
-    if has_slots:
-        freed = slots.free(ids)
-        slots.stop_leases(waiting)
-    unique_keys = keys.free(ids, waiting) if has_keys else []
-    claims.release(claimed)
-    let_in_after_commit(freed, unique_keys, counts.settled(succeeded=succeeded, failed=failed))
-
-
-def let_in_after_commit(
-    semaphores: Iterable[str], unique_keys: Iterable[str] = (), batches: Iterable[int] = ()
-) -> None:
+def let_in_after_commit(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> None:
     """
     After the caller's transaction commits, queue the jobs that wait for these concurrency or uniqueness keys, if free.
 
-    The given batches are finished then too, if all their jobs have ended. Outside a transaction, both happen
-    immediately. With autocommit off, Django runs no commit hooks, and the periodic sweeps do this work instead.
-
     Locks: none.
     """
-    semaphores, unique_keys, batches = set(semaphores), set(unique_keys), set(batches)
-    if not (semaphores or unique_keys or batches):
-        return
-    connection = connections[database()]
-    hook = shared_hook(connection, _PromotionHook) if connection.in_atomic_block else _PromotionHook()
-    hook.semaphores |= semaphores
-    hook.keys |= unique_keys
-    hook.batches |= batches
-    if not connection.in_atomic_block:
-        wake.once_committed(hook.run_after_commit)
+    collect(_let_in_collected, [*(("semaphore", key) for key in semaphores), *(("key", key) for key in unique_keys)])
+
+
+def _let_in_collected(awaited: Collection[tuple[str, str]]) -> None:
+    let_in({key for kind, key in awaited if kind == "semaphore"}, {key for kind, key in awaited if kind == "key"})
 
 
 def let_in(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> int:
@@ -143,32 +67,6 @@ def let_in(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> int:
         notify_ready(rows)
         signals.jobs_promoted.send_robust(sender=None, count=len(rows))
     return len(rows)
-
-
-def finish_batches(ids: Iterable[int]) -> int:
-    """
-    Finish the given batches if all their jobs have ended, and return how many were finished.
-
-    Each batch is finished in a separate transaction.
-
-    Locks: batches (skipping), batch_counts, uniqueness_keys.
-    """
-    finished, freed, to_wake = finish.finish(ids)
-    if to_wake:
-        waking.wake_after_commit(to_wake)
-    let_in_after_commit((), freed)
-    return finished
-
-
-def repair_batches(ids: Iterable[int]) -> int:
-    """
-    Finish batches whose remaining jobs no longer exist, and return how many were finished.
-
-    The missing jobs are counted as failed. Each batch is finished in a separate transaction.
-
-    Locks: batches (skipping), batch_counts, uniqueness_keys.
-    """
-    return finish_batches(finish.count_lost(ids))
 
 
 def _promote_key_waiters(wanted: set[str]) -> list[ReadyRow]:
@@ -229,7 +127,7 @@ def _free_expired_keys(wanted: Sequence[str]) -> None:
 
     def transition() -> list[str]:
         with transaction.atomic(using=database()):
-            requeued = _requeue_expired([(h.message, h.delivery) for h in expired if h.delivery is not None])
+            requeued = requeue_holders([(h.message, h.delivery) for h in expired if h.delivery is not None])
             # Requeued jobs have already released their keys. A job whose row was locked is still alive, and `keys.revoke`
             # checks its lease again, so it keeps its key.
             return [holder.key for holder in expired if holder.message in requeued] + keys.revoke(expired)
@@ -238,76 +136,98 @@ def _free_expired_keys(wanted: Sequence[str]) -> None:
         signals.key_taken_over.send_robust(sender=None, key=key)
 
 
-def _requeue_expired(holders: Sequence[tuple[int, int]]) -> set[int]:
+def presume_dead(limit: int) -> int:
     """
-    Requeue those of the given (job id, delivery number) pairs whose lease has expired, and return their job ids.
+    Free the slots of running jobs that have had no heartbeat for their limit's `duration`, and return the count.
 
-    Requeueing increments the delivery number, so the old worker can no longer store an outcome. A locked row is skipped,
-    because its worker is alive or the job's outcome is being stored.
+    Before its slot is freed, each job is requeued with a higher delivery number, to be rerun in isolation. The old run
+    therefore cannot store an outcome once another job has the slot.
 
-    Locks: messages (skipping).
+    Locks: messages (skipping), semaphore_slots, uniqueness_keys.
     """
-    ids = sorted({message for message, _ in holders})
-    locked = {id for (id,) in sql.LOCK_UNLESS_LOCKED.tuples(ids=ids)}
-    # A second statement gets a new snapshot, so it sees renewals that committed before the rows were locked.
-    states: dict[int, LeaseStateRow] = {
-        row.id: row for row in sql.LEASE_STATES.rows(ids=ids, lease=f"{get_settings().VISIBILITY_TIMEOUT} seconds")
-    }
-    return set(
-        _requeue(
-            [
-                _Requeue(row.id, row.delivery, counted=row.started, suspect=True)
-                for message, delivery in sorted(set(holders))
-                if (row := states.get(message)) and row.id in locked
-                if row.delivery == delivery and row.leased and row.lease_expired
-            ]
-        )
-    )
+    seen = slots.expired(limit)
+    freed = _free_slots(seen, even_running=False)
+    if freed:
+        signals.holders_presumed_dead.send_robust(sender=None, count=freed)
+    return freed
 
 
-def _requeue(
-    rows: Sequence[_Requeue], error_message: str = queue.WORKER_LOST_MESSAGE, *, keeps_claims: bool = False
-) -> list[int]:
+def _free_slots(
+    seen: Sequence[SlotSnapshot], *, even_running: bool, only: Collection[tuple[int, int]] | None = None
+) -> int:
     """
-    Requeue claimed jobs, and return the ids of the requeued jobs. Jobs with a discard request are archived instead.
+    Free the given concurrency slots, and return how many were freed.
 
-    `error_message` is stored for runs that count as an attempt. With `keeps_claims`, the jobs of idempotent handlers
-    keep their claims on their events.
+    If a worker has leased the job that holds a slot, requeue that job first.
+
+    A job with a valid lease keeps its slot, unless `even_running` is set and `only` is None or lists its (job id,
+    delivery number).
     """
-    if not rows:
-        return []
+    if not seen:
+        return 0
+    lease = f"{get_settings().VISIBILITY_TIMEOUT} seconds"
+    ids = sorted(slot.message for slot in seen)
 
-    def transition() -> list[RequeuedRow]:
+    def transition() -> int:
         with transaction.atomic(using=database()):
-            returned: list[RequeuedRow] = sql.REQUEUE.rows(
-                **_token_arrays(rows),
-                counted=[row.counted for row in rows],
-                suspects=[row.suspect for row in rows],
-                lost=error_message,
+            locked_here = {id for (id,) in sql.LOCK_UNLESS_LOCKED.tuples(ids=ids)}
+            # A second statement gets a new snapshot, so it sees renewals that committed before the rows were locked.
+            states: dict[int, LeaseStateRow] = {row.id: row for row in sql.LEASE_STATES.rows(ids=ids, lease=lease)}
+            to_requeue = [
+                RequeueRequest(row.id, row.delivery, counted=row.started, suspect=True)
+                for row in states.values()
+                if row.id in locked_here and row.leased
+                if row.lease_expired or (even_running and (only is None or (row.id, row.delivery) in only))
+            ]
+            running = {row.id for row in states.values() if row.id not in locked_here or row.leased}
+            freed = [key for _, key in slots.free_if_unchanged([slot for slot in seen if slot.message not in running])]
+            freed += slots.free(
+                sorted(
+                    requeue_runs(to_requeue, queue.SLOT_RELEASED_MESSAGE if even_running else queue.WORKER_LOST_MESSAGE)
+                )
             )
-            requeued_ids = {row.id for row in returned}
-            rest = [row for row in rows if row.id not in requeued_ids]
-            marked: list[DiscardedRow] = (
-                sql.DISCARD_MARKED.rows(**_token_arrays(rest), lease="0 seconds") if rest else []
-            )
-            changed: list[RequeuedRow | DiscardedRow] = [*returned, *marked]
-            claimed = {row.id for row in changed if row.event_id is not None and row.constrained}
-            settled(
-                [row.id for row in marked if row.constrained and row.event_id is None],
-                [row.id for row in returned if row.constrained and row.event_id is None],
-                failed=[row.batch_id for row in marked],
-                claimed=[] if keeps_claims else [(row.id, row.delivery) for row in rows if row.id in claimed],
-            )
-            return returned
+            let_in_after_commit(freed, ())
+            return len(freed)
 
-    returned = retrying(transition)
-    notify_ready(returned)
-    return [row.id for row in returned]
+    return retrying(transition)
 
 
-def _token_arrays(rows: Sequence[_Requeue]) -> dict[str, list[int | None]]:
-    return {
-        "ids": [row.id for row in rows],
-        "deliveries": [row.delivery for row in rows],
-        "claimed_at": [row.claimed_at for row in rows],
-    }
+def release(key: str, *, even_running: bool = False, only: Collection[tuple[int, int]] | None = None) -> int:
+    """
+    Free the slots of a concurrency key, give them to waiting jobs, and return how many slots were freed.
+
+    By default, a job that is running with a valid lease keeps its slot. With `even_running`, that job is requeued and
+    loses its slot too. Its old run may continue until the worker finds out, so the limit can be exceeded for that time.
+
+    `only` restricts `even_running` to the listed (job id, delivery number) pairs, normally those that the operator
+    confirmed.
+
+    Locks: messages (skipping), semaphore_slots, uniqueness_keys.
+    """
+    return _free_slots(slots.of_key(stored(key), MAX_SLOTS_PER_RELEASE), even_running=even_running, only=only)
+
+
+def discard_parked(
+    key: str, *, waits_for: str = "semaphore", up_to: int | None = None, seen_at: str | None = None
+) -> int:
+    """
+    Archive the jobs that wait for one concurrency or uniqueness key as discarded, and return the count.
+
+    `up_to` (the highest job id) and `seen_at` (by the database's clock) restrict this to the jobs that the operator
+    saw. Locked rows are skipped. Jobs are discarded in chunks, each in a separate transaction.
+
+    Locks: blocked_executions (skipping), uniqueness_keys.
+    """
+    highest = 2**63 - 1 if up_to is None else up_to
+
+    def transition() -> int:
+        with transaction.atomic(using=database()):
+            ids = parked.of_key(waits_for, stored(key), highest, operations.MAX_DISCARDS_PER_TRANSACTION, seen_at)
+            gone = parked.discard(ids)
+            end(gone)
+            return len(gone)
+
+    total = 0
+    while count := retrying(transition):
+        total += count
+    return total

@@ -11,17 +11,17 @@ from __future__ import annotations
 
 from typing import Final
 
-from django_pgbus.batches import counts
+from django_pgbus.batches import counts, finish
 from django_pgbus.conf import get_settings
 from django_pgbus.jobs import sql as tasks_sql
-from django_pgbus.limits import parked, sql
+from django_pgbus.limits import parked, promoting, sql
 from django_pgbus.limits.concurrency.slots import delete_unused_semaphores, reap_slots
 from django_pgbus.limits.rate import tokens
 from django_pgbus.limits.uniqueness.keys import reap_keys
 from django_pgbus.postgres import retrying
 from django_pgbus.queues.sweeps import move_overdue
 from django_pgbus.tasks import lifecycle
-from django_pgbus.workflows import store
+from django_pgbus.workflows import hooks, store
 
 IDS_PER_PAGE: Final = 500  # slots or batches per statement
 KEYS_PER_PAGE: Final = 1000  # keys per statement
@@ -50,7 +50,7 @@ class PromotionSweep:
         """
         found = tasks_sql.ANY_WAITING.row(lease=f"{get_settings().VISIBILITY_TIMEOUT} seconds")
         count = move_overdue() if found.delayed else 0
-        count += lifecycle.presume_dead(IDS_PER_PAGE) if found.silent else 0
+        count += promoting.presume_dead(IDS_PER_PAGE) if found.silent else 0
         if found.parked:
             self._make_due()
             count += lifecycle.release_expired()
@@ -136,7 +136,7 @@ class BatchFinisher:
         for _ in range(MAX_PAGES):
             ids = counts.unfinished(self._after, IDS_PER_PAGE)
             self._after = ids[-1] if len(ids) == IDS_PER_PAGE else 0
-            count += lifecycle.finish_batches(ids) + lifecycle.repair_batches(ids)
+            count += finish.finish_batches(ids) + finish.repair_batches(ids)
             if not self._after:
                 break
         return count
@@ -153,14 +153,14 @@ class ChildCanceller:
         Check the parents of the next unfinished batches, and return how many jobs were cancelled in separate transactions.
 
         Locks: messages, delayed, semaphore_slots, blocked_executions, uniqueness_keys, processed_events; then the same as
-        `lifecycle.let_in` and `lifecycle.finish_batches`.
+        `lifecycle.let_in` and `finish.finish_batches`.
         """
         count = 0
         for _ in range(MAX_PAGES):
             ids = counts.unfinished(self._after, IDS_PER_PAGE)
             self._after = ids[-1] if len(ids) == IDS_PER_PAGE else 0
             if parents := store.discarded_parents(ids):
-                count += lifecycle.cancel_children(parents)
+                count += hooks.cancel_children(parents)
             if not self._after:
                 break
         return count

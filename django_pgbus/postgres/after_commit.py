@@ -2,28 +2,38 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections import Counter
+from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Any, Protocol, TypeVar
+from typing import Any, TypeVar
 
-from django.db import transaction
+from django.db import connections, transaction
+
+from django_pgbus.conf import database
 
 
-class CommitHook(Protocol):
-    """An object that collects work during a transaction and does it after the commit. `has_run` is True once it has run."""
+class CommitHook:
+    """Collects work during a transaction, and does it after the commit. See `shared_hook`."""
 
-    has_run: bool
+    has_run = False
 
     def run_after_commit(self) -> None:
-        """Do the collected work. Django calls this after the commit."""
+        """Do the collected work. This is a named method, not `__call__`, because Django logs a failing hook by its name."""
+        self.has_run = True
+        self.run()
+
+    def run(self) -> None:
+        """Do the collected work."""
+        raise NotImplementedError
 
 
 H = TypeVar("H", bound=CommitHook)
+T = TypeVar("T")
 
 
-def shared_hook(connection: Any, make: Callable[[], H]) -> H:
+def shared_hook(connection: Any, make: Callable[..., H], *args: Any) -> H:
     """
-    Return the transaction's `on_commit` hook of the kind that `make` creates, registering a new one if needed.
+    Return the transaction's `on_commit` hook that `make(*args)` creates, registering a new one if needed.
 
     Call this only inside a transaction. An existing hook is reused if it is still registered and the caller is inside
     every savepoint that the hook was registered in. The hook is then certain to run if the caller's writes commit. A
@@ -31,17 +41,42 @@ def shared_hook(connection: Any, make: Callable[[], H]) -> H:
     """
     savepoints = frozenset(connection.savepoint_ids)
     hooks: dict[Any, tuple[H, frozenset[str], int]] = connection.__dict__.setdefault("_pgbus_hooks", {})
-    hook, inside, index = hooks.get(make, (None, savepoints, 0))
+    hook, inside, index = hooks.get((make, *args), (None, savepoints, 0))
     # Look for the hook at the index that it was given in Django's `run_on_commit` list. That index cannot shift,
     # because a rollback that removes an earlier callback also removes the hook.
     registered = any(
         getattr(entry[1], "__self__", None) is hook for entry in connection.run_on_commit[index : index + 1]
     )
     if hook is None or hook.has_run or not registered or not inside <= savepoints:
-        hook = make()
-        hooks[make] = (hook, savepoints, len(connection.run_on_commit))
+        hook = make(*args)
+        hooks[make, *args] = (hook, savepoints, len(connection.run_on_commit))
         transaction.on_commit(hook.run_after_commit, using=connection.alias, robust=True)
     return hook
+
+
+class _Collector(CommitHook):
+    def __init__(self, function: Callable[[Counter[Any]], object]) -> None:
+        self.function = function
+        self.items: Counter[Any] = Counter()
+
+    def run(self) -> None:
+        self.function(self.items)
+
+
+def collect(function: Callable[[Counter[T]], object], items: Iterable[T]) -> None:
+    """
+    After the caller's transaction commits, call `function` once with all the items collected for it, and their counts.
+
+    Outside a transaction this happens immediately. With autocommit off, Django runs no commit hooks, so a sweep must be
+    able to do the same work.
+    """
+    if not (items := list(items)):
+        return
+    connection = connections[database()]
+    if connection.in_atomic_block:
+        shared_hook(connection, _Collector, function).items.update(items)
+    elif connection.get_autocommit():
+        transaction.on_commit(lambda: function(Counter(items)), using=connection.alias, robust=True)
 
 
 def isolate_commit_hooks(connection: Any, failed: Callable[[Exception], None]) -> None:

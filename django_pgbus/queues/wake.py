@@ -19,7 +19,7 @@ from django.db import connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
-from django_pgbus.postgres.after_commit import shared_hook
+from django_pgbus.postgres.after_commit import CommitHook, shared_hook
 from django_pgbus.postgres.listen import Calm, encode
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Level
@@ -134,26 +134,18 @@ def clear_level_cache() -> None:
     _sent.registered_at.clear()
 
 
-class _NotifyWorkersHook:
+class _NotifyWorkersHook(CommitHook):
     """A commit hook that notifies workers. It collects the positions and due times of the jobs that a transaction adds."""
 
-    __slots__ = ("began", "has_run", "levels", "soonest")
-
     def __init__(self) -> None:
-        self.has_run = False
         self.began = time.monotonic()
         self.levels: dict[Level, int] = {}
         # The monotonic time at which each queue's earliest new delayed job is due. A delay in seconds would be out of
         # date by the end of a long transaction.
         self.soonest: dict[str, float] = {}
 
-    def run_after_commit(self) -> None:
-        """
-        Record the queues and priorities in `pgbus_levels`, and notify workers.
-
-        This is a named method, not `__call__`, because Django logs a failing hook by its name.
-        """
-        self.has_run = True
+    def run(self) -> None:
+        """Record the queues and priorities in `pgbus_levels`, and notify workers."""
         now = time.monotonic()
         due_in = {queue: max(0.0, at - now) for queue, at in self.soonest.items()}
         _register_and_notify(self.levels, due_in, coalesced=now - self.began < COALESCE_SECONDS)

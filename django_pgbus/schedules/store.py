@@ -11,7 +11,7 @@ from typing import Any
 from django.db import connections
 
 from django_pgbus.conf import database
-from django_pgbus.postgres.after_commit import shared_hook
+from django_pgbus.postgres.after_commit import CommitHook, shared_hook
 from django_pgbus.postgres.values import from_microseconds
 from django_pgbus.queues import wake
 from django_pgbus.schedules import sql
@@ -148,11 +148,8 @@ def _write(run: Callable[..., int], definition: Definition, declared_by: list[st
     return bool(written)
 
 
-class _Notification:
+class _Notification(CommitHook):
     """An on-commit hook that sends one NOTIFY per transaction, however many schedules it changed."""
 
-    has_run = False
-
-    def run_after_commit(self) -> None:
-        self.has_run = True
+    def run(self) -> None:
         wake.notify([[NOTIFICATION]])

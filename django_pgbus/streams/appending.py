@@ -16,7 +16,7 @@ from django.db import DatabaseError, connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.postgres.after_commit import shared_hook
+from django_pgbus.postgres.after_commit import CommitHook, shared_hook
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
@@ -120,19 +120,15 @@ def _copy(log: StreamTable, payloads: Sequence[str]) -> None:
 # workers find the entries with their next poll.
 
 
-class _StreamWakeHook:
+class _StreamWakeHook(CommitHook):
     """An on_commit() hook that collects the streams to which one transaction has appended."""
 
-    __slots__ = ("began", "has_run", "streams")
-
     def __init__(self) -> None:
-        self.has_run = False
         self.began = time.monotonic()
         self.streams: dict[int, int] = {}  # {stream id: the last position that this process appended}
 
-    def run_after_commit(self) -> None:
-        """Send the notifications. This is a named method because Django logs a failed hook by its name."""
-        self.has_run = True
+    def run(self) -> None:
+        """Send the notifications."""
         _wake(self.streams, coalesced=time.monotonic() - self.began < wake.COALESCE_SECONDS)
 
 

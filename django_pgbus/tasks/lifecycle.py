@@ -25,88 +25,52 @@ since then, the function leaves that job unchanged and omits it from its result.
 
 from django_pgbus.jobs.claim import claim, pick_up, promote_supported, supported_keys
 from django_pgbus.jobs.create import enqueue, enqueue_many, enter, redrive
-from django_pgbus.jobs.end import complete, dead_letter, fail_timed_out, reschedule, settled_before
-from django_pgbus.jobs.operations import (
-    cancel_children,
-    discard,
-    discard_dead,
-    discard_parked,
-    discard_queued,
-    find,
-    hand_back_running,
-    pause_queue,
-    release,
-    resume_queue,
-    run_now,
-)
+from django_pgbus.jobs.operations import cancel as discard
+from django_pgbus.jobs.operations import discard_dead, find, pause_queue, resume_queue, run_now
+from django_pgbus.jobs.operations import requeue_running as hand_back_running
 from django_pgbus.jobs.outcomes import (
     AdmissionResult,
-    DeadLettered,
     Discarded,
     Enqueued,
-    HeldMessage,
     NewJob,
     PickedUp,
     Redriven,
-    Rescheduled,
     RunNow,
-    Success,
 )
-from django_pgbus.jobs.recover import move_due, presume_dead, reap, requeue, requeue_expired, requeue_uncontested
 from django_pgbus.limits.debounce.storing import enqueue_debounced
-from django_pgbus.limits.promoting import finish_batches, let_in, let_in_after_commit, repair_batches, settled
+from django_pgbus.limits.promoting import discard_parked, let_in, let_in_after_commit, release
 from django_pgbus.limits.rate.pacing import release_due, release_expired, release_keys, replace_token
 
 __all__ = [
     "AdmissionResult",
-    "DeadLettered",
     "Discarded",
     "Enqueued",
-    "HeldMessage",
     "NewJob",
     "PickedUp",
     "Redriven",
-    "Rescheduled",
     "RunNow",
-    "Success",
-    "cancel_children",
     "claim",
-    "complete",
-    "dead_letter",
     "discard",
     "discard_dead",
     "discard_parked",
-    "discard_queued",
     "enqueue",
     "enqueue_debounced",
     "enqueue_many",
     "enter",
-    "fail_timed_out",
     "find",
-    "finish_batches",
     "hand_back_running",
     "let_in",
     "let_in_after_commit",
-    "move_due",
     "pause_queue",
     "pick_up",
-    "presume_dead",
     "promote_supported",
-    "reap",
     "redrive",
     "release",
     "release_due",
     "release_expired",
     "release_keys",
-    "repair_batches",
     "replace_token",
-    "requeue",
-    "requeue_expired",
-    "requeue_uncontested",
-    "reschedule",
     "resume_queue",
     "run_now",
-    "settled",
-    "settled_before",
     "supported_keys",
 ]

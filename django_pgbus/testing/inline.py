@@ -14,7 +14,7 @@ from django.db import connections, transaction
 from django.db.transaction import TransactionManagementError
 from psycopg.pq import TransactionStatus
 
-from django_pgbus.batches import counts
+from django_pgbus.batches import counts, finish
 from django_pgbus.conf import ANY_QUEUE, EVENT_QUEUE, database, get_settings
 from django_pgbus.jobs import end, outcomes, recover
 from django_pgbus.limits import sql as limits_sql
@@ -30,7 +30,7 @@ from django_pgbus.tasks.execution.job_run import settled_before
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.testing import sql
 from django_pgbus.worker.config import QueueGroupSpec
-from django_pgbus.workflows import store, waking
+from django_pgbus.workflows import hooks, store, waking
 
 T = TypeVar("T")
 MAX_BATCHES: Final = 1000
@@ -177,8 +177,8 @@ def skip_next_delay(queues: list[str], ids: list[int] | None = None, time_out: l
 def _promote_and_finish_batches() -> None:
     """Do the work of commit hooks: cancel orphaned children, finish batches, and queue the jobs that can continue."""
     if batches := counts.unfinished(0, MAX_BATCHES):
-        lifecycle.cancel_children(store.discarded_parents(batches))
-        lifecycle.finish_batches(batches)
+        hooks.cancel_children(store.discarded_parents(batches))
+        finish.finish_batches(batches)
     waking.wake_missed()
     if waited_for := sql.AWAITED_KEYS.rows():
         semaphores, keys = ([row.key for row in waited_for if row.waits_for == kind] for kind in ("semaphore", "key"))
@@ -216,15 +216,10 @@ class _InlineExecutor(Executor):
             # Discard the job again: the first request used the job's connection, so the job may have rolled it back.
             lifecycle.discard([delivery.id])
         store_reports([delivery])
-        match outcome:
-            case Requeued():
-                recover.requeue([delivery.token])
-            case outcomes.Success():
-                end.complete([outcome], time.monotonic())
-            case outcomes.Rescheduled():
-                end.reschedule([outcome], time.monotonic())
-            case outcomes.DeadLettered():
-                end.dead_letter([outcome], time.monotonic())
+        if isinstance(outcome, Requeued):
+            recover.requeue([delivery.token])
+        elif isinstance(outcome, outcomes.StoredOutcome):
+            end.transition_for(outcome)([outcome], time.monotonic())
         return self._raised
 
     def _call(self, run: JobRun) -> Any:

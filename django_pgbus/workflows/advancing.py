@@ -18,7 +18,8 @@ from django_pgbus.batches import counts
 from django_pgbus.exceptions import InvalidKey, InvalidPayload
 from django_pgbus.jobs import document
 from django_pgbus.jobs.create import enter
-from django_pgbus.jobs.outcomes import Enqueued, NewJob
+from django_pgbus.jobs.end import end
+from django_pgbus.jobs.outcomes import EndedJob, Enqueued, NewJob
 from django_pgbus.limits import constraints
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues.message import Delivery
@@ -147,9 +148,9 @@ def _stop_cancelled(links: Mapping[int, NewJob]) -> set[int]:
     )
     stopped = {id for (id,) in rows}
     # A chain that was cut short is a failure of its batch, although each link that ran has succeeded.
-    batches = [work.batch for work in works if work.id in stopped]
-    counts.added(batches)
-    counts.settled(failed=batches)
+    batches = {work.id: work.batch for work in works if work.id is not None and work.id in stopped}
+    counts.added(batches.values())
+    end(EndedJob(id, "discarded", batch) for id, batch in batches.items())
     return stopped
 
 

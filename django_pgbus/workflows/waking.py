@@ -11,10 +11,10 @@ Waking only makes a job due. The job takes the message when it runs, and goes ba
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from django.db import connections, transaction
+from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database
@@ -22,7 +22,7 @@ from django_pgbus.jobs.outcomes import ReadyRow, Rescheduled, notify_ready
 from django_pgbus.limits import constraints, parked
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.after_commit import shared_hook
+from django_pgbus.postgres.after_commit import collect
 from django_pgbus.queues import sql, wake
 from django_pgbus.workflows import mailbox
 from django_pgbus.workflows import sql as mailbox_sql
@@ -33,22 +33,6 @@ from django_pgbus.workflows.mailbox import Sleeper
 SPARE_WAITS: Final = 100
 
 
-class _WakeHook:
-    """A commit hook that counts the messages that a transaction sent to each key, and wakes as many jobs."""
-
-    __slots__ = ("has_run", "sent")
-
-    def __init__(self) -> None:
-        self.has_run = False
-        self.sent: Counter[str] = Counter()
-
-    def run_after_commit(self) -> None:
-        """Wake the jobs. Beyond MAX_ROWS keys or jobs, the sweep does the rest."""
-        self.has_run = True
-        sent = {key: min(count, mailbox.MAX_ROWS) for key, count in self.sent.most_common(mailbox.MAX_ROWS)}
-        _wake(_choose(sent)[0][: mailbox.MAX_ROWS])
-
-
 def wake_after_commit(keys: Iterable[str]) -> None:
     """
     After the caller's transaction commits, wake one waiting job for each item of `keys`.
@@ -56,35 +40,21 @@ def wake_after_commit(keys: Iterable[str]) -> None:
     Outside a transaction this happens immediately. With autocommit off, Django runs no commit hooks, and the sweep wakes
     the jobs instead.
     """
-    if not (keys := list(keys)):
-        return
-    connection = connections[database()]
-    hook = shared_hook(connection, _WakeHook) if connection.in_atomic_block else _WakeHook()
-    hook.sent.update(keys)
-    if not connection.in_atomic_block:
-        wake.once_committed(hook.run_after_commit)
+    collect(_wake_for, keys)
 
 
-def with_waits(reschedules: Sequence[Rescheduled], reschedule: Callable[[], dict[int, bool]]) -> dict[int, bool]:
-    """
-    Call `reschedule`, which reschedules these jobs, and store the waits of suspended workflows in the same transaction.
+def _wake_for(sent: Counter[str]) -> None:
+    """Wake one job per message sent to each key. Beyond MAX_ROWS keys or jobs, the sweep does the rest."""
+    wanted = {key: min(count, mailbox.MAX_ROWS) for key, count in sent.most_common(mailbox.MAX_ROWS)}
+    _wake(_choose(wanted)[0][: mailbox.MAX_ROWS])
 
-    After the commit, wake the jobs whose message is already there. Return the result of `reschedule`.
-    """
-    suspended = [(put.delivery, put.wait.step, put.wait.key) for put in reschedules if put.wait is not None]
-    if not suspended:
-        return reschedule()
 
-    def transition() -> dict[int, bool]:
-        with transaction.atomic(using=database()):
-            discarded = reschedule()
-            if waits := [wait for wait in suspended if discarded.get(wait[0].id) is False]:
-                mailbox.record_waits(waits)
-                sleepers = [Sleeper(run.id, run.delivery, key) for run, _, key in waits if key is not None]
-                wake.once_committed(lambda: _wake(mailbox.with_messages(sleepers)))
-            return discarded
-
-    return retrying(transition)
+def record_waits(snoozes: Sequence[Rescheduled]) -> None:
+    """Store what suspended workflows wait for. After the commit, wake those whose message is already there."""
+    if waits := [(one.delivery, one.wait.step, one.wait.key) for one in snoozes if one.wait is not None]:
+        mailbox.record_waits(waits)
+        sleepers = [Sleeper(run.id, run.delivery, key) for run, _, key in waits if key is not None]
+        wake.once_committed(lambda: _wake(mailbox.with_messages(sleepers)))
 
 
 def wake_missed() -> int:

@@ -15,9 +15,10 @@ from django.db import connection, transaction
 from django.utils import timezone
 
 from django_pgbus import Batch, limits_rate, task
-from django_pgbus.jobs import end, recover
+from django_pgbus.batches import finish
+from django_pgbus.jobs import end, operations, recover
 from django_pgbus.jobs.outcomes import HeldMessage
-from django_pgbus.limits import constraints
+from django_pgbus.limits import constraints, promoting
 from django_pgbus.models import (
     ConsumerGroup,
     Cursor,
@@ -40,7 +41,7 @@ from django_pgbus.queues.message import StartWindow
 from django_pgbus.streams import appending, logs
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops.sweeps import SWEEPS
-from django_pgbus.workflows import mailbox
+from django_pgbus.workflows import hooks, mailbox
 from tests.architecture.statements import LockGuard, LockOrderBroken
 from tests.events.sample_handlers import claim_events, publish_once
 from tests.jobs import noop
@@ -281,12 +282,12 @@ CALLS: dict[str, Callable[[World], Any]] = {
     "release_due": lambda w: (waiting_for_a_rate(), lifecycle.release_due()),
     "release_expired": lambda w: (expired_while_waiting(), lifecycle.release_expired()),
     "replace_token": lambda w: replace_a_token(w.running),
-    "finish_batches": lambda w: lifecycle.finish_batches([w.ended]),
-    "repair_batches": lambda w: lifecycle.repair_batches([w.deserted]),
+    "finish_batches": lambda w: finish.finish_batches([w.ended]),
+    "repair_batches": lambda w: finish.repair_batches([w.deserted]),
     "pick_up": lambda w: lifecycle.pick_up(claim()),
     "supported_keys": lambda w: lifecycle.supported_keys(),
     "promote_supported": lambda w: lifecycle.promote_supported("default: teleport", 10),
-    "presume_dead": lambda w: lifecycle.presume_dead(10),
+    "presume_dead": lambda w: promoting.presume_dead(10),
     "release": lambda w: lifecycle.release("limit-runs", even_running=True),
     "settled": lambda w: lifecycle.settled([w.limited_running.id], claimed=pairs(w.event_running)),
     "discard_parked": lambda w: lifecycle.discard_parked("limit-runs"),
@@ -309,9 +310,9 @@ CALLS: dict[str, Callable[[World], Any]] = {
     "dead_letter": lambda w: dead_letter(w.running, w.marked, w.limited_running, w.event_running),
     "settled_before": lambda w: end.settled_before([w.running, w.done]),
     "discard": lambda w: lifecycle.discard([*w.all, w.handed_back, w.event_back]),
-    "cancel_children": lambda w: lifecycle.cancel_children([w.parent_of(*w.all, w.handed_back, w.event_back)]),
+    "cancel_children": lambda w: hooks.cancel_children([w.parent_of(*w.all, w.handed_back, w.event_back)]),
     "discard_dead": lambda w: lifecycle.discard_dead([w.dead.id]),
-    "discard_queued": lambda w: lifecycle.discard_queued([*w.all, w.handed_back, w.event_back]),
+    "discard_queued": lambda w: operations.cancel_queued([*w.all, w.handed_back, w.event_back]),
     "fail_timed_out": lambda w: end.fail_timed_out(
         w.limited_running.id, w.limited_running.delivery, max_attempts=5, ran_for=1, worker="w"
     ),

@@ -10,6 +10,7 @@ from asgiref.sync import async_to_sync, sync_to_async
 from django.db import connection, transaction
 
 from django_pgbus import Batch, enqueue_many, publish
+from django_pgbus.batches import finish
 from django_pgbus.models import DeadLetter, Delayed, Message
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
@@ -54,7 +55,7 @@ def test_hooks_of_the_block_add_members_and_other_hooks_do_not(outer):
 def test_a_worker_cannot_finish_or_repair_the_batch_between_two_hooks():
     def work():
         assert not connection.in_atomic_block
-        assert lifecycle.finish_batches([batch.id]) == lifecycle.repair_batches([batch.id]) == 0
+        assert finish.finish_batches([batch.id]) == finish.repair_batches([batch.id]) == 0
 
     with Batch(**CALLBACKS) as batch:
         transaction.on_commit(work)

@@ -14,6 +14,7 @@ from django_pgbus.batches.sweeps import purge_batches, purge_counts
 from django_pgbus.jobs import end as job_end
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage
+from django_pgbus.limits import promoting
 from django_pgbus.limits.sweeps import BatchFinisher, free_batch_keys
 from django_pgbus.limits.uniqueness.keys import reap_keys
 from django_pgbus.models import Archived, BatchCount, BlockedExecution, DeadLetter, Delayed, Message
@@ -171,7 +172,7 @@ def _drop_at_pick_up() -> Member:
 def _presume_dead() -> Member:
     member = Member(one, "a").picked_up()
     expire_job_and_slot_leases(member.delivery)
-    assert lifecycle.presume_dead(10) == 1
+    assert promoting.presume_dead(10) == 1
     return member
 
 

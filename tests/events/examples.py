@@ -201,7 +201,7 @@ def run(delivery: Delivery) -> Outcome:
         case outcomes.Success():
             end.complete([outcome], time.monotonic())
         case outcomes.Rescheduled():
-            end.reschedule([outcome], time.monotonic())
+            end.transition_for(outcome)([outcome], time.monotonic())
         case outcomes.DeadLettered():
             end.dead_letter([outcome], time.monotonic())
     return outcome  # type: ignore[no-any-return]

@@ -29,11 +29,11 @@ from django_pgbus import (
     task,
 )
 from django_pgbus.jobs import recover
-from django_pgbus.jobs.outcomes import HeldMessage
+from django_pgbus.jobs.outcomes import Cancelled, HeldMessage
 from django_pgbus.models import Message
 from django_pgbus.queues import wake
 from django_pgbus.tasks.execution import timeouts
-from django_pgbus.tasks.execution.executor import Executor, Requeued
+from django_pgbus.tasks.execution.executor import Executor
 from django_pgbus.testing import run_enqueued
 from django_pgbus.worker.loops import fetch_state
 from django_pgbus.worker.loops.fetch_state import Cancellations
@@ -316,7 +316,7 @@ def test_a_claimed_job_does_not_start_once_the_request_has_committed():
         caller.commit()
     assert check() == check() == [delivery]
     outcome = Executor(worker="w", watch=timeouts.TimeoutWatch()).prepare(delivery).sync()
-    assert (type(outcome), here.runs) == (Requeued, 0)
+    assert (type(outcome), here.runs) == (Cancelled, 0)
 
 
 def test_a_job_that_was_just_claimed_costs_no_statement(django_assert_num_queries, monkeypatch):

@@ -8,7 +8,7 @@ import pytest
 from django.db.models.functions import Now
 
 from django_pgbus.exceptions import InvalidQueue
-from django_pgbus.jobs import purging
+from django_pgbus.jobs import operations, purging
 from django_pgbus.jobs.purging import purge_queue, queue_contents
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot, UniquenessKey
 from django_pgbus.queues.stats import Count
@@ -67,13 +67,13 @@ def test_jobs_are_judged_by_their_state_at_the_confirmation():
 
 def test_a_job_claimed_after_it_was_found_is_not_asked_to_stop(monkeypatch):
     rows.a_message()
-    discard = lifecycle.discard_queued
+    discard = operations.cancel_queued
 
     def claim_first(ids):
         Message.objects.update(leased_until=Now())
         return discard(ids)
 
-    monkeypatch.setattr(lifecycle, "discard_queued", claim_first)
+    monkeypatch.setattr(operations, "cancel_queued", claim_first)
     assert purged(queue_contents("default").seen_at) == []
     assert not Message.objects.get().discard_requested
 

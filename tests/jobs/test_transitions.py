@@ -166,7 +166,7 @@ def test_succeeded_it_is_archived_with_its_result_and_its_times():
     before, now = carried(Message, id), time.monotonic()
     done = Success(delivery=delivery, result='{"a": 1}', ran_for=2.0, ended=now - 5.0)
     began = database_now()
-    assert end.complete([done], now) == {id}
+    assert end.complete([done], now) == {id: False}
     archived = Archived.objects.get(id=id)
     assert carried(Archived, id) == before
     assert (archived.outcome, archived.result, archived.note) == ("succeeded", '{"a": 1}', "")
@@ -231,7 +231,7 @@ def test_the_last_ten_errors_are_kept():
     for number in range(13):
         delivery = claim_one()
         error = f'{{"exception": "E{number}", "traceback": ""}}'
-        end.reschedule([Rescheduled(delivery=delivery, delay=0, reason="retry", error=error, ran_for=0, ended=0)], 0)
+        end.retry([Rescheduled(delivery=delivery, delay=0, reason="retry", error=error, ran_for=0, ended=0)], 0)
         make_due(id)
         recover.move_due(["default"])
     assert [entry["exception"] for entry in Message.objects.get().errors] == [f"E{n}" for n in range(3, 13)]

@@ -10,6 +10,7 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import ConcurrencyLimitExceeded, concurrency, enqueue_many
 from django_pgbus.jobs import recover
+from django_pgbus.limits import promoting
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Semaphore, Slot
 from django_pgbus.queues.message import Level
@@ -228,9 +229,9 @@ def test_a_running_holder_that_falls_silent_is_presumed_dead():
     first, second = enqueue(one, "a"), enqueue(one, "a")
     delivery = run()
     expire_leases(first)
-    assert lifecycle.presume_dead(10) == 0  # its duration has not passed
+    assert promoting.presume_dead(10) == 0  # its duration has not passed
     expire_slot_leases(first)
-    assert lifecycle.presume_dead(10) == 1
+    assert promoting.presume_dead(10) == 1
     assert (state(first), state(second)) == ("ready", "ready")
     assert slots("a") == {second: 1}
     assert complete(delivery) == set()
@@ -245,7 +246,7 @@ def test_a_holder_that_beats_is_never_presumed_dead():
     first = enqueue(one, "a")
     run()
     expire_slot_leases(first)
-    assert lifecycle.presume_dead(10) == 0
+    assert promoting.presume_dead(10) == 0
     assert slots("a") == {first: 1}
 
 

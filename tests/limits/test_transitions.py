@@ -17,6 +17,7 @@ import pytest
 from django_pgbus import Batch, ensures_uniqueness, limits_concurrency, task
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage
+from django_pgbus.limits import promoting
 from django_pgbus.limits.uniqueness import keys as unique_keys
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.queues import heartbeat
@@ -209,7 +210,7 @@ class Job:
 
     def presumed_dead(self) -> None:
         expire_job_and_slot_leases(self.delivery)
-        lifecycle.presume_dead(10)
+        promoting.presume_dead(10)
 
     def lapse(self) -> None:
         expire_leases(self.id)

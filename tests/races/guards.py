@@ -7,18 +7,19 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
 from typing import Any
-from unittest import mock
 
 import pytest
 
+from django_pgbus.batches import finish
 from django_pgbus.jobs import claim, create, end, operations, recover
 from django_pgbus.limits import constraints, promoting
+from django_pgbus.limits import hooks as limit_hooks
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import claim_and_pick_up, enqueue
 from tests.sessions import TIMEOUT_SECONDS, Session
 
-LIFECYCLE_MODULES = (lifecycle, claim, end, create, operations, recover, promoting)
+LIFECYCLE_MODULES = (lifecycle, claim, end, create, operations, recover, promoting, limit_hooks)
 
 
 def patch_lifecycle(monkeypatch: pytest.MonkeyPatch, name: str, replacement: Any) -> None:
@@ -37,13 +38,15 @@ def long_lock_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def without_promotion_check(monkeypatch: pytest.MonkeyPatch) -> None:
     """without the promotion check after commit"""
-    monkeypatch.setattr(promoting._PromotionHook, "run_after_commit", lambda self: None)
+    monkeypatch.setattr(promoting, "_let_in_collected", lambda awaited: None)
+    monkeypatch.setattr(finish, "finish_after_commit", lambda ids: None)
 
 
 @contextmanager
 def skipping_promotion_check() -> Iterator[None]:
     """Skip the promotion check after commits in this block, as if the process had died right after committing."""
-    with mock.patch.object(promoting._PromotionHook, "run_after_commit"):
+    with pytest.MonkeyPatch.context() as patch:
+        without_promotion_check(patch)
         yield
 
 
@@ -73,7 +76,7 @@ def run_without_blocking(session: Session, call: Callable[..., Any], *args: Any)
 def started(task: Any, *args: Any, **more: Any) -> Delivery:
     """Enqueue, promote and claim a job, and acquire its constraints. This also works with a mutation applied."""
     id = enqueue(task, *args)
-    with mock.patch.object(promoting._PromotionHook, "run_after_commit"):
+    with skipping_promotion_check():
         found = constraints.of(lifecycle.find(id).constraints)
         if found.limit is not None:
             lifecycle.let_in([found.limit.key])

@@ -58,7 +58,7 @@ def test_of_two_who_finish_one_passes_over():
     with sessions(2) as (ann, bob):
         ann.open()
         assert ann.do(finish._finish_one, batch.id)[0] is not None
-        assert run_without_blocking(bob, lifecycle.finish_batches, [batch.id]) == 0
+        assert run_without_blocking(bob, finish.finish_batches, [batch.id]) == 0
         ann.commit()
     assert called() == ENDED
 
@@ -204,7 +204,7 @@ def test_a_batch_whose_last_member_ended_while_it_was_open_ends_with_the_block()
         assert caller.do(finish.reopen, batch.id)
         complete(*deliveries)
         assert called() == {}
-        caller.do(lifecycle.let_in_after_commit, (), (), [batch.id])
+        caller.do(finish.finish_after_commit, [batch.id])
         caller.commit()
     assert called() == ENDED
 
@@ -259,7 +259,7 @@ def test_under_repeatable_read_a_member_added_before_the_lock_was_had_is_seen():
         return lock(ids)
 
     with mock.patch.object(counts, "lock_unfinished", add_after_the_snapshot), repeatable_read_session() as finisher:
-        finished = finisher.do(lifecycle.finish_batches, [batch.id])
+        finished = finisher.do(finish.finish_batches, [batch.id])
     assert (finished, called(), batch.progress().outstanding) == (0, {}, 1)
 
 
@@ -299,7 +299,7 @@ def test_of_two_who_open_a_batch_of_one_key_the_second_waits_and_is_refused():
 @fails_if(without("batches.FIND_MISSING_MEMBERS", ("message.batch_id BETWEEN batch.id AND batch.id", "false")))
 def test_the_repair_counts_nobody_as_lost_who_is_there():
     batch, deliveries = opened()
-    assert lifecycle.repair_batches([batch.id]) == 0
+    assert finish.repair_batches([batch.id]) == 0
     assert batch.progress().failed == 0
     complete(*deliveries)
     assert called() == ENDED
@@ -311,9 +311,9 @@ def test_the_repair_passes_over_a_batch_that_is_open():
         caller.open()
         assert caller.do(finish.reopen, batch.id)
         Message.objects.all().delete()
-        assert at_once_here(lifecycle.repair_batches, [batch.id]) == 0
+        assert at_once_here(finish.repair_batches, [batch.id]) == 0
         caller.commit()
-    assert lifecycle.repair_batches([batch.id]) == 1
+    assert finish.repair_batches([batch.id]) == 1
 
 
 def test_a_dead_letter_redriven_while_its_batch_ends_counts_once():

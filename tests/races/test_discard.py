@@ -6,12 +6,12 @@ import pytest
 from django.db import connection
 
 from django_pgbus.jobs import end, recover
-from django_pgbus.jobs.outcomes import HeldMessage
+from django_pgbus.jobs.outcomes import Cancelled, HeldMessage
 from django_pgbus.models import Archived, Message
 from django_pgbus.queues import heartbeat, sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
-from django_pgbus.tasks.execution.executor import Executor, Requeued
+from django_pgbus.tasks.execution.executor import Executor
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests import jobs
 from tests.mutations import mutated_statement
@@ -219,7 +219,7 @@ def test_a_discarded_job_that_had_not_started_does_not_start():
     lifecycle.discard([delivery.id])
     heartbeat.renew(holding(delivery), LEASE)
     outcome = Executor(worker="w", watch=TimeoutWatch()).prepare(delivery).sync()
-    assert type(outcome) is Requeued
+    assert type(outcome) is Cancelled
     requeue(outcome.delivery)
     assert state(int(result.id)) == "discarded"
     assert jobs.calls == []

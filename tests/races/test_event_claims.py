@@ -214,17 +214,17 @@ def its_only_copy_is_a_duplicate(monkeypatch):
 
 def nobody_is_fenced_out(monkeypatch):
     """if the old holder is not fenced out"""
-    patch_lifecycle(monkeypatch, "_requeue_expired", lambda holders: set())
+    patch_lifecycle(monkeypatch, "requeue_holders", lambda holders: set())
 
 
 def a_claim_goes_back_with_its_message(monkeypatch):
     """if a hand back of a running one releases its claim"""
-    real = promoting._requeue
+    real = promoting.requeue_runs
 
     def returned(rows, *args, keeps_claims=False, **kwargs):
         return real(rows, *args, **kwargs)
 
-    patch_lifecycle(monkeypatch, "_requeue", returned)
+    patch_lifecycle(monkeypatch, "requeue_runs", returned)
 
 
 def what_has_ended_is_stamped(monkeypatch):

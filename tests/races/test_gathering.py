@@ -7,6 +7,7 @@ from unittest import mock
 import pytest
 
 from django_pgbus import cancel
+from django_pgbus.batches import finish
 from django_pgbus.models import Batch, Message, StoredStep
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
@@ -70,10 +71,10 @@ def test_the_last_child_ends_after_the_parent_has_checked_again(other):
 
 def test_the_parent_goes_to_sleep_while_the_batch_is_being_finished(other):
     def finish_without_committing():
-        with mock.patch("django_pgbus.limits.promoting.finish_batches"):
+        with mock.patch("django_pgbus.batches.finish.finish_after_commit"):
             other.do(end_the_child)
         other.open()
-        assert other.do(lifecycle.finish_batches, [Batch.objects.get().id]) == 1
+        assert other.do(finish.finish_batches, [Batch.objects.get().id]) == 1
 
     with before(WorkflowRun, "suspend", finish_without_committing):
         job = start([echo])

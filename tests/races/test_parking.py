@@ -102,7 +102,7 @@ def test_whatever_frees_a_slot_lets_in_who_was_parked_meanwhile(end):
         "snooze": lambda: snooze(delivery),
         "give up": lambda: dead_letter(delivery),
         "discard": lambda: (recover.requeue([(delivery.id, delivery.delivery)]), lifecycle.discard([delivery.id])),
-        "presumed dead": lambda: (expire_job_and_slot_leases(delivery), lifecycle.presume_dead(10)),
+        "presumed dead": lambda: (expire_job_and_slot_leases(delivery), promoting.presume_dead(10)),
         "release": lambda: lifecycle.release("a", even_running=True),
     }
     with sessions() as web:
@@ -322,18 +322,19 @@ class Died(BaseException):
 
 
 @pytest.mark.parametrize("end", [complete, dead_letter, snooze])
-@pytest.mark.parametrize("step", ["slots.free", "keys.free", "counts.settled"])
+@pytest.mark.parametrize(
+    "step", ["limits.concurrency.slots.free", "limits.uniqueness.keys.free", "batches.hooks.on_end"]
+)
 def test_a_process_that_dies_while_it_settles_has_settled_nothing(step, end, monkeypatch):
     """At whatever step, in a transaction of its own: no caller's keeps it together."""
     delivery = started(alone_and_one, "k", "s")
     before = (state(delivery.id), slots(), keys())
-    module, function = step.split(".")
 
     def dies(*args, **kwargs):
         raise Died
 
     with monkeypatch.context() as patch:
-        patch.setattr(getattr(promoting, module), function, dies)
+        patch.setattr(f"django_pgbus.{step}", dies)
         with pytest.raises(Died):
             end(delivery)
     assert (state(delivery.id), slots(), keys()) == before

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import pytest
 
+from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency import slots as slots_module
 from django_pgbus.limits.concurrency import slots as sweeps
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
@@ -157,7 +158,7 @@ def test_a_superseded_delivery_frees_nothing_and_lets_nobody_in(ending, supersed
         waiting = [enqueue(alone_and_one, "k", "a"), enqueue(alone_and_one, "k", "a")]
     if supersede == "presumed dead":
         expire_job_and_slot_leases(old)
-        assert lifecycle.presume_dead(10) == 1
+        assert promoting.presume_dead(10) == 1
         assert list(slots("a")) == waiting[:1]
     else:
         expire_leases(old.id)
@@ -184,9 +185,9 @@ def test_a_holder_that_beats_at_this_moment_is_not_presumed_dead():
     with sessions(2) as (heart, sweeper):
         heart.open()
         assert heart.do(renew, delivery).superseded == []
-        assert run_without_blocking(sweeper, lifecycle.presume_dead, 10) == 0
+        assert run_without_blocking(sweeper, promoting.presume_dead, 10) == 0
         heart.commit()
-        assert sweeper.do(lifecycle.presume_dead, 10) == 0
+        assert sweeper.do(promoting.presume_dead, 10) == 0
     assert (state(waiting), slots("a")) == ("parked", {delivery.id: 1})
     assert complete(delivery) == {delivery.id}
 
@@ -200,9 +201,9 @@ def test_a_holder_that_settles_at_this_moment_is_not_presumed_dead():
     with sessions(2) as (worker, sweeper):
         worker.open()
         assert worker.do(complete, delivery) == {delivery.id}
-        assert run_without_blocking(sweeper, lifecycle.presume_dead, 10) == 0
+        assert run_without_blocking(sweeper, promoting.presume_dead, 10) == 0
         worker.commit()
-        assert sweeper.do(lifecycle.presume_dead, 10) == 0
+        assert sweeper.do(promoting.presume_dead, 10) == 0
     assert (state(delivery.id), slots("a")) == ("succeeded", {waiting: 1})
 
 
@@ -224,7 +225,7 @@ def test_a_holder_that_was_presumed_dead_comes_back_and_changes_nothing(ending):
     expire_job_and_slot_leases(delivery)
     with sessions(2) as (sweeper, worker):
         sweeper.open()
-        assert sweeper.do(lifecycle.presume_dead, 10) == 1
+        assert sweeper.do(promoting.presume_dead, 10) == 1
         begun = worker.begin(end, delivery)
         assert waits(worker, begun)
         sweeper.commit()
@@ -250,7 +251,7 @@ def test_who_is_presumed_dead_is_fenced_out_before_the_next_is_let_in():
     delivery = started(one, "a")
     enqueue(one, "a")
     expire_job_and_slot_leases(delivery)
-    assert lifecycle.presume_dead(10) == 1
+    assert promoting.presume_dead(10) == 1
     assert lifecycle.find(delivery.id).delivery == delivery.delivery + 1
 
 
@@ -259,13 +260,13 @@ def test_after_a_restart_no_holder_is_presumed_dead_for_the_length_of_a_lease(mo
     expire_job_and_slot_leases(delivery)
     monkeypatch.undo()
     server_started(monkeypatch, "10 seconds")
-    assert lifecycle.presume_dead(10) == 0
+    assert promoting.presume_dead(10) == 0
     assert slots("a") == {delivery.id: 1}
     assert renew(delivery).superseded == []
     monkeypatch.undo()
     server_started(monkeypatch, "1 day")
     expire_slot_leases(delivery.id)
-    assert lifecycle.presume_dead(10) == 0, "it was renewed in that time"
+    assert promoting.presume_dead(10) == 0, "it was renewed in that time"
 
 
 def test_the_sweep_presumes_dead_and_lets_in_the_next(monkeypatch):
@@ -301,7 +302,7 @@ def test_one_lapsed_lease_never_becomes_a_chain_of_runs(comes_back_by):
     following = [enqueue(one, "a") for _ in range(3)]
     expire_job_and_slot_leases(old)
     assert fenced_in() == []
-    assert lifecycle.presume_dead(10) == 1
+    assert promoting.presume_dead(10) == 1
     picked = claim_and_pick_up()
     assert fenced_in() == following[:1]
     assert [d.id for d in picked.taken] == following[:1]

@@ -432,7 +432,7 @@ def test_what_was_settled_is_freed_once_though_the_reply_to_its_commit_was_lost(
         else outcome(delivery)
     )
     with pytest.MonkeyPatch.context() as patch:
-        name = {"delayed": "reschedule", "parked": "reschedule", "dead": "dead_letter"}.get(place, "complete")
+        name = job_end.transition_for(made).__name__
         real = getattr(job_end, name)
 
         def loses_its_reply(*args):

@@ -18,6 +18,7 @@ from asgiref.sync import SyncToAsync, sync_to_async
 from django.db import connections, transaction
 
 from django_pgbus import task
+from django_pgbus.jobs.outcomes import Cancelled
 from django_pgbus.models import EntryException
 from django_pgbus.streams import logs
 from django_pgbus.tasks.execution import programs
@@ -232,7 +233,7 @@ def test_a_sync_run_that_is_cancelled_by_force(worker, what):
     others = running("other")
     job.discard = job.interrupt = True
     worker.watch.force(job)
-    assert type(outcome_of_stopped(worker)) is Requeued
+    assert type(outcome_of_stopped(worker)) is Cancelled
     assert running("other") == others
 
 

@@ -14,6 +14,7 @@ from django_pgbus.limits.sweeps import ChildCanceller
 from django_pgbus.models import Archived, Delayed, Message
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
+from django_pgbus.workflows import hooks
 from tests.queueing import COMMITTED, claim, claim_one, dead_letter, make_due, put
 from tests.sessions import execute
 from tests.workflows.families import (
@@ -58,7 +59,7 @@ WAYS = {
     "waiting": cancel,
     "ready": lambda id: cancel(ready(id)),
     "running": lambda id: cancel(running(id).id),
-    "purged": lambda id: lifecycle.discard_queued([id]),
+    "purged": lambda id: operations.cancel_queued([id]),
     "dead letter": discard_dead_letter,
     "expired": expire,
 }
@@ -109,7 +110,7 @@ def test_a_cancellation_that_is_rolled_back_leaves_the_children():
 
 def test_the_sweep_cancels_children_that_a_crash_left_behind():
     job, alive = start([echo]), start([echo])
-    with mock.patch.object(operations, "cancel_children"):
+    with mock.patch.object(hooks, "cancel_children"):
         cancel(job)
     assert [ChildCanceller().sweep() for _ in range(2)] == [1, 0]
     assert (state_of(*children_of(job)), state_of(*children_of(alive))) == ({"discarded"}, {"ready"})

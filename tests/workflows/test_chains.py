@@ -53,7 +53,7 @@ def run_unsettled():
 
 
 def settle(*outcomes):
-    return end.complete(outcomes, time.monotonic())
+    return set(end.complete(outcomes, time.monotonic()))
 
 
 def test_each_link_gets_the_previous_result_before_its_own_arguments():

@@ -14,6 +14,7 @@ from django.db import OperationalError, connection
 from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import Batch, GiveUp, InvalidPayload, JobNotUnique, Unique, cancel, debounce, task, workflows
+from django_pgbus.batches import finish
 from django_pgbus.exceptions import ConcurrencyLimitExceeded
 from django_pgbus.models import Archived, DeadLetter, Message, WorkflowMessage
 from django_pgbus.models import Batch as BatchRow
@@ -216,7 +217,7 @@ def test_child_failed_describes_each_child():
     Message.objects.filter(id=deleted).delete()
     execute("UPDATE pgbus_messages SET enqueued_at = enqueued_at - interval '1 hour'")
     run()
-    lifecycle.repair_batches(BatchRow.objects.values_list("id", flat=True))
+    finish.repair_batches(BatchRow.objects.values_list("id", flat=True))
     assert finished(job) == {
         "results": [1, None, None, None, None],
         "failures": [

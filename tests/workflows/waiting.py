@@ -51,7 +51,7 @@ def suspend(*deliveries, key="k"):
 
 
 def reschedule(*outcomes):
-    return end.reschedule(outcomes, time.monotonic())
+    return end.snooze(outcomes, time.monotonic())
 
 
 def sleeper(workflow=receives, *args, **kwargs):

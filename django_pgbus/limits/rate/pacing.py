@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from django.db import connections, transaction
+from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database
@@ -17,7 +17,7 @@ from django_pgbus.limits.rate import bound as rate_limits
 from django_pgbus.limits.rate import tokens
 from django_pgbus.limits.rate.bound import BoundRate
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.after_commit import shared_hook
+from django_pgbus.postgres.after_commit import collect
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery, StartWindow
@@ -170,31 +170,10 @@ def _report_promoted(rows: Sequence[ReadyRow]) -> None:
         signals.jobs_promoted.send_robust(sender=None, count=len(rows))
 
 
-class _ReleaseHook:
-    """A commit hook that collects the rate limit keys for which a transaction has stored waiting jobs."""
-
-    __slots__ = ("has_run", "keys")
-
-    def __init__(self) -> None:
-        self.has_run = False
-        self.keys: set[str] = set()
-
-    def run_after_commit(self) -> None:
-        """Start moving the jobs that wait for the collected rate limit keys to their queues."""
-        self.has_run = True
-        release_keys(self.keys)
-
-
 def release_after_commit(keys: set[str]) -> None:
     """
     After the caller's transaction commits, start queueing the jobs that wait for these rate limit keys.
 
     This is deferred so that the caller's transaction never locks a rate limit's row. Locks: none.
     """
-    if not keys:
-        return
-    connection = connections[database()]
-    hook = shared_hook(connection, _ReleaseHook) if connection.in_atomic_block else _ReleaseHook()
-    hook.keys |= keys
-    if not connection.in_atomic_block:
-        wake.once_committed(hook.run_after_commit)
+    collect(release_keys, keys)

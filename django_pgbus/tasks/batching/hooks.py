@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from django.db import connections
 
-from django_pgbus.batches import sql
+from django_pgbus.batches import finish, sql
 from django_pgbus.batches.context import Block, current
 from django_pgbus.exceptions import BatchError
 from django_pgbus.jobs import outcomes
@@ -102,7 +102,7 @@ class _PendingHooks:
                 lifecycle.run_now([placeholder])
             else:
                 retrying(lambda: sql.DELETE_PLACEHOLDER.count(id=placeholder, batch=batch))
-                lifecycle.let_in_after_commit((), (), [batch])
+                finish.finish_after_commit([batch])
 
         # once_committed() logs database errors. Raising one would make Django skip the application's later hooks.
         wake.once_committed(settle)

@@ -27,7 +27,7 @@ from django_pgbus.batches import batch
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTimeout, WorkerLost
 from django_pgbus.jobs.document import NO_OPTIONS, PLAIN_PREFIX, for_error_entry, options_in
-from django_pgbus.jobs.outcomes import DeadLettered, Success
+from django_pgbus.jobs.outcomes import Cancelled, DeadLettered, Success
 from django_pgbus.limits import constraints
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
@@ -348,13 +348,15 @@ class Executor:
         if run.delivery.discard and (run.delivery.cancel_seen or isinstance(error, JobCancelled)):
             # The job was cancelled. Once it has been told so, treat any exception as the cancellation rather than as a
             # failure, because a library can wrap JobCancelled in another exception.
-            return Requeued(delivery=run.delivery, ran_for=time.monotonic() - run.began)
+            return Cancelled(delivery=run.delivery, ran_for=time.monotonic() - run.began)
         if (seconds := backoff.snooze_seconds(error, run.delivery.delivery)) is not None:
             return snoozed(type(self), run.call, seconds)
         if isinstance(error, StepPending):
             return snoozed(type(self), run.call, error.seconds, error.wait)
         if isinstance(error, WorkerStopping):
-            return Requeued(delivery=run.delivery, ran_for=time.monotonic() - run.began)
+            return outcome_if_cancelled(run.call) or Requeued(
+                delivery=run.delivery, ran_for=time.monotonic() - run.began
+            )
         if isinstance(error, TaskTimeout):
             send_safely(signals.task_timed_out.send_robust, sender=type(self), delivery=run.delivery, hard=False)
         return self._failed(run, error, run.runnable.policy.max_attempts)

@@ -11,7 +11,15 @@ from typing import Any, Final
 from django_pgbus import signals
 from django_pgbus.exceptions import InvalidPayload, JobExpired
 from django_pgbus.jobs.document import options_in
-from django_pgbus.jobs.outcomes import EXPIRED, AwaitedStep, DeadLettered, Rescheduled, Success
+from django_pgbus.jobs.outcomes import (
+    EXPIRED,
+    AwaitedStep,
+    Cancelled,
+    DeadLettered,
+    Rescheduled,
+    StoredOutcome,
+    Success,
+)
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble, sqlstate
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import tracing
@@ -38,34 +46,34 @@ class Superseded:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Requeued:
-    """The run was cancelled by a shutdown or a discard request. It does not count as an attempt."""
+    """The run was stopped by a shutdown, or started too late for its rate limit. It does not count as an attempt."""
 
     delivery: Delivery
     ran_for: float
 
 
-Outcome = Requeued | Success | Rescheduled | DeadLettered | Committed | Superseded
+Outcome = StoredOutcome | Requeued | Committed | Superseded
 
 
-def outcome_if_skipped(delivery: Delivery) -> Superseded | Requeued | None:
-    """Return an outcome if the job lost its lease or was discarded while it waited to start, otherwise None."""
+def outcome_if_skipped(delivery: Delivery) -> Superseded | Cancelled | Requeued | None:
+    """Return an outcome if the job lost its lease or was cancelled while it waited to start, otherwise None."""
     # The lease may have expired unnoticed, for example while this process was suspended.
     if delivery.may_be_taken_over(time.monotonic()):
         return Superseded(delivery=delivery, ran_for=0.0)
-    # An operator asked to discard the job. With that request, `Requeued` archives the job as discarded instead of
-    # requeueing it.
     if delivery.discard:
-        return Requeued(delivery=delivery, ran_for=0.0)
+        return Cancelled(delivery=delivery, ran_for=0.0)
     if delivery.start is not None and time.monotonic() > delivery.start.latest:
         return Requeued(delivery=delivery, ran_for=0.0)  # Starting this late could exceed the job's rate limit.
     return None
 
 
-def outcome_if_cancelled(call: Call) -> Superseded | Requeued | None:
-    """Return an outcome if a lost lease, a shutdown or a discard request cancelled the run, otherwise None."""
+def outcome_if_cancelled(call: Call) -> Superseded | Cancelled | Requeued | None:
+    """Return an outcome if a lost lease, a cancel request or a shutdown stopped the run, otherwise None."""
     if call.delivery.superseded:
         return Superseded(delivery=call.delivery, ran_for=time.monotonic() - call.began)
-    if call.delivery.hand_back or call.delivery.discard:
+    if call.delivery.discard:
+        return Cancelled(delivery=call.delivery, ran_for=time.monotonic() - call.began)
+    if call.delivery.hand_back:
         return Requeued(delivery=call.delivery, ran_for=time.monotonic() - call.began)
     return None
 
@@ -87,7 +95,7 @@ def record_for_tracing(trace: tracing.Running, outcome: Outcome) -> Outcome:
             trace.outcome = "succeeded"
         case Superseded():
             trace.outcome = "superseded"
-        case Requeued():
+        case Requeued() | Cancelled():
             trace.outcome = "handed_back"
         case DeadLettered():
             trace.outcome = "dead"
@@ -225,7 +233,7 @@ def refused_result(error: BaseException) -> InvalidPayload:
     return InvalidPayload(f"The database refused to store the result ({_reason(error)}). {NOT_RETRIED}", path="result")
 
 
-def substitute(outcome: Success | Rescheduled | DeadLettered, error: BaseException) -> Rescheduled | DeadLettered:
+def substitute(outcome: StoredOutcome, error: BaseException) -> StoredOutcome:
     """
     Return the outcome to write after the database rejected `outcome` with `error`.
 
@@ -238,7 +246,7 @@ def substitute(outcome: Success | Rescheduled | DeadLettered, error: BaseExcepti
         return DeadLettered(
             delivery=delivery, reason="gave_up", error=json.dumps(refused), ran_for=outcome.ran_for, ended=outcome.ended
         )
-    if outcome.error is None:
+    if isinstance(outcome, Cancelled) or outcome.error is None:
         return outcome
     entry: dict[str, Any] = {"exception": "", "attempt": delivery.attempts}
     with contextlib.suppress(ValueError):

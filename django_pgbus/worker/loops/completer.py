@@ -5,13 +5,13 @@ from __future__ import annotations
 import time
 from collections import defaultdict, deque
 from collections.abc import Callable, MutableMapping, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from django_pgbus import signals
 from django_pgbus.insights.counting import Counter
 from django_pgbus.insights.recording import RunOutcome
 from django_pgbus.jobs import end, recover
-from django_pgbus.jobs.outcomes import EXPIRED, DeadLettered, Rescheduled, Success
+from django_pgbus.jobs.outcomes import EXPIRED, Cancelled, DeadLettered, Rescheduled, StoredOutcome, Success
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.progress.reporting import ProgressWriter
 from django_pgbus.queues.heartbeat import HeldDeliveries
@@ -36,7 +36,6 @@ MAX_PENDING_OUTCOMES: Final = 2 * MAX_OUTCOMES_PER_WRITE
 # its place.
 MAX_WRITE_RETRIES: Final = 20
 
-O = TypeVar("O", Success, Rescheduled, DeadLettered)  # noqa: E741
 # Jobs that the run statistics count under a different category than their outcome suggests. None means "do not count".
 Overrides = MutableMapping[Delivery, RunOutcome | None]
 
@@ -158,11 +157,14 @@ class Completer(ConnectedLoop):
         # Store each job's last progress report before its outcome, so that the report can be read as soon as the job has
         # finished.
         self._progress.write([outcome.delivery for outcome in batch if outcome.delivery.progress is not None])
-        self._write(Success, by_type[Success], end.complete, overrides)
-        self._write(Rescheduled, by_type[Rescheduled], end.reschedule, overrides)
-        self._write(DeadLettered, by_type[DeadLettered], end.dead_letter, overrides)
-        self._requeue([outcome.delivery for outcome in by_type[Requeued] if not outcome.delivery.discard], overrides)
-        self._archive_cancelled([outcome for outcome in by_type[Requeued] if outcome.delivery.discard], overrides)
+        by_transition: defaultdict[end.Transition, list[StoredOutcome]] = defaultdict(list)
+        for kind in (Success, Rescheduled, DeadLettered, Cancelled):
+            for stored in by_type[kind]:
+                by_transition[end.transition_for(stored)].append(stored)
+        overrides.update((outcome.delivery, None) for outcome in by_type[Cancelled])
+        for transition, outcomes in by_transition.items():
+            self._write(transition, outcomes, overrides)
+        self._requeue([outcome.delivery for outcome in by_type[Requeued]], overrides)
         for outcome in by_type[Superseded]:
             self._report_superseded(outcome.delivery)
         # Update the statistics last. If the connection is lost above, the batch is written again and would be counted
@@ -174,52 +176,40 @@ class Completer(ConnectedLoop):
         self.failed += sum(one.reason == "retry" for one in by_type[Rescheduled]) + len(by_type[DeadLettered])
         self._on_settled()
 
-    def _write(
-        self,
-        kind: type[O],
-        outcomes: Sequence[O],
-        settle: Callable[[Sequence[O], float], Any],
-        overrides: Overrides,
-    ) -> None:
+    def _write(self, transition: end.Transition, outcomes: Sequence[StoredOutcome], overrides: Overrides) -> None:
         """
-        Store outcomes of one type with `settle`: all at once, or one by one if that fails.
+        Store outcomes with `transition`: all at once, or one by one if that fails.
 
         Report the jobs whose lease this worker had lost and the jobs that were discarded, and note in `overrides` how
         the run statistics should count them.
         """
-        if not outcomes:
-            return
         # A batch can hold two outcomes of one job, if this process claimed it twice. Write them separately, because a write
         # reports its results by job id.
         last = {outcome.delivery.id: outcome for outcome in outcomes}
         if len(last) < len(outcomes):
-            self._write(kind, [one for one in outcomes if last[one.delivery.id] is not one], settle, overrides)
+            self._write(transition, [one for one in outcomes if last[one.delivery.id] is not one], overrides)
             outcomes = list(last.values())
         try:
-            written = settle(outcomes, time.monotonic())
+            written = transition(outcomes, time.monotonic())
         except Exception as error:
             if self.is_loss(error):
                 raise
-            written = self._one_by_one(outcomes, settle, overrides)
-        missing = [outcome for outcome in outcomes if outcome.delivery.id not in written]
-        if missing:
+            written = self._one_by_one(transition, outcomes, overrides)
+        if missing := [outcome.delivery for outcome in outcomes if outcome.delivery.id not in written]:
             # These outcomes were not written. Either an earlier try stored them and the reply to its COMMIT was lost, or
             # this worker has lost its lease on the job.
-            before = end.settled_before([outcome.delivery for outcome in missing])
-            for outcome in missing:
-                if outcome.delivery.id not in before:
-                    overrides[outcome.delivery] = RunOutcome.SUPERSEDED
-                    self._report_superseded(outcome.delivery)
-        if isinstance(written, dict):
-            for outcome in outcomes:
-                if written.get(outcome.delivery.id):
-                    if isinstance(outcome, DeadLettered) and outcome.reason == EXPIRED:
-                        # The job has expired. The `job_expired` signal was already sent, so send no other signal here.
-                        overrides[outcome.delivery] = None if outcome.not_run else RunOutcome.FAILED
-                        continue
-                    if kind is DeadLettered:
-                        overrides[outcome.delivery] = RunOutcome.FAILED  # The job was discarded, not dead-lettered.
-                    signals.task_discarded.send_robust(sender=type(self), delivery=outcome.delivery)
+            before = end.settled_before(missing)
+            for delivery in missing:
+                if delivery.id not in before:
+                    overrides[delivery] = RunOutcome.SUPERSEDED
+                    self._report_superseded(delivery)
+        for outcome in [last[id] for id, discarded in written.items() if discarded]:
+            if isinstance(outcome, DeadLettered):
+                expired = outcome.reason == EXPIRED
+                overrides[outcome.delivery] = None if expired and outcome.not_run else RunOutcome.FAILED
+                if expired:
+                    continue  # The `job_expired` signal was already sent.
+            signals.task_discarded.send_robust(sender=type(self), delivery=outcome.delivery)
 
     def _requeue(self, deliveries: Sequence[Delivery], overrides: Overrides) -> None:
         returned: Sequence[int] = ()
@@ -231,27 +221,13 @@ class Completer(ConnectedLoop):
             signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
         overrides.update((delivery, None) for delivery in deliveries if delivery.id not in returned)
 
-    def _archive_cancelled(self, outcomes: Sequence[Requeued], overrides: Overrides) -> None:
-        """
-        Archive cancelled jobs by rescheduling them. The SQL statement sees the cancel request and discards them instead.
-
-        A requeue would do the same, but it skips a locked row, and the job would then stay until its lease expires.
-        """
-        now = time.monotonic()
-        retries = [
-            Rescheduled(delivery=one.delivery, delay=0.0, reason="retry", error=None, ran_for=one.ran_for, ended=now)
-            for one in outcomes
-        ]
-        overrides.update((one.delivery, None) for one in outcomes)
-        self._write(Rescheduled, retries, end.reschedule, overrides)
-
     def _one_by_one(
-        self, outcomes: Sequence[O], settle: Callable[[Sequence[O], float], Any], overrides: Overrides
+        self, transition: end.Transition, outcomes: Sequence[StoredOutcome], overrides: Overrides
     ) -> dict[int, bool]:
         written: dict[int, bool] = {}
         for outcome in outcomes:
             try:
-                one = settle([outcome], time.monotonic())
+                written |= transition([outcome], time.monotonic())
             except Exception as error:
                 if self.is_loss(error):
                     raise
@@ -259,18 +235,13 @@ class Completer(ConnectedLoop):
                     self._tries += 1
                     raise
                 written.update(self._write_substitute(outcome, error, overrides))
-            else:
-                written.update(one if isinstance(one, dict) else dict.fromkeys(one, False))
         return written
 
-    def _write_substitute(self, outcome: O, refusal: Exception, overrides: Overrides) -> dict[int, bool]:
+    def _write_substitute(self, outcome: StoredOutcome, refusal: Exception, overrides: Overrides) -> dict[int, bool]:
         """Write a simpler outcome when the database rejects the real one. Otherwise the job would expire and run again."""
         substitute = unstorable.substitute(outcome, refusal)
         try:
-            if isinstance(substitute, Rescheduled):
-                written = end.reschedule([substitute], time.monotonic())
-            else:
-                written = end.dead_letter([substitute], time.monotonic())
+            written = end.transition_for(substitute)([substitute], time.monotonic())
         except Exception as error:
             if self.is_loss(error) or unstorable.is_temporary(error):
                 raise

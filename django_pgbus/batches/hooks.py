@@ -1,0 +1,16 @@
+"""What batches do when the job core calls them. See `jobs/hooks.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from django_pgbus.batches import counts, finish
+from django_pgbus.jobs.outcomes import EndedJob
+
+
+def on_end(jobs: Sequence[EndedJob]) -> None:
+    """Count the members that have ended, and finish their batches after the commit."""
+    if members := [job for job in jobs if job.batch is not None and job.state != "waiting"]:
+        succeeded = [job.batch for job in members if job.state == "succeeded"]
+        failed = [job.batch for job in members if job.state != "succeeded"]
+        finish.finish_after_commit(counts.settled(succeeded=succeeded, failed=failed))

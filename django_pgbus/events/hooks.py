@@ -1,0 +1,32 @@
+"""What idempotent event handlers do when the job core calls them. See `jobs/hooks.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from django.db import connections
+
+from django_pgbus.conf import database
+from django_pgbus.events import claiming, claims
+from django_pgbus.jobs.end import OutcomesRefused
+from django_pgbus.jobs.outcomes import EndedJob
+
+
+def on_end(jobs: Sequence[EndedJob]) -> Callable[[], None] | None:
+    """
+    Mark the claims of handlers that succeeded as completed, and release those of the others.
+
+    If another run has taken over a claim, the success of this run is not stored.
+    """
+    jobs = [job for job in jobs if job.event is not None and job.constrained and job.state != "skipped"]
+    claims.release([(job.id, job.delivery) for job in jobs if job.state != "succeeded"])
+    succeeded = [job.outcome.delivery for job in jobs if job.outcome and job.state == "succeeded"]
+    handled = list(filter(claiming.claims, succeeded))
+    if lost := {delivery.id for delivery in handled} - claims.complete(handled):
+        raise OutcomesRefused(lost)
+
+    def remember() -> None:
+        if not connections[database()].in_atomic_block:  # An outer transaction could still roll the claims back.
+            claims.completed.add(handled)
+
+    return remember if handled else None

@@ -1,0 +1,79 @@
+"""What uniqueness keys, concurrency limits and rate limits do when the job core calls them. See `jobs/hooks.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from django.db import transaction
+
+from django_pgbus.conf import database
+from django_pgbus.jobs.claim import _lock_leased, _park_request
+from django_pgbus.jobs.end import end
+from django_pgbus.jobs.outcomes import EndedJob, Rescheduled
+from django_pgbus.limits import constraints, parked
+from django_pgbus.limits.concurrency import slots
+from django_pgbus.limits.promoting import let_in_after_commit
+from django_pgbus.limits.uniqueness import keys
+from django_pgbus.postgres import retrying
+
+
+def on_end(jobs: Sequence[EndedJob]) -> None:
+    """
+    Release the slots and uniqueness keys of jobs, and give them to waiting jobs after the commit.
+
+    A job that will run again keeps its `until_executed` key. Unless it has snoozed, it also keeps its slot, without a lease.
+    """
+    if not (jobs := [job for job in jobs if job.constrained and job.event is None]):
+        return
+    bound = [constraints.readable(job.outcome.delivery.constraints) for job in jobs if job.outcome]
+    may_hold_anything = len(bound) < len(jobs) or not all(one.needs_admission for one in bound)
+    ended = [job.id for job in jobs if job.state != "waiting"]
+    waiting = [job.id for job in jobs if job.state == "waiting"]
+    semaphores: list[str] = []
+    if may_hold_anything or any(one.limit for one in bound):
+        snoozed = {job.id for job in jobs if isinstance(job.outcome, Rescheduled) and job.outcome.reason == "snoozed"}
+        semaphores = slots.free(sorted({*ended, *snoozed}))
+        slots.stop_leases([id for id in waiting if id not in snoozed])
+    has_keys = may_hold_anything or any(one.unique for one in bound)
+    let_in_after_commit(semaphores, keys.free(ended, waiting) if has_keys else ())
+
+
+def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:
+    """Park the snoozed jobs that have a concurrency limit, to wait for a new slot once they are due."""
+    limited = [(one, limit) for one in outcomes if (limit := constraints.readable(one.delivery.constraints).limit)]
+
+    def transition() -> list[EndedJob]:
+        with transaction.atomic(using=database()):
+            _lock_leased([one.delivery for one, _ in limited], None)
+            gone = parked.park(
+                _park_request(one.delivery, "semaphore", limit.key, limit, due_in=one.delay, fenced=False)
+                for one, limit in limited
+            )
+            jobs = [
+                EndedJob.from_outcome(one, "discarded" if gone[one.delivery.id].discarded else "waiting")
+                for one, _ in limited
+                if one.delivery.id in gone
+            ]
+            end(jobs)
+            return jobs
+
+    return retrying(transition) if limited else []
+
+
+def cancel_parked(ids: Sequence[int], queued: Sequence[EndedJob]) -> list[EndedJob]:
+    """Archive those of the jobs that are parked."""
+    # Slots come before parked jobs in the lock order, so those of the queued jobs cannot wait for `on_end`.
+    let_in_after_commit(slots.free(sorted(job.id for job in queued if job.constrained)))
+    return parked.discard(ids)
+
+
+def make_due(queues: Sequence[str]) -> None:
+    """Let parked jobs whose time has come compete for their slots and keys."""
+    let_in_after_commit(*retrying(lambda: parked.make_due(queues)))
+
+
+def make_due_now(ids: Sequence[int]) -> set[int]:
+    """Let parked jobs compete for their slots and keys ahead of their time."""
+    due, semaphores, unique_keys = parked.make_due_now(ids)
+    let_in_after_commit(semaphores, unique_keys)
+    return due

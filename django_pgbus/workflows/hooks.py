@@ -1,0 +1,51 @@
+"""What workflows and chains do when the job core calls them. See `jobs/hooks.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Sequence
+
+from django_pgbus.jobs import operations
+from django_pgbus.jobs.outcomes import EndedJob, Rescheduled
+from django_pgbus.queues import wake
+from django_pgbus.workflows import advancing, store, waking
+
+
+def on_end(jobs: Sequence[EndedJob]) -> Callable[[], None] | None:
+    """Store the waits of suspended workflows, cancel the children of discarded ones, and continue chains."""
+    waking.record_waits(
+        [job.outcome for job in jobs if job.state == "waiting" and isinstance(job.outcome, Rescheduled)]
+    )
+    if parents := [job for job in jobs if job.is_parent]:
+        on_cancel_requested([job.id for job in parents], force=any(job.force for job in parents))
+    succeeded = [job.outcome.delivery for job in jobs if job.outcome and job.state == "succeeded"]
+    enqueued = advancing.enqueue_next({run.id: run.next_link for run in succeeded if run.next_link})
+    return (lambda: advancing.announce(enqueued)) if enqueued else None
+
+
+def on_cancel_requested(ids: Collection[int], *, force: bool) -> None:
+    """
+    Cancel the descendants of these jobs after the commit. If the process dies first, a sweep cancels them.
+
+    Locking the children in the caller's transaction would break the lock order. Besides, a running job may have committed
+    its children while the request waited for its row.
+    """
+    wake.once_committed(lambda: cancel_children(ids, force=force))
+
+
+def cancel_children(parents: Iterable[int], *, force: bool = False) -> int:
+    """
+    Cancel the children that these jobs wait for, their children and so on, and return how many were cancelled.
+
+    Each chunk of jobs is discarded in a separate transaction.
+
+    Locks: messages, delayed, semaphore_slots, blocked_executions, uniqueness_keys, processed_events.
+    """
+    count, pending = 0, [list(parents)]
+    while pending:
+        ids = store.of_parents(pending.pop())
+        for start in range(0, len(ids), operations.MAX_DISCARDS_PER_TRANSACTION):
+            chunk = ids[start : start + operations.MAX_DISCARDS_PER_TRANSACTION]
+            outcome = operations.cancel(chunk, force=force, children=False)
+            count += len(outcome.settled) + len(outcome.marked)
+            pending.append(chunk)
+    return count
