@@ -63,7 +63,7 @@ class Router:
         return self.migrate if app_label == "pgbus" else None
 
 
-def test_the_test_project_is_set_up_rightly():
+def test_the_test_project_passes_the_checks():
     assert found() == {}
 
 
@@ -79,14 +79,14 @@ def test_the_test_project_is_set_up_rightly():
         (["nonsense"], "PGBUS must be a dict, got list."),
     ],
 )
-def test_settings_that_cannot_be_read(settings, declared, message):
+def test_unreadable_settings_are_reported(settings, declared, message):
     settings.PGBUS = declared
     assert list(said := found()) == ["pgbus.E001"]  # and nothing else, since the rest would build on them
     assert message in said["pgbus.E001"]
 
 
 @pytest.mark.parametrize("name", ["DATABASE", "LISTEN_DATABASE"])
-def test_an_alias_that_does_not_exist(settings, name):
+def test_a_missing_alias_is_reported(settings, name):
     settings.PGBUS = {name: "jobs"}
     said = found()
     assert f"PGBUS['{name}'] names the alias 'jobs'" in said["pgbus.E004"]
@@ -101,7 +101,7 @@ def installed(monkeypatch, *names: str) -> None:
     monkeypatch.setattr(checks.apps, "get_app_configs", lambda: configs)
 
 
-def test_who_owns_runworker_beside_channels(monkeypatch):
+def test_a_runworker_conflict_with_channels_is_reported(monkeypatch):
     installed(monkeypatch, "channels", "django_pgbus")
     assert [one.id for one in checks._channels()] == ["pgbus.W001"]
     installed(monkeypatch, "django_pgbus", "channels")
@@ -110,12 +110,12 @@ def test_who_owns_runworker_beside_channels(monkeypatch):
     assert list(checks._channels()) == []
 
 
-def test_use_tz_off(settings):
+def test_use_tz_off_is_reported(settings):
     settings.USE_TZ = False
     assert list(found()) == ["pgbus.W002"]
 
 
-def test_without_tasks_in_the_settings_work_is_done_at_once(monkeypatch):
+def test_a_missing_tasks_setting_is_reported(monkeypatch):
     monkeypatch.setattr(checks, "settings", SimpleNamespace(is_overridden=lambda name: name != "TASKS"))
     assert [one.id for one in checks._tasks_api()] == ["pgbus.W004"]
 
@@ -137,12 +137,12 @@ def test_the_backend_needs_its_app(monkeypatch):
     assert 'Add "django_pgbus" to INSTALLED_APPS' in found()["pgbus.E006"]
 
 
-def test_queue_names_of_the_backend(settings):
+def test_invalid_queue_names_of_the_backend_are_reported(settings):
     settings.TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": ["mail", "mail_*"]}}
     assert "TASKS['default']['QUEUES']: The queue name 'mail_*'" in found()["pgbus.E011"]
 
 
-def test_options_of_the_backend(settings):
+def test_invalid_options_of_the_backend_are_reported(settings):
     settings.TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": [], "OPTIONS": {"lease": 3}}}
     assert "TASKS['default']['OPTIONS'] has no effect: lease." in found()["pgbus.W006"]
     assert task_backends["default"].check()
@@ -151,12 +151,12 @@ def test_options_of_the_backend(settings):
 # --- databases ----------------------------------------------------------------------------------------
 
 
-def test_another_database_than_postgresql(monkeypatch):
+def test_a_database_other_than_postgresql_is_reported(monkeypatch):
     monkeypatch.setattr(connections["default"], "vendor", "sqlite")
     assert "uses sqlite" in found()["pgbus.E002"]
 
 
-def test_psycopg_2(monkeypatch):
+def test_psycopg_2_is_reported(monkeypatch):
     monkeypatch.setattr(checks, "_is_psycopg3", lambda: False)
     assert 'pip install "psycopg[binary]"' in found()["pgbus.E003"]
 
@@ -171,27 +171,27 @@ def test_psycopg_2(monkeypatch):
         (Router(migrate=False), None, {"pgbus.E009"}),
     ],
 )
-def test_what_the_routers_say(settings, router, database, ids):
+def test_conflicting_routers_are_reported(settings, router, database, ids):
     settings.PGBUS = {"DATABASE": database}
     settings.DATABASE_ROUTERS = [router]
     assert set(found()) == ids
 
 
-def test_our_router_is_right_with_and_without_the_setting(settings):
+def test_the_pgbus_router_passes_with_and_without_the_setting(settings):
     settings.DATABASE_ROUTERS = ["django_pgbus.routers.PgbusRouter"]
     assert found() == {}
     settings.PGBUS = {"DATABASE": "other"}
     assert set(found()) == {"pgbus.W011"}
 
 
-def test_listening_through_a_transaction_pooler(settings, alias):
+def test_listening_through_a_transaction_pooler_is_reported(settings, alias):
     alias(DISABLE_SERVER_SIDE_CURSORS=True)
     assert "PGBUS['LISTEN_DATABASE']" in found()["pgbus.W007"]
     settings.PGBUS = {"LISTEN_DATABASE": "default"}
     assert found() == {}
 
 
-def test_listening_in_another_database(settings, alias):
+def test_listening_in_another_database_is_reported(settings, alias):
     settings.PGBUS = {"LISTEN_DATABASE": "other"}
     alias("other", NAME="elsewhere")
     assert "is the database 'elsewhere'" in found()["pgbus.E012"]
@@ -203,17 +203,17 @@ def test_listening_in_another_database(settings, alias):
     ("pool", "complains"),
     [(None, False), (True, True), ({"max_size": 9}, True), ({"min_size": 20}, False), ({"max_size": 10}, False)],
 )
-def test_a_pool_that_is_smaller_than_the_threads(alias, pool, complains):
+def test_a_pool_smaller_than_the_thread_count_is_reported(alias, pool, complains):
     alias(OPTIONS={"pool": pool})
     assert ("pgbus.W008" in found()) is complains
 
 
-def test_autocommit_off(alias):
+def test_autocommit_off_is_reported(alias):
     alias(AUTOCOMMIT=False)
     assert "woken by polling only" in found()["pgbus.W009"]
 
 
-def test_transactional_tasks_and_models_elsewhere(settings, monkeypatch):
+def test_transactional_tasks_with_models_in_another_database_are_reported(settings, monkeypatch):
     monkeypatch.setattr(task_checks, "transactional_paths", {"shop.tasks.pay"})
     assert found() == {}
     settings.DATABASE_ROUTERS = [Router(models={"auth.User": "other"})]
@@ -222,7 +222,7 @@ def test_transactional_tasks_and_models_elsewhere(settings, monkeypatch):
     assert "where the project has no models" in found()["pgbus.E010"]
 
 
-def test_ordinary_tasks_and_models_elsewhere(settings):
+def test_ordinary_tasks_with_models_in_another_database_get_a_warning(settings):
     settings.DATABASE_ROUTERS = [Router(models={"auth.User": "other"})]
     assert "stored in the database 'default', but these models are not: auth.User" in found()["pgbus.W011"]
 
@@ -275,7 +275,7 @@ async def _awaits(order_id):
         (str.lower, lambda order_id: "gateway", None),
     ],
 )
-def test_one_key_that_parks_some_and_refuses_others(monkeypatch, waiting, other, shared, refused):
+def test_a_key_shared_by_parking_and_refusing_tasks_is_reported(monkeypatch, waiting, other, shared, refused):
     declared = {"shop.tasks.parks": Limit(to=4, key=waiting), "shop.tasks.asks": Limit(to=4, key=other)}
     monkeypatch.setattr(task_checks, "limits", declared)
     assert found() == {}  # both park
@@ -328,13 +328,13 @@ def test_declared_rate_limits_are_checked(monkeypatch):
 
 
 @pytest.mark.django_db
-def test_the_test_database_is_right():
+def test_the_test_database_passes_the_checks():
     assert found(databases=["default"]) == {}
     assert found(databases=["other"]) == {}
 
 
 @pytest.mark.django_db
-def test_missing_migrations():
+def test_missing_migrations_are_reported():
     with connection.cursor() as cursor:
         cursor.execute("DELETE FROM django_migrations WHERE app = 'pgbus'")
     said = found(databases=["default"])
@@ -343,7 +343,7 @@ def test_missing_migrations():
 
 
 @pytest.mark.django_db
-def test_migrate_is_not_told_to_run_migrate(monkeypatch):
+def test_migrate_does_not_advise_running_migrate(monkeypatch):
     with connection.cursor() as cursor:
         cursor.execute("DELETE FROM django_migrations WHERE app = 'pgbus'")
     monkeypatch.setattr("sys.argv", ["manage.py", "migrate"])
@@ -358,7 +358,7 @@ def test_nothing_connects_unless_asked_to():
 
 
 @pytest.mark.django_db
-def test_a_server_that_is_too_old(monkeypatch):
+def test_a_server_that_is_too_old_is_reported(monkeypatch):
     monkeypatch.setattr(connection, "pg_version", 140012)
     assert "is PostgreSQL 14; pgbus needs 15" in found(databases=["default"])["pgbus.E013"]
 

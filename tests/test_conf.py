@@ -16,13 +16,13 @@ def complaint(**declared):
     return " ".join(found)
 
 
-def test_nothing_has_to_be_set():
+def test_every_setting_has_a_default():
     with override_settings(PGBUS={}):
         assert get_settings() == Settings()
     assert list(problems({})) == []
 
 
-def test_each_setting_says_what_it_is():
+def test_each_setting_has_a_description():
     for setting in fields(Settings):
         assert setting.metadata["text"].endswith("."), setting.name
         if setting.metadata["kind"].startswith("duration"):
@@ -36,12 +36,12 @@ def test_durations_are_seconds_or_timedeltas():
 
 
 @pytest.mark.parametrize(("beat", "interval"), [(None, 20.0), (5, 5.0)])
-def test_the_beat_is_a_third_of_the_lease_unless_said(beat, interval):
+def test_the_heartbeat_interval_defaults_to_a_third_of_the_lease(beat, interval):
     with override_settings(PGBUS={"VISIBILITY_TIMEOUT": 60, "BEAT_INTERVAL": beat}):
         assert get_settings().beat_interval == interval
 
 
-def test_a_beat_longer_than_a_third_of_the_lease_is_refused():
+def test_a_heartbeat_interval_above_a_third_of_the_lease_is_refused():
     assert "more than a third" in complaint(VISIBILITY_TIMEOUT=30, BEAT_INTERVAL=11)
     assert "more than a third" in complaint(BEAT_INTERVAL=10.5)
     assert list(problems({"VISIBILITY_TIMEOUT": 30, "BEAT_INTERVAL": 10})) == []
@@ -75,7 +75,7 @@ def test_an_unknown_name_gets_a_suggestion():
         ("VISIBILITY_TIMEOUT", 0, "at least 1"),
     ],
 )
-def test_a_wrong_value_is_refused_in_a_sentence(name, value, says):
+def test_a_wrong_value_is_refused_with_a_clear_error(name, value, says):
     assert f"PGBUS[{name!r}]" in complaint(**{name: value})
     assert says in complaint(**{name: value})
 
@@ -113,7 +113,7 @@ def test_all_faults_are_named_at_once():
     assert len(list(problems({"THREADS": 0, "PROCESSES": "x", "NOPE": 1}))) == 3
 
 
-def test_it_has_to_be_a_dict():
+def test_the_setting_must_be_a_dict():
     (found,) = problems(["THREADS"])
     assert "PGBUS must be a dict, got list." in found
 
@@ -136,7 +136,7 @@ def test_the_alias_is_the_one_the_routers_write_to():
     assert database() == "default"
 
 
-def test_the_alias_can_be_said():
+def test_the_alias_can_be_set():
     with override_settings(PGBUS={"DATABASE": "other"}, DATABASE_ROUTERS=[]):
         assert database() == "other"
 

@@ -192,7 +192,7 @@ def test_a_start_while_the_last_one_leaves_finds_or_makes_a_server(folder, start
 @pytest.mark.skipif(not Path("/proc/self/cmdline").exists(), reason="finds the keeper in /proc")
 @pytest.mark.processes
 @pytest.mark.slow
-def test_a_lost_keeper_is_replaced_by_the_next_start(folder, start_user):
+def test_a_lost_keeper_process_is_replaced_by_the_next_start(folder, start_user):
     user = start_user(folder)
     os.kill(keeper_of(folder), signal.SIGKILL)
     pid = postmaster(folder)
@@ -236,7 +236,7 @@ def test_a_pid_file_whose_number_is_now_another_programs_is_ignored(folder, star
 
 @pytest.mark.processes
 @pytest.mark.slow
-def test_half_a_cluster_is_made_anew(folder, start_user):
+def test_an_incomplete_cluster_is_created_again(folder, start_user):
     (folder / "cluster.new").mkdir(parents=True)
     folder.chmod(0o755)
     (folder / "cluster.new" / "PG_VERSION").write_text("18\n")
@@ -244,7 +244,7 @@ def test_half_a_cluster_is_made_anew(folder, start_user):
     postmaster(folder)
 
 
-def test_data_of_another_version_says_so(folder):
+def test_data_of_another_version_gives_a_clear_error(folder):
     (folder / "cluster").mkdir(parents=True)
     folder.chmod(0o755)
     (folder / "cluster" / "PG_VERSION").write_text("9\n")
@@ -269,7 +269,7 @@ def test_the_programs_that_made_the_data_are_used_again(folder, start_user, monk
     monkeypatch.undo()
 
 
-def test_data_of_another_user_say_so(folder, monkeypatch):
+def test_data_of_another_user_gives_a_clear_error(folder, monkeypatch):
     folder.mkdir()
     monkeypatch.setattr(os, "geteuid", lambda: 54321)
     with pytest.raises(EmbeddedPostgresError, match="you are user 54321: it was made by a run as another user"):
@@ -316,7 +316,7 @@ def test_root_works_as_the_owner_of_the_folder(folder, start_user):
     assert {place.stat().st_uid for place in folder.iterdir()} == {65534}
 
 
-def test_a_wrong_folder_of_programs_says_so(tmp_path, monkeypatch):
+def test_a_wrong_program_folder_gives_a_clear_error(tmp_path, monkeypatch):
     monkeypatch.setenv("PGBUS_PG_BIN", str(tmp_path))
     with pytest.raises(EmbeddedPostgresError, match="that folder has no initdb"):
         EmbeddedPostgres(tmp_path / "pg")

@@ -15,7 +15,7 @@ from django_pgbus import log, signals
 from django_pgbus.events import log as events_log
 
 
-def test_every_signal_has_a_line():
+def test_every_signal_has_a_log_message():
     announced = {value for value in vars(signals).values() if isinstance(value, Signal)}
     assert announced == set(log.RECEIVERS)
 
@@ -42,7 +42,7 @@ def test_a_failure_names_the_event_and_shows_the_masked_traceback(caplog):
     assert "secret" not in caplog.text
 
 
-def test_a_dead_letter_that_was_not_run_any_more_tells_the_attempts_that_were(caplog):
+def test_a_dead_letter_that_did_not_run_logs_its_earlier_attempts(caplog):
     signals.task_dead_lettered.send(None, delivery=TASK, exception=None, reason="exhausted")
     assert said(caplog) == [(logging.ERROR, "shop.tasks.pay #13 (delivery 1, attempt 5) was dead-lettered: exhausted.")]
 
@@ -56,7 +56,7 @@ def test_an_event_without_subscribers_is_a_warning_once_for_each_topic(caplog, m
     assert [message.split()[3] for _, message in said(caplog)] == ["a", "b"]
 
 
-def test_a_receiver_that_exits_ends_nobody_who_announces(caplog):
+def test_a_receiver_that_exits_does_not_end_the_sender(caplog):
     def exits(**kwargs):
         raise SystemExit(3)
 
@@ -74,7 +74,7 @@ def fields(caplog: pytest.LogCaptureFixture) -> list[dict]:
     return [record.pgbus for record in caplog.records]
 
 
-def test_a_record_tells_what_it_is_about_in_fields(caplog):
+def test_a_record_has_structured_fields(caplog):
     caplog.set_level(logging.DEBUG, "django_pgbus")
     worker = UUID(int=9)
     job = SimpleNamespace(
@@ -105,7 +105,7 @@ def test_a_record_tells_what_it_is_about_in_fields(caplog):
     assert all(record.funcName.startswith("_") for record in caplog.records), "the place of a line is its own"
 
 
-def test_no_field_tells_a_key_or_the_text_of_an_exception(caplog):
+def test_no_field_contains_a_key_or_an_exception_message(caplog):
     caplog.set_level(logging.DEBUG, "django_pgbus")
     secret = "hunter2"
     signals.job_not_unique.send(None, task="shop.tasks.pay", key=secret, holder=7, policy="log")
@@ -116,14 +116,14 @@ def test_no_field_tells_a_key_or_the_text_of_an_exception(caplog):
     assert fields(caplog)[0] == {"signal": "job_not_unique", "task": "shop.tasks.pay", "holder": 7, "policy": "log"}
 
 
-def test_every_field_is_of_a_signal():
+def test_every_field_comes_from_a_signal():
     named = Path(signals.__file__).read_text()
     assert [
         name for name in (*log.FIELDS, *log.FIELD_NAMES) if not re.search(rf"Signal\(\)  #.*\b{name}\b", named)
     ] == []
 
 
-def test_one_line_within_another_keeps_its_own_fields(caplog):
+def test_a_nested_log_call_keeps_its_own_fields(caplog):
     def swept(**kwargs):
         signals.elected.send(None, worker="inner")
 

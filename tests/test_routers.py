@@ -17,26 +17,26 @@ def routed(settings):
     settings.PGBUS = {"DATABASE": "other"}
 
 
-def test_our_models_go_there():
+def test_pgbus_models_use_the_configured_alias():
     assert router.db_for_read(Message) == router.db_for_write(Message) == database() == "other"
     assert router.allow_migrate("other", "pgbus")
     assert not router.allow_migrate("default", "pgbus")
 
 
-def test_other_models_do_not():
+def test_other_models_are_not_routed():
     assert router.db_for_write(User) == "default"
     assert router.allow_migrate("other", "auth")
     assert router.allow_migrate("default", "auth")
 
 
-def test_without_the_setting_it_has_no_opinion(settings):
+def test_without_the_setting_the_router_has_no_opinion(settings):
     settings.PGBUS = {}
     assert database() == router.db_for_write(Message) == "default"
     assert router.allow_migrate("other", "pgbus")
 
 
 @pytest.mark.django_db(databases=["default", "other"])
-def test_tasks_are_enqueued_there():
+def test_jobs_are_enqueued_on_the_configured_alias():
     result = add.enqueue(1)
     assert Message.objects.using("other").get().id == int(result.id)
     assert not Message.objects.using("default").exists()

@@ -78,7 +78,7 @@ def test_no_translation_is_unfinished(language: str) -> None:
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_a_catalog_says_its_language_and_plurals_and_nobody_s_name(language: str) -> None:
+def test_a_catalog_declares_language_and_plurals_and_names_no_person(language: str) -> None:
     said = catalog(language).metadata
     assert (said["Language"], said["Plural-Forms"]) == (language, LANGUAGES[language])
     assert said["Project-Id-Version"] == "django-pgbus"
@@ -86,7 +86,7 @@ def test_a_catalog_says_its_language_and_plurals_and_nobody_s_name(language: str
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_a_translation_names_what_its_text_names(language: str) -> None:
+def test_a_translation_has_the_placeholders_of_its_source(language: str) -> None:
     for entry in catalog(language):
         if not entry.msgid_plural:
             assert placeholders(entry.msgstr) == placeholders(entry.msgid), entry.msgid
@@ -114,7 +114,7 @@ def test_markup_code_and_spaces_at_the_edges_stay(language: str) -> None:
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_a_translation_ends_as_its_text_does(language: str) -> None:
+def test_a_translation_ends_with_the_punctuation_of_its_source(language: str) -> None:
     """A label stays a label, a sentence a sentence, a question a question."""
     for entry in catalog(language):
         for text, source in zip(forms(entry), [entry.msgid, entry.msgid_plural], strict=False):
@@ -122,7 +122,7 @@ def test_a_translation_ends_as_its_text_does(language: str) -> None:
                 assert text.endswith(mark) == source.endswith(mark), entry.msgid
 
 
-def test_french_and_german_are_set_as_their_readers_expect() -> None:
+def test_french_and_german_follow_their_typography() -> None:
     for entry in catalog("fr"):
         for text in forms(entry):
             assert not re.search(r"(?<!\u00a0)[;?!»]|(?<![\u00a0\d%]):(?!\d)|«(?!\u00a0)|'", text), text
@@ -133,7 +133,7 @@ def test_french_and_german_are_set_as_their_readers_expect() -> None:
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_what_is_compiled_is_what_is_written(language: str) -> None:
+def test_the_compiled_catalog_matches_its_source(language: str) -> None:
     path = PACKAGE / "locale" / language / "LC_MESSAGES" / "django.mo"
     with path.open("rb") as file:
         compiled = gettext.GNUTranslations(file)

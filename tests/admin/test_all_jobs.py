@@ -59,12 +59,12 @@ def decide(client: Client, name: str, *jobs: Any, **data: Any) -> Any:
 # --- the list -------------------------------------------------------------------------------------------
 
 
-def test_every_state_stands_in_it_the_newest_first(places: Places, admin_client: Client) -> None:
+def test_jobs_of_every_state_are_listed_newest_first(places: Places, admin_client: Client) -> None:
     jobs = [places.ready, places.running, places.delayed, places.dead, places.parked]
     assert found(admin_client) == sorted((job.pk for job in jobs), reverse=True)
 
 
-def test_each_says_why_it_waits(admin_client: Client) -> None:
+def test_each_job_shows_why_it_waits(admin_client: Client) -> None:
     QueueState.objects.create(queue="paused", paused_at=rows.now(), paused_by="anna")
     worker = rows.a_worker(queues="default,paused: 10")
     due = rows.now() + timedelta(hours=2)
@@ -99,7 +99,7 @@ def test_each_says_why_it_waits(admin_client: Client) -> None:
     ] * 2
 
 
-def test_a_page_goes_on_below_the_last_id_of_the_one_before(
+def test_the_next_page_starts_below_the_last_id_of_the_previous_page(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(all_jobs, "PER_PAGE", 4)
@@ -115,7 +115,9 @@ def test_a_page_goes_on_below_the_last_id_of_the_one_before(
     assert seen == [ids[:4], ids[4:8], ids[8:]]
 
 
-def test_a_job_that_comes_meanwhile_shifts_no_page(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_job_enqueued_between_requests_does_not_shift_the_pages(
+    admin_client: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(all_jobs, "PER_PAGE", 2)
     ids = [rows.a_message().pk for _ in range(4)][::-1]
     older = page(admin_client).context["older_url"]
@@ -124,12 +126,12 @@ def test_a_job_that_comes_meanwhile_shifts_no_page(admin_client: Client, monkeyp
 
 
 @pytest.mark.parametrize("below", ["", "x", "-1", "0", "99999999999999999999", "\x00"])
-def test_nonsense_is_no_error(below: str, places: Places, admin_client: Client) -> None:
+def test_invalid_query_parameters_cause_no_server_error(below: str, places: Places, admin_client: Client) -> None:
     for query in ({"below": below}, {"q": below}, {"q": "import", "below": below}):
         page(admin_client, **query)
 
 
-def test_tabs_lead_to_each_state_with_its_number(places: Places, admin_client: Client) -> None:
+def test_tabs_link_to_each_state_and_show_its_count(places: Places, admin_client: Client) -> None:
     rows.a_delayed(reason="retry")
     tabs = {str(tab["label"]): tab for tab in page(admin_client).context["tabs"]}
     numbers = {label: tab["number"] for label, tab in tabs.items()}
@@ -144,7 +146,7 @@ def test_tabs_lead_to_each_state_with_its_number(places: Places, admin_client: C
             assert len(response.context["cl"].result_list) == int(tab["number"])
 
 
-def test_only_what_a_person_may_see_is_listed(places: Places, login: Login) -> None:
+def test_only_jobs_that_the_user_may_view_are_listed(places: Places, login: Login) -> None:
     client = login("view_message", "view_deadletter")
     assert found(client) == sorted([places.ready.pk, places.running.pk, places.dead.pk], reverse=True)
     assert found(client, q=rows.a_delayed(id=987_654_321).pk) == []  # A short id could match an argument or an error.
@@ -155,7 +157,7 @@ def test_only_what_a_person_may_see_is_listed(places: Places, login: Login) -> N
 # --- search ---------------------------------------------------------------------------------------------
 
 
-def test_an_id_finds_a_job_wherever_it_is(places: Places, admin_client: Client) -> None:
+def test_a_search_by_id_finds_a_job_in_any_state(places: Places, admin_client: Client) -> None:
     makers = (rows.a_message, rows.a_running, rows.a_delayed, rows.a_parked, rows.a_dead_letter, rows.an_archived)
     # A number is also searched for as text, so a short id could match the arguments or the error of another job.
     for job in [make(id=id) for id, make in enumerate(makers, 987_654_321)]:
@@ -176,7 +178,7 @@ def test_part_of_a_task_finds_it_in_every_state(places: Places, admin_client: Cl
     assert found(admin_client, q="charge") == [finished.pk, *ids]
 
 
-def test_a_key_finds_who_holds_it_and_who_waits(admin_client: Client) -> None:
+def test_a_key_search_finds_its_holders_and_its_parked_jobs(admin_client: Client) -> None:
     holder, parked = rows.a_running(), [rows.a_parked("printer").pk for _ in range(2)]
     rows.a_parked("other")
     rows.a_beating_slot(holder.pk)
@@ -198,7 +200,7 @@ def test_a_uniqueness_key_finds_its_holder(admin_client: Client) -> None:
     assert notes(admin_client, q="of a batch")[0].startswith("Batch ")
 
 
-def test_a_key_is_told_only_to_whoever_may_see_locks(places: Places, login: Login) -> None:
+def test_a_key_is_shown_only_to_users_who_may_view_locks(places: Places, login: Login) -> None:
     rows.a_lock(places.ready.pk, "secret")
     client = login("view_message", "view_delayed")
     assert (found(client, q="secret"), notes(client, q="secret")) == ([], [])
@@ -210,7 +212,7 @@ def test_a_key_is_told_only_to_whoever_may_see_locks(places: Places, login: Logi
 
 @pytest.mark.parametrize("query", [{}, {"q": "import"}, {"q": "k1"}, {"q": "17"}])
 @pytest.mark.extended
-def test_it_asks_as_often_for_many_rows_as_for_few(
+def test_the_query_count_does_not_grow_with_the_rows(
     query: dict[str, str], admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A search scans in steps until its time limit, so its statements are limited separately from the page's own."""
@@ -248,7 +250,7 @@ def test_it_asks_as_often_for_many_rows_as_for_few(
         assert not re.search(r"OFFSET (?!3|%|0|51|100000)", sql) or "EXISTS" in sql
 
 
-def test_a_part_that_takes_too_long_says_so_and_the_rest_is_shown(
+def test_a_section_that_times_out_shows_a_notice_and_the_rest_is_shown(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     newest = stats.newest
@@ -265,7 +267,7 @@ def test_a_part_that_takes_too_long_says_so_and_the_rest_is_shown(
     assert notes(admin_client) == ["Not shown because the query took too long: dead letters."]
 
 
-def test_numbers_that_take_too_long_are_left_out(
+def test_counts_that_time_out_are_omitted(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def slow() -> None:
@@ -278,7 +280,7 @@ def test_numbers_that_take_too_long_are_left_out(
 # --- decisions ------------------------------------------------------------------------------------------
 
 
-def test_a_mixed_selection_is_asked_about_with_the_number_it_fits(places: Places, admin_client: Client) -> None:
+def test_the_confirmation_of_a_mixed_selection_counts_the_eligible_jobs(places: Places, admin_client: Client) -> None:
     chosen = [places.ready, places.running, places.delayed, places.parked, places.dead]
     response = decide(admin_client, "run_now", *chosen, post="", index=0)
     text = response.content.decode()
@@ -287,7 +289,9 @@ def test_a_mixed_selection_is_asked_about_with_the_number_it_fits(places: Places
     assert Delayed.objects.filter(pk=places.delayed.pk).exists(), "nothing is done before it is confirmed"
 
 
-def test_each_decision_acts_on_those_it_fits_and_says_how_many_it_did_not(places: Places, admin_client: Client) -> None:
+def test_each_action_changes_the_eligible_jobs_and_reports_how_many_it_skipped(
+    places: Places, admin_client: Client
+) -> None:
     chosen = [places.ready, places.running, places.delayed, places.parked, places.dead]
     unfit = "%d of the selected jobs are left unchanged: "
     unfit += "this action does not apply to their state, or you do not have permission."
@@ -308,7 +312,7 @@ def test_each_decision_acts_on_those_it_fits_and_says_how_many_it_did_not(places
     assert len(entries) == 8
 
 
-def test_nothing_chosen_or_nothing_left_is_said(places: Places, admin_client: Client) -> None:
+def test_an_empty_or_outdated_selection_shows_a_message(places: Places, admin_client: Client) -> None:
     assert told(decide(admin_client, "discard")) == ["No jobs were selected."]
     Message.objects.filter(pk=places.ready.pk).delete()
     assert told(decide(admin_client, "discard", places.ready)) == [
@@ -326,7 +330,7 @@ def test_nothing_chosen_or_nothing_left_is_said(places: Places, admin_client: Cl
         ("redrive", "redrive_dead_letter", {"ready", "running", "delayed", "parked"}),
     ],
 )
-def test_a_decision_touches_only_what_its_permission_is_for(
+def test_an_action_changes_only_the_jobs_that_its_permission_covers(
     name: str, permission: str, untouched: set[str], places: Places, login: Login
 ) -> None:
     seen = ["view_message", "view_delayed", "view_blockedexecution", "view_deadletter"]
@@ -339,7 +343,7 @@ def test_a_decision_touches_only_what_its_permission_is_for(
 
 
 @pytest.mark.parametrize("name", ["discard", "run_now", "hand_back", "redrive", "delete_selected", "", "x"])
-def test_a_decision_without_permission_is_refused(name: str, places: Places, login: Login) -> None:
+def test_an_action_without_permission_is_refused(name: str, places: Places, login: Login) -> None:
     client = login("view_message", "view_delayed", "view_blockedexecution", "view_deadletter")
     response = decide(client, name, places.ready, places.running, places.delayed, places.dead)
     assert response.status_code == 403
@@ -348,7 +352,7 @@ def test_a_decision_without_permission_is_refused(name: str, places: Places, log
     assert DeadLetter.objects.filter(pk=places.dead.pk).exists()
 
 
-def test_a_page_that_may_not_be_seen_is_not_decided_about(places: Places, login: Login) -> None:
+def test_an_action_requires_the_view_permission_too(places: Places, login: Login) -> None:
     client = login("view_message", "discard_job", "discard_dead_letter")
     decide(client, "discard", places.delayed, places.parked, places.dead)
     assert Delayed.objects.filter(pk=places.delayed.pk).exists()
@@ -364,7 +368,7 @@ def steps(client: Client, job: Any) -> list[tuple[str, str]]:
     return [(str(step["text"]), step["detail"]) for step in response.context["pgbus_timeline"]]
 
 
-def test_the_page_of_a_job_tells_what_happened_in_order(admin_client: Client) -> None:
+def test_the_job_page_lists_the_history_in_order(admin_client: Client) -> None:
     worker = rows.a_worker()
     hour_ago = rows.now() - timedelta(hours=1)
     failed = [
@@ -403,12 +407,12 @@ def test_the_page_of_a_job_tells_what_happened_in_order(admin_client: Client) ->
 
 
 @pytest.mark.parametrize("failed_at", ["", "x", None, 7, "2026-01-01T00:00:00", "0001-01-01T00:00:00+00:00"])
-def test_a_history_that_was_damaged_by_hand_is_shown_all_the_same(failed_at: Any, admin_client: Client) -> None:
+def test_a_malformed_history_is_still_shown(failed_at: Any, admin_client: Client) -> None:
     job = rows.a_delayed(errors=[rows.error(failed_at=failed_at), "x", None, {}])
     assert steps(admin_client, job)[-1][0] == "Due"
 
 
-def test_the_page_of_a_job_tells_what_it_holds_and_who_is_in_its_way(places: Places, admin_client: Client) -> None:
+def test_the_job_page_shows_its_locks_and_the_jobs_that_block_it(places: Places, admin_client: Client) -> None:
     def held(job: Any) -> list[tuple[str, str, str]]:
         response = admin_client.get(reverse(f"admin:pgbus_{job._meta.model_name}_change", args=[job.pk]))
         return [(str(row["what"]), row["key"], row["holder"]) for row in response.context["pgbus_held"]]
@@ -421,7 +425,7 @@ def test_the_page_of_a_job_tells_what_it_holds_and_who_is_in_its_way(places: Pla
     assert held(places.dead) == []
 
 
-def test_what_is_held_is_told_only_to_whoever_may_see_locks(places: Places, login: Login) -> None:
+def test_the_locks_of_a_job_are_shown_only_to_users_who_may_view_locks(places: Places, login: Login) -> None:
     client = login("view_message", "view_blockedexecution")
     for job in (places.ready, places.parked):
         response = client.get(reverse(f"admin:pgbus_{job._meta.model_name}_change", args=[job.pk]))

@@ -75,7 +75,7 @@ def a_member_everywhere(batch: Any) -> dict[str, Any]:
 # --- the list -----------------------------------------------------------------------------------------
 
 
-def test_each_batch_says_in_words_how_far_it_is(admin_client: Client) -> None:
+def test_each_batch_shows_its_progress(admin_client: Client) -> None:
     batches = {
         "3 outstanding": rows.a_batch(10, 6, 1),
         "about to finish": rows.a_batch(2, 2),
@@ -88,7 +88,7 @@ def test_each_batch_says_in_words_how_far_it_is(admin_client: Client) -> None:
         assert f">{words}</span>" in text
 
 
-def test_what_was_counted_and_not_folded_counts(admin_client: Client) -> None:
+def test_progress_includes_counts_that_are_not_yet_folded(admin_client: Client) -> None:
     batch = rows.a_batch(10, 6, 1)
     rows.a_count(batch, added=5)
     rows.a_count(batch, succeeded=2)
@@ -99,7 +99,7 @@ def test_what_was_counted_and_not_folded_counts(admin_client: Client) -> None:
     assert states(admin_client) == {batch.pk: "5 outstanding"}
 
 
-def test_no_more_counts_are_read_than_are_allowed_and_it_says_so(
+def test_reading_counts_stops_at_the_limit_and_shows_a_notice(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(stats, "MAX_COUNT_ROWS", 2)
@@ -117,7 +117,7 @@ def test_an_empty_batch_is_done(admin_client: Client) -> None:
     assert "The batch had no members." in page(admin_client, batch)
 
 
-def test_the_newest_stand_first_and_of_the_finished_what_ended_last(admin_client: Client) -> None:
+def test_batches_are_listed_newest_first_and_finished_ones_by_their_end(admin_client: Client) -> None:
     ended = [rows.a_finished_batch(finished_at=rows.now() - timedelta(minutes=ago)).pk for ago in (5, 1, 9)]
     open = [rows.a_batch(1).pk for _ in range(2)]
     assert found(admin_client, MODEL) == sorted([*ended, *open], reverse=True)
@@ -127,7 +127,7 @@ def test_the_newest_stand_first_and_of_the_finished_what_ended_last(admin_client
     assert found(admin_client, MODEL, o="0") == sorted([*ended, *open])
 
 
-def test_the_day_on_which_it_finished_is_said_where_it_is_another(admin_client: Client) -> None:
+def test_the_finish_date_is_shown_if_it_differs_from_the_start_date(admin_client: Client) -> None:
     noon = rows.now().replace(hour=12, minute=0, second=0)
     rows.a_finished_batch(created_at=noon - timedelta(days=1, hours=1), finished_at=noon - timedelta(days=1))
     rows.a_finished_batch(created_at=noon - timedelta(days=1), finished_at=noon)
@@ -136,7 +136,7 @@ def test_the_day_on_which_it_finished_is_said_where_it_is_another(admin_client: 
     assert (len(ended[1]) > 12, ended[2].count(":"), len(ended[2]), ended[0]) == (True, 2, 8, "-")
 
 
-def test_a_search_is_for_an_id(admin_client: Client) -> None:
+def test_the_search_finds_a_batch_by_id(admin_client: Client) -> None:
     batch, other = rows.a_batch(description="import"), rows.a_batch()
     assert found(admin_client, MODEL, q=f" {batch.pk} ") == [batch.pk]
     assert found(admin_client, MODEL, q="import") == found(admin_client, MODEL, q="9" * 30) == []
@@ -144,11 +144,11 @@ def test_a_search_is_for_an_id(admin_client: Client) -> None:
 
 
 @pytest.mark.parametrize("query", ["description=x", "properties__contains=x", "finished_at__isnull=True", "id__gt=1"])
-def test_nothing_but_our_filters_may_be_asked(query: str, admin_client: Client) -> None:
+def test_only_the_declared_filters_are_accepted(query: str, admin_client: Client) -> None:
     assert admin_client.get(reverse("admin:pgbus_batch_changelist") + f"?{query}").status_code == 400
 
 
-def test_nonsense_is_no_error(admin_client: Client) -> None:
+def test_invalid_query_parameters_cause_no_server_error(admin_client: Client) -> None:
     rows.a_batch(1)
     for query in ("state=%00", "q=%00", "p=-1", "o=9.x", "state="):
         response = admin_client.get(reverse("admin:pgbus_batch_changelist") + f"?{query}", follow=True)
@@ -158,7 +158,7 @@ def test_nonsense_is_no_error(admin_client: Client) -> None:
         assert "exist. Perhaps it was deleted?" in told(response)[0]
 
 
-def test_nothing_is_sorted_that_has_no_index_and_long_texts_stay_in_the_database(admin_client: Client) -> None:
+def test_unindexed_columns_are_not_sortable_and_long_texts_are_not_fetched(admin_client: Client) -> None:
     rows.a_batch(1)
     for index in range(7):
         listing = listed(admin_client, MODEL, o=str(index))
@@ -169,7 +169,7 @@ def test_nothing_is_sorted_that_has_no_index_and_long_texts_stay_in_the_database
 # --- one batch ----------------------------------------------------------------------------------------
 
 
-def test_members_are_counted_by_where_they_are_and_lead_there(admin_client: Client) -> None:
+def test_member_counts_by_state_link_to_the_job_lists(admin_client: Client) -> None:
     batch = rows.a_batch(6, 1, 1)
     members = a_member_everywhere(batch)
     for make in (rows.a_message, rows.a_running, rows.a_delayed, rows.a_parked, rows.an_archived, rows.a_dead_letter):
@@ -182,7 +182,7 @@ def test_members_are_counted_by_where_they_are_and_lead_there(admin_client: Clie
         assert [job.pk for job in listing.result_list] == [expected[str(card["label"])].pk]
 
 
-def test_its_first_members_are_listed_with_how_they_stand(admin_client: Client) -> None:
+def test_the_first_members_are_listed_with_their_status(admin_client: Client) -> None:
     rows.a_worker()
     batch = rows.a_batch(6, 1, 1)
     members = a_member_everywhere(batch)
@@ -198,7 +198,7 @@ def test_its_first_members_are_listed_with_how_they_stand(admin_client: Client) 
         assert admin_client.get(row["url"]).status_code == 200
 
 
-def test_no_more_members_are_listed_than_fit_and_it_says_so(admin_client: Client) -> None:
+def test_the_member_list_is_cut_at_the_limit_with_a_notice(admin_client: Client) -> None:
     batch = rows.a_batch(110, 0, 55)
     for _ in range(50):
         rows.a_message(batch_id=batch.pk)
@@ -224,7 +224,7 @@ def test_members_are_counted_to_the_limit(admin_client: Client, monkeypatch: pyt
     assert cards(admin_client, batch)["ready"] == "2+"
 
 
-def test_failed_members_that_are_not_there_any_more_are_told_of(admin_client: Client) -> None:
+def test_failed_members_that_no_longer_exist_are_reported(admin_client: Client) -> None:
     batch = rows.a_finished_batch(9, 3)
     rows.a_dead_letter(batch_id=batch.pk)
     text = page(admin_client, batch)
@@ -262,7 +262,7 @@ def test_failed_members_that_are_not_there_any_more_are_told_of(admin_client: Cl
         ),
     ],
 )
-def test_callbacks_say_what_becomes_of_them(batch: dict[str, Any], expected: list[str], admin_client: Client) -> None:
+def test_callbacks_show_their_status(batch: dict[str, Any], expected: list[str], admin_client: Client) -> None:
     ended = {"finished_at": rows.now()} if batch.pop("ended", False) else {}
     shown = context(admin_client, rows.a_batch(**batch, **ended, callbacks=rows.callbacks(queue="mail", due_in=300)))
     assert [one["event"] for one in shown["callbacks"]] == ["on_finish", "on_success", "on_failure"]
@@ -272,7 +272,7 @@ def test_callbacks_say_what_becomes_of_them(batch: dict[str, Any], expected: lis
         assert callback["queue"] == "mail"
 
 
-def test_what_a_batch_carries_is_shown(admin_client: Client) -> None:
+def test_the_stored_data_of_a_batch_is_shown(admin_client: Client) -> None:
     text = page(
         admin_client,
         rows.a_batch(1, description="Orders of 30 November", key="import-2026", properties='{"file": "orders.csv"}'),
@@ -296,7 +296,7 @@ def test_what_a_batch_carries_is_shown(admin_client: Client) -> None:
         '{"x": ' + "[" * 5000 + "]" * 5000 + "}",
     ],
 )
-def test_damaged_documents_are_no_error(damaged: str, admin_client: Client) -> None:
+def test_malformed_documents_cause_no_server_error(damaged: str, admin_client: Client) -> None:
     assert page(admin_client, rows.a_batch(1, callbacks=damaged, properties=damaged))
 
 
@@ -357,7 +357,7 @@ def test_as_many_queries_for_two_hundred_batches_and_members_as_for_one(admin_cl
     assert max(one) <= 16
 
 
-def test_a_batch_is_found_by_the_index_of_members_however_much_others_hold() -> None:
+def test_members_are_found_through_the_batch_index_in_large_tables() -> None:
     """A planner who believes that it is much of a table would walk through all of it to find that it has left."""
     most, left = rows.a_batch(3_000), rows.a_batch(3_000)
     work = "queue, priority, task, backend, payload, batch_id"
@@ -463,7 +463,7 @@ def test_a_job_outlives_its_batch(admin_client: Client) -> None:
 
 
 @pytest.mark.parametrize("query", ["batch=x", "batch=%00", "batch=", "batch=-1", f"batch={'9' * 30}"])
-def test_a_batch_that_cannot_be_is_no_error(query: str, admin_client: Client) -> None:
+def test_an_invalid_batch_id_causes_no_server_error(query: str, admin_client: Client) -> None:
     for model in ("message", "delayed", "archived", "deadletter", "blockedexecution"):
         response = admin_client.get(reverse(f"admin:pgbus_{model}_changelist") + f"?{query}", follow=True)
         assert response.status_code == 200
@@ -472,7 +472,7 @@ def test_a_batch_that_cannot_be_is_no_error(query: str, admin_client: Client) ->
 # --- redriven members ---------------------------------------------------------------------------------
 
 
-def test_a_redrive_says_that_a_batch_does_not_count_its_member_again(admin_client: Client) -> None:
+def test_a_redrive_warns_that_the_batch_does_not_count_the_member_again(admin_client: Client) -> None:
     batch = rows.a_finished_batch(9, 3)
     letters = [rows.a_dead_letter(batch_id=batch.pk) for _ in range(3)]
     other = rows.a_dead_letter()
@@ -514,7 +514,7 @@ def test_the_key_of_a_batch_is_held_by_the_batch(admin_client: Client, login: Lo
     assert change(batch) not in text
 
 
-def test_the_key_of_a_batch_that_is_nowhere_says_so(admin_client: Client) -> None:
+def test_the_key_of_a_missing_batch_shows_a_notice(admin_client: Client) -> None:
     for batch in (rows.a_finished_batch(), None):
         rows.a_lock(batch.pk if batch else 4711, f"key {batch}", strategy="until_finished", queue="")
     for row in unique_rows(admin_client).values():

@@ -167,7 +167,7 @@ def test_twenty_thousand_rows_take_as_many_queries_as_ten(admin_client: Client) 
 
 
 @pytest.mark.usefixtures("short_lists")
-def test_nothing_counts_without_an_end(admin_client: Client) -> None:
+def test_every_count_query_has_a_limit(admin_client: Client) -> None:
     rows.a_worker()
     StreamLog.objects.all().delete()
     seed(60)
@@ -182,7 +182,7 @@ def slow(*args: Any, **kwargs: Any) -> Any:
     exceed_statement_timeout(limits.STATEMENT_TIMEOUT_MS)
 
 
-def test_a_page_that_takes_too_long_says_so(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_page_that_times_out_shows_a_notice(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("django_pgbus.queues.stats.names", slow)
     monkeypatch.setattr("django_pgbus.queues.stats.queues", slow)
     for name, query in (("message", {"o": "-1"}), ("queuestate", {})):
@@ -199,7 +199,7 @@ def timeout() -> str:
         return str(cursor.fetchone()[0])
 
 
-def test_the_time_limit_ends_with_the_page() -> None:
+def test_the_statement_timeout_is_reset_after_the_request() -> None:
     with transaction.atomic():
         before = timeout()
         with limits.bounded():
@@ -207,7 +207,7 @@ def test_the_time_limit_ends_with_the_page() -> None:
         assert timeout() == before
 
 
-def test_a_shorter_limit_of_the_project_stays() -> None:
+def test_a_shorter_statement_timeout_of_the_project_is_kept() -> None:
     with transaction.atomic(), connection.cursor() as cursor:
         cursor.execute("SET LOCAL statement_timeout = '700ms'")
         with limits.bounded():

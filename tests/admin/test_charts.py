@@ -27,18 +27,18 @@ def numbers(path: str) -> list[float]:
     return [float(found) for found in re.findall(r"-?\d+(?:\.\d+)?", path)]
 
 
-def test_a_line_goes_from_edge_to_edge_and_up_to_the_largest() -> None:
+def test_a_line_spans_the_full_width_and_reaches_the_maximum() -> None:
     drawn = insights.sparkline([0, 5, 10])
     assert drawn["line"] == f"M0 {HEIGHT} L500 50 L{WIDTH} 0"
     assert drawn["area"] == drawn["line"] + f" L{WIDTH} {HEIGHT} L0 {HEIGHT}Z"
 
 
-def test_a_line_of_nothing_lies_at_the_bottom() -> None:
+def test_a_line_of_zeros_lies_at_the_bottom() -> None:
     assert insights.sparkline([0, 0])["line"] == f"M0 {HEIGHT} L{WIDTH} {HEIGHT}"
     assert insights.sparkline([3]) == insights.sparkline([]) == {}
 
 
-def test_bars_stand_on_each_other() -> None:
+def test_bars_are_stacked() -> None:
     good, bad = Series(kind="good", label="good", values=[6, 0]), Series(kind="bad", label="bad", values=[4, 1])
     drawn = insights.stacked(times(2), [good, bad], tick)
     lower, upper = (shape["path"] for shape in drawn["shapes"])
@@ -50,12 +50,12 @@ def test_bars_stand_on_each_other() -> None:
 
 
 @pytest.mark.parametrize(("largest", "top"), [(0, "1"), (1, "1"), (3, "3"), (7, "8"), (23, "25"), (1200, "1,500")])
-def test_a_scale_ends_with_a_number_that_is_easily_read(largest: int, top: str) -> None:
+def test_a_scale_ends_at_a_round_number(largest: int, top: str) -> None:
     drawn = insights.stacked(times(1), [Series(kind="good", label="", values=[largest])], tick)
     assert drawn["scale"][0] == top
 
 
-def test_a_line_of_seconds_ends_where_there_is_no_number() -> None:
+def test_a_duration_line_breaks_where_a_value_is_missing() -> None:
     took = Series(kind="busy", label="run", values=[0.2, 0.4, None, 0.5, None])
     drawn = insights.lines(times(5), [took], tick)
     path = drawn["shapes"][0]["path"]
@@ -71,13 +71,13 @@ def test_a_line_of_seconds_ends_where_there_is_no_number() -> None:
     ]
 
 
-def test_beyond_the_longest_scale_there_is_another() -> None:
+def test_a_duration_beyond_the_largest_predefined_scale_still_gets_a_scale() -> None:
     drawn = insights.lines(times(1), [Series(kind="busy", label="run", values=[200_000.0])], tick)
     top = numbers(drawn["shapes"][0]["path"])[1]
     assert 0 <= top < HEIGHT
 
 
-def test_nothing_is_drawn_outside() -> None:
+def test_nothing_is_drawn_outside_the_chart_area() -> None:
     values = [float(nth % 7) for nth in range(168)]
     drawn = insights.stacked(times(168), [Series(kind="good", label="", values=values)], tick)
     for bar in drawn["shapes"][0]["path"].split("z")[:-1]:
@@ -86,12 +86,12 @@ def test_nothing_is_drawn_outside() -> None:
         assert 0 <= top <= top + high <= HEIGHT + 0.01
 
 
-def test_a_chart_of_nothing_is_one() -> None:
+def test_a_chart_without_data_is_still_drawn() -> None:
     drawn = insights.stacked([], [Series(kind="good", label="", values=[])], tick)
     assert (drawn["empty"], drawn["times"], drawn["rows"]) == (True, [], [])
 
 
-def test_the_language_changes_the_words_and_not_the_geometry() -> None:
+def test_the_language_changes_the_labels_but_not_the_geometry() -> None:
     took = Series(kind="busy", label="run", values=[1.5, 2.5])
     with translation.override("de"):
         drawn = insights.lines(times(2), [took], tick)
@@ -103,7 +103,7 @@ def test_the_language_changes_the_words_and_not_the_geometry() -> None:
     ("share", "text"),
     [(0, "0%"), (1, "100%"), (0.5, "50.0%"), (0.0123, "1.2%"), (0.0001, "below 0.05%"), (0.9996, "above 99.95%")],
 )
-def test_a_share_in_percent(share: float, text: str) -> None:
+def test_a_share_is_formatted_as_a_percentage(share: float, text: str) -> None:
     assert formatting.percent(share).replace("\u00a0", " ") == text
 
 
@@ -111,5 +111,5 @@ def test_a_share_in_percent(share: float, text: str) -> None:
     ("value", "text"),
     [(0, "0"), (0.001, "below 0.01"), (0.034, "0.03"), (1.26, "1.3"), (12, "12"), (99.96, "100"), (1234.5, "1,234")],
 )
-def test_a_rate_has_as_many_places_as_matter(value: float, text: str) -> None:
+def test_a_rate_is_rounded_to_its_significant_decimals(value: float, text: str) -> None:
     assert formatting.decimal(value) == text

@@ -47,7 +47,7 @@ def test_sensitive_arguments_are_masked_wherever_the_job_is(make: Any, admin_cli
 
 
 @pytest.mark.parametrize("secret", ['a "quoted" key', "two\nlines\n", "back\\slash", 918273645])
-def test_a_result_loses_what_json_writes_otherwise(secret: Any) -> None:
+def test_a_result_is_masked_where_json_escapes_the_secret(secret: Any) -> None:
     """Also where the page cuts it: half of a secret is one too."""
     said = {"used": secret, "list": ["x" * 19_950, secret], f"of {secret}": 1}
     text = payloads.result(json.dumps(said), rows.payload(1, token=secret), tasks.charge)
@@ -70,7 +70,7 @@ def test_lists_show_no_arguments(admin_client: Client) -> None:
 
 
 @pytest.mark.parametrize("make", [rows.a_message, rows.a_running, rows.a_delayed, rows.an_archived, rows.a_dead_letter])
-def test_a_task_that_left_the_code_keeps_its_path_and_hides_its_arguments(make: Any, admin_client: Client) -> None:
+def test_a_removed_task_shows_its_path_and_hides_its_arguments(make: Any, admin_client: Client) -> None:
     job = make(task=rows.GONE, payload=rows.payload(SECRET))
     listed = admin_client.get(reverse(f"admin:pgbus_{job._meta.model_name}_changelist"))
     for text in (page(admin_client, job), listed.content.decode()):
@@ -83,7 +83,7 @@ def test_a_task_that_left_the_code_keeps_its_path_and_hides_its_arguments(make: 
     "path",
     ["", "x", "no.such.module", "tests.admin.tasks", "tests.admin.tasks.json", "a b.c", "tests.admin.exits.on_import"],
 )
-def test_nothing_that_a_path_leads_to_breaks_a_page(path: str, admin_client: Client) -> None:
+def test_no_task_path_can_break_a_page(path: str, admin_client: Client) -> None:
     assert "cannot be imported here" in page(admin_client, rows.a_message(task=path))
 
 
@@ -102,7 +102,7 @@ def test_nothing_that_a_path_leads_to_breaks_a_page(path: str, admin_client: Cli
     ],
     ids=["a list", "null", "other shapes", "surrogate", "NUL", "infinite", "long number", "deep", "large"],
 )
-def test_any_payload_can_be_looked_at(payload: str, admin_client: Client) -> None:
+def test_any_payload_can_be_displayed(payload: str, admin_client: Client) -> None:
     text = page(admin_client, raw(payload))
     assert "Arguments" in text
     assert len(text) < 100_000
@@ -123,13 +123,13 @@ def test_any_payload_can_be_looked_at(payload: str, admin_client: Client) -> Non
         [{"exception": 7, "traceback": ["x"], "attempt": "x", "failed_at": 9}],
     ],
 )
-def test_any_history_can_be_looked_at(errors: Any, admin_client: Client) -> None:
+def test_any_error_history_can_be_displayed(errors: Any, admin_client: Client) -> None:
     job = rows.a_dead_letter(errors=errors)
     page(admin_client, job)
     assert admin_client.get(reverse("admin:pgbus_deadletter_changelist")).status_code == 200
 
 
-def test_attempts_are_told_from_the_last_to_the_first() -> None:
+def test_attempts_are_listed_newest_first() -> None:
     errors = [rows.error(attempt=number, traceback=f"ValueError: {number}") for number in (1, 2, 3)]
     found = payloads.attempts(errors, rows.payload(1), tasks.import_order)
     assert [attempt.number for attempt in found] == [3, 2, 1]
@@ -148,5 +148,5 @@ def test_attempts_are_told_from_the_last_to_the_first() -> None:
         (None, None, ""),
     ],
 )
-def test_the_line_that_says_what_went_wrong(exception: Any, traceback: Any, line: str) -> None:
+def test_the_error_summary_line_is_taken_from_the_traceback(exception: Any, traceback: Any, line: str) -> None:
     assert payloads.error_summary(exception, traceback) == line

@@ -126,7 +126,7 @@ def test_filters_are_exact():
     assert counts(exception="Error") == (0, 0)
 
 
-def test_5000_dead_letters_are_grouped_completely_without_any_time():
+def test_5000_dead_letters_are_grouped_completely_with_a_time_budget_of_zero():
     letter = dead()
     with connection.cursor() as cursor:
         cursor.execute(
@@ -213,7 +213,7 @@ def test_permissions_apply_to_each_table(admin_client, login):
     assert (DeadLetter.objects.count(), Delayed.objects.count()) == (2, 1)
 
 
-def test_invalid_parameters(admin_client):
+def test_invalid_parameters_are_rejected(admin_client):
     dead()
     assert admin_client.get(URL, {"since": "soon"}).context["problem"]
     assert admin_client.get(URL, {"since": "1h", "until": "2h"}).context["problem"]

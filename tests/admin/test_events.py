@@ -114,7 +114,7 @@ def test_each_pending_copy_says_why_it_waits(admin_client: Client) -> None:
     assert "attempt 3 of 4, due" in told
 
 
-def test_the_attempts_of_an_unknown_handler_have_no_end(admin_client: Client) -> None:
+def test_an_unknown_handler_shows_no_attempt_limit(admin_client: Client) -> None:
     soon = rows.now() + timedelta(minutes=5)
     rows.a_delayed(due_at=soon, reason="retry", attempts=2, **rows.event(task=rows.GONE_HANDLER))
     (row,) = shown(admin_client)["pending"]["rows"]
@@ -122,7 +122,7 @@ def test_the_attempts_of_an_unknown_handler_have_no_end(admin_client: Client) ->
     assert not row["importable"]
 
 
-def test_tasks_are_no_events(admin_client: Client) -> None:
+def test_jobs_of_tasks_are_not_listed_as_events(admin_client: Client) -> None:
     for make in (rows.a_message, rows.a_running, rows.a_delayed, rows.a_dead_letter, rows.an_archived):
         make()
     context = shown(admin_client)
@@ -130,7 +130,7 @@ def test_tasks_are_no_events(admin_client: Client) -> None:
     assert {card["number"] for card in context["cards"]} == {"0"}
 
 
-def test_the_cards_count_and_lead_to_the_lists(admin_client: Client) -> None:
+def test_the_cards_show_counts_and_link_to_the_lists(admin_client: Client) -> None:
     for _ in range(2):
         made = a_copy_everywhere()
     rows.a_message()
@@ -151,7 +151,7 @@ def test_the_cards_count_and_lead_to_the_lists(admin_client: Client) -> None:
         assert all(job.topic for job in list_of)
 
 
-def test_counts_say_where_they_end(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_capped_counts_are_marked_as_capped(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stats, "MAX_COUNT", 2)
     for _ in range(3):
         a_copy_everywhere()
@@ -161,7 +161,7 @@ def test_counts_say_where_they_end(monkeypatch: pytest.MonkeyPatch) -> None:
     assert counted.running.more
 
 
-def test_only_some_are_shown_and_the_lists_hold_the_rest(admin_client: Client) -> None:
+def test_the_page_shows_the_first_rows_and_links_to_the_full_lists(admin_client: Client) -> None:
     made = [rows.a_message(**rows.event(event_id=uuid.UUID(int=nth))).pk for nth in range(20)]
     pending = shown(admin_client)["pending"]
     assert jobs(pending) == made[:15], "what was published first stands first"
@@ -170,7 +170,7 @@ def test_only_some_are_shown_and_the_lists_hold_the_rest(admin_client: Client) -
     assert found(admin_client, "message", kind="events") == made[::-1]
 
 
-def test_processed_and_dead_stand_with_the_newest_event_first(admin_client: Client) -> None:
+def test_processed_and_dead_copies_are_listed_newest_event_first(admin_client: Client) -> None:
     ids = [uuid.UUID(int=nth) for nth in range(3)]
     done = [rows.an_archived(**rows.event(event_id=id)).pk for id in ids]
     dead = [rows.a_dead_letter(**rows.event(event_id=id)).pk for id in ids]
@@ -189,7 +189,7 @@ def test_processed_and_dead_stand_with_the_newest_event_first(admin_client: Clie
         ("of another version", "of another version"),
     ],
 )
-def test_what_was_skipped_says_why(note: str, why: str, admin_client: Client) -> None:
+def test_a_skipped_copy_shows_the_reason(note: str, why: str, admin_client: Client) -> None:
     job = rows.an_archived(outcome="skipped", note=note, **rows.event())
     assert states(admin_client, "archived") == {job.pk: "skipped"}
     assert found(admin_client, "archived", outcome="skipped") == [job.pk]
@@ -197,7 +197,7 @@ def test_what_was_skipped_says_why(note: str, why: str, admin_client: Client) ->
     assert why in text(admin_client)
 
 
-def test_what_is_owned_is_found_among_the_delayed(admin_client: Client) -> None:
+def test_a_copy_that_waits_for_a_claim_is_found_among_the_delayed_jobs(admin_client: Client) -> None:
     job = rows.a_delayed(reason="owned", **rows.event())
     rows.a_delayed()
     assert found(admin_client, "delayed", reason="owned") == [job.pk]
@@ -220,7 +220,7 @@ def test_one_event_is_shown_wherever_its_copies_are(admin_client: Client) -> Non
 
 
 @pytest.mark.parametrize("which", ["ready", "running", "delayed", "dead", "done"])
-def test_a_copy_leads_to_its_event_and_to_the_other_copies(which: str, admin_client: Client) -> None:
+def test_a_copy_links_to_its_event_and_to_the_other_copies(which: str, admin_client: Client) -> None:
     made = a_copy_everywhere()
     job = made[which]
     shown_page = page(admin_client, job)
@@ -246,7 +246,7 @@ def test_copies_are_found_among_the_jobs_by_event_topic_and_handler(admin_client
     assert found(admin_client, "deadletter", event=str(event)) == [made["dead"].pk]
 
 
-def test_a_text_is_looked_for_in_topics_handlers_and_patterns(admin_client: Client) -> None:
+def test_the_search_covers_topics_handlers_and_patterns(admin_client: Client) -> None:
     made = a_copy_everywhere(topic="orders.created")
     a_copy_everywhere(topic="payments.failed", task=RECEIPT)
     rows.a_claim(made["running"])
@@ -276,7 +276,7 @@ def test_a_text_is_looked_for_in_topics_handlers_and_patterns(admin_client: Clie
 # --- claims -------------------------------------------------------------------------------------------
 
 
-def test_claims_say_whether_their_holder_beats(admin_client: Client) -> None:
+def test_claims_show_whether_their_holder_sends_heartbeats(admin_client: Client) -> None:
     late = rows.now() - timedelta(seconds=20)
     rows.a_claim(rows.a_running(**rows.event()))
     rows.a_claim(rows.a_delayed(delivery=1, **rows.event()), leased_until=late)
@@ -290,7 +290,7 @@ def test_claims_say_whether_their_holder_beats(admin_client: Client) -> None:
         assert admin_client.get(row["url"], follow=True).status_code == 200
 
 
-def test_nobody_is_silent_in_the_time_of_a_lease_after_a_restart(
+def test_no_claim_is_unresponsive_for_one_lease_after_a_server_restart(
     monkeypatch: pytest.MonkeyPatch, admin_client: Client
 ) -> None:
     monkeypatch.undo()
@@ -305,7 +305,7 @@ def test_nobody_is_silent_in_the_time_of_a_lease_after_a_restart(
 
 
 @pytest.mark.django_db(transaction=True)
-def test_what_workers_write_is_what_the_page_reads(admin_client: Client) -> None:
+def test_the_page_reads_the_rows_that_real_claims_write(admin_client: Client) -> None:
     running = sample_handlers.picked_up()
     sample_handlers.publish_once(running.event)
     second = sample_handlers.claim_event()
@@ -328,7 +328,7 @@ def test_what_workers_write_is_what_the_page_reads(admin_client: Client) -> None
 
 
 @pytest.mark.django_db(transaction=True)
-def test_a_redelivered_copy_is_owned_until_the_lease_of_its_claim_ends(admin_client: Client) -> None:
+def test_a_redelivered_copy_waits_until_the_lease_of_the_existing_claim_ends(admin_client: Client) -> None:
     running = sample_handlers.picked_up()
     assert recover.requeue([(running.id, running.delivery)], even_running=True) == [running.id]
     assert sample_handlers.pick_up(*sample_handlers.claim_events()).waiting
@@ -362,7 +362,7 @@ def test_the_index_names_queues_with_handlers_that_nobody_serves(admin_client: C
     assert warning not in admin_client.get(index).content.decode()
 
 
-def test_unbinding_is_asked_for_done_and_logged(admin_client: Client) -> None:
+def test_unbinding_is_confirmed_carried_out_and_logged(admin_client: Client) -> None:
     rows.a_subscription("orders.*")
     rows.a_subscription("orders.#")
     url = shown(admin_client)["subscriptions"]["rows"][0]["unbind_url"]
@@ -380,7 +380,7 @@ def test_unbinding_is_asked_for_done_and_logged(admin_client: Client) -> None:
     assert len(logged()) == 1
 
 
-def test_what_cannot_be_a_handler_is_not_subscribed(admin_client: Client) -> None:
+def test_an_invalid_handler_is_reported_as_not_subscribed(admin_client: Client) -> None:
     for handler in ("", "no.such", "a\x00b"):
         path = reverse("admin:pgbus_subscription_unbind", query={"handler": handler, "pattern": "#"})
         response = admin_client.get(path, follow=True)
@@ -390,7 +390,7 @@ def test_what_cannot_be_a_handler_is_not_subscribed(admin_client: Client) -> Non
 # --- what nobody handles, and what was skipped --------------------------------------------------------
 
 
-def test_topics_that_nobody_handles_are_summed(admin_client: Client) -> None:
+def test_unhandled_topics_are_summed(admin_client: Client) -> None:
     late = rows.now() - timedelta(hours=1)
     rows.an_event_count("orders.lost", 3, last_at=late)
     rows.an_event_count("orders.lost", 4)
@@ -440,7 +440,7 @@ def test_a_copy_is_shown_as_an_event_with_sensitive_keys_masked(make: Any, admin
 
 @pytest.mark.parametrize("make", [rows.a_message, rows.a_running, rows.a_delayed, rows.an_archived, rows.a_dead_letter])
 @pytest.mark.parametrize("task", [rows.GONE_HANDLER, rows.TASK, "", "tests.admin.exits.on_import"])
-def test_of_a_handler_that_is_not_there_every_value_is_masked(make: Any, task: str, admin_client: Client) -> None:
+def test_every_value_is_masked_for_a_missing_handler(make: Any, task: str, admin_client: Client) -> None:
     headers = {"correlation_id": "abc-1", "tenant": SECRET}
     job = make(**rows.event({"token": SECRET, "lines": [SECRET, {"cents": 1999}]}, headers, task=task))
     said = page(admin_client, job)
@@ -457,14 +457,14 @@ def test_of_a_handler_that_is_not_there_every_value_is_masked(make: Any, task: s
     "stored",
     ["[1, 2]", '"text"', "{}", "null", '{"payload": 1}', "[" * 900 + "]" * 900, '{"args": ["a"], "kwargs": {}}'],
 )
-def test_what_was_written_past_us_breaks_no_page(stored: str, task: str, admin_client: Client) -> None:
+def test_rows_written_by_hand_break_no_page(stored: str, task: str, admin_client: Client) -> None:
     said = page(admin_client, rows.a_message(**{**rows.event(task=task), "payload": stored}))
     if task != rows.HANDLER:
         assert MASK in said
 
 
 @pytest.mark.parametrize("lacking", ["topic", "event_id"])
-def test_half_an_event_is_shown_as_one_wherever_it_is(lacking: str, admin_client: Client) -> None:
+def test_an_incomplete_event_is_shown_as_an_event_in_every_state(lacking: str, admin_client: Client) -> None:
     event = uuid.uuid4()
     made = [
         make(**{**rows.event(event_id=event, constraints=constraints), lacking: None})
@@ -490,7 +490,7 @@ def test_half_an_event_is_shown_as_one_wherever_it_is(lacking: str, admin_client
     assert listing.count("without a topic") == (8 if listed else 0)
 
 
-def test_whether_it_counts_once_is_said(admin_client: Client) -> None:
+def test_the_page_shows_whether_a_handler_is_idempotent(admin_client: Client) -> None:
     assert "duplicates are skipped" not in page(admin_client, rows.a_message(**rows.event()))
     once = rows.a_message(**rows.event(constraints='{"idempotent": true}'))
     assert "duplicates are skipped" in page(admin_client, once)
@@ -511,7 +511,7 @@ def test_a_dead_event_is_redriven_with_its_id_kept(admin_client: Client) -> None
 
 
 @pytest.mark.parametrize("make", [rows.a_message, rows.a_delayed, rows.a_dead_letter])
-def test_a_copy_is_discarded_alone(make: Any, admin_client: Client) -> None:
+def test_discarding_a_copy_leaves_the_other_copies(make: Any, admin_client: Client) -> None:
     job = make(**rows.event())
     other = rows.a_message(**rows.event(event_id=job.event_id, task=RECEIPT))
     decide(admin_client, job, "discard")
@@ -521,7 +521,7 @@ def test_a_copy_is_discarded_alone(make: Any, admin_client: Client) -> None:
     assert logged() == [(job._meta.model_name, str(job.pk), "Discarded.")]
 
 
-def test_the_page_offers_only_what_a_person_may_decide(login: Login) -> None:
+def test_the_page_offers_only_the_actions_that_the_user_may_take(login: Login) -> None:
     a_copy_everywhere()
     rows.a_subscription()
     address = reverse(PAGE)
@@ -537,7 +537,7 @@ def test_the_page_offers_only_what_a_person_may_decide(login: Login) -> None:
     assert "/unbind/" not in said
 
 
-def test_each_section_is_seen_with_its_own_permission(login: Login) -> None:
+def test_each_section_requires_its_own_permission(login: Login) -> None:
     made = a_copy_everywhere()
     rows.a_claim(made["running"])
     event = made["ready"].event_id
@@ -558,7 +558,7 @@ def test_each_section_is_seen_with_its_own_permission(login: Login) -> None:
     assert "/archived/" not in text(login("view_subscription", "view_message", username="linked"), q=event)
 
 
-def test_copies_on_a_job_are_seen_by_those_who_may_see_them(login: Login) -> None:
+def test_the_job_page_lists_other_copies_only_with_their_view_permission(login: Login) -> None:
     made = a_copy_everywhere()
     said = page(login("view_message"), made["ready"])
     assert "/subscription/" not in said
@@ -568,7 +568,7 @@ def test_copies_on_a_job_are_seen_by_those_who_may_see_them(login: Login) -> Non
 # --- markup and questions -----------------------------------------------------------------------------
 
 
-def test_whatever_comes_from_outside_stays_text(admin_client: Client) -> None:
+def test_untrusted_text_is_escaped(admin_client: Client) -> None:
     error = rows.error(exception=f"shop.{EVIL}", traceback=EVIL, worker=EVIL)
     fields = {"task": EVIL, "topic": EVIL[:255], "queue": EVIL, "errors": [error]}
     made = a_copy_everywhere(payload={SHORT: EVIL}, headers={SHORT: EVIL}, **fields)
@@ -592,7 +592,7 @@ def test_whatever_comes_from_outside_stays_text(admin_client: Client) -> None:
 
 
 @pytest.mark.slow
-def test_as_many_questions_for_thousands_of_rows_as_for_ten(admin_client: Client) -> None:
+def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client) -> None:
     asked = []
     for number in (10, 3000):
         with connection.cursor() as cursor:
@@ -644,7 +644,7 @@ def test_as_many_questions_for_thousands_of_rows_as_for_ten(admin_client: Client
     assert len(shown(admin_client)["unhandled"]["rows"]) == 50
 
 
-def test_a_search_in_a_table_full_of_others_uses_its_index() -> None:
+def test_an_event_search_among_many_other_jobs_uses_its_index() -> None:
     """A million tasks beside ten events: no statement walks through the tasks."""
     with connection.cursor() as cursor:
         cursor.execute(

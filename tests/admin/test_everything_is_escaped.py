@@ -161,13 +161,13 @@ def is_list_variant(page: Page) -> bool:
     return "_changelist" in page.name and "?" in page.address
 
 
-def test_on_every_page(client: Client) -> None:
+def test_markup_is_escaped_on_every_page(client: Client) -> None:
     assert_escaped(client, [page for page in of_admin() if not is_list_variant(page)])
 
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("short_lists")
-def test_on_every_variant_of_a_list(client: Client) -> None:
+def test_markup_is_escaped_on_every_variant_of_a_list(client: Client) -> None:
     assert_escaped(client, [page for page in of_admin() if is_list_variant(page)])
 
 
@@ -187,7 +187,7 @@ def assert_escaped(client: Client, visited: list[Page]) -> None:
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("short_lists")
-def test_in_what_is_asked_for(client: Client) -> None:
+def test_markup_in_query_parameters_is_escaped(client: Client) -> None:
     """What stands in an address comes from outside, too."""
     names = (
         "q",
@@ -213,7 +213,7 @@ def test_in_what_is_asked_for(client: Client) -> None:
 
 @pytest.mark.extended
 @pytest.mark.usefixtures("short_lists")
-def test_in_what_a_decision_tells_and_the_log_keeps(client: Client) -> None:
+def test_markup_is_escaped_in_action_messages_and_the_admin_log(client: Client) -> None:
     for page in of_admin():
         if page.name.split()[0].endswith(("_changelist", "_change", "_history", "_entry")) or "pgbus" not in page.name:
             continue

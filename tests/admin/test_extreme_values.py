@@ -52,7 +52,7 @@ def test_a_queue_named_like_a_parent_directory_can_be_paused(admin_client):
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.parametrize("zone", ["Pacific/Kiritimati", "America/Adak"])
 @pytest.mark.parametrize("use_tz", [True, False])
-def test_every_reader_can_show_them(admin_client, settings, zone, use_tz):
+def test_every_reader_can_show_extreme_values(admin_client, settings, zone, use_tz):
     settings.TIME_ZONE, settings.USE_TZ, settings.PGBUS = zone, use_tz, {"MCP_PAYLOADS": True}
     examples.declare()
     results = [echo.enqueue(VALUE)]

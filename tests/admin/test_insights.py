@@ -40,13 +40,13 @@ def by_name(table: dict[str, Any]) -> dict[str, dict[str, Any]]:
     return {row["name"]: row for row in table["rows"]}
 
 
-def test_before_anything_ran_it_says_what_will_be_here(admin_client: Client) -> None:
+def test_the_page_explains_itself_before_any_job_has_run(admin_client: Client) -> None:
     text = " ".join(admin_client.get(address()).content.decode().split())
     assert "No jobs ran in this period. Throughput, run times" in text
     assert "pgbus-chart" not in text
 
 
-def test_the_numbers_of_all_together(admin_client: Client) -> None:
+def test_the_totals_cover_all_tasks(admin_client: Client) -> None:
     rows.a_run_count(2, seconds=0.04, waited=0.2, succeeded=80, failed=15, dead=5)
     rows.a_run_count(2, snoozed=20, succeeded=0)
     rows.a_run_count(90, succeeded=9999)
@@ -79,7 +79,7 @@ def test_tasks_and_queues_have_a_row_each(admin_client: Client) -> None:
     ("order", "first"),
     [("run_seconds", "busy"), ("number", "many"), ("failures", "failing"), ("slowest", "slow"), ("nonsense", "busy")],
 )
-def test_tasks_are_shown_in_the_order_that_is_chosen(order: str, first: str, admin_client: Client) -> None:
+def test_tasks_are_sorted_in_the_chosen_order(order: str, first: str, admin_client: Client) -> None:
     rows.a_run_count(task="slow", seconds=50.0, succeeded=1)
     rows.a_run_count(task="busy", seconds=2.0, succeeded=90)
     rows.a_run_count(task="many", seconds=0.004, succeeded=500)
@@ -94,7 +94,7 @@ def test_tasks_are_shown_in_the_order_that_is_chosen(order: str, first: str, adm
     ("window", "number", "points"),
     [("1h", "10", 60), ("24h", "20", 144), ("7d", "30", 168), ("8d", "10", 60), ("", "10", 60)],
 )
-def test_the_span_of_time_is_chosen_by_links(window: str, number: str, points: int, admin_client: Client) -> None:
+def test_links_select_the_time_span(window: str, number: str, points: int, admin_client: Client) -> None:
     rows.a_run_count(5)
     rows.a_run_count(5 * 60, resolution="ten_minutes")
     rows.a_run_count(5 * 24 * 60, resolution="hour")
@@ -107,7 +107,7 @@ def test_the_span_of_time_is_chosen_by_links(window: str, number: str, points: i
     assert sum(one["chosen"] for one in context["windows"]) == 1
 
 
-def test_one_task_or_one_queue_is_looked_at_by_itself(admin_client: Client) -> None:
+def test_the_page_can_be_filtered_to_one_task_or_queue(admin_client: Client) -> None:
     rows.a_run_count(queue="imports", succeeded=1)
     rows.a_run_count(queue="mail", succeeded=2)
     rows.a_run_count(queue="mail", task=CHARGE, succeeded=4)
@@ -127,7 +127,7 @@ def test_one_task_or_one_queue_is_looked_at_by_itself(admin_client: Client) -> N
     assert "No matching jobs ran in this period." in text
 
 
-def test_a_row_leads_to_itself_and_back(admin_client: Client) -> None:
+def test_a_row_links_to_its_filtered_page_and_back(admin_client: Client) -> None:
     rows.a_run_count(queue="a & b", task="shop.tasks.one")
     (task,) = shown(admin_client, order="number")["tasks"]["rows"]
     context = admin_client.get(address() + task["url"]).context
@@ -148,13 +148,13 @@ def test_every_chart_has_its_numbers_beside_it(admin_client: Client) -> None:
     assert all(re.fullmatch("[-MLhvz0-9. ]*", path) for path in drawn), "nothing but geometry"
 
 
-def test_what_cannot_be_asked_for_is_not(admin_client: Client) -> None:
+def test_invalid_parameters_are_ignored(admin_client: Client) -> None:
     rows.a_run_count()
     for query in ({"task": "a\x00b"}, {"queue": "x" * 5000}, {"window": "\x00"}, {"order": "1; DROP"}):
         assert admin_client.get(address(**query)).status_code == 200
 
 
-def test_numbers_are_written_as_the_language_does(admin_client: Client) -> None:
+def test_numbers_are_localized(admin_client: Client) -> None:
     rows.a_run_count(succeeded=1_234, failed=100, seconds=2.5)
     with override_settings(USE_THOUSAND_SEPARATOR=True), translation.override("de"):
         text = admin_client.get(address()).content.decode()
@@ -163,14 +163,14 @@ def test_numbers_are_written_as_the_language_does(admin_client: Client) -> None:
     assert 'viewBox="0 0 1000 100"' in text
 
 
-def test_only_whoever_may_see_it_does(login: Login) -> None:
+def test_the_page_requires_its_view_permission(login: Login) -> None:
     assert login("view_runcount", username="may").get(address()).status_code == 200
     assert login("view_message", "view_worker", username="may-not").get(address()).status_code == 403
     assert Client().get(address()).status_code == 302
 
 
 @pytest.mark.extended
-def test_it_asks_as_often_for_many_as_for_none(admin_client: Client) -> None:
+def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client) -> None:
     def asked() -> int:
         ContentType.objects.clear_cache()
         with CaptureQueriesContext(connection) as queries:
@@ -185,7 +185,7 @@ def test_it_asks_as_often_for_many_as_for_none(admin_client: Client) -> None:
     assert (context["tasks"]["most"], context["queues"]["most"]) == ("50", "50")
 
 
-def test_whatever_comes_from_outside_stays_text(admin_client: Client) -> None:
+def test_untrusted_text_is_escaped(admin_client: Client) -> None:
     rows.a_run_count(queue=EVIL, task=EVIL)
     rows.a_run_count(queue=mark_safe("<i>"), task=mark_safe("<b>.<b>"))
     assert harmless(admin_client, address()).count("&lt;script&gt;alert(1)&lt;/script&gt;") >= 2

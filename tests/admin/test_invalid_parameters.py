@@ -29,7 +29,9 @@ QUERIES = [
     "given",
     ["a%00b", *(pytest.param(text, marks=pytest.mark.extended) for text in ("%00", "%5Cud800", "9" * 30))],
 )
-def test_a_text_that_postgresql_cannot_hold(given: str, places: Places, admin_client: Client) -> None:
+def test_a_string_that_postgresql_cannot_store_causes_no_server_error(
+    given: str, places: Places, admin_client: Client
+) -> None:
     """A request that names an encoding of its own brings half of a surrogate pair."""
     for model, name in QUERIES:
         path = reverse(f"admin:pgbus_{model}_changelist")
@@ -60,7 +62,7 @@ def assert_answers(client: Client, path: str, data: dict[str, Any]) -> None:
     ("model", "action", "across"),
     [("message", "hand_back", 0), ("delayed", "run_now", 1), ("deadletter", "redrive", 1), ("streamlog", "", 0)],
 )
-def test_a_moment_that_postgresql_cannot_hold(
+def test_a_timestamp_out_of_range_causes_no_server_error(
     model: str, action: str, across: int, places: Places, admin_client: Client
 ) -> None:
     path = reverse(f"admin:pgbus_{model}_changelist")
@@ -72,13 +74,13 @@ def test_a_moment_that_postgresql_cannot_hold(
         assert_answers(admin_client, path, {**data, "seen": seen})
 
 
-def test_a_moment_of_a_key_that_postgresql_cannot_hold(places: Places, admin_client: Client) -> None:
+def test_a_timestamp_out_of_range_in_a_lock_action_causes_no_server_error(places: Places, admin_client: Client) -> None:
     path = reverse("admin:pgbus_semaphore_discard_parked", query={"key": places.semaphore.key})
     for seen_at in MOMENTS:
         assert_answers(admin_client, path, {"post": "yes", "up_to": "9", "seen_at": seen_at})
 
 
-def test_a_moment_is_that_moment_whatever_its_offset() -> None:
+def test_a_timestamp_means_the_same_instant_with_any_offset() -> None:
     assert parse_timestamp("2020-01-01T00:30:00.000001+02:00") == datetime(2019, 12, 31, 22, 30, 0, 1, tzinfo=UTC)
     assert parse_timestamp("2020-01-01T00:30") == datetime(2020, 1, 1, 0, 30)
     assert parse_timestamp("yesterday") is None

@@ -37,7 +37,7 @@ def states(client: Client, model: str, **query: Any) -> dict[int, str]:
     return {job.pk: str(job.standing.state) for job in listed(client, model, **query).result_list}
 
 
-def test_the_newest_stand_first(admin_client: Client) -> None:
+def test_jobs_are_listed_newest_first(admin_client: Client) -> None:
     jobs = [rows.a_message().pk for _ in range(3)]
     assert found(admin_client, "message") == jobs[::-1]
     assert found(admin_client, "message", o="1") == jobs
@@ -49,13 +49,13 @@ def test_the_newest_stand_first(admin_client: Client) -> None:
         assert found(admin_client, model) == [ended[1], ended[0], ended[2]]
 
 
-def test_running_and_ready_are_told_apart(places: Places, admin_client: Client) -> None:
+def test_running_and_ready_jobs_are_distinguished(places: Places, admin_client: Client) -> None:
     assert found(admin_client, "message", state="running") == [places.running.pk]
     assert found(admin_client, "message", state="ready") == [places.ready.pk]
     assert found(admin_client, "message", state="nonsense") == []
 
 
-def test_a_queue_is_chosen_among_those_known(places: Places, admin_client: Client) -> None:
+def test_the_queue_filter_offers_the_known_queues(places: Places, admin_client: Client) -> None:
     mail = {
         "message": rows.a_message(queue="mail"),
         "delayed": rows.a_delayed(queue="mail"),
@@ -77,7 +77,7 @@ def test_a_queue_is_chosen_among_those_known(places: Places, admin_client: Clien
         ("deadletter", "reason", rows.a_dead_letter),
     ],
 )
-def test_a_choice_finds_its_rows(model: str, field: str, make: Any, admin_client: Client) -> None:
+def test_each_filter_choice_selects_its_rows(model: str, field: str, make: Any, admin_client: Client) -> None:
     choices = {"delayed": ["retry", "snoozed"], "archived": ["succeeded", "discarded"]}.get(
         model, ["exhausted", "gave_up"]
     )
@@ -86,7 +86,7 @@ def test_a_choice_finds_its_rows(model: str, field: str, make: Any, admin_client
         assert found(admin_client, model, **{field: value}) == [pk]
 
 
-def test_a_search_is_for_an_id_or_part_of_a_path(places: Places, admin_client: Client) -> None:
+def test_the_search_matches_an_id_or_part_of_a_task_path(places: Places, admin_client: Client) -> None:
     charge = rows.a_message(id=987_654_321, task="tests.admin.tasks.charge")  # A short id could match an argument.
     assert found(admin_client, "message", q=str(charge.pk)) == [charge.pk]
     assert found(admin_client, "message", q=" CHARGE ") == [charge.pk]
@@ -94,7 +94,9 @@ def test_a_search_is_for_an_id_or_part_of_a_path(places: Places, admin_client: C
     assert found(admin_client, "message", q="  ") == [charge.pk, places.running.pk, places.ready.pk]
 
 
-def test_a_search_for_the_id_of_a_job_elsewhere_says_where(places: Places, admin_client: Client, login: Login) -> None:
+def test_a_search_for_the_id_of_a_job_in_another_state_links_to_it(
+    places: Places, admin_client: Client, login: Login
+) -> None:
     path = reverse("admin:pgbus_message_changelist", query={"q": places.dead.pk, "state": "ready"})
     text = admin_client.get(path).content.decode()
     assert f"Job {places.dead.pk} is a dead letter." in text
@@ -106,7 +108,7 @@ def test_a_search_for_the_id_of_a_job_elsewhere_says_where(places: Places, admin
     "query",
     ["payload__contains=tok", "payload=1", "errors__0__traceback__contains=x", "task=x", "id__gt=1", "worker=x", "x=y"],
 )
-def test_nothing_but_our_filters_may_be_asked(query: str, places: Places, admin_client: Client) -> None:
+def test_only_the_declared_filters_are_accepted(query: str, places: Places, admin_client: Client) -> None:
     for model in ("message", "delayed", "archived", "deadletter"):
         if model == "message" and query in {"task=x", "worker=x"}:
             continue  # The combined list has these filters.
@@ -117,12 +119,12 @@ def test_nothing_but_our_filters_may_be_asked(query: str, places: Places, admin_
 @pytest.mark.parametrize(
     "query", ["queue=%00", "q=%00", "state=%00", "p=x", "p=-1", "p=99", "o=99.x.-3", "e=1", "all="]
 )
-def test_nonsense_is_no_error(query: str, places: Places, admin_client: Client) -> None:
+def test_invalid_query_parameters_cause_no_server_error(query: str, places: Places, admin_client: Client) -> None:
     response = admin_client.get(reverse("admin:pgbus_message_changelist") + f"?{query}", follow=True)
     assert response.status_code == 200
 
 
-def test_nothing_is_sorted_that_has_no_index(places: Places, admin_client: Client) -> None:
+def test_unindexed_columns_are_not_sortable(places: Places, admin_client: Client) -> None:
     for model in ("message", "delayed", "archived", "deadletter"):
         columns = listed(admin_client, model).list_display
         for index in range(1, len(columns)):
@@ -131,13 +133,13 @@ def test_nothing_is_sorted_that_has_no_index(places: Places, admin_client: Clien
             assert set(ordering) <= indexed, columns[index]
 
 
-def test_heavy_columns_stay_in_the_database(places: Places, admin_client: Client) -> None:
+def test_large_columns_are_not_fetched(places: Places, admin_client: Client) -> None:
     for model in ("message", "delayed", "archived", "deadletter"):
         for job in listed(admin_client, model).result_list:
             assert {"payload", "errors"} <= job.get_deferred_fields()
 
 
-def test_a_job_in_line_says_how_it_stands(admin_client: Client) -> None:
+def test_a_queued_job_shows_its_status(admin_client: Client) -> None:
     QueueState.objects.create(queue="paused", paused_at=rows.now(), paused_by="anna")
     worker = rows.a_worker(queues="default,paused: 10")
     jobs = {
@@ -151,7 +153,7 @@ def test_a_job_in_line_says_how_it_stands(admin_client: Client) -> None:
     assert states(admin_client, "message") == {job.pk: state for state, job in jobs.items()}
 
 
-def test_its_page_says_how_to_start_a_worker_for_it(admin_client: Client) -> None:
+def test_the_job_page_shows_how_to_start_a_worker_for_its_queue(admin_client: Client) -> None:
     page = reverse("admin:pgbus_message_change", args=[rows.a_message(queue="it's urgent").pk])
     assert "Start one: <code>manage.py runworker</code>" in admin_client.get(page).content.decode()
     rows.a_worker(queues="mail: 4")
@@ -161,7 +163,7 @@ def test_its_page_says_how_to_start_a_worker_for_it(admin_client: Client) -> Non
     assert "Start one:" not in admin_client.get(page).content.decode()
 
 
-def test_a_job_of_a_silent_worker_runs_again_only_where_somebody_serves_its_queue(admin_client: Client) -> None:
+def test_a_job_of_an_unresponsive_worker_reruns_only_if_its_queue_is_served(admin_client: Client) -> None:
     job = rows.a_running(uuid.uuid4(), leased_until=rows.now() - timedelta(seconds=1))
     page = reverse("admin:pgbus_message_change", args=[job.pk])
     text = admin_client.get(page).content.decode()
@@ -176,7 +178,7 @@ def test_a_job_of_a_silent_worker_runs_again_only_where_somebody_serves_its_queu
     assert "The job will be discarded and will not run again." in admin_client.get(page).content.decode()
 
 
-def test_its_page_says_why_it_waits_and_what_goes_first(admin_client: Client) -> None:
+def test_the_job_page_shows_why_it_waits_and_what_runs_first(admin_client: Client) -> None:
     for _ in range(3):
         rows.a_message()
     urgent = rows.a_message(priority=5)
@@ -190,7 +192,7 @@ def test_its_page_says_why_it_waits_and_what_goes_first(admin_client: Client) ->
     assert "The job is waiting for the next free worker." in text
 
 
-def test_what_is_delayed_says_what_it_waits_for(admin_client: Client) -> None:
+def test_a_delayed_job_shows_what_it_waits_for(admin_client: Client) -> None:
     jobs = {
         "scheduled": rows.a_delayed(),
         "retrying": rows.a_delayed(reason="retry"),
@@ -203,14 +205,14 @@ def test_what_is_delayed_says_what_it_waits_for(admin_client: Client) -> None:
     assert states(admin_client, "delayed")[jobs["overdue"].pk] == "due"
 
 
-def test_a_dead_letter_says_what_killed_it(admin_client: Client) -> None:
+def test_a_dead_letter_shows_its_last_error(admin_client: Client) -> None:
     rows.a_dead_letter()
     text = admin_client.get(reverse("admin:pgbus_deadletter_changelist")).content.decode()
     assert "BrokenRow: line 1043: placed_on &#x27;1997-02-30&#x27; is not a date" in strip_tags(text)
     assert "no attempts left, after 5 attempts" in text
 
 
-def test_a_filter_without_an_index_looks_at_the_newest_and_says_so(
+def test_an_unindexed_filter_scans_only_the_newest_rows_and_shows_a_notice(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("django_pgbus.admin.common.base.MAX_SCANNED_ROWS", 3)
@@ -226,7 +228,7 @@ def test_a_filter_without_an_index_looks_at_the_newest_and_says_so(
     assert "Searched are" not in text
 
 
-def test_beyond_the_limit_numbers_are_estimated_and_pages_end(
+def test_beyond_the_limit_counts_are_estimated_and_paging_stops(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(limits, "MAX_COUNT", 120)
@@ -242,7 +244,7 @@ def test_beyond_the_limit_numbers_are_estimated_and_pages_end(
     assert paginator.shown == "about 1,230,000"
 
 
-def test_empty_lists_say_so(admin_client: Client) -> None:
+def test_empty_lists_show_a_notice(admin_client: Client) -> None:
     for model in ("message", "delayed", "archived", "deadletter"):
         path = reverse(f"admin:pgbus_{model}_changelist")
         assert "There is nothing here." in admin_client.get(path).content.decode()

@@ -84,7 +84,7 @@ def logged() -> list[tuple[str, str, str]]:
 # --- the page -----------------------------------------------------------------------------------------
 
 
-def test_the_concurrency_section_shows_who_holds_and_who_waits(admin_client: Client) -> None:
+def test_the_concurrency_section_shows_holders_and_parked_jobs(admin_client: Client) -> None:
     ids = [enqueue(two, "a") for _ in range(5)]
     enqueue(one, "b")
     (running,) = [d.id for d in claim_and_pick_up(limit=1).taken]
@@ -105,7 +105,7 @@ def test_the_concurrency_section_shows_who_holds_and_who_waits(admin_client: Cli
     assert running == ids[0]
 
 
-def test_leases_are_said_in_words(admin_client: Client) -> None:
+def test_leases_show_their_status(admin_client: Client) -> None:
     enqueue(one, "a")
     delivery = run()
     assert leases(admin_client) == ["running, leased"]
@@ -116,7 +116,7 @@ def test_leases_are_said_in_words(admin_client: Client) -> None:
     assert leases(admin_client) == ["no holder"]
 
 
-def test_the_uniqueness_section_shows_what_is_held(admin_client: Client) -> None:
+def test_the_uniqueness_section_shows_the_held_keys(admin_client: Client) -> None:
     first, second = enqueue(unique, "a"), enqueue(unique, "b", after=60)
     found = unique_rows(admin_client)
     assert [(row["key"], row["job"], str(row["place"])) for row in found.values()] == [
@@ -128,7 +128,7 @@ def test_the_uniqueness_section_shows_what_is_held(admin_client: Client) -> None
         assert admin_client.get(row["job_url"]).status_code == 200
 
 
-def test_who_waits_for_a_uniqueness_key_is_counted_apart(admin_client: Client) -> None:
+def test_jobs_waiting_for_a_uniqueness_key_are_counted_separately(admin_client: Client) -> None:
     first, second = enqueue(alone, "a"), enqueue(alone, "a")
     claim_and_pick_up()
     row = unique_rows(admin_client)["a"]
@@ -140,7 +140,7 @@ def test_who_waits_for_a_uniqueness_key_is_counted_apart(admin_client: Client) -
 
 
 @pytest.mark.parametrize("key", ODD)
-def test_a_key_is_found(key: str, admin_client: Client) -> None:
+def test_the_search_finds_a_key(key: str, admin_client: Client) -> None:
     enqueue(unique, key)
     enqueue(one, key)
     enqueue(unique, "other")
@@ -150,7 +150,7 @@ def test_a_key_is_found(key: str, admin_client: Client) -> None:
     assert unique_rows(admin_client, q="a\x00b") == {}
 
 
-def test_whoever_keeps_others_from_being_let_in_is_named(admin_client: Client) -> None:
+def test_a_transaction_that_blocks_promotion_is_named(admin_client: Client) -> None:
     enqueue(one, "a")
     with sessions() as other:
         other.sql("SET application_name = 'shop web'")
@@ -169,7 +169,7 @@ def test_without_any_key_the_page_says_so(admin_client: Client) -> None:
 
 
 @pytest.mark.extended
-def test_as_many_questions_for_a_thousand_keys_as_for_one(admin_client: Client) -> None:
+def test_the_query_count_does_not_grow_with_the_keys(admin_client: Client) -> None:
     asked = []
     for number in (1, 1000):
         for key in range(number):
@@ -193,7 +193,7 @@ def test_as_many_questions_for_a_thousand_keys_as_for_one(admin_client: Client) 
 # --- release ------------------------------------------------------------------------------------------
 
 
-def test_release_frees_what_waits_and_lets_in_the_next(admin_client: Client) -> None:
+def test_release_frees_the_slots_of_waiting_jobs_and_promotes_the_next(admin_client: Client) -> None:
     first, second = enqueue(one, "a"), enqueue(one, "a")
     url = limited(admin_client)["a"]["release_url"]
     asked = ask(admin_client, url)
@@ -205,14 +205,14 @@ def test_release_frees_what_waits_and_lets_in_the_next(admin_client: Client) -> 
     assert logged() == [("semaphore", "a", "1 slot was released.")]
 
 
-def test_the_log_names_who_released(admin_user: Any, login: Login) -> None:
+def test_the_admin_log_names_the_user_who_released(admin_user: Any, login: Login) -> None:
     enqueue(one, "a")
     anna, url = login(is_superuser=True), address("release", key="a")
     answer(anna, url, ask(anna, url))
     assert [entry.user.get_username() for entry in LogEntry.objects.all()] == ["anna"]
 
 
-def test_release_of_a_running_holder_needs_the_sterner_text(admin_client: Client) -> None:
+def test_releasing_a_running_holder_needs_the_force_confirmation(admin_client: Client) -> None:
     first, second = enqueue(one, "a"), enqueue(one, "a")
     old = run()
     url = address("release", key="a")
@@ -227,7 +227,7 @@ def test_release_of_a_running_holder_needs_the_sterner_text(admin_client: Client
     assert complete(old) == set()
 
 
-def test_a_post_that_never_saw_the_sterner_text_leaves_the_running(admin_client: Client) -> None:
+def test_a_post_without_the_force_confirmation_keeps_running_holders(admin_client: Client) -> None:
     first = enqueue(one, "a")
     run()
     response = admin_client.post(address("release", key="a"), {"post": "yes"}, follow=True)
@@ -236,7 +236,7 @@ def test_a_post_that_never_saw_the_sterner_text_leaves_the_running(admin_client:
     assert logged() == []
 
 
-def test_what_began_to_run_since_the_plain_text_keeps_its_slot(admin_client: Client) -> None:
+def test_a_job_that_started_after_the_plain_confirmation_keeps_its_slot(admin_client: Client) -> None:
     first, second = enqueue(two, "a"), enqueue(two, "a")
     url = address("release", key="a")
     asked = ask(admin_client, url)
@@ -249,7 +249,7 @@ def test_what_began_to_run_since_the_plain_text_keeps_its_slot(admin_client: Cli
     assert state(second) == "ready"
 
 
-def test_another_run_than_the_one_confirmed_keeps_its_slot(admin_client: Client) -> None:
+def test_a_run_other_than_the_confirmed_one_keeps_its_slot(admin_client: Client) -> None:
     enqueue(one, "a")
     second = enqueue(one, "a")
     old = run()
@@ -274,7 +274,7 @@ def test_a_later_delivery_of_the_same_job_is_another_run(admin_client: Client) -
     assert slots() == {first: 1}
 
 
-def test_a_silent_holder_is_released_by_the_plain_text(admin_client: Client) -> None:
+def test_an_unresponsive_holder_is_released_by_the_plain_confirmation(admin_client: Client) -> None:
     first, second = enqueue(one, "a"), enqueue(one, "a")
     old = run()
     expire_leases(first)
@@ -288,7 +288,7 @@ def test_a_silent_holder_is_released_by_the_plain_text(admin_client: Client) -> 
 # --- discard parked -----------------------------------------------------------------------------------
 
 
-def test_discard_parked_names_the_number_and_leaves_what_came_since(admin_client: Client) -> None:
+def test_discard_parked_shows_the_count_and_keeps_jobs_parked_later(admin_client: Client) -> None:
     first = enqueue(one, "a")
     shown_then = [enqueue(one, "a") for _ in range(3)]
     other = (enqueue(one, "b"), enqueue(one, "b"))[1]
@@ -309,7 +309,7 @@ def test_discard_parked_names_the_number_and_leaves_what_came_since(admin_client
 
 
 @pytest.mark.parametrize("up_to", ["", "x", "-1", "1e3", "9" * 30])
-def test_discard_parked_asks_again_unless_it_is_said_up_to_where(up_to: str, admin_client: Client) -> None:
+def test_discard_parked_asks_again_without_an_upper_id(up_to: str, admin_client: Client) -> None:
     enqueue(one, "a")
     second = enqueue(one, "a")
     response = admin_client.post(address("discard_parked", key="a"), {"post": "yes", "up_to": up_to})
@@ -333,7 +333,7 @@ def test_discard_lock_frees_the_key_and_leaves_the_job(admin_client: Client) -> 
     enqueue(unique, "a")
 
 
-def test_discard_lock_lets_in_who_waits_for_the_key(admin_client: Client) -> None:
+def test_discard_lock_promotes_a_job_that_waits_for_the_key(admin_client: Client) -> None:
     first, second = enqueue(alone, "a"), enqueue(alone, "a")
     claim_and_pick_up()
     assert state(second) == "parked"
@@ -343,7 +343,7 @@ def test_discard_lock_lets_in_who_waits_for_the_key(admin_client: Client) -> Non
     assert state(second) == "ready"
 
 
-def test_the_lock_of_another_job_than_the_one_shown_stays(admin_client: Client) -> None:
+def test_discard_lock_keeps_a_lock_that_another_job_has_taken_since(admin_client: Client) -> None:
     first = enqueue(unique, "a")
     url = address("discard_lock", key="a", job=first)
     complete(run())
@@ -357,7 +357,7 @@ def test_the_lock_of_another_job_than_the_one_shown_stays(admin_client: Client) 
 
 
 @pytest.mark.parametrize("key", ODD)
-def test_any_key_is_decided_about(key: str, admin_client: Client) -> None:
+def test_actions_work_for_keys_with_any_characters(key: str, admin_client: Client) -> None:
     enqueue(one, key)
     second, third = enqueue(one, key), enqueue(one, key)
     lock = enqueue(unique, key)
@@ -374,7 +374,7 @@ def test_any_key_is_decided_about(key: str, admin_client: Client) -> None:
 
 @pytest.mark.parametrize("decision", ["release", "discard_parked", "discard_lock"])
 @pytest.mark.parametrize("key", ["", "no such", "a\x00b"])
-def test_a_key_that_is_not_there_is_no_error(decision: str, key: str, admin_client: Client) -> None:
+def test_a_missing_key_causes_no_server_error(decision: str, key: str, admin_client: Client) -> None:
     enqueue(one, "a")
     enqueue(unique, "a")
     for method in (admin_client.get, admin_client.post):
@@ -387,7 +387,7 @@ def test_a_key_that_is_not_there_is_no_error(decision: str, key: str, admin_clie
     assert (len(slots()), len(keys())) == (1, 1)
 
 
-def test_a_key_of_which_only_the_hash_is_stored_is_decided_about_too(admin_client: Client) -> None:
+def test_actions_work_for_a_hashed_key(admin_client: Client) -> None:
     key = "k" * 1001
     assert shown_name(key) != key
     enqueue(one, key)
@@ -423,7 +423,7 @@ def confirm_without_asking(client: Client, url: str) -> Any:
     return client.post(url, {"post": "yes"}, follow=True)
 
 
-def test_without_its_log_entry_nothing_is_released_or_discarded(
+def test_nothing_is_released_or_discarded_if_the_log_entry_fails(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     enqueue(one, "a")

@@ -42,7 +42,7 @@ def evil() -> dict[str, Any]:
     }
 
 
-def test_on_the_pages_of_jobs(evil: dict[str, Any], admin_client: Client) -> None:
+def test_markup_is_escaped_on_job_pages(evil: dict[str, Any], admin_client: Client) -> None:
     for which in ("ready", "importable", "running", "delayed", "archived", "dead", "parked", "for its key"):
         job = evil[which]
         model = job._meta.model_name
@@ -57,12 +57,12 @@ def test_on_the_pages_of_jobs(evil: dict[str, Any], admin_client: Client) -> Non
     harmless(admin_client, reverse("admin:pgbus_blockedexecution_changelist", query={"key": EVIL}))
 
 
-def test_the_arguments_are_there_as_text(evil: dict[str, Any], admin_client: Client) -> None:
+def test_arguments_are_shown_as_escaped_text(evil: dict[str, Any], admin_client: Client) -> None:
     text = harmless(admin_client, reverse("admin:pgbus_message_change", args=[evil["importable"].pk]))
     assert "&lt;script&gt;alert(1)&lt;/script&gt;" in text
 
 
-def test_on_confirmations_and_in_what_they_tell(evil: dict[str, Any], admin_client: Client) -> None:
+def test_markup_is_escaped_in_confirmations_and_their_messages(evil: dict[str, Any], admin_client: Client) -> None:
     for which, decision in (("ready", "discard"), ("delayed", "discard"), ("dead", "redrive")):
         job = evil[which]
         model = job._meta.model_name
@@ -75,7 +75,7 @@ def test_on_confirmations_and_in_what_they_tell(evil: dict[str, Any], admin_clie
         harmless(admin_client, reverse("admin:index"))  # recent actions
 
 
-def test_on_the_list_of_all_jobs_and_what_it_asks_and_tells(evil: dict[str, Any], admin_client: Client) -> None:
+def test_markup_is_escaped_on_the_combined_job_list_and_its_actions(evil: dict[str, Any], admin_client: Client) -> None:
     """The key holds a slot here, too: it is found, named, linked and told of."""
     rows.a_slot(evil["delayed"].pk, EVIL)
     rows.a_lock(evil["ready"].pk, EVIL)
@@ -91,7 +91,7 @@ def test_on_the_list_of_all_jobs_and_what_it_asks_and_tells(evil: dict[str, Any]
         harmless(admin_client, reverse("admin:index"))  # recent actions
 
 
-def test_on_the_page_that_shows_how_far_a_decision_is(
+def test_markup_is_escaped_on_the_progress_page(
     evil: dict[str, Any], admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for module in ("common.actions", "common.limits"):
@@ -105,7 +105,7 @@ def test_on_the_page_that_shows_how_far_a_decision_is(
     harmless(admin_client, reverse("admin:index"))  # recent actions
 
 
-def test_on_the_page_of_locks_and_what_it_asks_and_tells(evil: dict[str, Any], admin_client: Client) -> None:
+def test_markup_is_escaped_on_the_locks_page_and_its_actions(evil: dict[str, Any], admin_client: Client) -> None:
     rows.a_limit(EVIL, 2)
     rows.a_limit("sha256:0", name=EVIL)
     rows.a_slot(evil["delayed"].pk, EVIL)
@@ -125,7 +125,7 @@ def test_on_the_page_of_locks_and_what_it_asks_and_tells(evil: dict[str, Any], a
         harmless(admin_client, reverse("admin:index"))  # recent actions
 
 
-def test_in_what_a_refused_redrive_tells(evil: dict[str, Any], admin_client: Client) -> None:
+def test_markup_is_escaped_in_the_message_of_a_refused_redrive(evil: dict[str, Any], admin_client: Client) -> None:
     rows.a_lock(evil["ready"].pk, EVIL)
     letter = rows.a_dead_letter(constraints=rows.constraints(unique=EVIL))
     path = reverse("admin:pgbus_deadletter_redrive", args=[letter.pk])
@@ -134,7 +134,7 @@ def test_in_what_a_refused_redrive_tells(evil: dict[str, Any], admin_client: Cli
     assert "<script>alert(1)" not in response.content.decode()
 
 
-def test_on_the_pages_of_queues_and_workers(evil: dict[str, Any], admin_client: Client) -> None:
+def test_markup_is_escaped_on_the_queue_and_worker_pages(evil: dict[str, Any], admin_client: Client) -> None:
     for name in ("queuestate", "worker"):
         assert "&lt;script&gt;" in harmless(admin_client, reverse(f"admin:pgbus_{name}_changelist"))
     for switch in ("resume", "pause"):
@@ -145,7 +145,7 @@ def test_on_the_pages_of_queues_and_workers(evil: dict[str, Any], admin_client: 
     harmless(admin_client, reverse("admin:app_list", args=["pgbus"]))
 
 
-def test_a_text_marked_as_safe_is_still_text(admin_client: Client) -> None:
+def test_a_string_marked_as_safe_is_still_escaped(admin_client: Client) -> None:
     lifecycle.enqueue(
         lifecycle.NewJob(task=mark_safe(EVIL), payload=rows.payload(mark_safe(EVIL)), queue=mark_safe(EVIL))
     )
@@ -153,7 +153,7 @@ def test_a_text_marked_as_safe_is_still_text(admin_client: Client) -> None:
     harmless(admin_client, reverse("admin:pgbus_queuestate_changelist"))
 
 
-def test_no_page_of_ours_brings_a_script_or_style_of_its_own(places: Any, admin_client: Client) -> None:
+def test_no_page_has_an_inline_script_or_style(places: Any, admin_client: Client) -> None:
     for name in (
         "message",
         "delayed",

@@ -81,7 +81,7 @@ def listed(model: str, query: str = "") -> str:
 # --- numbers ------------------------------------------------------------------------------------------------
 
 
-def test_the_cards_say_how_much_there_is_and_lead_to_it(admin_client: Client) -> None:
+def test_the_cards_show_counts_and_link_to_the_lists(admin_client: Client) -> None:
     rows.a_message(ready_at=rows.now() - timedelta(minutes=7))
     rows.a_message(queue="paused", ready_at=rows.now() - timedelta(hours=7))
     QueueState.objects.create(queue="paused", paused_at=rows.now())
@@ -115,7 +115,7 @@ def test_the_cards_say_how_much_there_is_and_lead_to_it(admin_client: Client) ->
         assert admin_client.get(card["url"]).status_code == 200
 
 
-def test_the_rates_are_of_the_last_minutes_and_of_the_last_hour(admin_client: Client) -> None:
+def test_rates_cover_the_last_minutes_and_the_last_hour(admin_client: Client) -> None:
     rows.a_run_count(1, succeeded=30, failed=10)
     rows.a_run_count(3, succeeded=8, dead=2)
     rows.a_run_count(40, succeeded=140, dead=10)
@@ -136,7 +136,7 @@ def test_the_rates_are_of_the_last_minutes_and_of_the_last_hour(admin_client: Cl
     assert "The last hour in numbers" in text
 
 
-def test_the_queues_say_who_works_on_them(admin_client: Client) -> None:
+def test_queues_show_their_workers(admin_client: Client) -> None:
     rows.a_worker(queues="imports, reports: 5")
     rows.a_message(queue="imports", ready_at=rows.now() - timedelta(minutes=3))
     rows.a_message(queue="mail")
@@ -154,7 +154,7 @@ def test_the_queues_say_who_works_on_them(admin_client: Client) -> None:
     assert found["mail"]["rate"] == "0"
 
 
-def test_of_many_queues_those_are_shown_that_need_somebody(
+def test_among_many_queues_those_that_need_attention_are_shown(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("django_pgbus.admin.overview.tables.MAX_ROWS", 3)
@@ -169,7 +169,7 @@ def test_of_many_queues_those_are_shown_that_need_somebody(
     assert response.context["queues"]["most"] == "3"
 
 
-def test_the_workers_that_are_not_well_stand_first(admin_client: Client) -> None:
+def test_unhealthy_workers_are_listed_first(admin_client: Client) -> None:
     rows.a_worker(name="a")
     rows.a_worker(name="b", state="draining")
     rows.a_worker(name="c", listening=False)
@@ -183,7 +183,7 @@ def test_the_workers_that_are_not_well_stand_first(admin_client: Client) -> None
     ]
 
 
-def test_the_streams_say_how_far_behind_they_are(admin_client: Client) -> None:
+def test_streams_show_their_lag(admin_client: Client) -> None:
     StreamLog.objects.all().delete()
     stream = a_stream(entries=10)
     a_dead(a_group(stream, "audit", claimed=10), 3)
@@ -201,7 +201,7 @@ def test_the_streams_say_how_far_behind_they_are(admin_client: Client) -> None:
 
 
 @pytest.mark.parametrize("permission", SEEN)
-def test_each_number_is_seen_by_whoever_may_see_its_page(permission: str, places: Places, login: Login) -> None:
+def test_each_number_requires_the_view_permission_of_its_page(permission: str, places: Places, login: Login) -> None:
     labels, tables = SEEN[permission]
     context = shown(login(permission)).context
     assert {card["label"] for card in context.get("cards") or ()} == labels
@@ -209,7 +209,7 @@ def test_each_number_is_seen_by_whoever_may_see_its_page(permission: str, places
     assert bool(context.get("hour")) is (permission == "view_runcount")
 
 
-def test_a_rate_of_a_queue_is_seen_by_whoever_may_see_the_insights(places: Places, login: Login) -> None:
+def test_queue_rates_require_the_insights_permission(places: Places, login: Login) -> None:
     assert not shown(login("view_queuestate", username="queues")).context["queues"]["has_rates"]
     assert shown(login("view_queuestate", "view_runcount", username="both")).context["queues"]["has_rates"]
 
@@ -218,7 +218,9 @@ def test_the_parked_card_links_to_the_parked_jobs_for_a_user_who_may_not_see_loc
     assert cards(login("view_blockedexecution"))["parked"]["url"] == listed("blockedexecution")
 
 
-def test_only_what_somebody_sees_is_asked_for(places: Places, login: Login, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_sections_that_the_user_may_not_view_run_no_query(
+    places: Places, login: Login, monkeypatch: pytest.MonkeyPatch
+) -> None:
     asked: list[str] = []
     for name, part in overview_page.PARTS.items():
         monkeypatch.setitem(overview_page.PARTS, name, replace(part, ask=lambda name=name: asked.append(name)))
@@ -226,7 +228,7 @@ def test_only_what_somebody_sees_is_asked_for(places: Places, login: Login, monk
     assert asked == ["parked"]
 
 
-def test_warnings_say_nothing_of_pages_that_one_may_not_see(login: Login) -> None:
+def test_warnings_omit_pages_that_the_user_may_not_view(login: Login) -> None:
     rows.a_dead_letter()
     rows.a_worker(queues="imports: 5")
     rows.a_worker(name="gone", queues="mail: 1", beat_at=rows.now() - timedelta(minutes=2))
@@ -238,7 +240,7 @@ def test_warnings_say_nothing_of_pages_that_one_may_not_see(login: Login) -> Non
     assert list(warned(login("view_deadletter", username="dead"))) == ["1 job became a dead letter in the last hour."]
 
 
-def test_nobody_else_gets_in(places: Places, login: Login) -> None:
+def test_users_without_a_view_permission_are_refused(places: Places, login: Login) -> None:
     response = Client().get(address())
     assert response.status_code == 302
     assert "/login/" in response["Location"]
@@ -246,7 +248,7 @@ def test_nobody_else_gets_in(places: Places, login: Login) -> None:
     assert login(username="customer", is_staff=False).get(address()).status_code == 302
 
 
-def test_the_list_of_pages_stands_below(admin_client: Client) -> None:
+def test_the_list_of_pages_is_shown_below_the_overview(admin_client: Client) -> None:
     text = shown(admin_client).content.decode()
     assert "All pages" in text
     for model in ("message", "semaphore", "runcount"):
@@ -256,7 +258,7 @@ def test_the_list_of_pages_stands_below(admin_client: Client) -> None:
 # --- warnings -----------------------------------------------------------------------------------------------
 
 
-def test_nothing_wrong_is_said_too(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_healthy_system_shows_a_notice(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(problems, "tables", list)  # other tests leave dead rows
     monkeypatch.setattr(problems, "long_transactions", list)  # and other processes have transactions
     StreamLog.objects.all().delete()
@@ -265,7 +267,7 @@ def test_nothing_wrong_is_said_too(admin_client: Client, monkeypatch: pytest.Mon
     assert "Nothing needs attention." in shown(admin_client).content.decode()
 
 
-def test_without_a_worker_it_says_since_when(admin_client: Client) -> None:
+def test_without_a_worker_the_page_shows_when_the_last_was_seen(admin_client: Client) -> None:
     assert "No worker is running. Enqueued jobs will not run." in warned(admin_client)
     gone = rows.a_worker(beat_at=rows.now() - timedelta(minutes=5))
     found = warned(admin_client)
@@ -286,9 +288,7 @@ def test_a_queue_without_a_worker_is_named_with_the_last_that_served_it(admin_cl
 
 
 @pytest.mark.usefixtures("places")
-def test_the_other_warnings_lead_to_where_they_can_be_mended(
-    admin_client: Client, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_other_warnings_link_to_the_page_that_fixes_them(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     rows.a_worker(queues="*, @*: 5", listening=False)
     QueueState.objects.create(queue="reports", paused_at=rows.now())
     rows.a_message(queue="reports", task=rows.GONE)
@@ -322,13 +322,13 @@ def test_the_other_warnings_lead_to_where_they_can_be_mended(
 
 
 @pytest.mark.django_db(transaction=True)
-def test_code_that_exits_when_it_is_imported_leaves_the_page_and_its_server(admin_client: Client) -> None:
+def test_code_that_exits_on_import_breaks_neither_page_nor_server(admin_client: Client) -> None:
     rows.a_message(task="tests.admin.exits.on_import")
     found = {plain(text) for text in warned(admin_client)}
     assert "tests.admin.exits.on_import has waiting jobs, but cannot be imported on this server." in found
 
 
-def test_an_open_transaction_is_found_with_whose_it_is() -> None:
+def test_an_open_transaction_is_reported_with_its_owner() -> None:
     with sessions() as other:
         other.sql("SET application_name = 'shop-web'")
         other.open()
@@ -339,14 +339,14 @@ def test_an_open_transaction_is_found_with_whose_it_is() -> None:
         other.roll_back()
 
 
-def test_a_prepared_transaction_is_ended_under_its_own_name() -> None:
+def test_the_advice_for_a_prepared_transaction_uses_its_name() -> None:
     from django_pgbus.admin.overview.tables import transaction
 
     held = OpenTransaction(prepared=True, name="it's", about="shop", seconds=700.0, holds_snapshot=True)
     assert transaction(held)["end"] == "ROLLBACK PREPARED 'it''s'"
 
 
-def test_of_each_kind_only_some_are_said(admin_client: Client) -> None:
+def test_warnings_of_each_kind_are_limited(admin_client: Client) -> None:
     rows.a_worker(queues="imports: 5")
     for number in range(9):
         rows.a_message(queue=f"q{number}")
@@ -382,7 +382,7 @@ PARTS_WITHOUT_BROKERS = [name for name in overview_page.PARTS if name != "inboxe
     [pytest.param(away, marks=pytest.mark.extended), pytest.param(wrong, marks=pytest.mark.extended), failing],
     ids=lambda fault: fault.__name__,
 )
-def test_a_part_that_fails_leaves_the_others_alone(
+def test_a_failing_section_does_not_affect_the_others(
     part: str, fault: Callable[[], Any], places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setitem(overview_page.PARTS, part, replace(overview_page.PARTS[part], ask=fault))
@@ -402,7 +402,7 @@ def test_a_part_that_fails_leaves_the_others_alone(
     assert read == (everything | {"finished per minute"}) - missing.get(part, set())
 
 
-def test_a_part_that_takes_too_long_says_so(
+def test_a_section_that_times_out_shows_a_notice(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setitem(overview_page.PARTS, "parked", replace(overview_page.PARTS["parked"], ask=slow))
@@ -411,7 +411,7 @@ def test_a_part_that_takes_too_long_says_so(
     assert cards(admin_client)["ready"]["number"] == "1"
 
 
-def test_without_the_database_the_list_is_of_use_still(
+def test_the_list_of_pages_works_without_the_database(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(sections, "bounded", lambda timeout_ms: away())
@@ -423,7 +423,7 @@ def test_without_the_database_the_list_is_of_use_still(
     assert f'href="{listed("semaphore")}"' in text
 
 
-def test_a_fault_of_ours_is_logged(
+def test_an_internal_error_is_logged(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setitem(overview_page.PARTS, "parked", replace(overview_page.PARTS["parked"], ask=away))
@@ -445,7 +445,7 @@ def asked(client: Client) -> int:
 
 
 @pytest.mark.extended
-def test_it_asks_as_often_for_many_as_for_none(admin_client: Client, login: Login) -> None:
+def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client, login: Login) -> None:
     StreamLog.objects.all().delete()
     a_group(a_stream("first"), "totals")
     few = asked(admin_client)
@@ -462,7 +462,7 @@ def test_it_asks_as_often_for_many_as_for_none(admin_client: Client, login: Logi
     assert asked(login(*SEEN)) <= 25
 
 
-def test_whatever_comes_from_outside_stays_text(admin_client: Client) -> None:
+def test_untrusted_text_is_escaped(admin_client: Client) -> None:
     rows.a_worker(name=EVIL, host=EVIL, queues=EVIL, streams=EVIL)
     rows.a_worker(name=EVIL, queues="<i>: 5", beat_at=rows.now() - timedelta(minutes=2))
     QueueState.objects.create(queue=EVIL, paused_at=rows.now(), paused_by=EVIL)
@@ -480,7 +480,7 @@ def test_whatever_comes_from_outside_stays_text(admin_client: Client) -> None:
     assert "<i>" not in text
 
 
-def test_names_marked_as_safe_are_still_text(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_names_marked_as_safe_are_still_escaped(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     held = OpenTransaction(
         prepared=True, name=mark_safe(EVIL), about=mark_safe(EVIL), seconds=700.0, holds_snapshot=True
     )
@@ -491,6 +491,6 @@ def test_names_marked_as_safe_are_still_text(admin_client: Client, monkeypatch: 
     assert "&lt;script&gt;alert(1)&lt;/script&gt;" in harmless(admin_client, address())
 
 
-def test_a_name_that_is_no_utf8_is_shown(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_name_that_is_not_utf8_is_shown(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(problems, "unknown_tasks", lambda: ["shop.\udcff"])
     assert "shop.\\udcff has waiting jobs" in shown(admin_client).content.decode()

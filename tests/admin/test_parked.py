@@ -28,13 +28,13 @@ def page(client: Client, job: Any) -> str:
     return " ".join(response.content.decode().split())
 
 
-def test_who_waits_longest_stands_first(admin_client: Client) -> None:
+def test_the_longest_waiting_job_is_listed_first(admin_client: Client) -> None:
     ids = [rows.a_parked(parked_at=rows.now() - timedelta(minutes=ago)).pk for ago in (2, 9, 5)]
     assert found(admin_client, MODEL) == [ids[1], ids[2], ids[0]]
     assert found(admin_client, MODEL, o="1") == ids
 
 
-def test_of_one_key_who_is_let_in_first_stands_first(admin_client: Client) -> None:
+def test_jobs_of_one_key_are_listed_in_promotion_order(admin_client: Client) -> None:
     later = rows.a_parked(priority=9, due_at=rows.now() + timedelta(hours=1)).pk
     old, urgent, young = rows.a_parked().pk, rows.a_parked(priority=5).pk, rows.a_parked().pk
     rows.a_parked("other")
@@ -55,7 +55,7 @@ def test_a_key_and_a_queue_narrow_the_list(admin_client: Client) -> None:
     assert [str(name) for name in names] == ["reason for waiting", "key", "queue"]
 
 
-def test_nonsense_is_no_error(admin_client: Client) -> None:
+def test_invalid_query_parameters_cause_no_server_error(admin_client: Client) -> None:
     for query in ("key=%00", "waits_for=x", "waits_for=%00", "key=&waits_for=", "o=9.-1"):
         response = admin_client.get(reverse(f"admin:pgbus_{MODEL}_changelist") + f"?{query}", follow=True)
         assert response.status_code == 200
@@ -63,13 +63,13 @@ def test_nonsense_is_no_error(admin_client: Client) -> None:
         assert admin_client.get(reverse(f"admin:pgbus_{MODEL}_changelist") + f"?{query}").status_code == 400
 
 
-def test_nothing_is_sorted_that_has_no_index(places: Places, admin_client: Client) -> None:
+def test_unindexed_columns_are_not_sortable(places: Places, admin_client: Client) -> None:
     for index in range(1, 9):
         ordering = listed(admin_client, MODEL, o=str(index)).queryset.query.order_by
         assert set(ordering) <= {"id", "-pk", "parked_at"}
 
 
-def test_it_says_what_it_waits_for(admin_client: Client) -> None:
+def test_a_parked_job_shows_what_it_waits_for(admin_client: Client) -> None:
     QueueState.objects.create(queue="paused", paused_at=rows.now())
     rows.a_worker()
     jobs = {
@@ -83,7 +83,7 @@ def test_it_says_what_it_waits_for(admin_client: Client) -> None:
     assert "The job will run after the key is released." in page(admin_client, jobs["waiting for its key"])
 
 
-def test_its_page_shows_what_constrains_it(admin_client: Client) -> None:
+def test_the_job_page_shows_its_constraints(admin_client: Client) -> None:
     rows.a_slot(rows.a_message().pk)
     bound = rows.constraints(unique="order-17", limit="printer", to=3)
     job = rows.a_parked(constraints=bound)
@@ -101,13 +101,13 @@ def test_its_page_shows_what_constrains_it(admin_client: Client) -> None:
     assert "order-17" in page(admin_client, rows.a_message(constraints=bound))
 
 
-def test_a_key_that_is_stored_as_its_hash_is_shown_as_it_was_chosen(admin_client: Client) -> None:
+def test_a_hashed_key_is_shown_with_its_original_text(admin_client: Client) -> None:
     bound = rows.constraints(limit="sha256:0").replace('"name": ""', '"name": "order of the long name"')
     job = rows.a_parked("sha256:0", constraints=bound)
     assert "order of the long name" in page(admin_client, job)
 
 
-def test_damaged_constraints_are_no_error(admin_client: Client) -> None:
+def test_malformed_constraints_cause_no_server_error(admin_client: Client) -> None:
     for damaged in ("[]", '{"limit": {"x": 1}}', "7"):
         assert page(admin_client, rows.a_parked(constraints=damaged))
 
@@ -124,7 +124,7 @@ def test_a_parked_job_is_discarded_like_any_other(places: Places, admin_client: 
     assert Archived.objects.filter(pk__in=many).count() == 3
 
 
-def test_selected_across_pages_spares_what_was_parked_since(places: Places, admin_client: Client) -> None:
+def test_select_all_keeps_jobs_parked_after_the_confirmation(places: Places, admin_client: Client) -> None:
     text = select(admin_client, MODEL, "discard", select_across=1, index=0).content.decode()
     seen = text.split('name="seen" value="')[1].split('"')[0]
     later = rows.a_parked(enqueued_at=rows.now() - timedelta(days=1))
@@ -143,7 +143,7 @@ def test_a_job_that_is_parked_is_found_from_the_other_pages(places: Places, admi
     assert f"Job {pk} is parked, waiting for a concurrency slot or a uniqueness key." in text
 
 
-def test_the_index_counts_the_parked_and_leads_to_them(places: Places, admin_client: Client) -> None:
+def test_the_index_counts_parked_jobs_and_links_to_them(places: Places, admin_client: Client) -> None:
     rows.a_parked("u", waits_for="key", parked_at=rows.now() - timedelta(minutes=7))
     text = " ".join(admin_client.get(reverse("admin:app_list", args=["pgbus"])).content.decode().split())
     assert "<strong>2</strong> parked" in text
@@ -195,7 +195,7 @@ def test_many_refusals_are_counted_and_the_first_ones_explained(admin_client: Cl
     )
 
 
-def test_a_holder_whose_worker_fell_silent_does_not_beat(admin_client: Client) -> None:
+def test_a_holder_with_an_unresponsive_worker_is_not_shown_as_healthy(admin_client: Client) -> None:
     rows.a_limit()
     holder = rows.a_running()
     rows.a_beating_slot(holder.pk)
@@ -209,7 +209,9 @@ def test_a_holder_whose_worker_fell_silent_does_not_beat(admin_client: Client) -
 
 
 @pytest.mark.parametrize("most", [1, 100])
-def test_a_kind_is_listed_in_full_whether_it_is_rare_or_common(admin_client: Client, monkeypatch, most: int) -> None:
+def test_the_kind_filter_lists_all_jobs_of_a_rare_or_a_common_kind(
+    admin_client: Client, monkeypatch, most: int
+) -> None:
     monkeypatch.setattr("django_pgbus.admin.jobs.parked.MAX_SCANNED_ROWS", most)
     rows.a_parked("a")
     waiting = [

@@ -259,7 +259,7 @@ def every(seeded: list[Page], db: None, short_lists: None, unlogged_refusals: No
     "who", [pytest.param(who, marks=pytest.mark.slow) if who in {Who.VIEWER, Who.SUPERUSER} else who for who in Who]
 )
 @BY_METHODS
-def test_every_page_answers_each_method_as_its_rule_says_and_changes_nothing(
+def test_every_page_returns_the_expected_status_and_changes_nothing(
     who: Who, methods: tuple[str, ...], every: list[Page]
 ) -> None:
     person, before, wrong = Person(who), contents(), []
@@ -278,7 +278,7 @@ def test_every_page_answers_each_method_as_its_rule_says_and_changes_nothing(
 
 @pytest.mark.usefixtures("every")
 @pytest.mark.parametrize("who", [who for who in Who if who is not Who.SUPERUSER])
-def test_a_confirmed_decision_is_refused_to_those_who_may_not(who: Who, forms: dict[Page, dict[str, str]]) -> None:
+def test_a_confirmed_action_is_refused_without_both_permissions(who: Who, forms: dict[Page, dict[str, str]]) -> None:
     person, before, wrong = Person(who), contents(), []
     for page, form in forms.items():
         person.may(page)
@@ -291,7 +291,7 @@ def test_a_confirmed_decision_is_refused_to_those_who_may_not(who: Who, forms: d
 
 @pytest.mark.usefixtures("every")
 @pytest.mark.extended
-def test_a_confirmed_decision_is_carried_out_for_a_superuser(forms: dict[Page, dict[str, str]]) -> None:
+def test_a_confirmed_action_is_carried_out_for_a_superuser(forms: dict[Page, dict[str, str]]) -> None:
     person, before, wrong = Person(Who.SUPERUSER), contents(), []
     for page, form in forms.items():
         with transaction.atomic():
@@ -302,7 +302,7 @@ def test_a_confirmed_decision_is_carried_out_for_a_superuser(forms: dict[Page, d
     assert contents() == before
 
 
-def test_a_decision_takes_both_permissions_and_no_more(every: list[Page]) -> None:
+def test_an_action_needs_exactly_its_own_and_the_view_permission(every: list[Page]) -> None:
     person, before, wrong = Person(Who.STAFF), contents(), []
     for page in decisions(every):
         both = Permission.objects.filter(content_type__app_label="pgbus", codename__in=(page.view, page.decides))
@@ -317,7 +317,7 @@ def test_a_decision_takes_both_permissions_and_no_more(every: list[Page]) -> Non
     assert contents() == before
 
 
-def test_without_its_token_no_post_reaches_a_page(every: list[Page]) -> None:
+def test_a_post_without_a_csrf_token_is_refused_on_every_page(every: list[Page]) -> None:
     person, before, wrong = Person(Who.SUPERUSER, enforce_csrf_checks=True), contents(), []
     for page in every:
         status = person.client.post(page.address, {"post": "yes"}).status_code
@@ -328,7 +328,7 @@ def test_without_its_token_no_post_reaches_a_page(every: list[Page]) -> None:
 
 
 @BY_METHODS
-def test_a_parameter_of_the_address_confirms_nothing(methods: tuple[str, ...], every: list[Page]) -> None:
+def test_query_parameters_cannot_confirm_an_action(methods: tuple[str, ...], every: list[Page]) -> None:
     person, about = Person(Who.SUPERUSER), decisions(every)
     before = contents()
     for page in about:
@@ -338,7 +338,7 @@ def test_a_parameter_of_the_address_confirms_nothing(methods: tuple[str, ...], e
     assert contents() == before
 
 
-def test_whoever_may_not_read_the_numbers_is_told_no_reason(every: list[Page]) -> None:
+def test_health_and_metrics_hide_details_from_users_without_permission(every: list[Page]) -> None:
     for who in (Who.ANONYMOUS, Who.CUSTOMER, Who.STAFF, Who.DECIDER):
         person = Person(who)
         for page in every:
@@ -348,7 +348,7 @@ def test_whoever_may_not_read_the_numbers_is_told_no_reason(every: list[Page]) -
                 assert page.kind is Kind.METRICS or answer == b'{"ok": true}', (page, who)
 
 
-def test_a_page_of_an_unknown_kind_fails(every: list[Page], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_page_of_an_unknown_kind_fails_the_matrix(every: list[Page], monkeypatch: pytest.MonkeyPatch) -> None:
     shown = admin.site._registry[Message].changelist_view
     for route, name in (("admin/pgbus/message/fresh/", "pgbus_message_fresh"), ("pgbus/api/fresh", "fresh")):
         monkeypatch.setattr(pages, "_patterns", lambda *args, r=route, n=name: [(r, path(r, shown, name=n))])

@@ -144,7 +144,7 @@ def dump() -> str:
     )
 
 
-def test_every_decision_has_a_url_of_its_own() -> None:
+def test_every_action_has_its_own_url() -> None:
     assert set(DECISIONS) <= set(urls())
     pages = {page for _, page in urls()}
     assert pages == {
@@ -160,7 +160,7 @@ def test_every_decision_has_a_url_of_its_own() -> None:
 
 
 @pytest.mark.extended
-def test_an_id_that_cannot_be_is_that_of_no_row(places: Places, admin_client: Client) -> None:
+def test_an_invalid_id_causes_no_server_error(places: Places, admin_client: Client) -> None:
     paths = set()
     for id in ("a\x00b", "9" * 30, "x"):
         for model, view in urls():
@@ -194,7 +194,7 @@ def test_staff_without_the_permissions_of_a_page_is_refused(places: Places, logi
     assert dump() == before
 
 
-def test_without_its_permission_a_confirmed_decision_is_refused(places: Places, login: Login) -> None:
+def test_a_confirmed_action_is_refused_with_all_other_permissions(places: Places, login: Login) -> None:
     let_in = []
     for model, view in [
         ("message", "discard"),
@@ -208,7 +208,7 @@ def test_without_its_permission_a_confirmed_decision_is_refused(places: Places, 
     assert not let_in
 
 
-def test_whoever_has_just_the_permissions_of_a_page_may_open_it(places: Places, login: Login) -> None:
+def test_the_permissions_of_a_page_suffice_to_open_it(places: Places, login: Login) -> None:
     allowed = defaultdict(list)
     for model, view in urls():
         if needed(model, view) != {NOBODY}:
@@ -230,7 +230,7 @@ def test_whoever_has_just_the_permissions_of_a_page_may_open_it(places: Places, 
 @pytest.mark.parametrize(
     "method", [one if one in {"get", "post"} else pytest.param(one, marks=pytest.mark.slow) for one in METHODS]
 )
-def test_only_a_post_to_a_decision_changes_anything(method: str, places: Places, admin_client: Client) -> None:
+def test_only_a_post_to_an_action_changes_anything(method: str, places: Places, admin_client: Client) -> None:
     QueueState.objects.create(queue="default")
     before = dump()
     for model, view in urls():
@@ -244,7 +244,7 @@ def test_only_a_post_to_a_decision_changes_anything(method: str, places: Places,
     assert dump() == before
 
 
-def test_a_decision_without_its_token_is_refused(places: Places, admin_user: Any) -> None:
+def test_an_action_without_a_csrf_token_is_refused(places: Places, admin_user: Any) -> None:
     before = dump()
     client = Client(enforce_csrf_checks=True)
     client.force_login(admin_user)
@@ -254,7 +254,7 @@ def test_a_decision_without_its_token_is_refused(places: Places, admin_user: Any
 
 
 @pytest.mark.parametrize("model", VIEWS)
-def test_decisions_are_offered_only_to_those_who_may(model: str, places: Places, login: Login) -> None:
+def test_actions_are_offered_only_to_users_who_may_take_them(model: str, places: Places, login: Login) -> None:
     client = login(VIEWS[model])
     path = reverse(f"admin:pgbus_{model}_changelist")
     pages = [path]
@@ -299,7 +299,7 @@ def test_an_action_without_confirmation_changes_nothing(places: Places, admin_cl
     assert dump() == before
 
 
-def test_each_kind_of_lock_is_seen_with_its_own_permission(places: Places, login: Login) -> None:
+def test_each_kind_of_lock_requires_its_own_view_permission(places: Places, login: Login) -> None:
     path = reverse("admin:pgbus_semaphore_changelist")
     limited = login("view_semaphore", username="limited").get(path)
     unique = login("view_uniquenesskey", username="unique").get(path)
@@ -313,7 +313,7 @@ def test_each_kind_of_lock_is_seen_with_its_own_permission(places: Places, login
         assert "/blockedexecution/" not in response.content.decode()
 
 
-def test_links_lead_only_where_a_person_may_go(places: Places, login: Login) -> None:
+def test_links_lead_only_to_pages_that_the_user_may_view(places: Places, login: Login) -> None:
     client = login("view_queuestate")
     text = client.get(reverse("admin:pgbus_queuestate_changelist")).content.decode()
     assert "/message/" not in text

@@ -29,7 +29,7 @@ def switch(client: Client, which: str, name: str) -> Any:
     return client.post(path, {"post": "yes"}, follow=True)
 
 
-def test_a_queue_is_known_from_wherever_it_is_named(admin_client: Client) -> None:
+def test_a_queue_is_listed_if_any_table_names_it(admin_client: Client) -> None:
     Level.objects.create(queue="used", priority=0, suspect=False)
     QueueState.objects.create(queue="decided")
     rows.a_message(queue="line")
@@ -38,7 +38,7 @@ def test_a_queue_is_known_from_wherever_it_is_named(admin_client: Client) -> Non
     assert list(shown(admin_client)) == ["dead", "decided", "later", "line", "used"]
 
 
-def test_the_numbers_are_those_of_stats_and_lead_to_their_rows(admin_client: Client) -> None:
+def test_counts_match_the_stats_and_link_to_their_rows(admin_client: Client) -> None:
     worker = rows.a_worker()
     for _ in range(3):
         rows.a_message()
@@ -53,7 +53,7 @@ def test_the_numbers_are_those_of_stats_and_lead_to_their_rows(admin_client: Cli
         assert admin_client.get(cells[index]["url"]).context["cl"].result_count == number
 
 
-def test_the_state_is_said_in_words(admin_client: Client) -> None:
+def test_each_queue_shows_its_state(admin_client: Client) -> None:
     rows.a_worker(queues="idle,busy,paused: 10")
     for name in ("idle", "empty"):
         Level.objects.create(queue=name, priority=0, suspect=False)
@@ -86,13 +86,13 @@ def test_a_queue_of_any_name_is_paused_and_resumed(name: str, admin_client: Clie
     ]
 
 
-def test_the_log_names_who_paused(admin_user: Any, login: Login) -> None:
+def test_the_admin_log_names_the_user_who_paused(admin_user: Any, login: Login) -> None:
     rows.a_message()
     switch(login(is_superuser=True), "pause", "default")
     assert [entry.user.get_username() for entry in LogEntry.objects.all()] == ["anna"]
 
 
-def test_without_its_log_entry_no_queue_is_paused(admin_client: Client) -> None:
+def test_no_queue_is_paused_if_the_log_entry_fails(admin_client: Client) -> None:
     rows.a_message()
     refused = mock.patch.object(type(LogEntry.objects), "log_actions", side_effect=RuntimeError("no log"))
     with refused, pytest.raises(RuntimeError, match="no log"):
@@ -100,7 +100,7 @@ def test_without_its_log_entry_no_queue_is_paused(admin_client: Client) -> None:
     assert not QueueState.objects.exists()
 
 
-def test_the_confirmation_names_what_stands_in_it(admin_client: Client) -> None:
+def test_the_pause_confirmation_counts_the_jobs_in_the_queue(admin_client: Client) -> None:
     rows.a_message()
     text = admin_client.get(reverse("admin:pgbus_queuestate_pause", args=["default"])).content.decode()
     assert "Pause queue default?" in text
@@ -108,13 +108,13 @@ def test_the_confirmation_names_what_stands_in_it(admin_client: Client) -> None:
     assert not QueueState.objects.exists()
 
 
-def test_a_queue_that_nobody_knows_is_not_paused(admin_client: Client) -> None:
+def test_an_unknown_queue_cannot_be_paused(admin_client: Client) -> None:
     response = switch(admin_client, "pause", "no such queue")
     assert [str(message) for message in response.context["messages"]] == ["There is no queue no such queue."]
     assert not QueueState.objects.exists()
 
 
-def test_a_name_that_was_written_by_hand_is_no_error(admin_client: Client) -> None:
+def test_an_invalid_queue_name_causes_no_server_error(admin_client: Client) -> None:
     rows.a_message(queue="a;b")
     response = switch(admin_client, "pause", "a;b")
     assert "must not contain ';'" in str(next(iter(response.context["messages"])))

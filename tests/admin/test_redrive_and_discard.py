@@ -48,7 +48,7 @@ def logged() -> list[tuple[str, str, str]]:
     ]
 
 
-def test_redrive_puts_a_dead_letter_back_into_the_line_and_shows_it_there(places: Places, admin_client: Client) -> None:
+def test_redrive_requeues_a_dead_letter_and_redirects_to_the_job(places: Places, admin_client: Client) -> None:
     response = decide(admin_client, places.dead, "redrive")
     job = Message.objects.get(pk=places.dead.pk)
     assert (job.attempts, job.delivery, job.leased_until) == (0, 6, None)
@@ -59,7 +59,7 @@ def test_redrive_puts_a_dead_letter_back_into_the_line_and_shows_it_there(places
 
 
 @pytest.mark.parametrize("decision", ["redrive", "discard"])
-def test_the_log_names_who_decided(decision: str, places: Places, admin_user: Any, login: Login) -> None:
+def test_the_admin_log_names_the_user_who_acted(decision: str, places: Places, admin_user: Any, login: Login) -> None:
     decide(login(is_superuser=True), places.dead, decision)
     assert [entry.user.get_username() for entry in LogEntry.objects.all()] == ["anna"]
 
@@ -73,7 +73,7 @@ def test_discard_settles_a_dead_letter(places: Places, admin_client: Client) -> 
 
 
 @pytest.mark.parametrize("which", ["ready", "delayed"])
-def test_discard_settles_what_waits(which: str, places: Places, admin_client: Client) -> None:
+def test_discard_settles_a_waiting_job(which: str, places: Places, admin_client: Client) -> None:
     job = getattr(places, which)
     response = decide(admin_client, job, "discard")
     assert Archived.objects.get(pk=job.pk).outcome == "discarded"
@@ -81,7 +81,7 @@ def test_discard_settles_what_waits(which: str, places: Places, admin_client: Cl
     assert logged() == [(job._meta.model_name, str(job.pk), "Discarded.")]
 
 
-def test_discard_marks_what_runs(places: Places, admin_client: Client) -> None:
+def test_discard_marks_a_running_job(places: Places, admin_client: Client) -> None:
     response = decide(admin_client, places.running, "discard")
     assert Message.objects.get(pk=places.running.pk).discard_requested
     assert told(response) == ["1 job is running. Its worker was asked to stop it."]
@@ -102,7 +102,7 @@ def test_a_confirmation_names_the_number_and_the_jobs(places: Places, admin_clie
     assert len(logged()) == 25
 
 
-def test_mixed_outcomes_are_told_apart(places: Places, admin_client: Client) -> None:
+def test_mixed_outcomes_are_reported_separately(places: Places, admin_client: Client) -> None:
     left = rows.a_message()
     chosen = [places.ready, places.running, left]
     select(admin_client, "message", "discard", chosen, index=0)
@@ -115,7 +115,7 @@ def test_mixed_outcomes_are_told_apart(places: Places, admin_client: Client) -> 
     ]
 
 
-def test_one_that_left_between_reading_and_deciding_is_named(
+def test_a_job_that_moved_before_the_action_is_named(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     discard = lifecycle.discard
@@ -130,13 +130,13 @@ def test_one_that_left_between_reading_and_deciding_is_named(
     assert logged() == []
 
 
-def test_nothing_left_is_said(places: Places, admin_client: Client) -> None:
+def test_an_action_with_no_jobs_left_shows_a_message(places: Places, admin_client: Client) -> None:
     DeadLetter.objects.all().delete()
     response = select(admin_client, "deadletter", "redrive", [places.dead], post="yes")
     assert told(response) == ["Nothing was changed. The selected jobs are no longer in this list."]
 
 
-def test_a_decision_about_one_that_moved_leads_to_where_it_is(places: Places, admin_client: Client) -> None:
+def test_an_action_on_a_job_that_moved_redirects_to_it(places: Places, admin_client: Client) -> None:
     lifecycle.redrive([places.dead.pk])
     response = decide(admin_client, places.dead, "discard")
     assert response.redirect_chain[-1][0] == reverse("admin:pgbus_message_change", args=[places.dead.pk])
@@ -144,7 +144,7 @@ def test_a_decision_about_one_that_moved_leads_to_where_it_is(places: Places, ad
     assert not Archived.objects.filter(pk=places.dead.pk).exists()
 
 
-def test_selected_across_pages_keeps_to_the_filter(places: Places, admin_client: Client) -> None:
+def test_select_all_respects_the_filter(places: Places, admin_client: Client) -> None:
     mails = [rows.a_dead_letter(queue="mail") for _ in range(60)]
     response = select(admin_client, "deadletter", "discard", query="?queue=mail", select_across=1, index=0)
     text = response.content.decode()
@@ -155,7 +155,7 @@ def test_selected_across_pages_keeps_to_the_filter(places: Places, admin_client:
     assert DeadLetter.objects.get() == places.dead
 
 
-def test_what_came_after_the_confirmation_is_not_touched(places: Places, admin_client: Client) -> None:
+def test_jobs_that_arrive_after_the_confirmation_are_not_changed(places: Places, admin_client: Client) -> None:
     text = select(admin_client, "deadletter", "redrive", select_across=1, index=0).content.decode()
     seen = text.split('name="seen" value="')[1].split('"')[0]
     later = rows.a_dead_letter(died_at=rows.now())
@@ -177,7 +177,7 @@ def fields(response: Any) -> dict[str, str]:
     return {name: unescape(value) for name, value in found if name != "csrfmiddlewaretoken"}
 
 
-def test_more_than_a_request_carries_out_goes_on_in_parts(places: Places, admin_client: Client, small: None) -> None:
+def test_a_large_action_continues_over_several_requests(places: Places, admin_client: Client, small: None) -> None:
     for number in range(70):
         rows.a_dead_letter(died_at=rows.now(), payload=rows.payload(number))
     path = reverse("admin:pgbus_deadletter_changelist")
@@ -200,9 +200,7 @@ def test_more_than_a_request_carries_out_goes_on_in_parts(places: Places, admin_
     assert told(response) == []
 
 
-def test_in_parts_the_log_has_an_entry_for_each_transaction_that_names_all(
-    places: Places, admin_client: Client, small: None
-) -> None:
+def test_a_large_action_logs_all_ids_once_per_transaction(places: Places, admin_client: Client, small: None) -> None:
     ids = sorted([places.dead.pk, *(rows.a_dead_letter(died_at=rows.now()).pk for _ in range(39))])
     left = ids.pop(20)
     response = select(admin_client, "deadletter", "discard", select_across=1, index=0)
@@ -227,9 +225,7 @@ def spread(text: str) -> list[int]:
     return [id for end in ends for id in range(end[0], end[-1] + 1)]
 
 
-def test_what_is_left_as_it_was_is_counted_and_not_tried_again(
-    places: Places, admin_client: Client, small: None
-) -> None:
+def test_unchanged_jobs_are_counted_and_not_tried_again(places: Places, admin_client: Client, small: None) -> None:
     rows.a_lock(places.ready.pk, "held")
     bound = rows.constraints(unique="held")
     for number in range(40):
@@ -245,7 +241,7 @@ def test_what_is_left_as_it_was_is_counted_and_not_tried_again(
 
 @pytest.mark.parametrize("field", ["total", "done", "left", "after"])
 @pytest.mark.parametrize("value", ["", "x", "-1", "99999999999999999999", "\x00"])
-def test_a_form_that_was_tampered_with_is_no_error(
+def test_a_tampered_form_causes_no_server_error(
     field: str, value: str, places: Places, admin_client: Client, small: None
 ) -> None:
     data = {"action": "discard", "_selected_action": 0, "select_across": 1, "post": "yes", "seen": "nonsense"}
@@ -254,7 +250,7 @@ def test_a_form_that_was_tampered_with_is_no_error(
     assert response.status_code == 200
 
 
-def test_more_than_a_million_are_said_to_be_about_so_many(
+def test_counts_above_a_million_are_shown_as_estimates(
     places: Places, admin_client: Client, small: None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(progress, "MAX_COUNTED_ROWS", 50)
@@ -272,14 +268,14 @@ def test_more_than_a_million_are_said_to_be_about_so_many(
 @pytest.mark.parametrize(
     ("ids", "told"), [([], []), ([1], ["1"]), ([1, 2, 3], ["1-3"]), ([1, 3, 4, 9], ["1", "3-4", "9"])]
 )
-def test_ids_are_named_in_runs(ids: list[int], told: list[str]) -> None:
+def test_consecutive_ids_are_logged_as_ranges(ids: list[int], told: list[str]) -> None:
     assert list(progress._id_ranges(ids)) == told
 
 
 # --- run now and hand back ----------------------------------------------------------------------------
 
 
-def test_run_now_puts_a_delayed_job_into_the_line(places: Places, admin_client: Client) -> None:
+def test_run_now_makes_a_delayed_job_ready(places: Places, admin_client: Client) -> None:
     response = decide(admin_client, places.delayed, "run_now")
     assert Message.objects.filter(pk=places.delayed.pk).exists()
     assert told(response) == ["1 job is now ready to run."]
@@ -287,7 +283,7 @@ def test_run_now_puts_a_delayed_job_into_the_line(places: Places, admin_client: 
     assert logged() == [("delayed", str(places.delayed.pk), "Run now.")]
 
 
-def test_run_now_lets_a_parked_job_ask_for_its_slot(admin_client: Client) -> None:
+def test_run_now_lets_a_parked_job_compete_for_its_slot(admin_client: Client) -> None:
     rows.a_limit()
     rows.a_slot(10**9)
     later, now = rows.a_parked(due_at=rows.now() + timedelta(hours=1)), rows.a_parked()
@@ -312,7 +308,7 @@ def test_hand_back_takes_a_running_job_from_its_worker(places: Places, admin_cli
     assert logged() == [("message", str(job.pk), "Taken from its worker while running, and requeued.")]
 
 
-def test_a_run_that_began_after_the_person_looked_is_not_handed_back(places: Places, admin_client: Client) -> None:
+def test_a_run_that_began_after_the_confirmation_is_not_handed_back(places: Places, admin_client: Client) -> None:
     path = reverse("admin:pgbus_message_hand_back", args=[places.running.pk])
     data = fields(admin_client.get(path))
     Message.objects.filter(pk=places.running.pk).update(claimed_at=rows.now() + timedelta(seconds=1), delivery=2)
@@ -322,7 +318,7 @@ def test_a_run_that_began_after_the_person_looked_is_not_handed_back(places: Pla
     assert logged() == []
 
 
-def test_a_button_stands_only_where_it_means_something(places: Places, admin_client: Client) -> None:
+def test_a_button_is_shown_only_where_its_action_applies(places: Places, admin_client: Client) -> None:
     later = rows.a_parked(due_at=rows.now() + timedelta(hours=1))
     for job, offered in (
         (places.ready, {"discard"}),
@@ -347,7 +343,7 @@ def no_log(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("no_log")
-def test_without_its_log_entry_nothing_is_retried(places: Places, admin_client: Client) -> None:
+def test_nothing_is_redriven_if_the_log_entry_fails(places: Places, admin_client: Client) -> None:
     with pytest.raises(RuntimeError, match="no log"):
         decide(admin_client, places.dead, "redrive")
     assert DeadLetter.objects.filter(pk=places.dead.pk).exists()
@@ -355,7 +351,7 @@ def test_without_its_log_entry_nothing_is_retried(places: Places, admin_client: 
 
 @pytest.mark.usefixtures("no_log")
 @pytest.mark.parametrize("which", ["ready", "delayed", "dead"])
-def test_without_its_log_entry_nothing_is_discarded(which: str, places: Places, admin_client: Client) -> None:
+def test_nothing_is_discarded_if_the_log_entry_fails(which: str, places: Places, admin_client: Client) -> None:
     job = getattr(places, which)
     with pytest.raises(RuntimeError, match="no log"):
         decide(admin_client, job, "discard")
@@ -377,14 +373,14 @@ def test_a_batch_is_one_transaction(places: Places, admin_client: Client) -> Non
     assert all(depth)
 
 
-def test_the_log_of_a_moved_job_leads_to_where_it_is(places: Places, admin_client: Client) -> None:
+def test_the_log_entry_of_a_moved_job_links_to_the_job(places: Places, admin_client: Client) -> None:
     decide(admin_client, places.dead, "redrive")
     (entry,) = LogEntry.objects.all()
     response = admin_client.get(entry.get_admin_url(), follow=True)
     assert response.redirect_chain[-1][0] == reverse("admin:pgbus_message_change", args=[places.dead.pk])
 
 
-def test_a_job_that_is_nowhere_is_said_to_be_missing(admin_client: Client) -> None:
+def test_a_missing_job_shows_a_message(admin_client: Client) -> None:
     for pk in ("4711", "x", "99999999999999999999999", "-1"):
         response = admin_client.get(reverse("admin:pgbus_message_change", args=[pk]), follow=True)
         assert "exist. Perhaps it was deleted?" in told(response)[0]

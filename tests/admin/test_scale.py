@@ -30,7 +30,7 @@ def visited(rows: int) -> dict[str, Visit]:
 @pytest.mark.slow
 @pytest.mark.timeout(300)
 @pytest.mark.django_db
-def test_every_page_answers_and_asks_as_often_over_many_rows() -> None:
+def test_every_page_answers_with_the_same_query_count_over_many_rows() -> None:
     few, many = visited(FEW), visited(MANY)
 
     assert [visit for visit in many.values() if visit.status != visit.expected] == []
@@ -46,7 +46,7 @@ def test_every_page_answers_and_asks_as_often_over_many_rows() -> None:
 
 @pytest.mark.slow
 @pytest.mark.django_db
-def test_a_page_that_nobody_measures_is_missed(monkeypatch: pytest.MonkeyPatch, settings: object) -> None:
+def test_a_page_without_a_measurement_fails_the_check(monkeypatch: pytest.MonkeyPatch, settings: object) -> None:
     seed(FEW)
     get_user_model().objects.create_superuser("ann")
     assert list(every_page())

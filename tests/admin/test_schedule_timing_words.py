@@ -33,7 +33,7 @@ from django_pgbus.schedules.timing import parse_timing
         ("0 0 * * 1#2", ""),
     ],
 )
-def test_cron(cron, description):
+def test_a_cron_expression_is_described_in_words(cron, description):
     assert describe(parse_timing(cron)) == description
 
 
@@ -41,13 +41,13 @@ def test_cron(cron, description):
     ("seconds", "description"),
     [(1, "Every second"), (1.5, "Every 1.5 seconds"), (90, "Every 90 seconds"), (172800, "Every 2 days")],
 )
-def test_interval(seconds, description):
+def test_an_interval_is_described_in_words(seconds, description):
     assert describe(parse_timing(every=seconds)) == description
 
 
 @pytest.mark.parametrize(
     ("language", "description"), [("de", "Um 08:00, von Montag bis Freitag"), ("fr", "À 08:00, du lundi au vendredi")]
 )
-def test_translation(language, description):
+def test_descriptions_are_translated(language, description):
     with translation.override(language):
         assert describe(parse_timing("0 8 * * MON-FRI")) == description

@@ -171,7 +171,7 @@ def test_refusals_become_messages(admin_client):
 # --- the form -----------------------------------------------------------------------------------------
 
 
-def test_preview_then_add(login):
+def test_a_schedule_is_previewed_and_then_added(login):
     client = login("view_schedule", "add_schedule")
     assert len(client.post(url("add"), {**FORM, "_preview": "1"}).context["slots"]) == 5
     assert not Schedule.objects.exists()

@@ -95,7 +95,7 @@ def test_the_message_of_a_refusal_is_masked_and_its_attribute_is_not(target, err
         ("q:a%2Fb%2Fc", "a/b/c", f"q:{MASK}"),
     ],
 )
-def test_masked_key(key, secret, shown):
+def test_secrets_in_a_key_are_masked(key, secret, shown):
     assert secret_keys.masked_key(key, [secret]) == shown
 
 

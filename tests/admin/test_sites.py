@@ -72,7 +72,7 @@ def links(text: str) -> set[str]:
     return {part.split('"')[0] for part in text.split('href="')[1:]}
 
 
-def test_a_site_of_ones_own_keeps_to_itself(places: Places, sites: None, admin_client: Client) -> None:
+def test_a_custom_admin_site_links_only_to_itself(places: Places, sites: None, admin_client: Client) -> None:
     for address in every_page(places, "office"):
         assert address.startswith("/office/")
         response = admin_client.get(address)
@@ -108,7 +108,7 @@ def test_under_a_script_prefix_every_link_has_it(places: Places, admin_client: C
         clear_script_prefix()
 
 
-def test_separators_of_the_language_stay_out_of_ids(places: Places, admin_client: Client) -> None:
+def test_ids_have_no_thousands_separators(places: Places, admin_client: Client) -> None:
     job = rows.a_message(id=1_234_567)
     with override_settings(USE_THOUSAND_SEPARATOR=True), translation.override("de"):
         path = reverse("admin:pgbus_message_changelist")
@@ -153,7 +153,7 @@ def index(client: Client) -> str:
     return " ".join(response.content.decode().split())
 
 
-def test_the_index_says_what_waits_and_what_is_wrong(places: Places, admin_client: Client) -> None:
+def test_the_index_shows_waiting_jobs_and_problems(places: Places, admin_client: Client) -> None:
     rows.a_worker(name="deaf", listening=False)
     text = index(admin_client)
     for number, label in ((1, "ready"), (1, "running"), (1, "delayed"), (1, "dead letter"), (2, "workers")):

@@ -99,7 +99,7 @@ def held(stream: StreamLog) -> str:
 # --- how far a group is -------------------------------------------------------------------------------
 
 
-def test_a_stream_tells_what_its_log_holds() -> None:
+def test_a_stream_shows_the_size_and_extent_of_its_log() -> None:
     stream = a_stream(entries=25, partition_size=10)
     skip(stream, 3)
     state = stats.stream(stream.pk)
@@ -120,7 +120,7 @@ def test_a_stream_tells_what_its_log_holds() -> None:
     assert stats.partitions(state)[0].entries == 5
 
 
-def test_what_is_committed_is_the_live_number() -> None:
+def test_the_committed_position_is_computed_live() -> None:
     stream = a_stream(entries=100)
     group = a_group(stream, claimed=90, committed=10)
     assert (only(stream).committed, only(stream).lag) == (90, 10)
@@ -133,19 +133,19 @@ def test_what_is_committed_is_the_live_number() -> None:
     assert only(stream).committed == 10
 
 
-def test_a_redriven_dead_letter_holds_nothing_up() -> None:
+def test_a_redriven_dead_letter_does_not_block_the_group() -> None:
     stream = a_stream(entries=10)
     a_dead(a_group(stream, claimed=10), 3, status="ready")
     assert (only(stream).committed, only(stream).holds) == (10, ())
 
 
-def test_a_group_that_routes_is_as_far_as_its_mark() -> None:
+def test_the_position_of_a_routing_group_is_its_mark() -> None:
     stream = a_stream(entries=10)
     a_failed(a_group(stream, claimed=7, routes=True), 3)
     assert only(stream).committed == 7
 
 
-def test_lag_is_in_entries_and_in_seconds() -> None:
+def test_lag_is_shown_in_entries_and_in_seconds() -> None:
     stream = a_stream(entries=10)
     age(stream, timedelta(hours=1), up_to=6)
     a_group(stream, claimed=5)
@@ -161,7 +161,7 @@ def test_lag_is_in_entries_and_in_seconds() -> None:
     assert (only(stream).lag, only(stream).lag_seconds) == (0, None)
 
 
-def test_counts_say_where_they_end(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_capped_counts_are_marked_as_capped(monkeypatch: pytest.MonkeyPatch) -> None:
     stream = a_stream(entries=20)
     group = a_group(stream, claimed=20)
     monkeypatch.setattr(stats, "MAX_COUNT", 2)
@@ -183,7 +183,7 @@ def test_a_group_that_is_done_is_caught_up() -> None:
     assert (standing(stream).kind, str(standing(stream).state)) == (StatusKind.READY, "caught up")
 
 
-def test_an_open_range_is_told_with_its_worker() -> None:
+def test_an_open_range_is_shown_with_its_worker() -> None:
     worker = rows.a_worker(name="shop-7")
     stream = a_stream(entries=10)
     lease = a_lease(a_group(stream, claimed=8, committed=2), 2, 8, worker.id)
@@ -196,7 +196,7 @@ def test_an_open_range_is_told_with_its_worker() -> None:
     assert "The next available worker will handle them again" in held(stream)
 
 
-def test_a_failed_entry_is_told_with_its_time() -> None:
+def test_a_failed_entry_is_shown_with_its_retry_time() -> None:
     stream = a_stream(entries=10)
     failed = a_failed(a_group(stream, claimed=10, committed=2), 3)
     assert str(standing(stream).state) == "blocked by an entry"
@@ -213,7 +213,7 @@ def test_a_failed_entry_is_told_with_its_time() -> None:
     assert isinstance(only(stream).holds[0], HeldByEntry)
 
 
-def test_what_is_lowest_is_told_first() -> None:
+def test_the_blocker_with_the_lowest_position_is_shown_first() -> None:
     stream = a_stream(entries=10)
     skip(stream)
     append(stream, 1)
@@ -224,7 +224,7 @@ def test_what_is_lowest_is_told_first() -> None:
 
 
 @pytest.mark.django_db(transaction=True)
-def test_a_hole_is_told_with_the_oldest_transaction() -> None:
+def test_a_gap_is_shown_with_the_oldest_transaction() -> None:
     if server_is_shared():
         pytest.skip("the oldest transaction of this server may be that of the other test process")
     stream = a_stream(entries=2)
@@ -250,7 +250,7 @@ def test_a_hole_is_told_with_the_oldest_transaction() -> None:
     assert "was rolled back" in held(stream)
 
 
-def test_a_hole_that_is_proven_is_passed_by_the_next_claim() -> None:
+def test_a_final_gap_is_shown_as_passed_by_the_next_claim() -> None:
     stream = a_stream(entries=2)
     skip(stream)
     append(stream, "later")
@@ -295,7 +295,7 @@ def test_a_group_that_no_worker_consumes_says_so() -> None:
         ({"claimed": 99}, HaltReason.HEAD, "past the stream"),
     ],
 )
-def test_a_group_that_refuses_says_why_and_what_to_do(
+def test_a_halted_group_shows_the_reason_and_the_remedy(
     changes: dict[str, Any], refusal: HaltReason, why: str, admin_client: Client
 ) -> None:
     stream = a_stream(entries=2)
@@ -333,7 +333,7 @@ def test_a_stream_without_its_log_breaks_no_page(admin_client: Client) -> None:
 # --- what is kept -------------------------------------------------------------------------------------
 
 
-def test_who_keeps_what_is_past_its_age_is_told(admin_client: Client) -> None:
+def test_a_group_that_prevents_retention_is_named(admin_client: Client) -> None:
     stream = a_stream(entries=45, partition_size=10, retention=timedelta(days=1))
     age(stream, timedelta(days=3), up_to=29)
     a_group(stream, "audit", claimed=4)
@@ -369,7 +369,7 @@ def test_a_part_of_a_partition_can_be_kept_too(admin_client: Client) -> None:
 # --- the list and the page ----------------------------------------------------------------------------
 
 
-def test_the_list_tells_the_worst_of_each_stream(admin_client: Client) -> None:
+def test_the_list_shows_the_worst_status_of_each_stream(admin_client: Client) -> None:
     ledger = a_stream(entries=10)
     a_dead(a_group(ledger, "audit", claimed=3), 2)
     a_group(ledger, "totals", claimed=10)
@@ -392,7 +392,7 @@ def test_the_list_tells_the_worst_of_each_stream(admin_client: Client) -> None:
     assert listed(admin_client, q="a\x00b")["search"] == "ab"
 
 
-def test_the_index_warns_of_what_needs_a_person(admin_client: Client, login: Login) -> None:
+def test_the_index_warns_of_groups_that_need_attention(admin_client: Client, login: Login) -> None:
     index = reverse("admin:app_list", args=["pgbus"])
     assert "consumer group" not in text(admin_client, index).lower()
     stream = a_stream(entries=10)
@@ -408,7 +408,7 @@ def test_the_index_warns_of_what_needs_a_person(admin_client: Client, login: Log
     assert "consumer group" not in text(admin_client, index).lower()
 
 
-def test_the_list_has_an_end(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_stream_list_is_limited(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stats, "MAX_STREAMS", 2)
     monkeypatch.setattr(stats, "OVERVIEW_GROUPS_PER_STREAM", 1)
     for name in ("a", "b", "c"):
@@ -449,7 +449,7 @@ def test_the_page_shows_groups_failures_and_leases(admin_client: Client) -> None
 
 
 @pytest.mark.parametrize("id", ["999999", "0", "nonsense", "a%2Fb", "9" * 30])
-def test_a_stream_that_is_not_there_is_said_to_be_gone(id: str, admin_client: Client) -> None:
+def test_a_missing_stream_shows_a_message(id: str, admin_client: Client) -> None:
     for path in (f"/admin/pgbus/streamlog/{id}/change/", f"/admin/pgbus/streamlog/{id}/entry/1/"):
         assert admin_client.get(path).status_code == 302, path
     for name in ("pause", "resume", "rewind", "override", "redrive", "discard", "redrive_dead", "discard_dead"):
@@ -465,7 +465,9 @@ def test_an_entry_of_another_stream_is_not_shown(admin_client: Client) -> None:
     assert "no failed entries were selected" in " ".join(told(response))
 
 
-def test_many_partitions_are_shown_by_their_ends(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_of_many_partitions_only_the_first_and_last_are_shown(
+    admin_client: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("django_pgbus.admin.streams.pages.MAX_PARTITIONS_SHOWN", 2)
     stream = a_stream(entries=45, partition_size=10)
     found = shown(admin_client, stream)["partitions"]
@@ -503,7 +505,7 @@ def test_sensitive_keys_are_masked_and_scrubbed(admin_client: Client) -> None:
 
 
 @pytest.mark.parametrize("path", [GONE_CONSUMER, "", "nowhere", "tests.admin.exits.on_import"])
-def test_of_a_consumer_that_is_not_known_only_the_shape_is_shown(path: str, admin_client: Client) -> None:
+def test_for_an_unknown_consumer_only_the_payload_structure_is_shown(path: str, admin_client: Client) -> None:
     stream = a_stream(entries=2)
     group = a_group(stream, "old", claimed=2, handler=path)
     said = entry_page(admin_client, a_dead(group, 1, {"token": SECRET, "cents": 1999}))
@@ -548,7 +550,7 @@ def test_a_group_that_backs_off_shows_its_reason_and_can_be_resumed(admin_client
 
 
 @pytest.mark.parametrize("name", ["pause", "resume"])
-def test_a_group_that_goes_while_it_is_decided_about_is_said_to_be_gone(
+def test_a_group_deleted_during_an_action_shows_a_message(
     name: str, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     stream = a_stream()
@@ -564,7 +566,7 @@ def test_a_group_that_goes_while_it_is_decided_about_is_said_to_be_gone(
     assert told(response) == ["Nothing was changed: this consumer group no longer exists."]
 
 
-def test_a_rewind_asks_where_to_and_then_names_how_many(admin_client: Client) -> None:
+def test_a_rewind_asks_for_the_position_and_then_shows_the_count(admin_client: Client) -> None:
     stream = a_stream(entries=30)
     skip(stream, 10)
     append(stream, *range(10))
@@ -614,7 +616,7 @@ def test_the_admin_asks_for_force_before_a_rewind_that_could_double_jobs(admin_c
     assert (Cursor.objects.get().claimed, len(logged())) == (0, 1)
 
 
-def test_a_rewind_to_the_beginning_says_what_is_not_kept(admin_client: Client) -> None:
+def test_a_rewind_to_the_beginning_warns_of_dropped_entries(admin_client: Client) -> None:
     stream = a_stream(entries=30)
     with connection.cursor() as cursor:
         cursor.execute(f"DELETE FROM pgbus_stream_{stream.pk} WHERE position <= 12")
@@ -627,7 +629,7 @@ def test_a_rewind_to_the_beginning_says_what_is_not_kept(admin_client: Client) -
     assert Cursor.objects.get().claimed == 0
 
 
-def test_beyond_what_is_counted_a_rewind_names_an_estimate(admin_client: Client) -> None:
+def test_a_rewind_beyond_the_count_limit_shows_an_estimate(admin_client: Client) -> None:
     stream = a_stream(entries=1)
     with connection.cursor() as cursor:
         cursor.execute(f"INSERT INTO pgbus_stream_{stream.pk} (payload) SELECT '1' FROM generate_series(1, 12344)")
@@ -642,7 +644,7 @@ def test_beyond_what_is_counted_a_rewind_names_an_estimate(admin_client: Client)
 
 
 @pytest.mark.parametrize("position", ["", "-1", "7", "8", "1.5", "x", "\N{FULLWIDTH DIGIT ONE}", "1" * 40])
-def test_a_position_that_cannot_be_is_refused(position: str, admin_client: Client) -> None:
+def test_an_invalid_position_is_refused(position: str, admin_client: Client) -> None:
     stream = a_stream(entries=9)
     a_group(stream, claimed=7)
     path = decision("rewind", stream, group="totals", to="position", position=position)
@@ -653,7 +655,7 @@ def test_a_position_that_cannot_be_is_refused(position: str, admin_client: Clien
     assert logged() == []
 
 
-def test_a_rewind_that_somebody_else_has_overtaken_changes_nothing(admin_client: Client) -> None:
+def test_a_rewind_overtaken_by_another_changes_nothing(admin_client: Client) -> None:
     stream = a_stream(entries=9)
     a_group(stream, claimed=7)
     path = decision("rewind", stream, group="totals", to="position", position=5)
@@ -670,7 +672,7 @@ def test_a_group_that_has_claimed_nothing_cannot_be_rewound(admin_client: Client
     assert "cannot be rewound" in text(admin_client, decision("rewind", stream, group="totals", to="beginning"))
 
 
-def test_what_is_not_handled_is_dropped_or_kept_by_a_decision(admin_client: Client) -> None:
+def test_an_action_allows_or_forbids_dropping_unhandled_entries(admin_client: Client) -> None:
     stream = a_stream(entries=9, retention=timedelta(days=1))
     a_group(stream, claimed=7)
     asked = ask(admin_client, decision("override", stream))
@@ -717,7 +719,7 @@ def test_chosen_entries_are_discarded_but_not_one_that_runs(admin_client: Client
 
 
 @pytest.mark.parametrize(("name", "left"), [("redrive_dead", 5), ("discard_dead", 1)])
-def test_all_dead_letters_of_a_group_are_decided_about_in_batches(
+def test_an_action_on_all_dead_letters_of_a_group_runs_in_batches(
     name: str, left: int, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(entry_actions, "JOBS_PER_TRANSACTION", 2)
@@ -737,7 +739,7 @@ def test_all_dead_letters_of_a_group_are_decided_about_in_batches(
     assert ask(admin_client, decision(name, stream, group="audit")).context["title"].endswith("of group audit?")
 
 
-def test_the_page_offers_only_what_a_person_may_decide(login: Login) -> None:
+def test_the_page_offers_only_the_actions_that_the_user_may_take(login: Login) -> None:
     stream = a_stream(entries=9, retention=timedelta(days=1))
     group = a_group(stream, claimed=9)
     dead = a_dead(group, 3)
@@ -760,7 +762,7 @@ def test_the_page_offers_only_what_a_person_may_decide(login: Login) -> None:
 # --- markup and questions -----------------------------------------------------------------------------
 
 
-def test_whatever_comes_from_outside_stays_text(admin_client: Client) -> None:
+def test_untrusted_text_is_escaped(admin_client: Client) -> None:
     rows.a_worker(name=EVIL)
     stream = a_stream(entries=9, retention=timedelta(seconds=1))
     age(stream, timedelta(days=1))
@@ -797,7 +799,7 @@ def test_whatever_comes_from_outside_stays_text(admin_client: Client) -> None:
 
 
 @pytest.mark.slow
-def test_as_many_questions_for_thousands_of_rows_as_for_ten(admin_client: Client) -> None:
+def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client) -> None:
     stream = a_stream(entries=10, partition_size=1000, retention=timedelta(days=1))
     group = a_group(stream, claimed=5)
     asked = []
@@ -848,7 +850,7 @@ def test_as_many_questions_for_thousands_of_rows_as_for_ten(admin_client: Client
     assert (len(context["groups"]["rows"]), context["groups"]["most"]) == (200, "200")
 
 
-def test_a_list_of_streams_asks_as_often_for_many() -> None:
+def test_the_query_count_of_the_list_does_not_grow_with_the_streams() -> None:
     asked = []
     for number in (1, 4):
         for nth in range(number):
@@ -863,7 +865,7 @@ def slow(*args: Any, **kwargs: Any) -> Any:
     exceed_statement_timeout(limits.STATEMENT_TIMEOUT_MS)
 
 
-def test_a_page_that_takes_too_long_says_so(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_page_that_times_out_shows_a_notice(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     stream = a_stream(entries=2)
     monkeypatch.setattr("django_pgbus.streams.stats.partitions", slow)
     monkeypatch.setattr("django_pgbus.streams.stats.overview", slow)

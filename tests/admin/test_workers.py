@@ -15,7 +15,7 @@ pytestmark = pytest.mark.django_db
 PAGE = "admin:pgbus_worker_changelist"
 
 
-def test_health_is_said_in_words(admin_client: Client) -> None:
+def test_each_worker_shows_its_health(admin_client: Client) -> None:
     beating = rows.a_worker(name="a")
     rows.a_worker(name="b", listening=False)
     rows.a_worker(name="c", state="draining", listening=False)
@@ -32,7 +32,7 @@ def test_health_is_said_in_words(admin_client: Client) -> None:
     assert [name for name, row in found.items() if row["dispatcher"]] == ["a"]
 
 
-def test_what_a_silent_worker_held_runs_elsewhere_only_if_there_is_one(admin_client: Client) -> None:
+def test_jobs_of_an_unresponsive_worker_rerun_only_if_another_worker_exists(admin_client: Client) -> None:
     rows.a_running(rows.a_worker(name="gone", beat_at=rows.now() - timedelta(minutes=2)).id)
     (gone,) = admin_client.get(reverse(PAGE)).context["rows"]
     assert str(gone["detail"]).endswith("its jobs will be rerun once a worker is available")

@@ -34,7 +34,7 @@ def pages_read(floor: int) -> int:
     return sum(top[f"{whose} {how} Blocks"] for whose in ("Shared", "Local") for how in ("Hit", "Read"))
 
 
-def test_a_claim_does_not_walk_over_what_was_done(clock):  # noqa: F811
+def test_a_claim_skips_the_dead_rows_of_finished_jobs(clock):  # noqa: F811
     line = Claimer()
     with sessions(2) as (reader, worker):
         reader.open()
@@ -52,7 +52,7 @@ def test_a_claim_does_not_walk_over_what_was_done(clock):  # noqa: F811
 
 @pytest.mark.slow
 @pytest.mark.timeout(300)
-def test_a_claim_reads_hardly_more_before_a_million_rows_than_before_a_thousand():
+def test_a_claim_reads_about_as_much_from_a_million_rows_as_from_a_thousand():
     fill = "INSERT INTO pgbus_messages (queue, task, payload) SELECT 'default', 't', '{}' FROM generate_series(1, %s)"
     with sessions() as worker:
         # In the place of the line, without WAL, and gone with the session.

@@ -151,7 +151,7 @@ def published(topics):
 @pytest.mark.parametrize("number", [1, MAX_EVENTS_PER_STATEMENT])
 @pytest.mark.parametrize("fill", PATTERNS)
 @pytest.mark.parametrize("state", STATES)
-def test_publishing_finds_its_subscriptions_by_their_ends(planner, state, fill, number):
+def test_publishing_finds_subscriptions_by_the_first_and_last_topic_words(planner, state, fill, number):
     topics = [f"orders.shop{n}.created" for n in range(number)]
     planner.do(state, lambda: fill_subscriptions(PATTERNS[fill]))
     found = planner.do(explained, events_sql.PUBLISH.sql, published(topics))
@@ -159,7 +159,7 @@ def test_publishing_finds_its_subscriptions_by_their_ends(planner, state, fill, 
 
 
 @pytest.mark.parametrize("state", STATES)
-def test_of_ten_thousand_subscriptions_only_those_that_fit_are_looked_at(planner, state):
+def test_of_ten_thousand_subscriptions_only_candidates_are_read(planner, state):
     """Counted in the run itself: rows that the index gave and the regular expression judged."""
     planner.do(state, lambda: fill_subscriptions(lambda n: f"orders.shop{n}.#" if n else "#"))
     found = planner.do(
@@ -222,7 +222,7 @@ def wrong_ways(found):
 
 
 @pytest.mark.parametrize("state", STATES)
-def test_claims_are_found_by_an_index_on_a_worker_s_own_connection(planner, state):
+def test_claims_use_an_index_on_a_worker_connection(planner, state):
     planner.do(state, fill_claims)
     for name, arguments in PINNED.items():
         found = planner.do(explained_pinned, getattr(claims_sql, name).sql, arguments)
@@ -230,7 +230,7 @@ def test_claims_are_found_by_an_index_on_a_worker_s_own_connection(planner, stat
         assert {columns for _, columns in planner.do(scans, found, "pgbus_processed_events")} == FOUND_BY[name], name
 
 
-def test_claims_are_found_by_an_index_where_nothing_is_pinned(planner):
+def test_claims_use_an_index_without_planner_settings(planner):
     planner.do(analyzed_full, fill_claims)
     for name in PINNED:
         text = getattr(claims_sql, name).sql
@@ -265,7 +265,7 @@ def rows_read(found, *tables):
 
 
 @pytest.mark.parametrize("state", [analyzed_full, analyzed_empty_then_filled])
-def test_forgetting_claims_reads_as_many_as_it_may_forget_and_not_the_line(planner, state):
+def test_purging_claims_reads_only_its_batch_and_not_the_messages_table(planner, state):
     """A thousandth of them has a copy that may still come."""
     planner.do(state, fill_claims)
     limit = 500
@@ -282,7 +282,7 @@ def test_forgetting_claims_reads_as_many_as_it_may_forget_and_not_the_line(plann
     assert planner.sql("SELECT count(*) FROM pgbus_processed_events") == [(CLAIMS - limit,)]
 
 
-def test_a_plan_made_while_there_was_no_claim_looks_them_up_by_their_key(planner):
+def test_a_plan_cached_on_an_empty_table_still_finds_claims_by_key(planner):
     """A generic plan is kept for long: with the first ten thousand claims each look would read all of them."""
     planner.sql(f"ANALYZE {', '.join(TABLES)}")
     found = planner.do(explained_pinned, claims_sql.FIND.sql, PINNED["FIND"])

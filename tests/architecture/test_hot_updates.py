@@ -26,7 +26,7 @@ def updates(worker):
     return execute("SELECT n_tup_upd, n_tup_hot_upd FROM pg_stat_user_tables WHERE relname = 'pgbus_messages'")[0]
 
 
-def test_claims_and_beats_are_hot_updates():
+def test_claims_and_heartbeats_are_hot_updates():
     line = Claimer()
     with sessions() as worker:
         put(1000)
@@ -40,7 +40,7 @@ def test_claims_and_beats_are_hot_updates():
     assert hot / total > 0.9
 
 
-def test_without_the_room_on_each_page_they_are_not():
+def test_without_the_fillfactor_they_are_not_hot_updates():
     with sessions() as worker:
         worker.sql("ALTER TABLE pgbus_messages SET (fillfactor = 100)")
         try:
@@ -53,7 +53,7 @@ def test_without_the_room_on_each_page_they_are_not():
     assert hot_claims / claims < 0.5
 
 
-def test_no_index_of_the_line_holds_what_a_claim_or_a_beat_changes():
+def test_no_index_covers_a_column_that_a_claim_or_heartbeat_changes():
     """In an index, in its expressions or in its condition, each of these would end HOT updates."""
     with connection.cursor() as cursor:
         constraints = connection.introspection.get_constraints(cursor, Message._meta.db_table)

@@ -74,7 +74,7 @@ def test_imports_point_downward():
     ],
     ids=["upward", "sideways", "no place", "verb imports models", "verb imports models by a detour"],
 )
-def test_a_breach_is_seen(house, file, line, complaint):
+def test_a_layer_violation_is_detected(house, file, line, complaint):
     add(house, file, line)
     code, report = lint(house)
     assert code == 1

@@ -76,14 +76,14 @@ from tests.workflows.waiting import dying_after_commit, suspend
 pytestmark = [COMMITTED, pytest.mark.extended]
 
 
-def test_the_guard_sees_an_inversion() -> None:
+def test_the_lock_recorder_detects_an_inversion() -> None:
     with connection.execute_wrapper(LockGuard()), pytest.raises(LockOrderBroken, match="messages locked after levels"):
         with transaction.atomic():
             sql.REGISTER_LEVELS.count(queues=["a"], priorities=[0], suspects=[False])
             sql.MARK_DISCARD.count(ids=[1])
 
 
-def test_two_transactions_are_two_orders() -> None:
+def test_lock_order_is_checked_per_transaction() -> None:
     guard = LockGuard()
     with connection.execute_wrapper(guard):
         sql.REGISTER_LEVELS.count(queues=["a"], priorities=[0], suspects=[False])
@@ -357,7 +357,7 @@ def locked_by(call: Callable[[], Any], doc: str) -> list[str]:
 
 
 @pytest.mark.parametrize("name", FUNCTIONS)
-def test_a_transition_locks_what_it_says_and_in_order(name: str) -> None:
+def test_a_transition_takes_only_its_declared_locks_and_in_order(name: str) -> None:
     world, doc = World(), FUNCTIONS[name].__doc__ or ""
     locked = locked_by(lambda: CALLS[name](world), doc)
     if name in SECOND_CALLS:
@@ -369,7 +369,7 @@ def test_a_transition_locks_what_it_says_and_in_order(name: str) -> None:
 
 
 @pytest.mark.parametrize("sweep", SWEEPS, ids=lambda sweep: sweep.name)
-def test_a_sweep_locks_what_it_says_and_in_order(sweep: Any) -> None:
+def test_a_sweep_takes_only_its_declared_locks_and_in_order(sweep: Any) -> None:
     world = World()
     world.leave_behind()
     text = sweep.function.__doc__ or ""

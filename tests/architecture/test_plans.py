@@ -125,7 +125,7 @@ def test_the_plan_uses_the_indexes_and_sorts_nothing_under_locks(planner, name):
     assert planner.do(pinned, name) == []
 
 
-def test_without_the_pins_a_planner_goes_astray(planner, request):
+def test_without_the_planner_settings_a_bad_plan_is_chosen(planner, request):
     """In the states a young table is in; the pins are for those, and for statistics that have grown old."""
     if request.node.callspec.params["planner"] in (never_analyzed, analyzed_empty_then_filled):
         assert any(planner.do(faults, name) for name in ARGUMENTS)

@@ -48,11 +48,11 @@ def test_declared_locks_are_those_taken() -> None:
     assert offenders(lambda statement: set(statement.locks) ^ tables_locked(statement.sql)) == {}
 
 
-def test_statements_about_a_log_are_among_them() -> None:
+def test_stream_log_statements_are_collected_too() -> None:
     assert "pgbus_stream_0" in STATEMENTS["django_pgbus.streams.logs_sql.APPEND"].sql
 
 
-def test_undeclared_locks_are_seen() -> None:
+def test_undeclared_locks_are_detected() -> None:
     text = "WITH a AS (SELECT id FROM pgbus_messages FOR UPDATE) DELETE FROM pgbus_delayed USING a"
     assert tables_locked(text) == {"messages", "delayed"}
     assert tables_locked("INSERT INTO pgbus_levels (queue) VALUES ('a') ON CONFLICT DO UPDATE SET queue = 'a'") == {
@@ -60,7 +60,7 @@ def test_undeclared_locks_are_seen() -> None:
     }
 
 
-def test_locks_stand_in_the_lock_order() -> None:
+def test_declared_locks_follow_the_lock_order() -> None:
     order = list(LOCK_ORDER)
     assert offenders(lambda statement: list(statement.locks) != sorted(statement.locks, key=order.index)) == {}
 

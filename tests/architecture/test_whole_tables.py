@@ -144,7 +144,7 @@ def is_search(scan):
 
 
 @pytest.mark.parametrize("pins", [PIN_PLANS, BY_INDEX], ids=["at work", "sweeping"])
-def test_it_finds_its_rows_by_an_index(planner, pins):
+def test_each_statement_finds_its_rows_by_an_index(planner, pins):
     found = {
         name: planner.do(read_whole, one.sql, pins) - WALKED.get(name, set()) for name, one in statements().items()
     }
@@ -153,7 +153,7 @@ def test_it_finds_its_rows_by_an_index(planner, pins):
 
 
 @pytest.mark.parametrize("planner", ["full"], indirect=True)
-def test_an_order_that_an_index_has_would_make_it_read_everything(planner):
+def test_ordering_by_an_indexed_column_would_scan_the_whole_table(planner):
     sql = """
         SELECT message.id FROM pgbus_messages AS message
         JOIN unnest(%(ids)s::bigint[]) AS held (id) ON held.id = message.id
@@ -165,7 +165,7 @@ def test_an_order_that_an_index_has_would_make_it_read_everything(planner):
 
 
 @pytest.mark.parametrize("planner", ["drained, then a burst"], indirect=True)
-def test_a_plain_join_would_make_it_read_everything(planner):
+def test_a_plain_join_would_scan_the_whole_table(planner):
     sql = (
         "DELETE FROM pgbus_messages AS message USING unnest(%(ids)s::bigint[]) AS done (id) WHERE message.id = done.id"
     )
@@ -201,7 +201,7 @@ def test_on_a_callers_connection_a_table_is_read_once_at_most(planner, name):
 
 
 @pytest.mark.parametrize("planner", ["drained, then a burst"], indirect=True)
-def test_what_is_ahead_of_a_failed_entry_is_looked_for_among_those_of_its_key(planner):
+def test_entries_ahead_of_a_failed_entry_are_searched_only_within_its_key(planner):
     params = {"group": 20, "after": 0, "limit": 100, "token": "0" * 32, "lease": "30 s"}
     assert planner.do(passed_over, statements()["streams.CLAIM_RETRY_ENTRIES"].sql, params, PIN_PLANS.sql) <= 100
 
@@ -244,5 +244,5 @@ def test_a_bulk_that_does_not_fit_into_memory_reads_its_keys_once(planner):
     assert [plan["Actual Loops"] for plan in nodes if plan.get("CTE Name") == "taken"] == [1]
 
 
-def test_what_is_left_out_exists():
+def test_every_exempted_statement_exists():
     assert statements().keys() >= WALKED.keys() | OF_A_PERSON

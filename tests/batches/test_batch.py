@@ -59,7 +59,7 @@ def finish_all(batch):
 # --- members ------------------------------------------------------------------------------------------
 
 
-def test_what_is_enqueued_in_the_block_is_a_member():
+def test_a_job_enqueued_in_the_block_is_a_member():
     outside = noop.enqueue()
     batch = opened(noop, noop.using(priority=3), noop.using(run_after=timedelta(hours=1)))
     assert batch.progress().total == 3
@@ -78,7 +78,7 @@ def test_members_in_bulk_are_counted_by_one_row():
     assert (batch.progress().total, BatchCount.objects.count()) == (1503, 3)
 
 
-def test_only_members_that_were_let_in_are_counted():
+def test_only_admitted_jobs_are_counted_as_members():
     with Batch() as batch:
         unique.enqueue("a")
         unique_or_none.enqueue("a")
@@ -145,7 +145,7 @@ def test_a_block_that_raises_leaves_nothing():
     assert Message.objects.get().batch_id is None
 
 
-def test_a_block_whose_transaction_was_given_up_leaves_nothing():
+def test_a_block_whose_transaction_is_marked_for_rollback_leaves_nothing():
     with Batch() as batch:
         noop.enqueue()
         transaction.set_rollback(True)
@@ -189,7 +189,7 @@ def test_nothing_is_added_after_the_end():
     assert batch.progress().total == 2
 
 
-def test_it_can_be_opened_again_until_it_is_finished():
+def test_a_batch_can_be_reopened_until_it_is_finished():
     batch = opened()
     with batch:
         noop.enqueue()
@@ -203,7 +203,7 @@ def test_it_can_be_opened_again_until_it_is_finished():
     assert (batch.id, noop.enqueue().id is not None) == (again.id, True)
 
 
-def test_a_block_that_opened_it_again_and_raised_leaves_it_as_it_was():
+def test_an_error_in_a_reopened_block_leaves_the_batch_unchanged():
     batch = opened()
     with pytest.raises(ZeroDivisionError), batch:
         noop.enqueue()
@@ -211,7 +211,7 @@ def test_a_block_that_opened_it_again_and_raised_leaves_it_as_it_was():
     assert (batch.id is not None, batch.progress().total) == (True, 2)
 
 
-def test_opening_one_again_that_has_ended_fails_each_time():
+def test_reopening_a_finished_batch_fails_each_time():
     batch = opened()
     finish_all(batch)
     again = Batch.get(batch.id)
@@ -221,7 +221,7 @@ def test_opening_one_again_that_has_ended_fails_each_time():
     assert (again.id, Row.objects.count()) == (batch.id, 1)
 
 
-def test_opening_one_again_that_is_gone_fails_each_time():
+def test_reopening_a_deleted_batch_fails_each_time():
     batch = opened()
     Row.objects.all().delete()
     for known in (batch, batch):
@@ -257,7 +257,7 @@ def lose_the_connection():
 
 
 @pytest.mark.parametrize("spoil", [fail_in_sql, fail_in_the_orm, lose_the_connection])
-def test_a_block_that_swallowed_an_error_of_the_database_says_that_nothing_is_stored(spoil):
+def test_a_block_that_swallowed_a_database_error_reports_that_nothing_is_stored(spoil):
     batch = Batch()
     with pytest.raises(BatchError, match="The batch was rolled back"), batch:
         noop.enqueue()
@@ -266,7 +266,7 @@ def test_a_block_that_swallowed_an_error_of_the_database_says_that_nothing_is_st
     assert (batch.id, Row.objects.count(), Message.objects.count()) == (None, 0, 0)
 
 
-def test_an_error_of_the_database_in_a_savepoint_is_no_matter():
+def test_a_database_error_in_a_savepoint_does_not_harm_the_batch():
     with Batch() as batch:
         noop.enqueue()
         with contextlib.suppress(IntegrityError), transaction.atomic():
@@ -286,7 +286,7 @@ def lose_the_reply(self):
     raise LostError
 
 
-def test_a_second_try_after_a_lost_reply_to_the_commit_finds_the_first():
+def test_a_retry_after_a_lost_commit_reply_finds_the_first_batch():
     batch = Batch(**CALLBACKS)
     with mock.patch.object(DatabaseWrapper, "_commit", lose_the_reply), pytest.raises(LostError), batch:
         noop.enqueue()
@@ -297,7 +297,7 @@ def test_a_second_try_after_a_lost_reply_to_the_commit_finds_the_first():
     assert Batch.get(row.id).progress().total == 1 == Message.objects.count()
 
 
-def test_a_second_try_after_a_lost_reply_to_the_commit_around_it_finds_the_first():
+def test_a_retry_after_a_lost_reply_to_the_outer_commit_finds_the_first_batch():
     batch = Batch(**CALLBACKS)
     with mock.patch.object(DatabaseWrapper, "_commit", lose_the_reply), pytest.raises(LostError):
         with transaction.atomic(), batch:
@@ -307,7 +307,7 @@ def test_a_second_try_after_a_lost_reply_to_the_commit_around_it_finds_the_first
     assert Message.objects.count() == 1
 
 
-def test_in_the_transaction_that_opened_it_it_is_opened_again():
+def test_a_batch_can_be_reopened_in_the_transaction_that_created_it():
     batch = Batch(**CALLBACKS)
     with transaction.atomic():
         for _ in range(2):
@@ -316,7 +316,7 @@ def test_in_the_transaction_that_opened_it_it_is_opened_again():
     assert batch.progress().total == 2
 
 
-def test_a_second_try_after_the_end_of_an_asynchronous_block_was_cancelled_finds_the_first():
+def test_a_retry_after_cancelling_the_exit_of_an_async_block_finds_the_first_batch():
     batch = Batch(**CALLBACKS)
     storing, cancelled, stored = threading.Event(), threading.Event(), threading.Event()
 
@@ -359,7 +359,7 @@ def test_an_empty_asynchronous_block_ends_at_once():
     assert called() == {"finish": 1, "success": 1}
 
 
-def test_members_in_bulk_in_an_asynchronous_block():
+def test_an_async_block_accepts_bulk_members():
     async def run(*keys):
         async with Batch() as batch:
             await aenqueue_many(noop, [((), {})] * 3)
@@ -380,7 +380,7 @@ def test_a_block_left_in_another_context_ends_its_transaction():
     assert Message.objects.filter(id=int(noop.enqueue().id), batch_id=None).exists()
 
 
-def test_a_block_entered_in_another_context_is_over_there_too():
+def test_a_block_entered_in_another_context_ends_there_too():
     batch, context = Batch(), contextvars.copy_context()
     context.run(batch.__enter__)
     batch.__exit__(None, None, None)
@@ -434,7 +434,7 @@ def test_a_member_that_could_not_be_enqueued_for_its_own_batch_is_refused(member
 
 
 @pytest.mark.parametrize("member", [len, "tests.jobs.noop", None])
-def test_what_is_no_task_is_no_member(member):
+def test_adding_something_other_than_a_task_is_refused(member):
     with Batch() as batch, pytest.raises(TypeError, match="expects a task"):
         batch.add(member)
 
@@ -463,7 +463,7 @@ def test_a_member_enqueued_in_another_thread_is_refused():
     assert Message.objects.count() == 0
 
 
-def test_a_batch_in_a_view_is_one_with_its_transaction():
+def test_a_batch_in_a_view_commits_with_the_request_transaction():
     with transaction.atomic():
         batch = opened(noop)
         assert batch.progress().total == 1
@@ -525,7 +525,7 @@ def test_a_member_that_its_own_policy_drops_in_an_asynchronous_block_says_so():
     assert (batch.progress().total, result.status.name) == (1, "FAILED")
 
 
-def test_what_outlives_an_asynchronous_block_enqueues_tasks_of_its_own():
+def test_a_coroutine_that_outlives_an_async_block_enqueues_plain_jobs():
     async def run():
         gate = asyncio.Event()
 
@@ -602,7 +602,7 @@ def test_callbacks_have_their_own_queue_priority_and_time():
     assert Delayed.objects.get(task=tasks.SUCCESS).batch_id is None
 
 
-def test_one_that_failed_calls_on_failure_instead_of_on_success():
+def test_a_failed_member_triggers_on_failure_instead_of_on_success():
     batch = opened()
     first, second = claim()
     dead_letter(first)
@@ -620,7 +620,7 @@ def test_without_callbacks_it_is_finished_all_the_same():
     assert BatchCount.objects.count() == 0
 
 
-def test_progress_on_the_way():
+def test_progress_is_reported_while_members_finish():
     batch = opened(noop, noop, noop)
     complete(claim()[0])
     progress = batch.progress()
@@ -747,12 +747,12 @@ def test_what_cannot_be_used_is_refused_before_any_sql(options, error, match, dj
 
 
 @pytest.mark.parametrize("id", ["abc", 2**70, True, 1.5, -1, None, [1]])
-def test_what_is_no_id_of_a_batch_is_not_looked_for(id, django_assert_num_queries):
+def test_an_invalid_batch_id_runs_no_query(id, django_assert_num_queries):
     with django_assert_num_queries(0), pytest.raises(BatchDoesNotExist):
         Batch.get(id)
 
 
-def test_a_batch_that_is_not_there():
+def test_a_missing_batch_cannot_be_loaded():
     with pytest.raises(BatchDoesNotExist):
         Batch.get(5)
     assert Batch.get(str(opened().id)).id

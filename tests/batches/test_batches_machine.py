@@ -262,7 +262,7 @@ class Machine(RuleBasedStateMachine):
 @COMMITTED
 @pytest.mark.races
 @pytest.mark.timeout(3600)
-def test_batches_do_what_they_promise():
+def test_batches_match_the_model():
     run_state_machine_as_test(
         Machine,
         settings=settings(

@@ -335,7 +335,7 @@ def test_a_redriven_member_is_no_member_any_more():
     assert Message.objects.get(id=member.id).batch_id is None
 
 
-def test_what_was_archived_still_says_of_which_batch_it_was():
+def test_an_archived_member_keeps_its_batch_id():
     member = _succeed()
     assert Archived.objects.get(id=member.id).batch_id == member.batch.id
 
@@ -451,7 +451,7 @@ def test_the_key_of_a_batch_deleted_by_hand_is_freed():
 # --- many ---------------------------------------------------------------------------------------------
 
 
-def test_many_rows_of_counts_are_folded_on_the_way():
+def test_many_count_rows_are_folded_before_the_batch_ends():
     with Batch(**CALLBACKS) as batch:
         for _ in range(150):
             noop.enqueue()

@@ -98,7 +98,7 @@ def gathered(pages: Iterator[Page], visit: Callable[[Page], list[str]]) -> dict[
 
 
 @pytest.mark.parametrize("part", range(PARTS))
-def test_accessibility_and_layout(
+def test_every_page_is_accessible_and_well_laid_out(
     part: int, each: Iterator[Page], strict: None, opened: Any, complaints: list[str]
 ) -> None:
     def visit(page: Page) -> list[str]:
@@ -110,7 +110,7 @@ def test_accessibility_and_layout(
 
 
 @pytest.mark.slow
-def test_in_german_under_the_strictest_policy(
+def test_every_page_works_in_german_under_a_strict_csp(
     each: Iterator[Page], settings: Any, strict: None, opened: Any, complaints: list[str]
 ) -> None:
     settings.LANGUAGE_CODE = "de"
@@ -128,7 +128,9 @@ def test_in_german_under_the_strictest_policy(
 
 
 @pytest.mark.slow
-def test_narrow_and_dark(each: Iterator[Page], opened: Any, page: Any, complaints: list[str]) -> None:
+def test_every_page_works_on_a_narrow_screen_in_dark_mode(
+    each: Iterator[Page], opened: Any, page: Any, complaints: list[str]
+) -> None:
     page.set_viewport_size(NARROW)
 
     def visit(which: Page) -> list[str]:
@@ -155,12 +157,12 @@ def stops(page: Any) -> list[str]:
 
 
 @pytest.mark.slow
-def test_without_a_mouse(each: Iterator[Page], opened: Any) -> None:
+def test_every_page_works_without_a_mouse(each: Iterator[Page], opened: Any) -> None:
     assert gathered(each, lambda page: stops(opened(page.address))) == {}
 
 
 @pytest.mark.slow
-def test_on_a_site_of_ones_own_under_a_scripts_prefix(
+def test_every_page_works_on_a_custom_site_under_a_script_prefix(
     each: Iterator[Page], settings: Any, admin_client: Any, page: Any, complaints: list[str]
 ) -> None:
     every = list(each)  # while the addresses are those of the default site
@@ -221,7 +223,7 @@ class Quiet(WSGIRequestHandler):
 
 @pytest.mark.skipif(not find_spec("unfold"), reason="django-unfold is not installed")
 @pytest.mark.slow
-def test_beside_django_unfold() -> None:
+def test_the_page_tests_pass_in_a_process_with_the_unfold_app() -> None:
     """In a process of its own: unfold takes over the admin when its app is loaded."""
     command = [sys.executable, "-m", "pytest", __file__, "-q", "-p", "no:cacheprovider", "-k", "with_unfold"]
     command += ["--all", "-m", "slow"]
@@ -236,7 +238,7 @@ def test_beside_django_unfold() -> None:
 
 @pytest.mark.skipif(WITH_UNFOLD not in os.environ, reason="django-unfold is not among the apps of this process")
 @pytest.mark.slow
-def test_with_unfold(each: Iterator[Page], opened: Any, page: Any) -> None:
+def test_every_page_works_with_unfold(each: Iterator[Page], opened: Any, page: Any) -> None:
     """Its own scripts and styles are its own matter; our pages are whole in its frame, and what they do works."""
     broken: list[str] = []
     page.on("pageerror", lambda error: broken.append(str(error)))

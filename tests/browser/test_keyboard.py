@@ -30,7 +30,7 @@ def test_a_dead_letter_is_redriven_from_its_page(shop: Shop, opened: Any) -> Non
     assert Message.objects.filter(pk=shop.dead.pk).exists()
 
 
-def test_a_decision_is_taken_back(shop: Shop, opened: Any) -> None:
+def test_an_action_can_be_cancelled(shop: Shop, opened: Any) -> None:
     page = opened(reverse("admin:pgbus_deadletter_discard", args=[shop.dead.pk]))
     reach(page, "a.pgbus-back")
     page.keyboard.press("Enter")
@@ -79,7 +79,7 @@ def test_a_handler_is_unbound(events: Published, opened: Any) -> None:
     assert not Subscription.objects.filter(pk=events.subscription.pk).exists()
 
 
-def test_from_the_events_to_one_event_to_its_copy_and_redriven(events: Published, opened: Any) -> None:
+def test_an_event_copy_is_found_and_redriven(events: Published, opened: Any) -> None:
     page = opened(reverse("admin:pgbus_subscription_changelist"))
     reach(page, f".pgbus-copy a[href*='q={events.dead.event_id}']")
     page.keyboard.press("Enter")

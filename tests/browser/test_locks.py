@@ -26,7 +26,7 @@ def shop(locked_shop: LockedShop) -> LockedShop:
     return locked_shop
 
 
-def test_a_running_holder_is_released_after_the_sterner_text(shop: LockedShop, opened: Any) -> None:
+def test_a_running_holder_is_released_after_the_force_confirmation(shop: LockedShop, opened: Any) -> None:
     page = opened(locks(q=shop.running))
     reach(page, "a[href*='/release/']")
     page.keyboard.press("Enter")
@@ -39,7 +39,7 @@ def test_a_running_holder_is_released_after_the_sterner_text(shop: LockedShop, o
     assert Slot.objects.filter(key=shop.running, leased_until__isnull=False).count() == 0
 
 
-def test_a_key_with_newlines_and_markup_is_decided_about_as_it_is(shop: LockedShop, opened: Any) -> None:
+def test_an_action_works_for_a_key_with_newlines_and_markup(shop: LockedShop, opened: Any) -> None:
     for decision, button in (("discard_parked", "Discard 2 parked jobs"), ("discard_lock", "Discard lock")):
         page = opened(locks(q=ODD))
         reach(page, f"a[href*='/{decision}/'][aria-label*='label']")
@@ -54,7 +54,7 @@ def test_a_key_with_newlines_and_markup_is_decided_about_as_it_is(shop: LockedSh
     assert not UniquenessKey.objects.filter(key=ODD).exists()
 
 
-def test_a_decision_is_taken_back(shop: LockedShop, opened: Any) -> None:
+def test_an_action_can_be_cancelled(shop: LockedShop, opened: Any) -> None:
     page = opened(locks("discard_parked", key=shop.running))
     reach(page, "a.pgbus-back")
     page.keyboard.press("Enter")
@@ -62,7 +62,7 @@ def test_a_decision_is_taken_back(shop: LockedShop, opened: Any) -> None:
     assert BlockedExecution.objects.filter(key=shop.running).count() == 37
 
 
-def test_from_a_lock_to_its_parked_jobs_and_to_one_of_them(shop: LockedShop, opened: Any) -> None:
+def test_a_lock_links_to_its_parked_jobs_and_their_pages(shop: LockedShop, opened: Any) -> None:
     page = opened(locks())
     page.locator("#pgbus-key-search").focus()
     page.keyboard.type(shop.running)

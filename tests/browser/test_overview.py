@@ -52,7 +52,7 @@ def test_the_numbers_behind_a_chart_are_reached_without_a_mouse(
     reach(page, "#pgbus-numbers-runs .pgbus-scroll")  # scrolled by the arrow keys
 
 
-def test_from_a_warning_to_the_page_behind_it_without_a_mouse(shop: Shop, opened: Any) -> None:
+def test_a_warning_leads_to_its_page_without_a_mouse(shop: Shop, opened: Any) -> None:
     page = opened(overview())
     reach(page, ".pgbus-warnings a[href*='/worker/']")
     page.keyboard.press("Enter")
@@ -98,7 +98,9 @@ def asks(page: Any) -> list[str]:
     return asked
 
 
-def test_numbers_are_replaced(calm: None, strict: None, clocked: Any, opened: Any, complaints: list[str]) -> None:
+def test_a_refresh_replaces_the_numbers(
+    calm: None, strict: None, clocked: Any, opened: Any, complaints: list[str]
+) -> None:
     page = opened(overview())
     resume(page)
     assert page.locator(CARD).inner_text() == "0"
@@ -113,7 +115,7 @@ def test_numbers_are_replaced(calm: None, strict: None, clocked: Any, opened: An
     assert complaints == []
 
 
-def test_it_refreshes_by_itself_unless_somebody_asks_for_less_motion(calm: None, clocked: Any, opened: Any) -> None:
+def test_the_page_refreshes_unless_reduced_motion_is_preferred(calm: None, clocked: Any, opened: Any) -> None:
     page = opened(overview())
     asked = asks(page)
     clocked.run_for(30_000)
@@ -124,7 +126,7 @@ def test_it_refreshes_by_itself_unless_somebody_asks_for_less_motion(calm: None,
     turn(page, clocked)
 
 
-def test_the_button_pauses_and_the_tab_remembers(calm: None, clocked: Any, opened: Any) -> None:
+def test_the_pause_button_is_remembered_for_the_tab(calm: None, clocked: Any, opened: Any) -> None:
     page = opened(overview())
     resume(page)
     page.reload()
@@ -142,7 +144,7 @@ def test_the_button_pauses_and_the_tab_remembers(calm: None, clocked: Any, opene
     assert page.evaluate("() => sessionStorage.getItem('pgbus-refresh')") == "paused"
 
 
-def test_it_rests_while_the_tab_is_hidden(calm: None, clocked: Any, opened: Any) -> None:
+def test_refreshing_stops_while_the_tab_is_hidden(calm: None, clocked: Any, opened: Any) -> None:
     page = opened(overview())
     resume(page)
     page.evaluate(KEEPS_TAB_HIDDEN, True)
@@ -154,7 +156,9 @@ def test_it_rests_while_the_tab_is_hidden(calm: None, clocked: Any, opened: Any)
     assert len(asked) == 1, "at once when it is seen again"
 
 
-def test_focus_scrolling_and_what_is_open_stay(shop_with_runs: None, clocked: Any, opened: Any) -> None:
+def test_a_refresh_keeps_focus_scroll_position_and_open_sections(
+    shop_with_runs: None, clocked: Any, opened: Any
+) -> None:
     page = opened(overview())
     resume(page)
     page.locator("#pgbus-hour summary").click()
@@ -174,7 +178,7 @@ def test_focus_scrolling_and_what_is_open_stay(shop_with_runs: None, clocked: An
     assert page.evaluate("() => scrollY") == before > 0
 
 
-def test_what_somebody_has_selected_is_left_alone(calm: None, clocked: Any, opened: Any) -> None:
+def test_a_refresh_keeps_selected_text(calm: None, clocked: Any, opened: Any) -> None:
     page = opened(overview())
     resume(page)
     page.evaluate("card => getSelection().selectAllChildren(document.querySelector(card))", CARD)
@@ -187,7 +191,7 @@ def test_what_somebody_has_selected_is_left_alone(calm: None, clocked: Any, open
     page.wait_for_function("card => document.querySelector(card).textContent === '1'", arg=CARD)
 
 
-def test_a_failure_is_told_once_and_quietly(calm: None, clocked: Any, opened: Any, complaints: list[str]) -> None:
+def test_a_failed_refresh_is_reported_once(calm: None, clocked: Any, opened: Any, complaints: list[str]) -> None:
     page = opened(overview())
     resume(page)
     said = page.locator(".pgbus-refresh [role=status]")
@@ -204,7 +208,7 @@ def test_a_failure_is_told_once_and_quietly(calm: None, clocked: Any, opened: An
     complaints.clear()
 
 
-def test_whoever_is_logged_out_is_told_and_asked_no_more(calm: None, clocked: Any, opened: Any) -> None:
+def test_a_logged_out_user_is_notified_and_refreshing_stops(calm: None, clocked: Any, opened: Any) -> None:
     page = opened(overview())
     resume(page)
     page.context.clear_cookies()
@@ -216,7 +220,7 @@ def test_whoever_is_logged_out_is_told_and_asked_no_more(calm: None, clocked: An
     assert asked == []
 
 
-def test_an_answer_that_takes_long_is_not_asked_for_twice(calm: None, clocked: Any, opened: Any) -> None:
+def test_a_slow_refresh_is_not_requested_twice(calm: None, clocked: Any, opened: Any) -> None:
     page = opened(overview())
     resume(page)
     waiting: list[Any] = []
@@ -234,7 +238,7 @@ def test_an_answer_that_takes_long_is_not_asked_for_twice(calm: None, clocked: A
     assert page.locator(".pgbus-refresh [role=status]").inner_text() == ""
 
 
-def test_an_answer_that_never_comes_is_given_up_and_told(calm: None, clocked: Any, opened: Any) -> None:
+def test_a_refresh_that_never_answers_is_aborted_and_reported(calm: None, clocked: Any, opened: Any) -> None:
     page = opened(overview())
     resume(page)
     page.route("**/pgbus/", lambda route: None)

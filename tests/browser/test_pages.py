@@ -63,8 +63,8 @@ def addresses(request: pytest.FixtureRequest) -> dict[str, str]:
     return {name: address(data) for name, address in PAGES[request.param].items()}
 
 
-def test_layout(addresses: dict[str, str], opened: Any, complaints: list[str]) -> None:
-    """Check the main states. test_accessibility checks the layout of the others."""
+def test_pages_have_no_layout_faults(addresses: dict[str, str], opened: Any, complaints: list[str]) -> None:
+    """Check the main states. test_pages_have_no_accessibility_violations checks the layout of the others."""
     found = []
     for name, address in addresses.items():
         if name not in OWN_MARKUP | FITTING:
@@ -78,7 +78,9 @@ def test_layout(addresses: dict[str, str], opened: Any, complaints: list[str]) -
 
 @pytest.mark.slow
 @pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_accessibility(scheme: str, addresses: dict[str, str], opened: Any, complaints: list[str]) -> None:
+def test_pages_have_no_accessibility_violations(
+    scheme: str, addresses: dict[str, str], opened: Any, complaints: list[str]
+) -> None:
     found = []
     for index, (name, address) in enumerate(addresses.items()):
         page = opened(address, scheme)
@@ -89,7 +91,7 @@ def test_accessibility(scheme: str, addresses: dict[str, str], opened: Any, comp
 
 
 @pytest.mark.slow
-def test_narrow_screen(addresses: dict[str, str], opened: Any, page: Any, complaints: list[str]) -> None:
+def test_pages_fit_a_narrow_screen(addresses: dict[str, str], opened: Any, page: Any, complaints: list[str]) -> None:
     page.set_viewport_size(NARROW)
     found = []
     for name, address in addresses.items():

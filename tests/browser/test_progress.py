@@ -52,7 +52,7 @@ def confirm(page: Any) -> None:
 
 
 @pytest.mark.parametrize("scheme", ["light", pytest.param("dark", marks=pytest.mark.slow)])
-def test_it_goes_on_by_itself_until_it_is_finished(
+def test_a_large_action_continues_by_itself_until_it_is_finished(
     scheme: str, letters: int, strict: None, opened: Any, complaints: list[str]
 ) -> None:
     page = opened(reverse("admin:pgbus_deadletter_changelist"), scheme)
@@ -67,7 +67,7 @@ def test_it_goes_on_by_itself_until_it_is_finished(
     assert complaints == []
 
 
-def test_it_stops_when_it_is_told_to_and_goes_on_again(letters: int, strict: None, opened: Any) -> None:
+def test_a_large_action_can_be_stopped_and_resumed(letters: int, strict: None, opened: Any) -> None:
     page = opened(reverse("admin:pgbus_deadletter_changelist"))
     select_all(page)
     stop_clock(page)
@@ -88,7 +88,7 @@ def test_it_stops_when_it_is_told_to_and_goes_on_again(letters: int, strict: Non
     page.get_by_text("Finished: 60 done.").wait_for()
 
 
-def test_without_its_script_a_person_goes_on(letters: int, opened: Any) -> None:
+def test_without_javascript_the_user_continues_a_large_action_by_hand(letters: int, opened: Any) -> None:
     page = opened(reverse("admin:pgbus_deadletter_changelist"))
     page.route("**/pgbus/progress.js", lambda route: route.fulfill(body="", content_type="text/javascript"))
     select_all(page)
@@ -102,7 +102,7 @@ def test_without_its_script_a_person_goes_on(letters: int, opened: Any) -> None:
     assert DeadLetter.objects.count() == 30
 
 
-def test_jobs_of_several_states_are_chosen_and_decided_about_without_a_mouse(shop: Shop, opened: Any) -> None:
+def test_an_action_on_jobs_of_several_states_works_without_a_mouse(shop: Shop, opened: Any) -> None:
     page = opened(reverse("admin:pgbus_message_changelist"))
     page.locator("select[name=action]").select_option("redrive")
     for job in (shop.dead, shop.retrying):

@@ -42,7 +42,7 @@ def module(request: pytest.FixtureRequest) -> Iterator[ModuleType]:
 
 @pytest.mark.django_db
 @pytest.mark.parametrize("module", RUN_PAGES, indirect=True)
-def test_what_is_marked_runs(module: ModuleType) -> None:
+def test_marked_code_blocks_run(module: ModuleType) -> None:
     page = (module.__file__ or "").removeprefix("docs/")
     Subscription.objects.all().delete()
     for block in blocks_of(page):

@@ -59,7 +59,7 @@ def execute(block: Block, names: dict[str, Any]) -> None:
     exec(compile("\n" * block.line + block.text, f"docs/{block.page}", "exec"), names)
 
 
-def test_the_app_turns_spans_on():
+def test_the_documented_app_config_enables_spans():
     app = written("mysite/apps.py").MySite
     try:
         app.ready(None)
@@ -71,7 +71,7 @@ def test_the_app_turns_spans_on():
     assert not trace.get_current_span().get_span_context().is_valid
 
 
-def test_a_hook_of_ones_own(capsys):
+def test_the_documented_custom_hook_works(capsys):
     written("mysite/hooks.py")
     traced.fails.enqueue("no")
     run_enqueued(raise_failures=False)
@@ -79,7 +79,7 @@ def test_a_hook_of_ones_own(capsys):
 
 
 @pytest.mark.parametrize(("name", "kind"), [("sending", tracing.Sending), ("running", tracing.Running)])
-def test_the_fields_of_hooks_are_those_of_the_code(name, kind):
+def test_the_documented_hook_fields_match_the_code(name, kind):
     table = text_of("guides/tracing.md").split(f"| `{name}` | |\n| --- | --- |\n")[1].split("\n\n")[0]
     told = [field for row in table.splitlines() for field in re.findall(r"`(\w+)`", row.split("|")[1])]
     assert sorted(told) == sorted(field.name for field in fields(kind))
@@ -134,7 +134,7 @@ def test_sentry_follows_a_request_into_its_tasks_and_handlers(sentry):
     assert (task["status"], task["attributes"]["messaging.destination.name"]["value"]) == ("ok", "default")
 
 
-def test_sentry_hears_once_of_a_task_that_has_failed_for_good(sentry):
+def test_sentry_gets_one_event_for_a_task_that_failed_for_good(sentry):
     traced.fails.enqueue("no")
     run_enqueued(include_delayed=True, raise_failures=False)
     (issue,) = sent("event")
@@ -146,7 +146,7 @@ def test_sentry_hears_once_of_a_task_that_has_failed_for_good(sentry):
     assert issue["contexts"]["trace"]["trace_id"] == runs[1]["trace_id"]
 
 
-def test_sentry_hears_of_a_task_that_could_not_even_be_called(sentry):
+def test_sentry_gets_an_event_for_a_task_that_could_not_be_called(sentry):
     traced.gone.enqueue()
     execute_sql("UPDATE pgbus_messages SET task = %s, attempts = 4", [f"{traced.__name__}.nowhere"])
     run_enqueued(raise_failures=False)
@@ -155,7 +155,7 @@ def test_sentry_hears_of_a_task_that_could_not_even_be_called(sentry):
     assert issue["extra"]["pgbus"]["task"] == f"{traced.__name__}.nowhere"
 
 
-def test_sentry_hears_once_of_a_handler_that_has_failed_for_good(sentry):
+def test_sentry_gets_one_event_for_a_handler_that_failed_for_good(sentry):
     traced.declare()
     publish("traced.ordered", None)
     execute_sql("UPDATE pgbus_messages SET attempts = 4")
@@ -165,7 +165,7 @@ def test_sentry_hears_once_of_a_handler_that_has_failed_for_good(sentry):
     assert issue["extra"]["pgbus"]["signal"] == "event_failed"
 
 
-def test_sentry_is_told_nothing_sensitive(sentry):
+def test_sentry_gets_nothing_sensitive(sentry):
     traced.login.enqueue("ann", token=traced.SECRET)
     run_enqueued(raise_failures=False)
     (issue,) = sent("event")
@@ -209,7 +209,7 @@ def configured() -> Iterator[io.StringIO]:
         logger.setLevel(level)
 
 
-def test_lines_of_json(configured):
+def test_the_documented_formatter_writes_json_lines(configured):
     traced.fails.enqueue("no")
     traced.login.enqueue("ann", token=traced.SECRET)
     run_enqueued(raise_failures=False)

@@ -51,7 +51,7 @@ def environment() -> dict[str, str]:
     }
 
 
-def test_the_tutorial(place: Path, environment: dict[str, str]) -> None:
+def test_the_tutorial_works_as_written(place: Path, environment: dict[str, str]) -> None:
     workers: list[subprocess.Popen[bytes]] = []
 
     def run(command: str) -> subprocess.CompletedProcess[str]:

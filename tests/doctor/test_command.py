@@ -59,7 +59,7 @@ def test_a_healthy_system_is_one_line_for_each_check(healthy, monkeypatch):
         assert text in out.getvalue()
 
 
-def test_the_document_for_machines_keeps_its_shape(healthy):
+def test_the_json_output_keeps_its_shape(healthy):
     message(queue="mail")
     Worker.objects.all().delete()
     out = StringIO()
@@ -75,7 +75,7 @@ def test_the_document_for_machines_keeps_its_shape(healthy):
     assert (mail["grade"], mail["subject"]) == ("fail", "queues")
 
 
-def test_the_worst_grade_stands_for_the_whole():
+def test_the_overall_grade_is_the_worst_grade():
     ok, warn, fail = (Finding(grade, "s", "t") for grade in Grade)
     assert [as_document(found)["grade"] for found in ([], [ok], [warn, ok], [ok, fail, warn])] == [
         "ok",
@@ -85,7 +85,7 @@ def test_the_worst_grade_stands_for_the_whole():
     ]
 
 
-def test_a_warning_is_no_exit_code(healthy, monkeypatch):
+def test_a_warning_does_not_change_the_exit_code(healthy, monkeypatch):
     monkeypatch.setattr(server, "RULES", ())
     QueueState.objects.create(queue="default", paused_at=timezone.now())
     message()
@@ -94,7 +94,7 @@ def test_a_warning_is_no_exit_code(healthy, monkeypatch):
     assert "warn  queues: 'default' is paused, 1 job(s) waiting" in out.getvalue()
 
 
-def test_what_cannot_be_looked_at_says_so_and_the_rest_is_looked_at(healthy, monkeypatch):
+def test_a_check_that_cannot_run_is_reported_and_the_others_still_run(healthy, monkeypatch):
     def breaks():
         yield Finding(Grade.OK, "queues", "so far")
         raise ValueError("out of order\nand more")
@@ -108,7 +108,7 @@ def test_what_cannot_be_looked_at_says_so_and_the_rest_is_looked_at(healthy, mon
 
 
 @pytest.mark.processes
-def test_a_database_that_cannot_be_reached_is_one_line_and_the_exit_code():
+def test_an_unreachable_database_prints_one_line_and_sets_the_exit_code():
     done = subprocess.run(
         [sys.executable, "-m", "django", "pgbus_doctor", "--no-color"],
         env={
@@ -127,7 +127,7 @@ def test_a_database_that_cannot_be_reached_is_one_line_and_the_exit_code():
     assert "Traceback" not in done.stderr
 
 
-def test_force_belongs_to_a_repair():
+def test_force_requires_a_repair_option():
     with pytest.raises(CommandError, match="--repair-cursor"):
         call_command("pgbus_doctor", "--force")
 
@@ -145,7 +145,7 @@ class Split:
         return "other" if model.__name__ == "Delayed" else None
 
 
-def test_models_that_are_routed_apart_are_named():
+def test_models_routed_to_different_databases_are_named():
     with override_settings(DATABASE_ROUTERS=["tests.doctor.test_command.Split"]):
         found = list(doctor_project.routing())
 
@@ -186,7 +186,7 @@ def test_a_queue_with_work_and_no_living_worker_fails(healthy):
     assert "--queues 'mail'" in found.remedy
 
 
-def test_what_is_due_waits_for_a_worker_too(healthy):
+def test_due_delayed_jobs_count_as_waiting_for_a_worker(healthy):
     Worker.objects.all().delete()
     for queue, minutes in ("due", -1), ("later", 60):
         due = timezone.now() + timedelta(minutes=minutes)
@@ -195,7 +195,7 @@ def test_what_is_due_waits_for_a_worker_too(healthy):
     assert [one.where for one in complaints()] == ["due"]
 
 
-def test_a_queue_that_is_a_slip_of_the_pen_is_named_with_the_right_one(healthy):
+def test_a_misspelled_queue_is_named_with_the_likely_correct_one(healthy):
     Worker.objects.all().delete()
     worker_row(queues="mail,shard1: 1")
     message(queue="mails")
@@ -226,11 +226,11 @@ def test_a_queue_that_is_a_slip_of_the_pen_is_named_with_the_right_one(healthy):
         ("@events", "events", True),
     ],
 )
-def test_names_that_look_alike(one, other, alike):
+def test_similar_queue_names_are_detected(one, other, alike):
     assert workload.looks_like(one, other) is alike
 
 
-def test_a_paused_queue_and_a_deaf_worker_are_named(healthy):
+def test_a_paused_queue_and_a_worker_without_notifications_are_named(healthy):
     message(queue="mail")
     worker_row(name="deaf one", listening=False)
     QueueState.objects.create(queue="mail", paused_at="2026-01-01T00:00Z", paused_by="ann")
@@ -254,14 +254,14 @@ def test_workers_of_another_version_than_this_code_are_named(healthy):
     assert complaint("workers", "0.0.9").text == f"run pgbus 0.0.9 (w); this code has {django_pgbus.__version__}"
 
 
-def test_workers_that_need_more_connections_than_there_are(healthy):
+def test_workers_that_need_more_connections_than_allowed_are_reported(healthy):
     worker_row(name="greedy", capacity=100_000)
 
     found = complaint("connections", "max_connections")
     assert found.text.startswith(f"2 running worker(s) need up to {100_001 + 2 * server.EXTRA_CONNECTIONS_PER_WORKER}")
 
 
-def test_connections_that_are_nearly_used_up(healthy, monkeypatch):
+def test_nearly_exhausted_connections_are_reported(healthy, monkeypatch):
     monkeypatch.setattr(server, "NEARLY_FULL", 0.0)
     assert "are in use" in complaint("connections", "max_connections").text
 
@@ -269,7 +269,7 @@ def test_connections_that_are_nearly_used_up(healthy, monkeypatch):
 # --- code ---------------------------------------------------------------------------------------------
 
 
-def test_a_task_that_no_longer_exists_fails_with_how_many_wait(healthy):
+def test_a_missing_task_fails_the_check_with_its_job_count(healthy):
     message(task="tests.jobs.gone")
     message(task="tests.jobs.gone")
     BlockedExecution.objects.create(queue="q", task="tests.jobs.gone", payload="{}", waits_for="key", key="k")
@@ -281,7 +281,7 @@ def test_a_task_that_no_longer_exists_fails_with_how_many_wait(healthy):
     assert gone.grade is nowhere.grade is Grade.FAIL
 
 
-def test_code_that_exits_when_it_is_imported_ends_no_look(healthy):
+def test_code_that_exits_on_import_does_not_end_a_check(healthy):
     message(task="tests.admin.exits.on_import")
     Subscription.objects.create(handler="tests.admin.exits.handler", pattern="a", queue="@events", regex="^a$")
 

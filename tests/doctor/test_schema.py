@@ -81,7 +81,7 @@ def test_a_migration_of_a_later_version_is_named(healthy):
         ),
     ],
 )
-def test_what_is_missing_is_put_back_by_what_the_doctor_says(healthy, breaks, where):
+def test_the_suggested_sql_restores_missing_schema_objects(healthy, breaks, where):
     execute(breaks)
     found = complaint("tables", where)
     assert found.grade is Grade.FAIL
@@ -90,7 +90,7 @@ def test_what_is_missing_is_put_back_by_what_the_doctor_says(healthy, breaks, wh
     assert complaints() == []
 
 
-def test_a_foreign_key_and_its_index_are_put_back(healthy):
+def test_the_suggested_sql_restores_a_foreign_key_and_its_index(healthy):
     ((key,),) = execute(
         "SELECT conname FROM pg_constraint WHERE conrelid = 'pgbus_stream_leases'::regclass AND contype = 'f'"
     )
@@ -104,14 +104,14 @@ def test_a_foreign_key_and_its_index_are_put_back(healthy):
     mended(complaint("tables", "on group_id").remedy)
 
 
-def test_an_index_of_ours_that_is_invalid_fails(healthy):
+def test_an_invalid_pgbus_index_fails(healthy):
     execute("UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'pgbus_archive_finished'::regclass")
     found = complaint("tables", "pgbus_archive_finished")
     assert found.grade is Grade.FAIL
     mended(found.remedy)
 
 
-def test_an_invalid_index_that_somebody_left_is_named(healthy):
+def test_another_invalid_index_is_named(healthy):
     message(task="twice")
     message(task="twice")
     with pytest.raises(DatabaseError):
@@ -168,7 +168,7 @@ def test_a_default_that_is_missing_is_named(healthy):
         ),
     ],
 )
-def test_what_migrations_make_by_hand_is_missed_too(healthy, breaks, mends, where):
+def test_missing_objects_from_raw_sql_migrations_are_detected(healthy, breaks, mends, where):
     execute(breaks)
     try:
         assert complaint("tables", where).grade is Grade.FAIL
@@ -187,7 +187,7 @@ def handwritten():
                 yield from [operation.sql] if isinstance(operation.sql, str) else operation.sql
 
 
-def test_the_doctor_knows_everything_that_migrations_make_by_hand():
+def test_the_doctor_knows_every_object_from_raw_sql_migrations():
     text = "\n".join(handwritten())
     assert set(re.findall(r"ADD CONSTRAINT (\w+)", text)) == {
         name for names in schema.CHECKS.values() for name in names
@@ -214,7 +214,7 @@ def test_the_doctor_knows_everything_that_migrations_make_by_hand():
         ("pgbus_task_id", "CYCLE", "NO CYCLE", Grade.WARN),
     ],
 )
-def test_a_sequence_that_hands_out_what_is_old_is_named(healthy, name, change, back, grade):
+def test_a_sequence_that_can_hand_out_old_numbers_is_named(healthy, name, change, back, grade):
     execute(f"ALTER SEQUENCE {name} {change}")
     try:
         found = complaint("sequences", name)
@@ -233,7 +233,7 @@ def test_a_sequence_that_is_missing_is_named(healthy):
         execute("ALTER SEQUENCE gone RENAME TO pgbus_position")
 
 
-def test_ids_that_are_taken_are_seen(healthy):
+def test_a_sequence_behind_the_job_ids_is_detected(healthy):
     id = message().id
     execute("SELECT setval('pgbus_task_id', %s)", [id - 1])
 
@@ -243,7 +243,7 @@ def test_ids_that_are_taken_are_seen(healthy):
     assert message().id > id
 
 
-def test_positions_that_are_taken_are_seen(healthy):
+def test_a_sequence_behind_the_queue_positions_is_detected(healthy):
     position = message().position
     execute("INSERT INTO pgbus_levels (queue, priority, suspect) VALUES ('default', 0, false) ON CONFLICT DO NOTHING")
     execute("SELECT setval('pgbus_position', %s)", [position - 1])
@@ -251,7 +251,7 @@ def test_positions_that_are_taken_are_seen(healthy):
     mended(complaint("sequences", "pgbus_position").remedy.split(";")[0])
 
 
-def test_numbers_of_rows_that_are_taken_are_seen(healthy):
+def test_a_sequence_behind_the_row_ids_is_detected(healthy):
     Subscription.objects.create(id=10_000_000, handler="shop.handlers.audit", pattern="a", queue="@events", regex="^a$")
     where = "pgbus_subscriptions_id_seq"
     try:
@@ -262,7 +262,7 @@ def test_numbers_of_rows_that_are_taken_are_seen(healthy):
         Subscription.objects.all().delete()
 
 
-def test_positions_of_a_log_that_are_taken_are_seen(healthy):
+def test_a_sequence_behind_the_stream_positions_is_detected(healthy):
     ledger = a_stream(entries=5)
     a_group()
     sequence = f"pgbus_stream_{ledger.id()}_position"

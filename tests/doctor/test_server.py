@@ -35,7 +35,7 @@ pytestmark = pytest.mark.needs_session("the doctor has something to say about a 
         ("jit_above_cost", "0", Grade.WARN, "compiles"),
     ],
 )
-def test_a_setting_that_is_in_the_way_is_named(healthy, session_options, setting, value, grade, text):
+def test_a_harmful_server_setting_is_named(healthy, session_options, setting, value, grade, text):
     if not execute("SELECT 1 FROM pg_settings WHERE name = %s", [setting]):
         pytest.skip(f"this PostgreSQL has no {setting}")
     session_options(f"-c {setting}={value} -c jit=on")
@@ -52,7 +52,7 @@ def test_a_setting_that_is_in_the_way_is_named(healthy, session_options, setting
         "-c jit_above_cost=0 -c jit=off",
     ],
 )
-def test_settings_that_are_wide_enough_are_not(healthy, session_options, options):
+def test_sufficient_server_settings_are_not_reported(healthy, session_options, options):
     session_options(options)
     assert complaints() == []
 
@@ -60,14 +60,14 @@ def test_settings_that_are_wide_enough_are_not(healthy, session_options, options
 @pytest.mark.parametrize(
     ("setting", "grade"), [("fsync", Grade.FAIL), ("full_page_writes", Grade.WARN), ("synchronous_commit", Grade.WARN)]
 )
-def test_a_server_that_forgets_commits_is_named(transactional_db, setting, grade):
+def test_a_server_without_durable_commits_is_named(transactional_db, setting, grade):
     """As that of the tests does."""
     on = execute("SELECT current_setting(%s)", [setting]) == [("on",)]
     found = [one.grade for one in findings("settings") if one.where == setting]
     assert found == ([] if on else [grade])
 
 
-def test_a_session_that_is_never_ended_is_worth_a_word(healthy, session_options):
+def test_a_missing_idle_transaction_timeout_is_reported(healthy, session_options):
     session_options("-c synchronous_commit=on -c idle_in_transaction_session_timeout=0")
     wrong = execute("SELECT current_setting('fsync')") == [("off",)]
     (said,) = [one.text for one in findings("settings") if one.grade is Grade.OK] or [None]
@@ -87,7 +87,7 @@ def test_a_clock_that_is_off_is_a_warning(healthy, monkeypatch):
     assert float(seconds) == pytest.approx(600, abs=10)  # The query's round trip is part of the measurement.
 
 
-def test_a_server_of_the_future_is_a_warning(healthy, monkeypatch):
+def test_an_untested_newer_server_version_is_a_warning(healthy, monkeypatch):
     monkeypatch.setattr(server, "NEWEST_POSTGRES", 9)
     assert "newer" in complaint("database", "default").text
 
@@ -95,7 +95,7 @@ def test_a_server_of_the_future_is_a_warning(healthy, monkeypatch):
 # --- notifications ------------------------------------------------------------------------------------
 
 
-def test_a_listener_that_a_pooler_has_made_deaf_is_a_warning(healthy, monkeypatch):
+def test_a_listener_that_gets_no_notifications_through_a_pooler_is_a_warning(healthy, monkeypatch):
     opened = Listener.open
 
     def open_and_lose(self):
@@ -141,13 +141,13 @@ def as_reader(session_options):
     execute(f"DROP ROLE {ROLE}")
 
 
-def test_a_role_that_may_all_has_nothing_to_complain_about(healthy, as_reader):
+def test_a_role_with_all_privileges_has_no_findings(healthy, as_reader):
     assert complaints() == []
     (said,) = [one.text for one in findings("permissions")]
     assert said.startswith(f"role {ROLE} has all privileges that a worker needs; it cannot see the age of other roles")
 
 
-def test_what_a_role_may_not_is_named_with_the_grant(healthy, as_reader):
+def test_a_missing_privilege_is_named_with_its_grant(healthy, as_reader):
     execute(f"REVOKE UPDATE, DELETE ON pgbus_messages FROM {ROLE}")
     execute(f"REVOKE ALL ON SEQUENCE pgbus_task_id FROM {ROLE}")
 

@@ -64,7 +64,7 @@ def claim(group: str = "totals", limit: int = 100) -> Claimer:
     return claimer
 
 
-def test_what_is_as_it_should_be_is_one_line(look: Look) -> None:
+def test_healthy_streams_are_one_line(look: Look) -> None:
     a_stream(entries=3)
     a_group()
     grade, said = only(look(), "stream(s), ")
@@ -73,7 +73,7 @@ def test_what_is_as_it_should_be_is_one_line(look: Look) -> None:
 
 
 @pytest.mark.parametrize("follows", ["", "ledger/total", "other/totals, ledger/mail"])
-def test_a_group_that_nobody_follows_is_named(look: Look, follows: str) -> None:
+def test_a_group_without_a_worker_is_named(look: Look, follows: str) -> None:
     a_stream(entries=3)
     a_group()
     grade, said = only(look(follows), "ledger/totals")
@@ -83,11 +83,11 @@ def test_a_group_that_nobody_follows_is_named(look: Look, follows: str) -> None:
     assert only(look("ledger/mail, ledger/totals"), "stream(s), ")[0] == Grade.OK
 
 
-def test_no_streams_at_all(look: Look) -> None:
+def test_a_project_without_streams_passes(look: Look) -> None:
     assert [grade for grade, _ in look()] == [Grade.OK]
 
 
-def test_a_stream_that_was_not_made_is_named(look: Look) -> None:
+def test_a_stream_that_was_not_created_is_named(look: Look) -> None:
     Stream("forgotten")
     grade, said = only(look(), "forgotten")
     assert grade == Grade.FAIL
@@ -95,7 +95,7 @@ def test_a_stream_that_was_not_made_is_named(look: Look) -> None:
     assert "Run `manage.py migrate`" in said
 
 
-def test_a_log_that_the_proof_cannot_rest_on_is_named(look: Look) -> None:
+def test_a_log_with_an_unsafe_definition_is_named(look: Look) -> None:
     ledger = a_stream()
     execute(f"ALTER SEQUENCE {log(ledger)}_position CACHE 10")
     grade, said = only(look(), "CACHE 10")
@@ -111,7 +111,7 @@ def test_partitions_that_are_missing_are_named(look: Look) -> None:
     assert f"{log(ledger)} lacks 2 of its next partitions, the first from 10" in said
 
 
-def test_a_group_that_refuses_is_named_with_the_way_out(look: Look) -> None:
+def test_a_halted_group_is_named_with_the_remedy(look: Look) -> None:
     a_stream(entries=3)
     a_group()
     Cursor.objects.update(epoch="another/1")
@@ -131,7 +131,7 @@ def test_a_group_that_no_code_declares_is_named(look: Look) -> None:
     assert "ConsumerGroup.objects.get(stream__name='ledger', name='gone').delete()" in said
 
 
-def test_a_group_that_no_worker_has_ever_followed_is_named(look: Look) -> None:
+def test_a_group_that_no_worker_has_ever_consumed_is_named(look: Look) -> None:
     a_stream()
     consume("ledger", group="mail")(nothing)
     grade, said = only(look(), "ledger/mail")
@@ -143,7 +143,7 @@ def test_a_group_that_no_worker_has_ever_followed_is_named(look: Look) -> None:
     assert not [said for _, said in look() if "ever run it" in said]
 
 
-def test_a_stream_that_is_read_and_that_nobody_declares_is_named(look: Look) -> None:
+def test_a_consumed_but_undeclared_stream_is_named(look: Look) -> None:
     a_group(stream="legder", group="typo")
     grade, said = only(look(), "legder is read")
     assert grade == Grade.WARN
@@ -152,7 +152,7 @@ def test_a_stream_that_is_read_and_that_nobody_declares_is_named(look: Look) -> 
     assert not [said for _, said in look() if "is read by" in said]
 
 
-def test_of_many_groups_the_first_are_looked_at_and_that_is_said(look: Look, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_of_many_groups_only_the_first_are_checked_with_a_notice(look: Look, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("django_pgbus.streams.stats.OVERVIEW_GROUPS_PER_STREAM", 1)
     a_stream()
     for name in ("mail", "totals"):
@@ -175,7 +175,7 @@ class TestLate:
         monkeypatch.setattr(doctor_streams, "MAX_LAG_SECONDS", -1.0)
         monkeypatch.setattr(doctor_streams, "MAX_WRITER_AGE_SECONDS", -1.0)
 
-    def test_one_of_which_nothing_is_claimed(self, look: Look) -> None:
+    def test_a_group_that_has_claimed_nothing_is_explained(self, look: Look) -> None:
         a_stream(entries=2)
         a_group()
         grade, said = only(look(), "ledger/totals")
@@ -183,7 +183,7 @@ class TestLate:
         assert "is 2 positions behind, the oldest entry has waited " in said
         assert "Add worker processes" in said
 
-    def test_a_range_that_is_being_handled_and_one_whose_worker_is_silent(self, look: Look) -> None:
+    def test_a_running_range_and_one_with_an_unresponsive_worker_are_explained(self, look: Look) -> None:
         a_stream(entries=2)
         a_group()
         worker = claim().worker
@@ -191,7 +191,7 @@ class TestLate:
         RangeLease.objects.update(until=timezone.now() - timedelta(seconds=1))
         assert "1 to 2 were claimed by a worker that is now unresponsive" in only(look(), "ledger/totals")[1]
 
-    def test_an_entry_that_has_failed(self, look: Look) -> None:
+    def test_a_failed_entry_is_explained(self, look: Look) -> None:
         a_stream(entries=2)
         a_group()
         claim()
@@ -199,7 +199,7 @@ class TestLate:
         RangeLease.objects.all().delete()
         assert "the entry at 1 has failed 2 times and will be retried" in only(look(), "ledger/totals")[1]
 
-    def test_a_prepared_transaction_that_holds_a_position(self, look: Look) -> None:
+    def test_a_prepared_transaction_that_blocks_a_position_is_named(self, look: Look) -> None:
         ledger = a_stream()
         a_group()
         for text in ("BEGIN", f"INSERT INTO {log(ledger)} (payload) VALUES ('1')", "PREPARE TRANSACTION 'left behind'"):
@@ -216,7 +216,7 @@ class TestLate:
             execute("ROLLBACK PREPARED 'left behind'")
 
 
-def test_a_group_that_pins_what_is_past_its_retention_is_named(look: Look) -> None:
+def test_a_group_that_prevents_retention_is_named(look: Look) -> None:
     ledger = a_stream(entries=2, retention=60)
     a_group()
     execute(f"UPDATE {log(ledger)} SET appended_at = appended_at - interval '1 hour'")
@@ -247,7 +247,7 @@ def refusing(transactional_db: None) -> Iterator[Claimer]:
         yield claimer
 
 
-def test_a_cursor_adopts_the_log_and_stays_where_it_is(refusing: Claimer) -> None:
+def test_a_repaired_cursor_adopts_the_log_and_keeps_its_position(refusing: Claimer) -> None:
     RangeLease.objects.all().delete()
     said = repair("ledger/totals")
     assert said.startswith(
@@ -259,7 +259,7 @@ def test_a_cursor_adopts_the_log_and_stays_where_it_is(refusing: Claimer) -> Non
     assert Claimer().poll() == [3]
 
 
-def test_not_while_a_worker_holds_a_range(refusing: Claimer) -> None:
+def test_a_repair_is_refused_while_a_worker_holds_a_range(refusing: Claimer) -> None:
     with pytest.raises(
         CommandError, match=rf"worker {refusing.worker} holds an unexpired lease on a range of ledger/totals. Stop"
     ):
@@ -268,7 +268,7 @@ def test_not_while_a_worker_holds_a_range(refusing: Claimer) -> None:
     assert "Repaired the cursor" in repair("ledger/totals", "--force")
 
 
-def test_not_while_a_worker_follows_the_group(refusing: Claimer) -> None:
+def test_a_repair_is_refused_while_a_worker_consumes_the_group(refusing: Claimer) -> None:
     RangeLease.objects.all().delete()
     worker = Worker.objects.create(**WORKER, id=uuid.uuid4(), streams="ledger/mail, ledger/totals")
     with pytest.raises(CommandError, match=r"ledger/totals is being consumed by w\. Stop the worker first"):
@@ -277,19 +277,19 @@ def test_not_while_a_worker_follows_the_group(refusing: Claimer) -> None:
     assert "Repaired the cursor" in repair("ledger/totals")
 
 
-def test_a_range_that_has_lapsed_is_nobodys(refusing: Claimer) -> None:
+def test_an_expired_range_does_not_prevent_a_repair(refusing: Claimer) -> None:
     RangeLease.objects.update(until=timezone.now() - timedelta(seconds=1))
     assert "Repaired the cursor" in repair("ledger/totals")
 
 
-def test_a_group_that_works_is_left_alone(refusing: Claimer) -> None:
+def test_a_repair_leaves_a_working_group_unchanged(refusing: Claimer) -> None:
     repair("ledger/totals", "--force")
     execute("UPDATE pgbus_stream_cursors SET pending_xid = '7'")
     assert "is not halted: there is nothing to repair" in repair("ledger/totals")
     assert Cursor.objects.get().pending_xid == 7
 
 
-def test_what_a_repair_cannot_put_right_is_said(refusing: Claimer) -> None:
+def test_a_repair_reports_what_it_cannot_fix(refusing: Claimer) -> None:
     execute(f"TRUNCATE {log(Stream('ledger'))} RESTART IDENTITY")
     said = repair("ledger/totals", "--force")
     assert (
@@ -306,12 +306,12 @@ def test_what_a_repair_cannot_put_right_is_said(refusing: Claimer) -> None:
         (["--force"], "--force can only be used with --repair-cursor"),
     ],
 )
-def test_what_cannot_be_meant_is_refused(transactional_db: None, arguments: list[str], reason: str) -> None:
+def test_invalid_repair_arguments_are_refused(transactional_db: None, arguments: list[str], reason: str) -> None:
     with pytest.raises(CommandError, match=reason):
         call_command("pgbus_doctor", *arguments, stdout=StringIO())
 
 
-def test_a_group_without_a_cursor_is_no_group_that_can_be_repaired(refusing: Claimer) -> None:
+def test_a_group_without_a_cursor_cannot_be_repaired(refusing: Claimer) -> None:
     Cursor.objects.all().delete()
     with pytest.raises(CommandError, match="has no cursor"):
         repair("ledger/totals")

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.needs_session("the doctor has something to say about a 
 
 
 @pytest.mark.parametrize("options", ["autovacuum_enabled = false", "toast.autovacuum_enabled = off"])
-def test_autovacuum_that_is_off_for_a_table_fails(healthy, options):
+def test_disabled_autovacuum_on_a_table_fails(healthy, options):
     execute(f"ALTER TABLE pgbus_messages SET ({options})")
     try:
         found = complaint("autovacuum", "pgbus_messages")
@@ -45,7 +45,7 @@ def test_dead_rows_that_stay_are_counted(healthy, monkeypatch):
     assert "lags behind: pgbus_levels has 500 dead rows and 0 live rows, last vacuumed" in lag[0].text
 
 
-def test_pages_without_room_for_updates_are_named(healthy):
+def test_a_table_without_its_fillfactor_is_named(healthy):
     execute("ALTER TABLE pgbus_messages SET (fillfactor = 100)")
     try:
         found = complaint("autovacuum", "pgbus_messages")
@@ -72,7 +72,7 @@ def test_an_old_transaction_and_its_snapshot_are_named(healthy, impatient):
     assert f"pg_terminate_backend({reader.pid})" in found["snapshots"].remedy
 
 
-def test_a_prepared_transaction_is_named_with_its_end(healthy, impatient):
+def test_a_prepared_transaction_is_named_with_the_command_that_ends_it(healthy, impatient):
     if execute("SHOW max_prepared_transactions") == [("0",)]:
         pytest.skip("this server has no prepared transactions")
     with connection.cursor() as cursor:

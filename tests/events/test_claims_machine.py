@@ -332,7 +332,7 @@ class Machine(RuleBasedStateMachine):
 @COMMITTED
 @pytest.mark.races
 @pytest.mark.timeout(3600)
-def test_events_are_done_once_whatever_happens(monkeypatch):
+def test_each_event_is_handled_once_in_any_order_of_operations(monkeypatch):
     monkeypatch.setattr("django_pgbus.postgres.timeouts.BATCH_LOCK_TIMEOUT", "10ms")
     subscriptions.declare(handlers[path] for path in PATHS)
     Machine.other = Session()

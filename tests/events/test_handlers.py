@@ -61,7 +61,7 @@ def refused(make, sentence, kind=InvalidHandler):
 # --- declaring ----------------------------------------------------------------------------------------
 
 
-def test_what_is_subscribed_stays_what_it_is():
+def test_subscribe_returns_the_handler_unchanged():
     assert inspect.isfunction(note)
     assert note.__doc__ == "A plain handler."
     assert inspect.isclass(Notes)
@@ -108,14 +108,14 @@ def test_everything_that_is_declared_is_kept():
     )
 
 
-def test_with_nothing_declared_the_defaults_hold():
+def test_defaults_apply_without_options():
     one = handlers[path_of(note)]
     assert (one.queue, one.priority, one.idempotent, one.is_async) == ("@events", 0, False, False)
     assert (one.policy.max_attempts, one.policy.timeout, one.policy.transactional) == (0, None, False)
 
 
 @pytest.mark.parametrize("name", ["mail", "@mail"])
-def test_a_queue_of_events_begins_with_an_at(name):
+def test_an_event_queue_name_begins_with_an_at_sign(name):
     subscribe("a", queue_name=name)(top(lambda_handler()))
     assert declared.handlers[f"{__name__}.handler"].queue == "@mail"
 
@@ -136,7 +136,7 @@ def test_a_module_that_is_loaded_again_declares_again():
 # --- what is refused ----------------------------------------------------------------------------------
 
 
-def test_without_a_pattern_or_without_parentheses():
+def test_subscribe_without_a_pattern_or_parentheses_is_refused():
     refused(lambda: subscribe(), "needs at least one topic pattern")
     refused(lambda: subscribe(lambda_handler()), r'needs parentheses and a pattern: @subscribe\("orders.#"\)')
 
@@ -151,7 +151,7 @@ def test_without_a_pattern_or_without_parentheses():
         (5, "got int"),
     ],
 )
-def test_a_pattern_that_is_none(pattern, sentence):
+def test_an_invalid_pattern_is_refused(pattern, sentence):
     with pytest.raises(InvalidTopic, match=sentence):
         subscribe("orders", pattern)
 
@@ -186,11 +186,11 @@ def test_a_pattern_that_is_none(pattern, sentence):
         ({"sensitive": ("token", 5)}, "sensitive must contain payload keys as strings, got 5"),
     ],
 )
-def test_what_is_declared_wrongly(given, sentence):
+def test_invalid_options_are_refused(given, sentence):
     refused(lambda: subscribe("orders", **given)(top(lambda_handler())), sentence)
 
 
-def test_what_workers_could_not_find():
+def test_a_handler_that_workers_cannot_import_is_refused():
     refused(lambda: subscribe("a")(lambda_handler()), "Workers cannot import lambda_handler.<locals>.handler: define")
     refused(lambda: subscribe("a")(lambda event: None), "Workers cannot import .*<lambda>")
     script = top(lambda_handler())
@@ -200,7 +200,7 @@ def test_what_workers_could_not_find():
     )
 
 
-def test_what_is_no_handler():
+def test_an_object_that_is_not_a_handler_is_refused():
     @task
     @top
     def a_task(): ...
@@ -213,7 +213,7 @@ def test_what_is_no_handler():
         refused(lambda value=value: subscribe("a")(value), "expects a function or a class with a `handle` method, got")
 
 
-def test_what_does_not_take_one_event():
+def test_a_handler_must_take_one_event():
     @top
     def none(): ...
 
@@ -239,7 +239,7 @@ def test_what_does_not_take_one_event():
         subscribe("a")(function)
 
 
-def test_classes_that_cannot_be_handlers():
+def test_invalid_handler_classes_are_refused():
     @top
     class Nothing: ...
 
@@ -276,7 +276,7 @@ def test_classes_that_cannot_be_handlers():
     refused(lambda: subscribe("a", transactional=True)(Transactional), "An async function cannot be transactional")
 
 
-def test_what_would_make_a_generator_and_run_nothing():
+def test_a_generator_handler_is_refused():
     @top
     def generates(event):
         yield
@@ -294,7 +294,7 @@ def test_what_would_make_a_generator_and_run_nothing():
         refused(lambda made=made: subscribe("a")(made), "contains a yield, so calling it would")
 
 
-def test_two_of_them_on_one_handler():
+def test_a_second_subscribe_on_one_handler_is_refused():
     """The patterns of the second would be lost, also where another decorator stands between."""
 
     def stacked():
@@ -328,7 +328,7 @@ def subscribed(nobody_subscribed):  # noqa: F811
 @pytest.mark.usefixtures("subscribed")
 class TestRunning:
     @pytest.mark.parametrize("topic", ["examples.note", "examples.anote", "examples.class", "examples.aclass"])
-    def test_functions_and_classes_plain_and_async(self, topic):
+    def test_sync_and_async_functions_and_classes_all_run(self, topic):
         id = uuid.uuid4()
         for n in (1, 2):
             publish(topic, {"n": n}, event_id=id, headers={"h": n})
@@ -340,7 +340,7 @@ class TestRunning:
         for row in Archived.objects.all():
             assert (row.outcome, row.result, row.event_id, row.topic) == ("succeeded", "null", id, topic)
 
-    def test_each_of_two_patterns(self):
+    def test_a_handler_receives_events_for_each_of_its_patterns(self):
         publish("examples.note")
         publish("examples.note.a.b")
         publish("examples.any.more")
@@ -367,7 +367,7 @@ class TestRunning:
         assert isinstance(outcome, Success)
         assert [what if isinstance(what, str) else what.topic for what in seen] == ["called", "examples.lost"]
 
-    def test_what_it_returns_is_not_kept(self, monkeypatch):
+    def test_the_return_value_of_a_handler_is_not_stored(self, monkeypatch):
         for value in (object(), {1, 2}, "x" * 3_000_000):
             monkeypatch.setattr(examples, "note", lambda event, value=value: value)
             runnable.forget()
@@ -375,7 +375,7 @@ class TestRunning:
             (outcome,) = run_all()
             assert (type(outcome), outcome.result) == (Success, "null")
 
-    def test_one_handler_s_failure_repeats_only_itself(self):
+    def test_a_failure_retries_only_the_failed_handler(self):
         subscriptions.declare([examples.a_handler(path_of(note), "examples.fails")])
         assert publish("examples.fails") == 2
         assert sorted(type(outcome).__name__ for outcome in run_all()) == ["Rescheduled", "Success"]
@@ -384,7 +384,7 @@ class TestRunning:
         assert [outcome.delivery.task for outcome in run_all()] == [path_of(examples.fails)]
         assert [one.task for one in Archived.objects.all()] == [path_of(note)]
 
-    def test_its_own_backoff_is_asked_with_the_event_and_may_give_up(self):
+    def test_a_custom_backoff_gets_the_event_and_may_dead_letter_it(self):
         publish("examples.fails", event_id=(id := uuid.uuid4()))
         waits = []
         for _ in range(2):
@@ -403,7 +403,7 @@ class TestRunning:
         assert (letter.event_id, letter.topic, letter.reason, letter.attempts) == (id, "examples.fails", "gave_up", 3)
         assert [error["attempt"] for error in letter.errors] == [1, 2, 3]
 
-    def test_after_max_attempts_it_is_a_dead_letter_and_redriven_the_same_event(self):
+    def test_after_max_attempts_a_copy_is_a_dead_letter_that_redrives_as_the_same_event(self):
         publish("examples.fails.twice", {"a": 1}, event_id=(id := uuid.uuid4()))
         published_at = Message.objects.get().enqueued_at
         run_all()
@@ -419,7 +419,7 @@ class TestRunning:
         assert delivery.enqueued_at == published_at
 
     @pytest.mark.parametrize("setting", [1, 2])
-    def test_without_max_attempts_the_setting_counts(self, settings, monkeypatch, setting):
+    def test_without_max_attempts_the_setting_applies(self, settings, monkeypatch, setting):
         def raises(event):
             raise ValueError("no")
 
@@ -429,7 +429,7 @@ class TestRunning:
         (outcome,) = run_all()
         assert type(outcome) is (DeadLettered if setting == 1 else Rescheduled)
 
-    def test_snooze_costs_no_attempt_and_gives_its_claim_back(self):
+    def test_snooze_costs_no_attempt_and_releases_the_claim(self):
         publish("examples.snoozes")
         (outcome,) = run_all()
         assert (type(outcome), outcome.reason, outcome.delay) == (Rescheduled, "snoozed", 120.0)
@@ -437,7 +437,7 @@ class TestRunning:
         assert (row.attempts, row.reason, row.errors or []) == (0, "snoozed", [])
         assert not ProcessedEvent.objects.exists()
 
-    def test_transactional_it_happens_with_its_settlement_or_not_at_all(self):
+    def test_a_transactional_handler_commits_with_its_settlement_or_not_at_all(self):
         publish("examples.transactional", "fine", event_id=(fine := uuid.uuid4()))
         publish("examples.transactional", "fails")
         run_all()
@@ -456,7 +456,7 @@ class TestRunning:
         for secret in ("t0k3n-1", "4111 1111"):
             assert secret not in recorded
 
-    def test_a_stored_event_that_is_damaged_is_a_failed_attempt_with_a_sentence(self):
+    def test_a_malformed_stored_event_is_a_failed_attempt_with_a_clear_error(self):
         broken = ['{"payload": 1}', '{"headers": {}}', "[]", "null", '{"payload": 1, "headers": []}', '"text"']
         for payload in broken:
             publish("examples.note", event_id=(id := uuid.uuid4()))
@@ -471,7 +471,7 @@ class TestRunning:
             )
         assert seen == []
 
-    def test_headers_of_any_kind_give_a_correlation_id_that_is_a_text(self):
+    def test_the_correlation_id_is_a_string_for_any_headers(self):
         for value, shown in ((5, "5"), ("", None), (None, None), ({"a": 1}, "{'a': 1}")):
             publish("examples.note", headers={"correlation_id": value})
             run_all()
@@ -510,7 +510,7 @@ def in_module(module, function):
         ("tests.events.examples.Notes.handle", "the function at that path is not subscribed to any topic"),
     ],
 )
-def test_a_handler_that_is_gone_is_a_failed_attempt_with_a_sentence(path, sentence):
+def test_a_missing_handler_is_a_failed_attempt_with_a_clear_error(path, sentence):
     with pytest.raises(ImportError, match=sentence):
         find_handler(path)
 
@@ -538,7 +538,7 @@ def test_copies_for_a_handler_that_is_gone_end_as_dead_letters_with_the_reason(m
 
 
 @pytest.mark.usefixtures("nobody_subscribed")
-def test_an_idempotent_one_that_is_gone_claims_nothing_for_ever(settings):
+def test_a_missing_idempotent_handler_keeps_no_claim(settings):
     settings.PGBUS = {"MAX_ATTEMPTS": 1}
     examples.many_handlers(1, "orders", idempotent=True)
     publish("orders")
@@ -551,7 +551,7 @@ def test_an_idempotent_one_that_is_gone_claims_nothing_for_ever(settings):
 
 
 @pytest.mark.usefixtures("subscribed")
-def test_signals_tell_of_the_runs_and_those_of_tasks_do_not():
+def test_handlers_send_event_signals_and_no_task_signals():
     processed, _1 = heard(signals.event_processed)
     failed, _2 = heard(signals.event_failed)
     dead, _3 = heard(signals.task_dead_lettered)
@@ -599,7 +599,7 @@ def test_a_receiver_that_fails_does_not_fail_the_run():
     assert sorted(type(outcome).__name__ for outcome in run_all()) == ["Rescheduled", "Success", "Success"]
 
 
-def test_a_payload_is_shown_with_what_is_sensitive_masked():
+def test_a_displayed_payload_has_its_sensitive_values_masked():
     body = {"a": 1, "token": {"x": 1}, "list": [{"token": "s"}, ["token"]]}
     assert masked_by_key(body, ("token",)) == {"a": 1, "token": "********", "list": [{"token": "********"}, ["token"]]}
     assert masked_by_key(body, ()) == body
@@ -637,7 +637,7 @@ def test_a_copy_of_an_event_has_no_result_wherever_it_is():
 
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.usefixtures("subscribed")
-def test_a_worker_runs_them_and_ends_those_past_their_timeout():
+def test_a_worker_runs_handlers_and_stops_those_past_their_timeout():
     publish("examples.endless")
     for topic in ("examples.note", "examples.anote", "examples.class", "examples.aclass"):
         publish(topic)

@@ -55,7 +55,7 @@ def copies():
 
 
 @pytest.mark.parametrize("number", [1, 10, 100])
-def test_one_statement_however_many_handlers_there_are(number):
+def test_publishing_takes_one_statement_for_any_number_of_handlers(number):
     paths = many_handlers(number, "orders.#")
     with CaptureQueriesContext(connection) as queries, transaction.atomic():
         assert publish("orders.created", {"id": 1}) == number
@@ -65,7 +65,7 @@ def test_one_statement_however_many_handlers_there_are(number):
     assert len({copy.event_id for copy in copies()}) == 1
 
 
-def test_one_statement_for_many_events_and_the_counts_in_their_order():
+def test_publish_many_takes_one_statement_and_returns_counts_in_order():
     many_handlers(3, "orders.#")
     subscriptions.declare([a_handler("nowhere.else", "*.paid", "orders.paid")])
     with CaptureQueriesContext(connection) as queries:
@@ -88,7 +88,7 @@ def test_more_than_fit_into_one_statement_are_published_all_or_none():
     assert Message.objects.count() == number
 
 
-def test_nothing_is_asked_of_the_database_for_no_event():
+def test_publishing_no_events_runs_no_query():
     with CaptureQueriesContext(connection) as queries:
         assert publish_many([]) == []
         assert publish_many([], event_ids=[]) == []
@@ -127,7 +127,7 @@ def test_only_copies_for_idempotent_handlers_are_marked_as_such():
 # --- the caller's transaction -------------------------------------------------------------------------
 
 
-def test_rolled_back_nothing_was_published():
+def test_a_rollback_publishes_nothing():
     many_handlers(2, "orders")
     with pytest.raises(ZeroDivisionError), transaction.atomic():
         assert publish("orders") == 2
@@ -137,7 +137,7 @@ def test_rolled_back_nothing_was_published():
     assert not EventCount.objects.exists()
 
 
-def test_rolled_back_to_a_savepoint_the_rest_stays():
+def test_a_savepoint_rollback_keeps_the_other_events():
     many_handlers(2, "orders")
     with transaction.atomic():
         publish("orders", "before")
@@ -149,7 +149,7 @@ def test_rolled_back_to_a_savepoint_the_rest_stays():
 
 
 @COMMITTED
-def test_nobody_sees_it_before_the_commit():
+def test_an_event_is_invisible_before_the_commit():
     many_handlers(1, "orders")
     with sessions() as other, transaction.atomic():
         publish("orders")
@@ -158,7 +158,7 @@ def test_nobody_sees_it_before_the_commit():
 
 
 @COMMITTED
-def test_publishers_do_not_wait_for_each_other_nor_for_who_subscribes():
+def test_publishers_wait_neither_for_each_other_nor_for_subscribers():
     """One has its transaction open; the others, and a worker that starts, go on."""
     many_handlers(3, "orders")
     with sessions(2) as (one, two):
@@ -175,7 +175,7 @@ def test_publishers_do_not_wait_for_each_other_nor_for_who_subscribes():
 # --- what a copy carries ------------------------------------------------------------------------------
 
 
-def test_the_priority_is_the_subscription_s_unless_one_is_given():
+def test_the_priority_defaults_to_that_of_the_subscription():
     subscriptions.declare([a_handler("nowhere.a", "orders", priority=-5), a_handler("nowhere.b", "orders", priority=9)])
     for given, stored in ((None, {-5, 9}), (3, {3}), (0, {0}), (-100, {-100}), (100, {100})):
         Message.objects.all().delete()
@@ -184,7 +184,7 @@ def test_the_priority_is_the_subscription_s_unless_one_is_given():
 
 
 @pytest.mark.parametrize("delay", [90, 90.0, timedelta(seconds=90)])
-def test_with_a_delay_it_is_due_by_the_clock_of_the_database(delay):
+def test_a_delayed_event_is_due_by_the_database_clock(delay):
     many_handlers(2, "orders")
     assert publish("orders", {"n": 1}, delay=delay, priority=4) == 2
     assert not copies()
@@ -195,7 +195,7 @@ def test_with_a_delay_it_is_due_by_the_clock_of_the_database(delay):
 
 
 @pytest.mark.parametrize("delay", [None, 0, 0.0, timedelta(0)])
-def test_without_a_delay_it_is_in_the_line_at_once(delay):
+def test_an_event_without_a_delay_is_ready_at_once(delay):
     many_handlers(1, "orders")
     publish("orders", delay=delay)
     assert copies()
@@ -221,7 +221,7 @@ def test_an_event_id_may_be_given():
     assert [copy.event_id for copy in copies()] == [first] * 6 + [second] * 2
 
 
-def test_ids_are_of_version_7_and_rise_with_time(monkeypatch):
+def test_ids_are_uuid7_and_increase_with_time(monkeypatch):
     moments = [0, 1, 2**47, 2**48 - 1]
     ids = []
     for moment in moments:
@@ -265,7 +265,7 @@ def test_a_payload_may_be_any_json(payload):
     assert event.headers == {}
 
 
-def test_headers_and_correlation_id_travel_with_it():
+def test_headers_and_correlation_id_are_stored_with_the_event():
     many_handlers(1, "orders")
     publish("orders")
     publish("orders", correlation_id="c-1", headers={"correlation_id": "overridden", "x": 1})
@@ -277,7 +277,7 @@ def test_headers_and_correlation_id_travel_with_it():
 
 
 @pytest.mark.parametrize("correlation", [None, "request-1"])
-def test_what_a_handler_publishes_knows_what_led_to_it(correlation):
+def test_an_event_published_by_a_handler_records_its_cause(correlation):
     """Plain and async; the next but one has the same correlation id, and its own cause."""
     examples.declare()
     publish("examples.chain.first", "p", correlation_id=correlation)
@@ -303,7 +303,7 @@ def test_after_a_handler_has_run_nothing_is_inherited_any_more():
 # --- for nobody ---------------------------------------------------------------------------------------
 
 
-def test_what_meets_no_handler_is_told_and_counted():
+def test_an_event_without_handlers_is_signalled_and_counted():
     unrouted, _keep = heard(signals.event_unrouted)
     published, _also = heard(signals.event_published)
     id = uuid.uuid4()
@@ -331,13 +331,13 @@ def test_the_rows_of_one_topic_are_summed_by_a_sweep():
     assert sum_counts() == 0
 
 
-def test_a_delayed_event_for_nobody_is_counted_too():
+def test_a_delayed_event_without_handlers_is_counted_too():
     assert publish("nobody", delay=60) == 0
     assert EventCount.objects.get().name == "nobody"
     assert not Delayed.objects.exists()
 
 
-def test_who_publishes_hears_how_many_get_it():
+def test_the_publisher_learns_the_number_of_copies():
     published, _keep = heard(signals.event_published)
     unrouted, _also = heard(signals.event_unrouted)
     many_handlers(3, "orders")
@@ -349,7 +349,7 @@ def test_who_publishes_hears_how_many_get_it():
     assert not unrouted
 
 
-def test_a_receiver_that_fails_does_not_harm_who_publishes():
+def test_a_failing_receiver_does_not_affect_the_publisher():
     many_handlers(1, "orders")
 
     def fails(**kwargs):
@@ -400,7 +400,7 @@ def test_a_receiver_that_fails_does_not_harm_who_publishes():
         (("orders",), {"event_id": 1}, TypeError, "event_id must be"),
     ],
 )
-def test_what_is_wrong_is_refused_by_name_before_any_sql(arguments, given, kind, sentence):
+def test_invalid_arguments_are_refused_by_name_before_any_sql(arguments, given, kind, sentence):
     many_handlers(1, "orders")
     with transaction.atomic():
         with CaptureQueriesContext(connection) as queries, pytest.raises(kind, match=sentence) as caught:
@@ -428,13 +428,13 @@ def test_what_is_wrong_is_refused_by_name_before_any_sql(arguments, given, kind,
         ([("orders", 1)], {"priority": 101}, ValueError, "priority must be"),
     ],
 )
-def test_many_are_refused_together(events, given, kind, sentence):
+def test_one_invalid_event_refuses_the_whole_publish_many(events, given, kind, sentence):
     with CaptureQueriesContext(connection) as queries, pytest.raises(kind, match=sentence):
         publish_many(events, **given)
     assert not queries.captured_queries
 
 
-def test_of_many_the_one_that_is_wrong_is_named():
+def test_publish_many_names_the_invalid_event():
     with pytest.raises(InvalidPayload) as caught:
         publish_many([("orders", 1), ("orders", {"a": {1}})])
     assert caught.value.path == "events[1].payload['a']"
@@ -443,7 +443,7 @@ def test_of_many_the_one_that_is_wrong_is_named():
         publish_many([("orders", 1), ("orders.", 1)])
 
 
-def test_what_is_refused_tells_no_value():
+def test_a_refusal_does_not_quote_the_value():
     with pytest.raises(InvalidPayload) as caught:
         publish("orders", {"token": {"hunter2"}})
     assert "hunter2" not in str(caught.value)
@@ -452,7 +452,7 @@ def test_what_is_refused_tells_no_value():
 # --- async, waking, autocommit ------------------------------------------------------------------------
 
 
-def test_the_async_twins_do_the_same_in_the_same_transaction():
+def test_the_async_functions_publish_in_the_same_transaction():
     many_handlers(2, "orders")
 
     async def publishes():
@@ -467,7 +467,7 @@ def test_the_async_twins_do_the_same_in_the_same_transaction():
     assert Delayed.objects.count() == 2
 
 
-def test_the_async_twins_take_what_the_others_take():
+def test_the_async_functions_take_the_same_arguments():
     for one, twin in ((publish, apublish), (publish_many, apublish_many)):
         assert inspect.signature(one) == inspect.signature(twin)
         assert inspect.iscoroutinefunction(twin)
@@ -494,7 +494,7 @@ def test_workers_are_woken_after_the_commit_once_for_each_queue_and_priority(not
 
 
 @COMMITTED
-def test_nobody_is_woken_for_what_was_rolled_back_or_is_for_nobody(notes):
+def test_no_worker_is_woken_for_a_rolled_back_or_unhandled_event(notes):
     many_handlers(1, "orders")
     with transaction.atomic():
         publish("orders")
@@ -505,7 +505,7 @@ def test_nobody_is_woken_for_what_was_rolled_back_or_is_for_nobody(notes):
 
 
 @COMMITTED
-def test_workers_are_told_when_a_delayed_event_is_due_soon(notes, monkeypatch):
+def test_workers_are_notified_when_a_delayed_event_is_due_soon(notes, monkeypatch):
     monkeypatch.setattr(wake, "time", SimpleNamespace(monotonic=lambda: 1000.0))
     many_handlers(3, "orders")
     publish("orders", delay=0.25)
@@ -515,7 +515,7 @@ def test_workers_are_told_when_a_delayed_event_is_due_soon(notes, monkeypatch):
 
 
 @COMMITTED
-def test_a_wake_up_that_fails_costs_a_poll_and_nothing_else(monkeypatch):
+def test_a_failed_notification_only_delays_the_event_until_the_next_poll(monkeypatch):
     many_handlers(1, "orders")
 
     def fails(notes):
@@ -529,7 +529,7 @@ def test_a_wake_up_that_fails_costs_a_poll_and_nothing_else(monkeypatch):
 
 
 @COMMITTED
-def test_with_autocommit_off_it_is_published_with_the_caller_s_commit(notes):
+def test_with_autocommit_off_an_event_is_published_by_the_callers_commit(notes):
     many_handlers(1, "orders")
     with sessions() as other:
 
@@ -549,7 +549,7 @@ def test_with_autocommit_off_it_is_published_with_the_caller_s_commit(notes):
 
 
 @pytest.mark.django_db(databases=["default", "other"])
-def test_it_is_published_where_our_tables_are_whatever_else_is_open():
+def test_an_event_is_published_on_the_pgbus_database_whatever_else_is_open():
     many_handlers(1, "orders")
     with transaction.atomic(using="other"), CaptureQueriesContext(connections["other"]) as queries:
         assert publish("orders") == 1
@@ -557,7 +557,7 @@ def test_it_is_published_where_our_tables_are_whatever_else_is_open():
 
 
 @pytest.mark.django_db(transaction=True, databases=["default", "other"], available_apps=["django_pgbus"])
-def test_workers_are_woken_by_the_commit_where_our_tables_are(notes):
+def test_workers_are_woken_by_the_commit_on_the_pgbus_database(notes):
     many_handlers(1, "orders")
     with transaction.atomic():
         with transaction.atomic(using="other"):

@@ -35,7 +35,7 @@ def table():
 # --- declaring ----------------------------------------------------------------------------------------
 
 
-def test_what_is_declared_stands_in_the_table():
+def test_declared_subscriptions_are_stored():
     one = a_handler("app.one", "a.#", "*.b", queue="@mail", priority=-3, idempotent=True)
     assert declare([one, a_handler("app.two", "a.b.c")]) == 3
     rows = {row.pattern: row for row in Subscription.objects.all()}
@@ -56,7 +56,7 @@ def test_what_is_declared_stands_in_the_table():
     assert [row.idempotent for row in stored()] == [True, True, False]
 
 
-def test_declared_again_nothing_is_new_and_it_is_known_when():
+def test_declaring_again_only_updates_the_timestamp():
     declare([a_handler("app.one", "a")])
     before = Subscription.objects.get()
     assert declare([a_handler("app.one", "a")]) == 1
@@ -65,7 +65,7 @@ def test_declared_again_nothing_is_new_and_it_is_known_when():
     assert after.declared_at > before.declared_at
 
 
-def test_what_changed_in_the_code_changes_in_the_table():
+def test_a_change_in_the_code_updates_the_table():
     declare([a_handler("app.one", "a", "b")])
     kept = Subscription.objects.get(pattern="b").id
     declare([a_handler("app.one", "b", "c.#", queue="@mail", priority=5, idempotent=True)])
@@ -77,7 +77,7 @@ def test_what_changed_in_the_code_changes_in_the_table():
 
 
 @pytest.mark.parametrize("regex", ["[", "a{2,1}", "(", "*", "\\"])
-def test_an_expression_that_cannot_be_read_is_refused_and_publishing_goes_on(regex):
+def test_an_invalid_regular_expression_is_refused_and_publishing_continues(regex):
     """One such row, written by hand, would fail every publish, and the transaction around it."""
     declare([a_handler("app.one", "a")])
     row = Subscription(handler="app.two", pattern="#", queue="@events", regex=regex)
@@ -96,13 +96,13 @@ def test_a_pattern_of_an_older_version_of_pgbus_is_compiled_anew():
     assert publish("a.b") == 1
 
 
-def test_those_of_other_deployables_stay():
+def test_subscriptions_of_other_deployments_are_kept():
     declare([a_handler("billing.one", "a"), a_handler("shop.one", "a"), a_handler("shop.one_more", "b")])
     declare([a_handler("shop.one", "c")])
     assert table() == {("billing.one", "a"), ("shop.one", "c"), ("shop.one_more", "b")}
 
 
-def test_with_nothing_to_declare_nothing_is_asked():
+def test_declaring_nothing_runs_no_query():
     declare([a_handler("app.one", "a")])
     with CaptureQueriesContext(connection) as queries:
         assert declare([]) == 0
@@ -124,7 +124,7 @@ def test_a_thousand_handlers_take_three_statements():
     assert Subscription.objects.count() == 2000
 
 
-def test_with_nothing_given_it_is_what_this_process_has_loaded(monkeypatch):
+def test_declare_defaults_to_the_handlers_that_this_process_has_loaded(monkeypatch):
     monkeypatch.setattr(subscriptions, "handlers", {path: handlers[path] for path in examples.PATHS})
     told, _keep = heard(signals.subscriptions_declared)
     number = declare()
@@ -149,7 +149,7 @@ def test_of_two_workers_that_start_at_once_the_second_waits_and_writes_the_same(
 
 
 @COMMITTED
-def test_of_an_old_and_a_new_version_that_start_at_once_one_s_patterns_stand_not_both():
+def test_two_versions_that_start_at_once_leave_the_patterns_of_only_one():
     declare([a_handler("app.one", "old"), a_handler("app.two", "old")])
     with sessions(2) as (new, old):
         new.open()
@@ -188,7 +188,7 @@ def test_one_pattern_or_all_of_a_handler_are_removed():
     ]
 
 
-def test_removing_what_is_not_there_changes_nothing_and_is_not_told():
+def test_removing_a_missing_subscription_changes_nothing_and_sends_no_signal():
     told, _keep = heard(signals.subscription_removed)
     declare([a_handler("app.one", "x")])
     for handler, pattern in (("app.one", "y"), ("app.two", None), ("app.on_", None), ("%", None), ("", "")):
@@ -197,7 +197,7 @@ def test_removing_what_is_not_there_changes_nothing_and_is_not_told():
     assert not told
 
 
-def test_what_was_published_before_still_comes_and_a_start_subscribes_again():
+def test_unbinding_keeps_published_copies_and_a_restart_subscribes_again():
     declare([a_handler("app.one", "a")])
     publish("a")
     unbind("app.one")
@@ -218,7 +218,7 @@ def only_the_examples(monkeypatch):
 
 
 @pytest.mark.usefixtures("only_the_examples")
-def test_migrate_writes_them():
+def test_migrate_stores_the_subscriptions():
     call_command("migrate", "pgbus", verbosity=0)
     assert (path_of(examples.note), "examples.note.#") in table()
 
@@ -239,7 +239,7 @@ def test_migrate_of_another_database_or_back_to_before_events_writes_nothing():
 
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.usefixtures("only_the_examples")
-def test_a_worker_writes_them_when_it_starts():
+def test_a_worker_stores_the_subscriptions_when_it_starts():
     assert run_burst("*, @*") == 0
     assert (path_of(examples.note), "examples.note.#") in table()
 
@@ -274,7 +274,7 @@ def three_apps(tmp_path, monkeypatch):
         del sys.modules[name]
 
 
-def test_handlers_that_cannot_be_imported_are_announced_and_keep_no_other_from_its_own(three_apps):
+def test_an_unimportable_handler_module_is_reported_and_does_not_affect_the_others(three_apps):
     told, _keep = heard(signals.handlers_not_loaded)
     with modify_settings(INSTALLED_APPS={"prepend": list(reversed(three_apps))}):
         autodiscover()

@@ -89,12 +89,12 @@ def test_a_star_is_one_word_and_a_hash_any_number(pattern, yes, no):
 
 @given(some_patterns, some_topics)
 @settings(max_examples=500)
-def test_python_says_what_the_definition_says(pattern, topic):
+def test_python_matching_agrees_with_the_reference(pattern, topic):
     assert matches(pattern, topic) is reference(pattern, topic)
 
 
 @given(long(parts), long(words))
-def test_python_says_so_of_the_longest_too(pattern, topic):
+def test_python_matching_agrees_with_the_reference_for_the_longest_patterns(pattern, topic):
     assert matches(pattern, topic) is reference(pattern, topic)
 
 
@@ -102,21 +102,21 @@ def test_python_says_so_of_the_longest_too(pattern, topic):
 @settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @example(["#", "#.#", "*.#", "#.*", "a.#.a", "#.a.#"], ["a", "a.a", "a.b.a"])
 @pytest.mark.django_db
-def test_the_statement_that_publishes_says_what_the_definition_says(patterns, published):
+def test_sql_matching_agrees_with_the_reference(patterns, published):
     assert routed(patterns, published) == {(p, t) for p in patterns for t in published if reference(p, t)}
 
 
 @given(st.lists(long(parts), min_size=1, max_size=4), st.lists(long(words), min_size=1, max_size=4, unique=True))
 @settings(deadline=None, max_examples=25, suppress_health_check=[HealthCheck.too_slow, HealthCheck.large_base_example])
 @pytest.mark.django_db
-def test_the_statement_says_so_of_the_longest_too(patterns, published):
+def test_sql_matching_agrees_with_the_reference_for_the_longest_patterns(patterns, published):
     assert routed(patterns, published) == {(p, t) for p in patterns for t in published if reference(p, t)}
 
 
 @given(st.data(), long(words) | some_topics)
 @settings(deadline=None, max_examples=50, suppress_health_check=[HealthCheck.too_slow])
 @pytest.mark.django_db
-def test_a_topic_some_of_whose_words_became_wildcards_is_matched(data, topic):
+def test_a_topic_matches_patterns_made_by_replacing_words_with_wildcards(data, topic):
     """Here nearly everything matches, where of two random texts little does."""
     pattern = ".".join(data.draw(st.sampled_from([word, "*", "#"])) for word in topic.split("."))
     assert matches(pattern, topic)
@@ -124,7 +124,7 @@ def test_a_topic_some_of_whose_words_became_wildcards_is_matched(data, topic):
 
 
 @given(some_patterns, some_topics)
-def test_what_matches_is_found_by_the_words_at_its_ends(pattern, topic):
+def test_a_matching_pattern_is_found_by_its_first_and_last_words(pattern, topic):
     prefixes, suffixes = (found.split(" ") for found in lookups(topic))
     one = compiled(pattern)
     assert not reference(pattern, topic) or (one.prefix in prefixes and one.suffix in suffixes)
@@ -148,7 +148,7 @@ WORST = [
 
 
 @pytest.mark.parametrize("pattern", WORST)
-def test_matching_takes_steps_by_the_product_of_the_lengths_at_most(monkeypatch, pattern):
+def test_matching_takes_at_most_the_product_of_the_lengths_in_steps(monkeypatch, pattern):
     steps = 0
 
     def counted(items):
@@ -165,7 +165,7 @@ def test_matching_takes_steps_by_the_product_of_the_lengths_at_most(monkeypatch,
 
 
 @pytest.mark.parametrize("pattern", WORST)
-def test_the_regular_expression_has_nothing_to_go_back_for(pattern):
+def test_the_regular_expression_does_not_backtrack(pattern):
     """No group that captures, no back reference, no look-around, nothing repeated in what is repeated but one word."""
     regex = compiled(pattern).regex
     assert len(regex) <= 12 * len(pattern)
@@ -175,7 +175,7 @@ def test_the_regular_expression_has_nothing_to_go_back_for(pattern):
 
 
 @pytest.mark.django_db
-def test_the_worst_of_them_end_in_postgresql_too():
+def test_worst_case_patterns_finish_in_postgresql_too():
     published = [LONG, LONG[:-1] + "b", ".".join(["a", "b"] * 64)[:255], "a" * 255]
     assert routed(WORST, published) == {(p, t) for p in WORST for t in published if reference(p, t)}
 
@@ -207,7 +207,7 @@ def test_the_worst_of_them_end_in_postgresql_too():
         ("é" * 5000, "is longer than 255 characters"),
     ],
 )
-def test_what_is_no_topic_and_no_pattern_is_refused_with_a_sentence(text, sentence):
+def test_invalid_topics_and_patterns_are_refused_with_a_clear_error(text, sentence):
     for check, name in ((check_topic, "The topic "), (compiled, "The pattern ")):
         with pytest.raises(InvalidTopic, match=sentence) as caught:
             check(text)
@@ -224,13 +224,13 @@ def test_a_topic_has_no_wildcards(topic):
 
 
 @pytest.mark.parametrize("value", [None, 1, b"orders", ["orders"], {"orders"}, ("orders", "paid"), object(), print])
-def test_what_is_no_text_is_refused(value):
+def test_a_topic_or_pattern_must_be_a_string(value):
     for check, what in ((check_topic, "topic must be a string"), (compiled, "A topic pattern must be a string")):
         with pytest.raises(InvalidTopic, match=f"{what}, got {type(value).__name__}"):
             check(value)
 
 
-def test_the_longest_are_accepted():
+def test_the_longest_topic_and_pattern_are_accepted():
     assert check_topic("x" * 255) == "x" * 255
     assert compiled("#." + "x" * 253).suffix == "x" * 253
     assert check_topic(LONG) == LONG
@@ -246,7 +246,7 @@ class OldTopic(str, enum.Enum):  # noqa: UP042
 
 @pytest.mark.parametrize("member", [Topic.PAID, OldTopic.PAID])
 @pytest.mark.usefixtures("nobody_subscribed")
-def test_a_member_of_an_enum_of_texts_is_its_text(member):
+def test_a_string_enum_member_is_used_as_its_value(member):
     """Log lines would show its name, and a cache hand out one for the other: they are equal."""
     topics._compiled.cache_clear()
     assert type(check_topic(member)) is type(compiled(member).text) is str
@@ -255,7 +255,7 @@ def test_a_member_of_an_enum_of_texts_is_its_text(member):
     assert set(Message.objects.filter(task="nowhere.paid").values_list("topic", flat=True)) == {"orders.paid"}
 
 
-def test_what_is_refused_is_not_kept():
+def test_a_refused_value_is_not_cached():
     """A mistake that makes topics out of documents must not fill the memory with them."""
     topics._word_problem.cache_clear()
     for size in (256, 100_000):

@@ -39,7 +39,7 @@ def test_ordinary_spellings_give_the_same_order(read, text):
     assert read(text) == [ORDER]
 
 
-def test_utf16(read):
+def test_a_utf16_file_is_read(read):
     assert read(f"{HEADER}17,3,2024-06-17,2,1234.50", "utf-16") == [ORDER]
 
 

@@ -146,7 +146,7 @@ class Validation(SimpleTestCase):
             with self.subTest(column=column, text=text), pytest.raises(rows.BrokenRowError, match=reason):
                 row(**{column: text})
 
-    def test_too_few_and_too_many_columns(self) -> None:
+    def test_a_wrong_number_of_columns_is_a_broken_row(self) -> None:
         with pytest.raises(rows.BrokenRowError, match="amount is missing"):
             rows.validate({name: text for name, text in GOOD.items() if name != "amount"})
         with pytest.raises(rows.BrokenRowError, match="beyond its 5 columns"):
@@ -192,7 +192,7 @@ class Importer(TestCase):
         assert [f'"order_id":"{number}"' in job.payload for number, job in enumerate(waiting, 1)] == [True] * 7
         assert {job.queue for job in waiting} == {"imports"}
 
-    def test_what_cannot_be_stored_is_written_out_and_its_neighbours_are_untouched(self) -> None:
+    def test_unstorable_characters_are_escaped_without_affecting_other_rows(self) -> None:
         imported = self.load(
             HEADER.encode()
             + b"1,3,1997-01-18,2,29.73\n2,3\x00,1997-01-18,2,29.73\n3,\xff,1997-01-18,2,29.73\n4,3,1997-01-18,2,29.73\n"
@@ -203,7 +203,7 @@ class Importer(TestCase):
         assert "\\\\udcff" in payloads[2]
 
     @override_settings(PGBUS={"MAX_PAYLOAD_BYTES": 1000})
-    def test_what_cannot_be_sent_at_all_is_refused_with_its_reason(self) -> None:
+    def test_a_row_that_cannot_be_enqueued_is_refused_with_its_reason(self) -> None:
         imported = self.load(HEADER + "1,3,1997-01-18,2,29.73\n2,3,1997-01-18,2," + "9" * 2000 + "\n")
         assert (imported.read, imported.enqueued) == (2, 1)
         ((line, reason),) = imported.refused
@@ -232,18 +232,18 @@ class Importer(TestCase):
         assert Order.objects.count() == 1
         assert Customer.objects.get().orders_placed == 1
 
-    def test_a_broken_row_is_not_in_the_way_of_a_good_one_with_its_number(self) -> None:
+    def test_a_broken_row_does_not_block_a_good_one_with_the_same_number(self) -> None:
         imported = self.load(HEADER + "1,3,1997-02-30,2,29.73\n1,3,1997-01-18,2,29.73\n")
         assert (imported.enqueued, imported.duplicates) == (2, [])
 
-    def test_duplicates_beside_a_row_that_cannot_be_stored(self) -> None:
+    def test_duplicates_are_detected_beside_an_unstorable_row(self) -> None:
         imported = self.load(
             HEADER.encode() + b"1,3,1997-01-18,2,29.73\n1,3,1997-01-18,2,29.73\n2,3\x00,1997-01-18,2,1\n"
         )
         assert (imported.read, imported.enqueued) == (3, 2)
         assert (imported.duplicates, imported.escaped) == ([3], [4])
 
-    def test_a_file_is_one_batch_of_the_rows_that_were_let_in(self) -> None:
+    def test_a_file_is_one_batch_of_its_admitted_rows(self) -> None:
         line = "{},3,1997-01-18,2,29.73\n"
         imported = self.load(HEADER + "".join(line.format(number) for number in (1, 2, 3, 2)), chunk=2)
         batch = BatchRow.objects.get()
@@ -300,7 +300,7 @@ class Reports(TestCase):
         assert reports.sent_subject(Batch.get(imported.batch)) is None
         assert jobs.remaining_steps() == 3 * jobs.steps("shop.tasks.import_order") + 1
 
-    def test_a_file_of_orders_that_are_being_imported_is_nothing_new(self) -> None:
+    def test_a_file_whose_orders_are_already_being_imported_adds_nothing(self) -> None:
         with order_file(self.TEXT) as path:
             importing.import_file(path)
             again = importing.import_file(path)
@@ -381,7 +381,7 @@ class Steps(TestCase):
         assert set(jobs.open_jobs()) == {"shop.tasks.fulfil_order", *jobs.CHILDREN}
         assert jobs.remaining_steps() == before
 
-    def test_a_gateway_that_fails_is_noted_too_and_anything_else_is_not(self) -> None:
+    def test_a_failed_or_superseded_gateway_call_is_recorded_once(self) -> None:
         orders.write(row())
         for error, notes in ((payments.GatewayError, 1), (TaskSuperseded, 1)):
             with mock.patch("shop.payments.request_charge", side_effect=error), pytest.raises(error):
@@ -425,33 +425,33 @@ class Telling(TestCase):
     def setUp(self) -> None:
         declare_subscriptions()
 
-    def test_a_new_order_is_told_once_with_what_it_was_written_from(self) -> None:
+    def test_a_new_order_is_published_once_with_its_source(self) -> None:
         for _ in range(2):
             tasks.write_order.call(row().as_json())
         (event,) = assert_published(events.CREATED, {**row().as_json(), "nth_of_customer": 1}, count=1)
         assert rows.from_json(event.payload) == row()
         assert len(enqueued_copies()) == 4
 
-    def test_an_order_is_told_with_its_place_among_those_of_its_customer(self) -> None:
+    def test_an_order_event_gives_its_number_among_the_customers_orders(self) -> None:
         for number, customer in (("17", "3"), ("18", "3"), ("19", "4")):
             tasks.write_order.call(row(order_id=number, customer_id=customer).as_json())
         told = {event.payload["order_id"]: event.payload["nth_of_customer"] for event in published()}
         assert told == {17: 1, 18: 2, 19: 1}
 
-    def test_an_order_that_is_not_written_is_not_told(self) -> None:
+    def test_an_order_that_is_not_written_is_not_published(self) -> None:
         orders.write(row())
         with pytest.raises(rows.BrokenRowError):
             tasks.write_order.call(row(quantity="3").as_json())
         assert_not_published("orders.#")
 
-    def test_what_is_rolled_back_was_not_told(self) -> None:
+    def test_a_rolled_back_order_is_not_published(self) -> None:
         with transaction.atomic():
             tasks.write_order.call(row().as_json())
             transaction.set_rollback(True)
         assert_not_published("orders.#")
 
     @override_settings(MAILERS={"default": {"BACKEND": "django.core.mail.backends.locmem.EmailBackend"}})  # Django 6.1
-    def test_a_payment_is_told_once_when_it_is_recorded(self) -> None:
+    def test_a_payment_is_published_once_when_it_is_recorded(self) -> None:
         orders.write(row())
         with Gateway(failures=0, latency=0) as gateway, override_settings(SHOP_GATEWAY_URL=gateway.url):
             for _ in range(2):
@@ -476,7 +476,7 @@ class Handlers(TestCase):
         for event in published():
             publish(event.topic, event.payload, event_id=event.id)
 
-    def test_each_has_a_queue_to_itself_and_says_how_its_effect_counts_once(self) -> None:
+    def test_each_handler_has_its_own_queue_and_declares_its_idempotency(self) -> None:
         found = {
             name: (handler.queue, handler.idempotent, handler.policy.transactional)
             for name in ("take_from_stock", "count_sales", "welcome", "audit")
@@ -527,7 +527,7 @@ class Handlers(TestCase):
         assert letter.message()["Message-ID"] == "<welcome-3@shop.example.com>"
         assert Welcome.objects.get().sent_to == "customer-3@example.com"
 
-    def test_a_customer_whom_the_host_does_not_know_is_the_failure_of_this_handler_alone(self) -> None:
+    def test_an_unknown_mail_recipient_fails_only_the_welcome_handler(self) -> None:
         self.order(customer_id="50")
         delivered = deliver_published(include_delayed=True, raise_failures=False)
         errors = [one.error for one in delivered if one.handler == "shop.handlers.welcome"]
@@ -542,7 +542,7 @@ class Handlers(TestCase):
         assert not mail.outbox
         assert not Welcome.objects.exists()
 
-    def test_the_host_is_asked_again_soon(self) -> None:
+    def test_a_mail_failure_is_retried_soon(self) -> None:
         (event,) = self.published_once()
         waits = [handlers.welcome_backoff(welcomes.RefusedError(), replace(event, attempt=nth)) for nth in (1, 2, 3, 6)]
         assert waits == pytest.approx([0.4, 0.8, 1.0, 1.0])
@@ -599,7 +599,7 @@ class Ledger(TestCase):
         assert self.days(streams.RECOUNT) == wanted
         assert streams.total_lag([streams.TOTALS, streams.RECOUNT]) == 0
 
-    def test_both_commit_what_they_add_with_how_far_they_are(self) -> None:
+    def test_both_consumers_commit_their_totals_with_their_position(self) -> None:
         for group in (streams.TOTALS, streams.RECOUNT):
             consumer = consumers[streams.ledger.name, group]
             assert (consumer.transactional, consumer.start, consumer.key) == (True, "beginning", None)
@@ -628,7 +628,7 @@ class FlakyGateway(TestCase):
         orders.write(row())
         self.order = Order.objects.get()
 
-    def test_the_same_questions_get_the_same_answers(self) -> None:
+    def test_the_gateway_answers_repeated_requests_identically(self) -> None:
         answers = []
         for _ in range(2):
             gateway = Gateway(latency=0)
@@ -652,7 +652,7 @@ class FlakyGateway(TestCase):
             with pytest.raises(payments.GatewayError, match="another amount"):
                 payments.request_charge(self.order)
 
-    def test_no_gateway_is_an_error_that_can_be_tried_again(self) -> None:
+    def test_an_unreachable_gateway_is_a_retryable_error(self) -> None:
         gateway = Gateway()
         gateway._server.server_close()
         with (
@@ -742,7 +742,7 @@ class ClosingTable(TestCase):
     def problems(self) -> str:
         return "\n".join(self.close().problems)
 
-    def test_it_adds_up(self) -> None:
+    def test_a_correct_run_passes_the_checks(self) -> None:
         table = self.close()
         assert table.problems == []
         assert {entry.label: entry.value for entry in table.entries}["amount"] == "29.73"
@@ -762,23 +762,23 @@ class ClosingTable(TestCase):
         DeadLetter.objects.all().delete()
         assert "rows lost: 1" in self.problems()
 
-    def test_an_order_written_by_two_runs_is_seen(self) -> None:
+    def test_an_order_written_by_two_runs_is_detected(self) -> None:
         self.ended("write_order", '{"order": 17, "written": true}')
         assert "runs that wrote each order" in self.problems()
 
-    def test_an_order_that_differs_from_the_file_is_seen(self) -> None:
+    def test_an_order_that_differs_from_the_file_is_detected(self) -> None:
         Order.objects.update(quantity=3)
         assert "orders that are not in the file: [17]" in self.problems()
 
-    def test_totals_raised_twice_are_seen(self) -> None:
+    def test_totals_raised_twice_are_detected(self) -> None:
         Customer.objects.update(orders_placed=2)
         assert "customer totals" in self.problems()
 
-    def test_a_charge_that_another_overwrote_is_seen(self) -> None:
+    def test_an_overwritten_charge_is_detected(self) -> None:
         Customer.objects.update(charged=0)
         assert "customer totals" in self.problems()
 
-    def test_a_duplicate_that_was_refused_at_once_is_none_that_ran(self) -> None:
+    def test_a_duplicate_refused_at_enqueue_is_not_counted_as_run(self) -> None:
         Archived.objects.filter(result__contains="false").delete()
         BatchRow.objects.update(total=2, succeeded=1)
         batch = self.imported.batch
@@ -787,13 +787,13 @@ class ClosingTable(TestCase):
         self.imported = importing.Imported(batch=batch, read=3, enqueued=2, duplicates=[3])
         assert "rows with an existing order: 0, but should be 1" in self.problems()
 
-    def test_a_second_import_that_enqueues_is_seen(self) -> None:
+    def test_a_second_import_that_enqueues_is_detected(self) -> None:
         with order_file(self.TEXT) as path:
             again = importing.Imported(read=3, enqueued=1, duplicates=[2, 4])
             table = closing.close(path, self.imported, self.gateway, killed=1, again=again)
         assert "rows that a second import enqueued: 1" in "\n".join(table.problems)
 
-    def test_a_customer_charged_by_two_at_once_is_seen(self) -> None:
+    def test_concurrent_charges_of_one_customer_are_detected(self) -> None:
         now = datetime.now(UTC)
         for task, times in (("charge_customer", 2), ("call_gateway", 5)):
             for _ in range(times):
@@ -801,15 +801,15 @@ class ClosingTable(TestCase):
         assert "charges of one customer at once: 2, but should be at most 1" in self.problems()
         assert "gateway calls at once: 5, but should be at most 4" in self.problems()
 
-    def test_a_payment_that_was_never_charged_is_seen(self) -> None:
+    def test_a_payment_that_was_never_charged_is_detected(self) -> None:
         self.gateway.charged.clear()
         assert "charges at the gateway" in self.problems()
 
-    def test_a_receipt_that_was_never_mailed_is_seen(self) -> None:
+    def test_a_receipt_that_was_never_mailed_is_detected(self) -> None:
         with tempfile.TemporaryDirectory() as empty, override_settings(SHOP_MAIL_FOLDER=empty):
             assert "receipts without a mail" in self.problems()
 
-    def test_members_that_do_not_end_and_a_report_that_is_not_mailed_are_seen(self) -> None:
+    def test_unfinished_members_and_a_missing_report_are_detected(self) -> None:
         BatchRow.objects.update(succeeded=1, finished_at=None)
         assert "batch jobs that ended: 2, but should be 3" in self.problems()
         assert "whether the batch is finished" in self.problems()
@@ -824,7 +824,7 @@ class ClosingTable(TestCase):
         assert (values["events published"], values["republished"]) == ("2", "1")
         assert (values["event deliveries"], values["done"], values["skipped as duplicates"]) == ("9", "8", "1")
 
-    def test_a_duplicate_that_was_not_skipped_is_seen(self) -> None:
+    def test_a_duplicate_that_was_not_skipped_is_detected(self) -> None:
         self.repeated = len(repeats.publish_again())
         ProcessedEvent.objects.all().delete()
         claims.completed.clear()
@@ -833,7 +833,7 @@ class ClosingTable(TestCase):
         assert "copies skipped as duplicates: {}, but should be {'count_sales': 1}" in problems
         assert "sales by day" in problems
 
-    def test_skips_that_were_counted_otherwise_are_seen(self) -> None:
+    def test_a_wrong_skip_count_is_detected(self) -> None:
         EventCount.objects.create(status="skipped", name="shop.handlers.count_sales", amount=2)
         assert "skipped copies, as pgbus counted them: 2, but should be 0" in self.problems()
 
@@ -842,11 +842,11 @@ class ClosingTable(TestCase):
         assert self.values()["lost"] == "1"
         assert "deliveries per handler" in self.problems()
 
-    def test_an_order_that_nobody_was_told_of_is_seen(self) -> None:
+    def test_an_unpublished_order_is_detected(self) -> None:
         Archived.objects.filter(topic=events.CREATED).delete()
         assert "events: Counter({'orders.paid': 1}), but should be" in self.problems()
 
-    def test_an_order_that_was_told_twice_is_seen(self) -> None:
+    def test_an_order_published_twice_is_detected(self) -> None:
         events.order_created(row(), nth_of_customer=1)
         deliver_published()
         problems = self.problems()
@@ -854,30 +854,30 @@ class ClosingTable(TestCase):
         assert "sales by day" in problems
         assert "orders and payments in the audit" in problems
 
-    def test_a_stock_that_differs_from_the_orders_is_seen(self) -> None:
+    def test_a_stock_that_differs_from_the_orders_is_detected(self) -> None:
         StockMovement.objects.update(quantity=4)
         assert "quantities taken from stock: {17: 4}, but should be {17: 2}" in self.problems()
 
-    def test_sales_that_were_added_twice_are_seen(self) -> None:
+    def test_sales_added_twice_are_detected(self) -> None:
         bookkeeping.count_sale(row())
         assert "sales by day" in self.problems()
 
-    def test_an_event_that_the_audit_has_not_is_seen(self) -> None:
+    def test_an_event_missing_from_the_audit_is_detected(self) -> None:
         AuditEntry.objects.filter(topic=events.PAID).delete()
         problems = self.problems()
         assert "events in the audit" in problems
         assert "orders and payments in the audit" in problems
 
-    def test_a_customer_who_was_not_welcomed_is_seen(self) -> None:
+    def test_a_customer_who_was_not_welcomed_is_detected(self) -> None:
         Welcome.objects.all().delete()
         assert "customers welcomed: set(), but should be {3}" in self.problems()
 
-    def test_a_welcome_that_was_never_mailed_is_seen(self) -> None:
+    def test_a_welcome_that_was_never_mailed_is_detected(self) -> None:
         with tempfile.TemporaryDirectory() as empty, override_settings(SHOP_MAIL_FOLDER=empty):
             assert "welcomes without a mail" in self.problems()
 
     @mock.patch.object(welcomes, "REJECT_EVERY", 3)
-    def test_a_handler_that_failed_alone_is_told_with_its_reason(self) -> None:
+    def test_a_single_failed_handler_is_reported_with_its_reason(self) -> None:
         Welcome.objects.all().delete()
         copy = Archived.objects.get(task="shop.handlers.welcome")
         copy.delete()
@@ -903,39 +903,39 @@ class ClosingTable(TestCase):
         Archived.objects.filter(task="shop.handlers.audit", event_id=copy.event_id).delete()
         assert "other handlers that succeeded: 2, but should be 3" in self.problems()
 
-    def test_a_handler_that_fails_without_need_is_seen(self) -> None:
+    def test_an_unexpected_handler_failure_is_detected(self) -> None:
         with mock.patch.object(bookkeeping, "add_to_audit_log", side_effect=OSError("the disk is full")):
             events.order_paid(Order.objects.get(), "charge-17")
             deliver_published(include_delayed=True, raise_failures=False)
         assert "handlers that failed: {('audit', None)}, but should be set()" in self.problems()
 
-    def test_a_copy_that_still_waits_is_seen(self) -> None:
+    def test_a_copy_that_still_waits_is_detected(self) -> None:
         events.order_paid(Order.objects.get(), "charge-17")
         assert "jobs still waiting: 1" in self.problems()
         assert jobs.open_jobs() == {"shop.handlers.audit": 1}
         assert jobs.remaining_steps() == 1
 
-    def test_an_order_that_the_ledger_has_twice_is_seen(self) -> None:
+    def test_a_duplicate_ledger_entry_is_detected(self) -> None:
         streams.append_order(row())
         consume_stream(streams.ledger)
         problems = self.problems()
         assert "orders in the ledger: Counter({17: 2})" in problems
         assert "daily totals of totals" in problems
 
-    def test_an_entry_that_a_group_has_not_handled_is_seen(self) -> None:
+    def test_an_entry_that_a_group_has_not_handled_is_detected(self) -> None:
         streams.append_order(row())
         consume_stream(streams.ledger, streams.TOTALS)
         problems = self.problems()
         assert "positions that recount is behind: 1, but should be 0" in problems
         assert "positions that totals is behind" not in problems
 
-    def test_an_entry_that_a_group_has_handled_twice_is_seen(self) -> None:
+    def test_an_entry_that_a_group_has_handled_twice_is_detected(self) -> None:
         bookkeeping.add_to_totals(streams.RECOUNT, [("1997-01-18", Decimal("29.73"))])
         problems = self.problems()
         assert "daily totals of recount" in problems
         assert "daily totals of totals" not in problems
 
-    def test_a_job_that_still_waits_is_seen(self) -> None:
+    def test_a_job_that_still_waits_is_detected(self) -> None:
         tasks.fulfil_order.enqueue(17)
         assert "jobs still waiting: 1" in self.problems()
         tasks.call_gateway.enqueue(17)  # parked
@@ -967,7 +967,7 @@ class Files(SimpleTestCase):
 
 
 class ProgressBar(SimpleTestCase):
-    def test_without_a_terminal_a_line_every_ten_percent(self) -> None:
+    def test_without_a_terminal_progress_prints_a_line_every_ten_percent(self) -> None:
         out = StringIO()
         progress = Progress(OutputWrapper(out))
         for percent in range(101):
@@ -976,7 +976,7 @@ class ProgressBar(SimpleTestCase):
         assert len(out.getvalue().splitlines()) == 11
         assert "\r" not in out.getvalue()
 
-    def test_on_a_terminal_one_line_that_is_drawn_over(self) -> None:
+    def test_on_a_terminal_progress_redraws_one_line(self) -> None:
         out = StringIO()
         progress = Progress(OutputWrapper(out))
         progress.is_terminal = True
@@ -989,7 +989,7 @@ class ProgressBar(SimpleTestCase):
 
 
 class Demonstration(TestCase):
-    def test_it_begins_with_an_empty_shop_and_nothing_held(self) -> None:
+    def test_the_demo_begins_with_an_empty_shop_and_no_locks(self) -> None:
         declare_subscriptions()
         events.order_created(row(), nth_of_customer=orders.write(row()))
         publish("orders.of_no_interest")

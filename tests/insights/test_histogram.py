@@ -22,17 +22,17 @@ def counted(durations):
 
 
 @pytest.mark.parametrize(("number", "bound"), list(enumerate(BOUNDS)))
-def test_a_bound_belongs_to_its_bucket_and_what_is_longer_to_the_next(number, bound):
+def test_a_bucket_includes_its_upper_bound(number, bound):
     assert bucket(bound) == number
     assert bucket(math.nextafter(bound, math.inf)) == number + 1
 
 
-def test_there_is_a_bucket_for_nothing_and_one_beyond():
+def test_there_are_buckets_for_zero_and_for_overflow():
     assert (bucket(0.0), bucket(1e9), BUCKETS) == (0, len(BOUNDS), len(EMPTY_HISTOGRAM))
 
 
 @given(DURATIONS, SHARES)
-def test_it_lies_in_the_bucket_of_the_duration_at_that_rank(durations, q):
+def test_a_percentile_lies_in_the_bucket_of_the_duration_at_its_rank(durations, q):
     """The one at rank q * n, counted from below, is what a percentile of so many durations is."""
     exact = sorted(durations)[max(1, math.ceil(q * len(durations))) - 1]
     number = bucket(exact)
@@ -44,7 +44,7 @@ def test_it_lies_in_the_bucket_of_the_duration_at_that_rank(durations, q):
 
 
 @given(DURATIONS, SHARES, SHARES)
-def test_a_greater_share_took_at_least_as_long(durations, one, other):
+def test_percentiles_are_monotonic(durations, one, other):
     counts, longest = counted(durations), max(durations)
     one, other = sorted([one, other])
     assert percentile(counts, one, longest) <= percentile(counts, other, longest)
@@ -52,22 +52,22 @@ def test_a_greater_share_took_at_least_as_long(durations, one, other):
 
 
 @given(DURATIONS)
-def test_all_of_them_took_at_most_as_long_as_the_longest(durations):
+def test_the_top_percentile_is_at_most_the_longest_duration(durations):
     assert percentile(counted(durations), 1.0, max(durations)) == pytest.approx(max(durations))
 
 
-def test_within_a_bucket_it_is_interpolated():
+def test_a_percentile_is_interpolated_within_its_bucket():
     counts = [*EMPTY_HISTOGRAM]
     counts[bucket(0.2)] = 100  # between 0.1 and 0.25
     assert percentile(counts, 0.5) == pytest.approx(0.175)
     assert percentile(counts, 0.5, 0.2) == pytest.approx(0.15), "they end at the longest"
 
 
-def test_of_nothing_there_is_none():
+def test_an_empty_histogram_has_no_percentile():
     assert percentile(EMPTY_HISTOGRAM, 0.95, 0.0) is None
 
 
-def test_beyond_the_last_bound_nothing_but_the_longest_is_known():
+def test_in_the_overflow_bucket_the_percentile_is_the_longest_duration():
     counts = [*EMPTY_HISTOGRAM]
     counts[-1] = 2
     assert percentile(counts, 0.95) == 1800
@@ -76,6 +76,6 @@ def test_beyond_the_last_bound_nothing_but_the_longest_is_known():
 
 
 @pytest.mark.parametrize(("q", "same"), [(-1, 0), (2, 1)])
-def test_a_share_beyond_all_or_nothing_is_all_or_nothing(q, same):
+def test_shares_outside_zero_to_one_are_clamped(q, same):
     counts = counted([0.2, 3])
     assert percentile(counts, q, 3.0) == percentile(counts, same, 3.0)

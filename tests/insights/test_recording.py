@@ -24,7 +24,7 @@ def written(*added):
     return {row.task: row for row in RunCount.objects.all()}
 
 
-def test_each_verdict_has_its_column():
+def test_each_outcome_has_its_column():
     rows = written(*((a_delivery(verdict.name), verdict, 0.1) for verdict in RunOutcome))
     assert len(rows) == len(NUMBERS)
     for verdict in RunOutcome:
@@ -53,12 +53,12 @@ def test_durations_are_counted_and_added_up():
 
 
 @pytest.mark.parametrize("verdict", [RunOutcome.SUPERSEDED, RunOutcome.HANDED_BACK])
-def test_what_came_to_nothing_is_in_no_duration(verdict):
+def test_a_run_without_an_outcome_adds_no_duration(verdict):
     row = written((a_delivery(waited=5.0), verdict, 9.0))["t"]
     assert (sum(row.run), sum(row.wait), row.run_seconds, row.wait_seconds, row.longest) == (0, 0, 0, 0, 0)
 
 
-def test_what_did_not_run_is_counted_and_is_in_no_duration():
+def test_a_job_that_did_not_run_is_counted_without_a_duration():
     row = written((a_delivery(waited=5.0), RunOutcome.DEAD, None))["t"]
     assert (row.dead, sum(row.run), sum(row.wait)) == (1, 0, 0)
 
@@ -86,7 +86,7 @@ def test_a_task_in_two_queues_and_a_handler_of_the_same_name_are_three_rows():
     }
 
 
-def test_what_is_beyond_the_most_is_counted_together():
+def test_tasks_beyond_the_limit_are_counted_together():
     tally = Tally()
     for n in range(MAX_PAIRS + 7):
         tally.add(a_delivery(f"t{n}", queue=f"q{n}"), RunOutcome.SUCCEEDED, 0.1)
@@ -100,18 +100,18 @@ def test_what_is_beyond_the_most_is_counted_together():
     assert len(tally) == 1, "a write makes room"
 
 
-def test_names_come_back_as_they_are():
+def test_names_are_stored_unchanged():
     names = ['with "quotes" and \\', "{a,b}", "NULL", "ünï ☃", "100%s", " "]
     assert set(written(*((a_delivery(name), RunOutcome.SUCCEEDED, 0.1) for name in names))) == set(names)
 
 
-def test_nothing_counted_asks_nothing():
+def test_an_empty_recorder_runs_no_query():
     with CaptureQueriesContext(connection) as asked:
         assert Tally().write() == 0
     assert not asked.captured_queries
 
 
-def test_once_it_is_written_it_is_not_written_again():
+def test_counts_are_written_only_once():
     tally = Tally()
     tally.add(a_delivery(), RunOutcome.SUCCEEDED, 0.1)
     assert (tally.write(), tally.write(), len(tally)) == (1, 0, 0)

@@ -26,7 +26,7 @@ def runs(**fields):
     return Runs(**{**{name: getattr(NO_RUNS, name) for name in Runs.__slots__}, **defaults, **fields})
 
 
-def test_a_window_is_so_many_whole_steps():
+def test_a_window_is_a_whole_number_of_steps():
     assert [(window.seconds, window.step, window.seconds % window.step) for window in EVERY] == [
         (3600, 60, 0),
         (86_400, 600, 0),
@@ -34,7 +34,7 @@ def test_a_window_is_so_many_whole_steps():
     ]
 
 
-def test_rates_and_averages_of_what_ran():
+def test_rates_and_averages_are_computed_from_the_runs():
     found = runs(
         succeeded=6,
         failed=2,
@@ -65,7 +65,7 @@ def test_no_percentile_is_above_the_longest():
 
 
 @pytest.mark.parametrize("window", EVERY)
-def test_where_nothing_ran_all_is_nothing(window):
+def test_without_runs_all_numbers_are_empty(window):
     assert overall(window) == NO_RUNS
     assert (by_task(window), by_queue(window), totals(), rates()) == ([], [], [], {})
     points = series(window)
@@ -74,7 +74,7 @@ def test_where_nothing_ran_all_is_nothing(window):
 
 
 @pytest.mark.parametrize("window", EVERY)
-def test_a_window_holds_rows_of_all_resolutions_and_no_total(window):
+def test_a_window_includes_rows_of_all_resolutions_but_not_totals(window):
     for resolution in [*SPANS, "total"]:
         a_row("10 seconds", resolution)
         a_row(f"{window.seconds + 10} seconds", resolution)
@@ -84,7 +84,7 @@ def test_a_window_holds_rows_of_all_resolutions_and_no_total(window):
 
 
 @pytest.mark.parametrize("window", EVERY)
-def test_points_lie_side_by_side_and_end_now_and_add_up_to_the_whole(window):
+def test_points_are_contiguous_end_now_and_add_up_to_the_summary(window):
     for n in range(12):
         a_row(f"{n * window.seconds / 11.5} seconds", SPANS[n % 4], failed=n, dead=1, run=n)
     points = series(window)
@@ -110,7 +110,7 @@ def test_a_point_has_the_percentiles_of_its_own_runs():
     assert found == [pytest.approx((3.925, 9.75)), pytest.approx((0.195, 0.00475))]
 
 
-def test_a_series_of_a_task_or_a_queue_or_both():
+def test_a_series_can_be_filtered_by_task_and_queue():
     for task in ("a", "b"):
         for queue in ("default", "mail"):
             a_row("5 minutes", task=task, queue=queue)
@@ -121,7 +121,7 @@ def test_a_series_of_a_task_or_a_queue_or_both():
     assert sum(p.succeeded for p in series(Window.HOUR, "no'such")) == 0
 
 
-def test_what_is_grouped_may_be_of_a_task_or_a_queue_or_both():
+def test_grouped_numbers_can_be_filtered_by_task_and_queue():
     for task in ("a", "b"):
         for queue in ("default", "mail"):
             a_row("5 minutes", task=task, queue=queue)
@@ -138,7 +138,7 @@ def test_what_is_grouped_may_be_of_a_task_or_a_queue_or_both():
         assert [runs.number for runs in by_queue(Window.HOUR, **wanted)] == [tasks] * queues
 
 
-def test_by_task_all_queues_are_one_and_a_handler_of_events_is_another():
+def test_grouping_by_task_merges_queues_and_keeps_handlers_separate():
     a_row("5 minutes", task="a", queue="default")
     a_row("5 minutes", task="a", queue="mail", failed=2)
     a_row("5 minutes", task="a", queue="@events", event=True)
@@ -147,7 +147,7 @@ def test_by_task_all_queues_are_one_and_a_handler_of_events_is_another():
     assert found == {("a", "", False): (1, 2), ("a", "", True): (1, 0), ("b", "", False): (1, 0)}
 
 
-def test_by_queue_all_tasks_are_one():
+def test_grouping_by_queue_merges_tasks():
     a_row("5 minutes", task="a", number=3)
     a_row("5 minutes", task="b", event=True)
     a_row("5 minutes", task="a", queue="mail")
@@ -170,14 +170,14 @@ def test_tasks_come_in_the_order_that_was_asked_for():
     assert [runs.task for runs in by_task(Window.HOUR, most=2, order="slowest")] == ["slow", "long"]
 
 
-def test_the_slowest_is_so_by_its_percentile_and_not_by_one_run():
+def test_the_slowest_task_is_ranked_by_percentile_and_not_by_one_run():
     a_row(task="once", number=99, run=0.1)
     a_row(task="once", run=1000)
     a_row(task="always", number=99, run=4)
     assert [runs.task for runs in by_task(Window.HOUR, order="slowest")] == ["always", "once"]
 
 
-def test_an_unknown_order_is_refused_before_it_is_asked():
+def test_an_unknown_order_is_refused_before_any_query():
     with (
         CaptureQueriesContext(connection) as asked,
         pytest.raises(ValueError, match="order must be one of .* got 'wait'"),
@@ -186,7 +186,7 @@ def test_an_unknown_order_is_refused_before_it_is_asked():
     assert not asked.captured_queries
 
 
-def test_totals_are_what_is_summed_and_what_is_not_yet():
+def test_totals_include_both_rolled_up_and_recent_rows():
     a_row("100 days", "total", number=1000)
     a_row("1 minute", "minute", number=7)
     a_row("5 seconds", number=2)
@@ -198,7 +198,7 @@ def test_totals_are_what_is_summed_and_what_is_not_yet():
     assert [runs.task for runs in totals(most=1)] == ["t"]
 
 
-def test_a_rate_is_of_whole_minutes_and_of_what_came_to_something():
+def test_a_rate_counts_whole_minutes_and_finished_runs_only():
     a_row("10 seconds", number=30, succeeded=20, failed=4, dead=3, snoozed=3, superseded=50, handed_back=50)
     a_row("2 minutes", "minute", queue="mail", number=60)
     a_row("7 minutes", "minute", queue="mail", number=1000)
@@ -220,7 +220,7 @@ ASKING = {
 
 
 @pytest.mark.parametrize("name", ASKING)
-def test_each_asks_once(name):
+def test_each_function_runs_one_query(name):
     for n in range(30):
         a_row(task=f"t{n}", queue=f"q{n}")
     with CaptureQueriesContext(connection) as asked:

@@ -40,7 +40,7 @@ def scattered(resolution, number=200, seed=1, days=9):
 
 @pytest.mark.parametrize("sweep", SUMS, ids=lambda sweep: sweep.__name__)
 @pytest.mark.parametrize("limit", [7, sweeps.MAX_ROWS])
-def test_the_sums_are_the_same_before_and_after(sweep, limit, monkeypatch):
+def test_rolling_up_preserves_the_sums(sweep, limit, monkeypatch):
     monkeypatch.setattr(sweeps, "MAX_ROWS", limit)
     scattered(FROM[sweep])
     spans, all_time = in_spans(), in_totals()
@@ -54,7 +54,7 @@ def test_the_sums_are_the_same_before_and_after(sweep, limit, monkeypatch):
 
 
 @pytest.mark.parametrize("sweep", SUMS, ids=lambda sweep: sweep.__name__)
-def test_a_row_begins_with_its_span_and_holds_what_ran_in_it(sweep):
+def test_a_rolled_up_row_starts_with_its_span_and_holds_its_runs(sweep):
     scattered(FROM[sweep])
     spans = execute(
         "SELECT bucket, floor(extract(epoch FROM bucket)), sum(succeeded) FROM pgbus_run_counts"
@@ -76,7 +76,7 @@ def test_a_row_begins_with_its_span_and_holds_what_ran_in_it(sweep):
     assert dict(found) == expected
 
 
-def test_one_row_of_each_span_and_pair_is_left():
+def test_rolling_up_leaves_one_row_per_span_task_and_queue():
     scattered("raw", days=1)
     sweeps.sum_written()
     (most,) = execute(
@@ -95,7 +95,7 @@ def test_one_row_of_each_span_and_pair_is_left():
     ],
     ids=lambda value: getattr(value, "__name__", value),
 )
-def test_only_spans_that_are_over_for_long_enough(sweep, younger, older):
+def test_only_spans_that_ended_long_enough_ago_are_rolled_up(sweep, younger, older):
     a_row(younger, FROM[sweep])
     assert (sweep(), rows(FROM[sweep])) == (0, 1)
     a_row(older, FROM[sweep])
@@ -110,7 +110,7 @@ def test_only_spans_that_are_over_for_long_enough(sweep, younger, older):
     ],
     ids=lambda value: getattr(value, "__name__", value),
 )
-def test_what_is_old_is_forgotten_and_nothing_else(sweep, resolution, younger, older, monkeypatch):
+def test_only_old_rows_are_deleted(sweep, resolution, younger, older, monkeypatch):
     monkeypatch.setattr(sweeps, "MAX_ROWS", 2)
     for one in ("raw", "minute", "ten_minutes", "hour", "total"):
         a_row(younger, one)
@@ -123,7 +123,7 @@ def test_what_is_old_is_forgotten_and_nothing_else(sweep, resolution, younger, o
     assert rows(resolution) == 1
 
 
-def test_totals_are_one_row_for_each_pair_and_say_when_it_was_last_counted():
+def test_totals_are_one_row_per_task_and_queue_with_its_last_run_time():
     for ago in ("3 hours", "2 hours", "1 hour"):
         a_row(ago)
     assert sweeps.sum_written() == 3
@@ -134,7 +134,7 @@ def test_totals_are_one_row_for_each_pair_and_say_when_it_was_last_counted():
     assert (total.succeeded, total.bucket) == (4, last)
 
 
-def test_totals_of_others_are_left_alone():
+def test_totals_of_other_tasks_are_unchanged():
     a_row("1 hour", "total", task="other")
     (before,) = RunCount.objects.values_list("pk", flat=True)
     a_row("1 hour")
@@ -143,7 +143,7 @@ def test_totals_of_others_are_left_alone():
     assert rows("total") == 2
 
 
-def test_whatever_runs_in_between_totals_never_go_down():
+def test_totals_never_decrease_between_sweeps():
     """A scrape of the metrics reads them at any time: a number that goes down is a restart to who reads it."""
     rng, expected, last = random.Random(3), 0, {}
     for _ in range(150):

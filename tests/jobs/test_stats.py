@@ -40,7 +40,7 @@ def test_one_job_is_found_wherever_it_is(make: Any) -> None:
 
 
 @pytest.mark.parametrize("make", MAKERS)
-def test_a_list_says_of_a_job_what_its_own_page_says(make: Any) -> None:
+def test_a_listed_job_matches_the_same_job_read_alone(make: Any) -> None:
     made = make(errors=[rows.error(traceback="hunter2")])
     (listed,), whole = stats.jobs([made.pk]), stats.job(made.pk)
     assert whole is not None

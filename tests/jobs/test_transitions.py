@@ -50,7 +50,7 @@ def database_now():
 # --- enter ----------------------------------------------------------------------------------------------
 
 
-def test_enqueued_it_is_ready():
+def test_an_enqueued_job_is_ready():
     one = lifecycle.enqueue(work(queue="mail", priority=-7, backend="other"))
     message = Message.objects.get(id=one.id)
     assert (message.queue, message.priority, message.backend) == ("mail", -7, "other")
@@ -59,13 +59,13 @@ def test_enqueued_it_is_ready():
     assert state(one.id) == "ready"
 
 
-def test_enqueued_for_later_it_is_delayed():
+def test_a_job_enqueued_for_later_is_delayed():
     one = lifecycle.enqueue(work(due=timedelta(minutes=1)))
     assert state(one.id) == "delayed"
     assert Delayed.objects.get(id=one.id).reason == "scheduled"
 
 
-def test_many_get_their_ids_in_the_order_of_their_payloads():
+def test_bulk_enqueue_returns_ids_in_payload_order():
     payloads = [f'{{"args": [{n}], "kwargs": {{}}}}' for n in range(2001)]
     sent = lifecycle.enqueue_many(work(), payloads)
     stored = dict(execute("SELECT id, payload::text FROM pgbus_messages"))
@@ -74,14 +74,14 @@ def test_many_get_their_ids_in_the_order_of_their_payloads():
     assert [places[one.id] for one in sent] == sorted(places.values())
 
 
-def test_many_are_all_or_nothing():
+def test_bulk_enqueue_is_all_or_nothing():
     """Also where they are more than one statement takes."""
     with pytest.raises(Exception, match="json"):
         lifecycle.enqueue_many(work(), ["{}"] * 1500 + ["broken"])
     assert not Message.objects.exists()
 
 
-def test_none_are_none(django_assert_num_queries):
+def test_enqueueing_no_jobs_returns_no_ids(django_assert_num_queries):
     with django_assert_num_queries(0):
         assert lifecycle.enqueue_many(work(), []) == []
 
@@ -95,7 +95,7 @@ def test_a_payload_is_kept_as_it_was_written():
 # --- move -----------------------------------------------------------------------------------------------
 
 
-def test_claimed_it_runs():
+def test_a_claimed_job_is_running():
     (id,) = put()
     worker = uuid.uuid4()
     delivery = claim_one(worker=worker)
@@ -106,7 +106,7 @@ def test_claimed_it_runs():
     assert (found.state, found.worker, found.started_at) == ("running", worker, message.claimed_at)
 
 
-def test_due_it_is_ready_again_with_all_it_carries():
+def test_a_due_job_becomes_ready_with_all_its_fields():
     (id,) = put(queue="mail", priority=4)
     delivery = claim_one(levels=[Level("mail", 4)])
     before = carried(Message, id)
@@ -119,7 +119,7 @@ def test_due_it_is_ready_again_with_all_it_carries():
     assert (message.delivery, message.attempts, len(message.errors), message.suspect) == (1, 1, 1, False)
 
 
-def test_handed_back_it_is_ready_and_no_attempt_is_counted():
+def test_a_handed_back_job_is_ready_and_no_attempt_is_counted():
     (id,) = put()
     delivery = claim_one()
     before = Message.objects.get(id=id)
@@ -131,7 +131,7 @@ def test_handed_back_it_is_ready_and_no_attempt_is_counted():
 
 
 @pytest.mark.parametrize(("started", "attempts"), [(True, 1), (False, 0)])
-def test_reaped_it_is_a_suspect(started, attempts):
+def test_a_job_reaped_from_a_dead_process_is_a_suspect(started, attempts):
     (id,) = put()
     delivery = claim_one()
     assert recover.reap([HeldMessage(id=id, delivery=delivery.delivery, started=started)]) == [id]
@@ -140,7 +140,7 @@ def test_reaped_it_is_a_suspect(started, attempts):
     assert len(message.errors or []) == attempts
 
 
-def test_released_after_its_lease_it_is_a_suspect_and_keeps_its_number():
+def test_a_job_with_an_expired_lease_is_a_suspect_and_keeps_its_delivery_number():
     (id,) = put()
     claim()
     expire_leases(id)
@@ -149,7 +149,7 @@ def test_released_after_its_lease_it_is_a_suspect_and_keeps_its_number():
     assert (message.suspect, message.delivery, message.leased_until) == (True, 1, None)
 
 
-def test_nothing_is_returned_for_nothing(django_assert_num_queries):
+def test_transitions_of_no_jobs_run_no_query(django_assert_num_queries):
     with django_assert_num_queries(0):
         assert recover.requeue([]) == []
         assert recover.reap([]) == []
@@ -159,7 +159,7 @@ def test_nothing_is_returned_for_nothing(django_assert_num_queries):
 # --- leave ----------------------------------------------------------------------------------------------
 
 
-def test_succeeded_it_is_archived_with_its_result_and_its_times():
+def test_a_successful_job_is_archived_with_its_result_and_its_times():
     (id,) = put()
     worker = uuid.uuid4()
     delivery = claim_one(worker=worker)
@@ -176,7 +176,7 @@ def test_succeeded_it_is_archived_with_its_result_and_its_times():
     assert not Message.objects.exists()
 
 
-def test_failed_it_waits_for_its_next_attempt_with_the_error():
+def test_a_failed_job_waits_for_its_next_attempt_with_the_error():
     (id,) = put()
     delivery, began = claim_one(), database_now()
     assert fail(delivery, delay=50) == {id: False}
@@ -188,14 +188,14 @@ def test_failed_it_waits_for_its_next_attempt_with_the_error():
     assert {"traceback", "worker", "attempt", "started_at", "failed_at"} <= set(entry)
 
 
-def test_snoozed_it_waits_and_no_attempt_is_counted():
+def test_a_snoozed_job_waits_and_no_attempt_is_counted():
     (id,) = put()
     assert snooze(claim_one(), delay=50) == {id: False}
     delayed = Delayed.objects.get(id=id)
     assert (delayed.reason, delayed.attempts, delayed.delivery, delayed.errors) == ("snoozed", 0, 1, None)
 
 
-def test_a_hundred_are_claimed_by_one_statement_and_archived_by_one(django_assert_num_queries):
+def test_a_hundred_jobs_are_claimed_by_one_statement_and_archived_by_one(django_assert_num_queries):
     ids = put(100)
     with django_assert_num_queries(1):
         deliveries = claim(limit=100)
@@ -205,7 +205,7 @@ def test_a_hundred_are_claimed_by_one_statement_and_archived_by_one(django_asser
 
 
 @pytest.mark.parametrize("reason", ["exhausted", "gave_up"])
-def test_given_up_it_is_a_dead_letter(reason):
+def test_giving_up_makes_a_dead_letter(reason):
     (id,) = put()
     delivery = claim_one()
     before, began = carried(Message, id), database_now()
@@ -217,7 +217,7 @@ def test_given_up_it_is_a_dead_letter(reason):
     assert letter.started_at <= letter.died_at
 
 
-def test_given_up_without_a_run_counts_none():
+def test_giving_up_without_a_run_counts_no_attempt():
     put()
     delivery = claim_one()
     end.dead_letter(
@@ -237,7 +237,7 @@ def test_the_last_ten_errors_are_kept():
     assert [entry["exception"] for entry in Message.objects.get().errors] == [f"E{n}" for n in range(3, 13)]
 
 
-def test_outcomes_of_many_are_written_together_and_each_by_itself():
+def test_outcomes_written_together_are_each_applied_to_their_own_job():
     ids = put(6)
     deliveries = claim()
     assert complete(*reversed(deliveries[:4])) == set(ids[:4])
@@ -246,7 +246,7 @@ def test_outcomes_of_many_are_written_together_and_each_by_itself():
 
 
 @pytest.mark.parametrize(("attempts", "place"), [(2, "delayed"), (1, "dead")])
-def test_timed_out_beyond_its_hard_limit_it_failed(attempts, place):
+def test_a_job_past_its_hard_timeout_fails(attempts, place):
     (id,) = put()
     delivery = claim_one()
     told = []
@@ -264,7 +264,7 @@ def test_timed_out_beyond_its_hard_limit_it_failed(attempts, place):
     assert "12.5 s" in entry
 
 
-def test_timed_out_under_an_older_delivery_nothing_happens():
+def test_a_timeout_of_an_older_delivery_changes_nothing():
     (id,) = put()
     old = claim_one()
     requeue(old)
@@ -276,7 +276,7 @@ def test_timed_out_under_an_older_delivery_nothing_happens():
 # --- a person's decisions ---------------------------------------------------------------------------------
 
 
-def test_redriven_it_is_ready_with_fresh_attempts():
+def test_a_redriven_job_is_ready_with_fresh_attempts():
     (id,) = put()
     dead_letter(claim_one())
     assert lifecycle.redrive([id, 10**9]).ids == [id]
@@ -285,7 +285,7 @@ def test_redriven_it_is_ready_with_fresh_attempts():
 
 
 @pytest.mark.parametrize("where", ["ready", "delayed"])
-def test_discarded_while_it_waits_it_is_archived_at_once(where):
+def test_a_discarded_waiting_job_is_archived_at_once(where):
     (id,) = put()
     if where == "delayed":
         fail(claim_one(), delay=60)
@@ -295,14 +295,14 @@ def test_discarded_while_it_waits_it_is_archived_at_once(where):
     assert len(archived.errors or []) == (where == "delayed")
 
 
-def test_discarded_as_a_dead_letter_it_is_archived_with_a_note():
+def test_a_discarded_dead_letter_is_archived_with_a_note():
     (id,) = put()
     dead_letter(claim_one())
     assert lifecycle.discard_dead([id, 10**9]) == [id]
     assert (state(id), Archived.objects.get().note) == ("discarded", "It was a dead letter.")
 
 
-def test_paused_and_resumed_a_queue_says_by_whom():
+def test_pausing_and_resuming_a_queue_records_the_user():
     lifecycle.pause_queue("mail", by="ann")
     assert QueueState.objects.get().paused_by == "ann"
     assert lifecycle.resume_queue("mail") is True
@@ -314,7 +314,7 @@ def test_paused_and_resumed_a_queue_says_by_whom():
 # --- look ---------------------------------------------------------------------------------------------------
 
 
-def test_it_is_found_wherever_it_is():
+def test_find_returns_a_job_in_any_state():
     ready, running, delayed, done, dead, gone = put(6)
     deliveries = {d.id: d for d in claim()}
     requeue(deliveries[ready])
@@ -335,7 +335,7 @@ def test_it_is_found_wherever_it_is():
     assert lifecycle.find(10**9) is None
 
 
-def test_what_was_settled_under_this_delivery_is_known():
+def test_a_job_settled_by_this_delivery_is_recognised():
     put(4)
     done, later, dead, running = claim()
     complete(done)
@@ -346,7 +346,7 @@ def test_what_was_settled_under_this_delivery_is_known():
     assert end.settled_before([done]) == set()
 
 
-def test_inside_a_callers_transaction_a_transition_is_part_of_it():
+def test_a_transition_joins_the_callers_transaction():
     ids = put(2)
     delivery, _ = claim()
     with transaction.atomic():

@@ -58,7 +58,7 @@ def remove_the_limit(monkeypatch):
     monkeypatch.setattr(constrained, "one", type(one)(**values | {"limit": None, "func": undeclared}))
 
 
-def test_a_removed_limit_lets_everybody_go_in_bounded_steps(monkeypatch, counted):
+def test_a_removed_limit_promotes_all_jobs_in_bounded_steps(monkeypatch, counted):
     """rails/solid_queue#478: hundreds of thousands behind one key."""
     with skipping_promotion_check():
         ids = [enqueue(one, "a") for _ in range(11)]
@@ -85,7 +85,7 @@ def test_many_keys_are_promoted_a_batch_at_a_time(monkeypatch, counted):
     assert {state(id) for id in ids} == {"ready"}
 
 
-def test_what_is_too_much_for_a_callers_look_the_sweep_lets_in(monkeypatch):
+def test_the_sweep_promotes_what_exceeds_the_limit_of_the_promotion_check(monkeypatch):
     monkeypatch.setattr(promoting, "MAX_KEYS_PER_CALL", 2)
     enqueue_many(one, [((f"key-{number}",), {}) for number in range(5)])
     assert len(slots()) == 2
@@ -106,7 +106,7 @@ def test_the_sweep_goes_on_where_it_left_off(monkeypatch):
     assert len(slots()) == 5
 
 
-def test_waiters_that_find_no_slot_are_passed_over_a_bounded_number_of_times(monkeypatch):
+def test_parked_jobs_without_a_slot_are_skipped_a_bounded_number_of_times(monkeypatch):
     """The sweep goes on with those that were not tried."""
     holder = started(alone, "k")
     waiting = [enqueue(alone, "k") for _ in range(3)]
@@ -142,7 +142,7 @@ def test_discard_parked_inside_a_callers_transaction_is_undone_with_it():
     assert parked() == waiting
 
 
-def test_presumed_dead_a_batch_at_a_time():
+def test_slots_of_dead_holders_are_freed_a_batch_at_a_time():
     deliveries = [started(one, f"key-{number}") for number in range(5)]
     constrained.expire_job_and_slot_leases(*deliveries)
     assert [promoting.presume_dead(2) for _ in range(4)] == [2, 2, 1, 0]
@@ -158,7 +158,7 @@ def test_the_reapers_go_on_where_they_left_off(monkeypatch):
     assert not Slot.objects.exists()
 
 
-def test_unused_semaphores_are_forgotten_a_batch_at_a_time(monkeypatch):
+def test_unused_semaphores_are_deleted_a_batch_at_a_time(monkeypatch):
     for number in range(5):
         Semaphore.objects.create(key=f"unused-{number}", capacity=1)
     used = enqueue(one, "used")

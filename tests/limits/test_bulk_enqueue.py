@@ -85,7 +85,7 @@ def some_rows(chance: random.Random, number: int) -> list[Any]:
     return [((chance.choice("abcdef"), chance.choice("xyz")), {}) for _ in range(number)]
 
 
-def test_many_that_only_need_a_key_come_to_what_they_would_come_to_one_by_one():
+def test_bulk_enqueue_of_unique_jobs_matches_enqueueing_one_by_one():
     chance = random.Random(1)
     for _ in range(12):
         before, rows = some_rows(chance, 2), some_rows(chance, 8)
@@ -95,7 +95,7 @@ def test_many_that_only_need_a_key_come_to_what_they_would_come_to_one_by_one():
 
 
 @pytest.mark.parametrize("made", [reject_raise, reject_discard, discard_raise], ids=lambda made: made.name)
-def test_of_many_none_is_refused_what_it_could_have_and_none_has_half(made):
+def test_bulk_enqueue_gives_each_job_all_its_locks_or_none_and_refuses_none_needlessly(made):
     """A place that was kept for a row whose key is held goes to another, so a later row may win over an earlier one."""
     chance = random.Random(made.name)
     for _ in range(12):

@@ -56,7 +56,7 @@ def test_keys_do_not_disturb_each_other():
     assert {state(enqueue(one, key)) for key in "abc"} == {"ready"}
 
 
-def test_success_frees_the_slot_and_lets_in_the_next():
+def test_success_frees_the_slot_and_promotes_the_next_job():
     first, second = enqueue(two, "a"), enqueue(two, "a")
     third = enqueue(two, "a")
     assert parked() == [third]
@@ -155,7 +155,7 @@ def test_a_delivery_whose_slot_is_gone_is_parked_once_more_and_costs_no_attempt(
     assert complete(claimed) == set()
 
 
-def test_a_slot_that_was_freed_by_a_person_is_taken_again_at_pick_up():
+def test_a_slot_that_an_operator_released_is_acquired_again_before_the_run():
     first = enqueue(one, "a")
     assert concurrency.release("a") == 1
     picked = claim_and_pick_up()
@@ -177,7 +177,7 @@ def test_discard_drops_at_enqueue_and_nothing_remains():
     assert state(first) == "succeeded"
 
 
-def test_raise_says_which_key_and_leaves_the_callers_transaction_usable():
+def test_raise_names_the_key_and_leaves_the_callers_transaction_usable():
     with transaction.atomic():
         enqueue(one_or_error, "a")
         with pytest.raises(ConcurrencyLimitExceeded, match="the key 'a' is at its limit of 1 ") as caught:
@@ -187,7 +187,7 @@ def test_raise_says_which_key_and_leaves_the_callers_transaction_usable():
     assert Message.objects.count() == 2
 
 
-def test_raise_counts_who_is_parked():
+def test_raise_counts_parked_jobs():
     first = enqueue(one_or_error, "a")
     Slot.objects.all().delete()
     claim_and_pick_up()
@@ -225,7 +225,7 @@ def test_a_bulk_enqueue_has_an_outcome_for_each_row():
     assert [isinstance(result, ConcurrencyLimitExceeded) for result in results] == [False, True, False]
 
 
-def test_a_running_holder_that_falls_silent_is_presumed_dead():
+def test_an_unresponsive_running_holder_is_presumed_dead():
     first, second = enqueue(one, "a"), enqueue(one, "a")
     delivery = run()
     expire_leases(first)
@@ -242,7 +242,7 @@ def test_a_running_holder_that_falls_silent_is_presumed_dead():
     assert state(first) == "parked"
 
 
-def test_a_holder_that_beats_is_never_presumed_dead():
+def test_a_holder_with_heartbeats_is_never_presumed_dead():
     first = enqueue(one, "a")
     run()
     expire_slot_leases(first)
@@ -250,7 +250,7 @@ def test_a_holder_that_beats_is_never_presumed_dead():
     assert slots("a") == {first: 1}
 
 
-def test_release_leaves_a_running_holder_its_slot_unless_told():
+def test_release_keeps_the_slot_of_a_running_holder_unless_forced():
     first, second = enqueue(one, "a"), enqueue(one, "a")
     delivery = run()
     assert concurrency.release("a") == 0
@@ -282,7 +282,7 @@ def test_a_redrive_takes_a_slot_again_or_is_parked():
     assert not DeadLetter.objects.exists()
 
 
-def test_a_redrive_under_raise_says_why_it_cannot():
+def test_a_refused_redrive_under_raise_gives_the_reason():
     first = enqueue(one_or_error, "a")
     dead_letter(run())
     enqueue(one_or_error, "a")
@@ -305,7 +305,7 @@ def test_a_raised_limit_is_honoured_for_rows_already_parked(monkeypatch):
     assert Semaphore.objects.get().capacity == 2
 
 
-def test_a_removed_limit_lets_everybody_go(monkeypatch):
+def test_a_removed_limit_promotes_all_parked_jobs(monkeypatch):
     ids = [enqueue(one, "a") for _ in range(3)]
     from tests.limits import constrained
 
@@ -329,7 +329,7 @@ def test_a_task_gone_from_the_code_keeps_its_stored_limit(monkeypatch):
     assert [state(id) for id in ids] == ["dead", "ready"]
 
 
-def test_a_duration_is_never_shorter_than_a_lease_and_a_beat():
+def test_a_slot_lasts_at_least_one_lease_plus_one_heartbeat():
     one.using().enqueue("a")
     Slot.objects.update(duration=1)
     run()
@@ -337,7 +337,7 @@ def test_a_duration_is_never_shorter_than_a_lease_and_a_beat():
     assert slot.leased_until - slot.taken_at >= timedelta(seconds=39)
 
 
-def test_a_paused_queue_is_passed_over():
+def test_promotion_skips_a_paused_queue():
     enqueue(one, "a")
     stopped = int(one.using(queue_name="slow").enqueue("a").id)
     following = enqueue(one, "a")
@@ -346,7 +346,7 @@ def test_a_paused_queue_is_passed_over():
     assert (state(stopped), state(following)) == ("parked", "ready")
 
 
-def test_an_enqueue_into_a_paused_queue_does_not_pass_over_all_that_wait_there():
+def test_an_enqueue_into_a_paused_queue_does_not_scan_its_parked_jobs():
     lifecycle.pause_queue("slow")
     with CaptureQueriesContext(connection) as asked:
         stopped = int(one.using(queue_name="slow").enqueue("a").id)

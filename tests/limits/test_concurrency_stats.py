@@ -31,7 +31,7 @@ def one(key: str = "printer") -> stats.KeyStats:
     return found
 
 
-def test_nothing_is_known_of_an_empty_database() -> None:
+def test_an_empty_database_has_no_limit_stats() -> None:
     assert stats.busiest() == []
     assert stats.key("printer") is None
     assert stats.waiting_for(["printer"]) == {}
@@ -40,7 +40,7 @@ def test_nothing_is_known_of_an_empty_database() -> None:
     assert (totals.slots, totals.at_limit) == (Count(0), Count(0))
 
 
-def test_totals_are_of_all_keys_and_waits_for_uniqueness_keys_stand_apart() -> None:
+def test_totals_cover_all_keys_and_count_uniqueness_waits_separately() -> None:
     for key, capacity in (("a", 1), ("b", 2), ("c", 1)):
         rows.a_limit(key, capacity)
         rows.a_slot(rows.a_message().pk, key)
@@ -55,7 +55,7 @@ def test_totals_are_of_all_keys_and_waits_for_uniqueness_keys_stand_apart() -> N
     assert (totals.slots, totals.at_limit) == (Count(3), Count(2))
 
 
-def test_who_is_not_due_yet_waits_for_its_time() -> None:
+def test_a_parked_job_that_is_not_due_is_counted_as_scheduled() -> None:
     rows.a_parked(parked_at=ago(days=3), due_at=rows.now() + timedelta(hours=1))
     rows.a_parked(parked_at=ago(minutes=2))
     assert stats.totals().parked.number == Count(2)
@@ -64,7 +64,7 @@ def test_who_is_not_due_yet_waits_for_its_time() -> None:
     assert one().oldest == pytest.approx(120, abs=30)
 
 
-def test_the_busiest_key_stands_first_then_the_one_with_most_slots() -> None:
+def test_keys_are_sorted_by_parked_jobs_and_then_by_slots() -> None:
     for key, parked, slots in (("a", 0, 1), ("b", 3, 1), ("c", 0, 2), ("d", 1, 0)):
         for _ in range(parked):
             rows.a_parked(key)
@@ -81,7 +81,7 @@ def test_a_key_that_is_idle_is_not_shown() -> None:
     assert stats.key("printer") is None
 
 
-def test_holders_beat_or_wait_or_are_silent() -> None:
+def test_holders_are_healthy_waiting_or_unresponsive() -> None:
     rows.a_limit("printer", 6)
     beating, waiting, later = rows.a_running(), rows.a_message(), rows.a_delayed()
     lapsed = rows.a_running(leased_until=ago(minutes=3))
@@ -109,18 +109,18 @@ def test_holders_beat_or_wait_or_are_silent() -> None:
     )
 
 
-def test_a_run_whose_slot_is_past_is_silent_and_still_leased() -> None:
+def test_a_run_with_an_expired_slot_is_unresponsive_and_still_leased() -> None:
     running = rows.a_running()
     rows.a_slot(running.pk, leased_until=ago(minutes=1))
     assert (one().silent, one().leased) == (1, {f"{running.pk}:1"})
 
 
-def test_a_holder_that_is_nowhere_is_silent_since_nobody_knows_when() -> None:
+def test_a_missing_holder_is_unresponsive_since_an_unknown_time() -> None:
     rows.a_beating_slot(99)
     assert (one().silent, one().silent_since, one().leased) == (1, None, frozenset())
 
 
-def test_right_after_a_start_of_the_server_nobody_is_silent(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_holder_is_unresponsive_right_after_a_server_start(monkeypatch: pytest.MonkeyPatch) -> None:
     from django_pgbus.limits.concurrency import stats_sql
     from django_pgbus.postgres import Statement
 
@@ -133,7 +133,7 @@ def test_right_after_a_start_of_the_server_nobody_is_silent(monkeypatch: pytest.
     assert one().holders[0].lease is Lease.BEATING
 
 
-def test_the_highest_id_of_the_parked_is_told_whatever_their_order() -> None:
+def test_the_highest_parked_id_is_reported_in_any_order() -> None:
     ids = [rows.a_parked(priority=priority).pk for priority in (0, 9, 5)]
     rows.a_parked("other")
     assert (one().highest, one().parked) == (max(ids), Count(3))
@@ -148,14 +148,14 @@ def test_at_most_twenty_holders_of_a_key_are_named() -> None:
     assert [len(key.holders) for key in stats.busiest()] == [20, 1]
 
 
-def test_of_one_key_by_itself_every_run_is_known(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reading_a_single_key_returns_all_its_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stats.describe_keys, "__defaults__", (2,))
     for ordinal in range(1, 6):
         rows.a_beating_slot(rows.a_running().pk, ordinal=ordinal)
     assert (len(stats.busiest()[0].leased), len(one().leased)) == (2, 5)
 
 
-def test_counts_end_at_the_limit_and_say_so(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_counts_stop_at_the_limit_and_are_marked_as_capped(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stats, "MAX_COUNT", 3)
     monkeypatch.setattr(stats, "MAX_WAITERS", 3)
     for ordinal in range(1, 5):
@@ -168,13 +168,13 @@ def test_counts_end_at_the_limit_and_say_so(monkeypatch: pytest.MonkeyPatch) -> 
     assert (key.parked, key.slots, stats.waiting_for(["u", "v"])) == (more, more, {"u": more})
 
 
-def test_the_original_text_of_a_hashed_key_is_told() -> None:
+def test_the_original_text_of_a_hashed_key_is_returned() -> None:
     rows.a_limit("sha256:1", name="a long key")
     rows.a_parked("sha256:1")
     assert (stats.busiest()[0].name, stats.busiest()[0].key) == ("a long key", "sha256:1")
 
 
-def test_as_many_questions_for_a_thousand_keys_as_for_one() -> None:
+def test_the_query_count_does_not_grow_with_the_keys() -> None:
     asked = []
     for number in (1, 1000):
         with connection.cursor() as cursor:
@@ -199,7 +199,7 @@ def test_as_many_questions_for_a_thousand_keys_as_for_one() -> None:
 
 @COMMITTED
 @pytest.mark.needs_session("it knows sessions by their names")
-def test_whoever_holds_the_row_of_a_semaphore_is_named() -> None:
+def test_the_transaction_that_locks_a_semaphore_is_named() -> None:
     for _ in range(3):
         enqueue(two, "a")
     claim_and_pick_up()
@@ -216,7 +216,7 @@ def test_whoever_holds_the_row_of_a_semaphore_is_named() -> None:
 
 
 @COMMITTED
-def test_a_caller_that_must_decide_at_once_is_named_too() -> None:
+def test_a_caller_that_locks_a_semaphore_at_enqueue_is_named_too() -> None:
     enqueue(one_or_error, "a")
     with sessions() as other:
         other.open()

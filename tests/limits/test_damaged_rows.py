@@ -40,19 +40,19 @@ DAMAGED = {
 
 
 @pytest.mark.parametrize("document", DAMAGED.values(), ids=DAMAGED)
-def test_what_no_version_has_written_is_not_read(document):
+def test_malformed_constraints_are_rejected(document):
     with pytest.raises((ValueError, KeyError)):
         constraints.read(json.dumps(document))
 
 
-def test_a_whole_number_of_seconds_reads_as_any_other():
+def test_integer_seconds_are_read_like_float_seconds():
     limit = constraints.read(json.dumps({"limit": LIMIT | {"duration": 9, "newer": 1}})).limit
     assert (limit.duration, type(limit.duration)) == (9.0, float)
 
 
 @COMMITTED
 @pytest.mark.parametrize("document", DAMAGED.values(), ids=DAMAGED)
-def test_a_damaged_message_fails_as_an_attempt_and_keeps_nobody_from_running(document):
+def test_a_malformed_job_fails_an_attempt_and_blocks_no_other_job(document):
     bad = enqueue(one, "a")
     Message.objects.filter(id=bad).update(constraints=json.dumps(document))
     good = [enqueue(alone, "z"), *(int(noop.enqueue().id) for _ in range(3))]
@@ -123,7 +123,7 @@ def declared_below(): ...
 
 
 class CommittedTwice(TestCase):
-    def test_each_capture_of_a_test_lets_in_who_was_enqueued_in_it(self):
+    def test_each_on_commit_capture_promotes_the_jobs_enqueued_in_it(self):
         with self.captureOnCommitCallbacks(execute=True):
             first = enqueue(one, "a")
         assert state(first) == "ready"
@@ -139,7 +139,7 @@ def test_a_limit_that_is_declared_twice_is_refused():
 
 
 @COMMITTED
-def test_the_capacity_that_is_shown_is_the_one_that_decides_under_raise_too():
+def test_the_displayed_capacity_is_the_one_that_raise_enforces():
     from django_pgbus.models import Semaphore
 
     Semaphore.objects.create(key="a", capacity=7)

@@ -139,20 +139,20 @@ def nothing(): ...
 
 
 @pytest.mark.parametrize("declared", ALL, ids=lambda declared: declared.name)
-def test_both_are_heard_wherever_they_stand(declared):
+def test_both_decorators_apply_in_any_order(declared):
     assert isinstance(declared, PgbusTask)
     assert declared.unique == Unique(key=by_first)
     assert declared.limit == Limit(to=2, key=by_first)
     assert limits[declared.module_path] == declared.limit
 
 
-def test_what_else_is_declared_stays():
+def test_the_decorators_keep_other_task_options():
     assert around.queue_name == "mail"
     assert above.queue_name == "default"
 
 
 @pytest.mark.parametrize("declared", ALL, ids=lambda declared: declared.name)
-def test_using_and_pickling_keep_them(declared):
+def test_using_and_pickling_keep_the_constraints(declared):
     for copy in (
         declared.using(priority=5, run_after=timedelta(hours=1)),
         pickle.loads(pickle.dumps(declared)),
@@ -162,14 +162,14 @@ def test_using_and_pickling_keep_them(declared):
         assert (copy.unique, copy.limit) == (declared.unique, declared.limit)
 
 
-def test_using_does_not_change_them():
+def test_using_cannot_change_the_constraints():
     for change in ({"unique": None}, {"limit": Limit(to=9)}):
         with pytest.raises(TypeError):
             above.using(**change)
 
 
 @pytest.mark.parametrize("backend", ["immediate.ImmediateBackend", "dummy.DummyBackend"])
-def test_they_are_kept_under_another_backend_and_have_no_effect(settings, backend):
+def test_constraints_are_kept_but_ignored_under_another_backend(settings, backend):
     home = "django.tasks" if django.VERSION >= (6, 0) else "django_tasks"
     settings.TASKS = {"default": {"BACKEND": f"{home}.backends.{backend}"}}
     assert unique_by_first(task(noted_twice)).unique is not None
@@ -227,19 +227,19 @@ def test_a_decorated_function_can_still_be_called():
         (lambda: task(limit=4)(nothing), "limit must be a Limit, such as Limit(to=4), got 4"),
     ],
 )
-def test_a_wrong_declaration_is_refused_with_a_sentence(declare, says):
+def test_an_invalid_declaration_is_refused_with_a_clear_error(declare, says):
     with pytest.raises(InvalidTask) as caught:
         declare()
     assert says in str(caught.value)
 
 
 @pytest.mark.parametrize("to", [None, ()])
-def test_a_limit_says_how_many(to):
+def test_a_limit_requires_a_number(to):
     with pytest.raises((TypeError, InvalidTask)):
         limits_concurrency(*(to or ()))
 
 
-def test_no_key_is_needed_where_there_is_nothing_to_tell_jobs_apart():
+def test_a_task_without_arguments_needs_no_key():
     assert without_arguments.unique == Unique()
     assert with_context_only.unique == Unique()
     with pytest.raises(InvalidTask, match="key=lambda first: "):
@@ -285,7 +285,7 @@ for _name, (_value, _) in BAD.items():
 @pytest.mark.parametrize("many", [False, True], ids=["one", "many"])
 @pytest.mark.parametrize("kind", ["unique", "limited"])
 @pytest.mark.parametrize("name", BAD)
-def test_a_key_that_cannot_be_is_refused_before_sql_and_the_transaction_stays_usable(name, kind, many):
+def test_an_invalid_key_is_refused_before_sql_and_the_transaction_stays_usable(name, kind, many):
     declared = globals()[f"bad_{kind}_{name}".replace(" ", "_")]
     with transaction.atomic():
         above.enqueue("before")
@@ -315,7 +315,7 @@ def test_keys_are_computed_from_the_arguments_as_the_worker_sees_them():
 
 
 @COMMITTED
-def test_a_key_function_that_changes_its_arguments_changes_no_others():
+def test_a_key_function_that_mutates_its_arguments_affects_no_others():
     seen = [1, 2]
 
     def key(values):
@@ -341,7 +341,7 @@ def test_the_context_is_no_argument_of_the_key():
 
 
 @COMMITTED
-def test_without_a_key_it_is_one_for_the_task():
+def test_without_a_key_all_jobs_of_the_task_share_one():
     without_arguments.enqueue()
     one_for_all.enqueue(1)
     assert UniquenessKey.objects.get().key == without_arguments.module_path
@@ -375,7 +375,7 @@ def test_using_changes_the_queue_and_not_the_key():
 
 @COMMITTED
 @pytest.mark.parametrize("declared", ALL, ids=lambda declared: declared.name)
-def test_each_is_held_to_it(declared):
+def test_constraints_apply_in_any_order_of_the_decorators(declared):
     first = declared.enqueue("a")
     with pytest.raises(JobNotUnique) as caught:
         declared.enqueue("a")
@@ -416,7 +416,7 @@ def test_each_row_of_many_has_an_outcome_of_its_own():
 
 
 @COMMITTED
-def test_many_that_are_dropped_stand_as_results():
+def test_dropped_rows_of_enqueue_many_still_return_results():
     first, dropped = enqueue_many(unique_or_none, rows("aa"))
     assert dropped.id == first.id
     kept, refused = enqueue_many(one_or_none, rows("bb"))
@@ -426,7 +426,7 @@ def test_many_that_are_dropped_stand_as_results():
 
 
 @COMMITTED
-def test_many_in_a_transaction_that_rolls_back_leave_nothing():
+def test_enqueue_many_in_a_rolled_back_transaction_leaves_nothing():
     with pytest.raises(ZeroDivisionError), transaction.atomic():
         enqueue_many(above, rows("abc"))
         1 / 0  # noqa: B018
@@ -435,12 +435,12 @@ def test_many_in_a_transaction_that_rolls_back_leave_nothing():
 
 
 @COMMITTED
-def test_no_rows_are_no_rows():
+def test_enqueue_many_of_no_rows_returns_nothing():
     assert enqueue_many(above, []) == []
 
 
 @COMMITTED
-def test_more_rows_than_one_statement_takes():
+def test_enqueue_many_handles_more_rows_than_one_statement_takes():
     outcomes = enqueue_many(two_or_error, [((number % 700,), {}) for number in range(2100)])
     assert sum(isinstance(outcome, ConcurrencyLimitExceeded) for outcome in outcomes) == 700
     assert all(isinstance(outcome, ConcurrencyLimitExceeded) for outcome in outcomes[1400:])
@@ -448,7 +448,7 @@ def test_more_rows_than_one_statement_takes():
 
 
 @COMMITTED
-def test_aenqueue_is_held_to_it_too():
+def test_constraints_apply_to_aenqueue_too():
     async def twice():
         first = await above.aenqueue("a")
         with pytest.raises(JobNotUnique):
@@ -508,7 +508,7 @@ class InATestCase(TestCase):
         run_enqueued()
         assert ran == [1, 3]
 
-    def test_a_task_that_runs_alone_holds_its_key_meanwhile(self):
+    def test_a_while_executing_task_holds_its_key_during_the_run(self):
         notes_alone.enqueue(1)
         run_enqueued()
         assert ran == [(1, ["k"])]

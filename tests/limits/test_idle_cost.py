@@ -50,7 +50,7 @@ def statements_of(monkeypatch):
 
 
 @pytest.mark.parametrize("sweep", [lambda: sweeps.PromotionSweep().sweep(), lambda: sweeps.SemaphoreReaper().forget()])
-def test_they_add_no_statement_to_a_sweep(statements_of, sweep):
+def test_future_parked_jobs_add_no_statement_to_a_sweep(statements_of, sweep):
     without = statements_of(sweep)
     execute(PARK.format(rows=20))
     execute("INSERT INTO pgbus_semaphores (key, capacity) SELECT key, 1 FROM pgbus_blocked_executions")
@@ -67,7 +67,7 @@ def test_the_promotion_sweep_is_skipped_until_one_is_due():
         assert tasks_sql.ANY_WAITING.row(lease="30 seconds").parked
 
 
-def test_they_do_not_delay_a_job_that_missed_its_promotion(monkeypatch):
+def test_future_parked_jobs_do_not_delay_a_job_that_missed_its_promotion(monkeypatch):
     execute(PARK.format(rows=20))
     with skipping_promotion_check():
         job = enqueue(one, "z")
@@ -84,7 +84,7 @@ def pages_read(statement, params):
 
 @pytest.mark.extended
 @pytest.mark.parametrize("rows", [10_000, pytest.param(100_000, marks=pytest.mark.slow)])
-def test_the_sweep_does_not_read_them(rows):
+def test_the_sweep_does_not_read_future_parked_jobs(rows):
     cases = {
         "IN_USE": (worker_sql.IN_USE, None),
         "ANY_WAITING": (tasks_sql.ANY_WAITING, {"lease": "30 seconds"}),

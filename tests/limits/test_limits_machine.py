@@ -353,7 +353,7 @@ def lapse_all() -> None:
 @COMMITTED
 @pytest.mark.races
 @pytest.mark.timeout(3600)
-def test_limits_do_what_they_promise(monkeypatch):
+def test_limits_match_the_model(monkeypatch):
     Machine.limits = {}
     real = constraints.limit_for_parked
 

@@ -260,7 +260,7 @@ def test_only_idle_keys_are_deleted():
     assert RateLimit.objects.get().key == "recent"
 
 
-def test_a_job_with_a_damaged_limit_leaves_the_line():
+def test_a_job_with_a_malformed_limit_leaves_the_queue():
     enqueue(hourly)
     start_all()
     id = enqueue(hourly)

@@ -425,7 +425,7 @@ CASES = [(name, strategy) for name, row in TABLE.items() for strategy in (UNTIL,
 
 
 @pytest.mark.parametrize(("name", "strategy"), CASES, ids=" - ".join)
-def test_the_transition(name: str, strategy: str) -> None:
+def test_each_transition_changes_exactly_the_expected_rows(name: str, strategy: str) -> None:
     row = TABLE[name]
     job = Job(strategy)
     row.start(job)

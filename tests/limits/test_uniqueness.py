@@ -76,7 +76,7 @@ def test_a_dropped_duplicate_returns_the_holders_result(task):
     assert Message.objects.count() == 1
 
 
-def test_log_says_so_and_discard_is_silent(caplog):
+def test_a_duplicate_is_logged_under_log_and_not_under_discard(caplog):
     for task in (unique_or_none, unique_or_logged):
         enqueue(task, task.name)
         task.enqueue(task.name)
@@ -121,7 +121,7 @@ def test_discard_parked_frees_the_keys():
     assert set(keys()) == {"z"}
 
 
-def test_only_its_own_key_is_freed():
+def test_a_job_frees_only_its_own_key():
     first = enqueue(unique, "a")
     delivery = run()
     assert discard_lock("a", first)
@@ -154,7 +154,7 @@ def test_a_key_that_is_too_long_is_hashed_and_its_text_kept():
     assert discard_lock(long, row.message_id)
 
 
-def test_the_reaper_frees_a_key_only_on_proof():
+def test_the_reaper_frees_a_key_only_if_its_holder_is_provably_gone():
     places = [enqueue(unique, key) for key in ("ready", "delayed", "running", "gone")]
     fail(run(limit=1), delay=60)
     run(limit=1)
@@ -189,7 +189,7 @@ def test_a_unique_and_limited_task_takes_both_or_neither():
 # --- while_executing ----------------------------------------------------------------------------------
 
 
-def test_many_may_wait_and_one_runs():
+def test_while_executing_lets_many_jobs_wait_and_one_run():
     first, second = enqueue(alone, "a"), enqueue(alone, "a")
     picked = claim_and_pick_up()
     assert [d.id for d in picked.taken] == [first]
@@ -219,7 +219,7 @@ def test_a_task_that_drops_is_archived_as_discarded():
     assert state(first) == "running"
 
 
-def test_a_key_whose_delivery_lapsed_is_taken_over_and_the_old_run_fenced_out():
+def test_a_key_with_an_expired_lease_is_taken_over_and_the_old_run_superseded():
     first, second = enqueue(alone, "a"), enqueue(alone, "a")
     old = claim_and_pick_up(limit=1).taken[0]
     expire_leases(first)
@@ -230,7 +230,7 @@ def test_a_key_whose_delivery_lapsed_is_taken_over_and_the_old_run_fenced_out():
     assert state(first) == "ready"
 
 
-def test_a_key_whose_holder_was_released_by_a_look_is_free_for_another():
+def test_a_key_is_free_after_its_holders_expired_lease_is_released():
     first, second = enqueue(alone, "a"), enqueue(alone, "a")
     old = claim_and_pick_up(limit=1).taken[0]
     expire_leases(first)
@@ -239,7 +239,7 @@ def test_a_key_whose_holder_was_released_by_a_look_is_free_for_another():
     assert complete(old) == set()
 
 
-def test_its_own_key_from_an_earlier_delivery_is_its_own():
+def test_a_job_reuses_its_key_from_an_earlier_delivery():
     first = enqueue(alone, "a")
     run()
     expire_leases(first)

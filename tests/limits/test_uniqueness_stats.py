@@ -16,7 +16,7 @@ from tests.admin import rows
 pytestmark = pytest.mark.django_db
 
 
-def test_those_held_longest_stand_first() -> None:
+def test_the_oldest_locks_are_listed_first() -> None:
     for minutes, key in ((1, "a"), (9, "b"), (5, "c")):
         rows.a_lock(rows.a_message().pk, key, created_at=rows.now() - timedelta(minutes=minutes))
     assert [lock.key for lock in stats.locks()] == ["b", "c", "a"]
@@ -25,7 +25,7 @@ def test_those_held_longest_stand_first() -> None:
     assert stats.total() == Count(3)
 
 
-def test_it_is_said_where_the_job_is() -> None:
+def test_a_lock_reports_the_state_of_its_job() -> None:
     places = {
         "line": rows.a_message(),
         "running": rows.a_running(),
@@ -39,7 +39,7 @@ def test_it_is_said_where_the_job_is() -> None:
     assert {(lock.strategy, lock.queue) for lock in stats.locks()} == {("while_executing", "mail")}
 
 
-def test_a_key_is_found_as_it_was_chosen_and_as_it_is_stored() -> None:
+def test_a_key_is_found_by_its_original_text_and_by_its_hash() -> None:
     long = "order " * 100
     rows.a_lock(1, "short")
     rows.a_lock(2, stored(long), name=long)
@@ -57,14 +57,14 @@ def test_one_lock_is_read_by_its_stored_key() -> None:
     assert stats.lock("b") is None
 
 
-def test_counts_end_at_the_limit_and_say_so(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_counts_stop_at_the_limit_and_are_marked_as_capped(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stats, "MAX_COUNT", 2)
     for number in range(3):
         rows.a_lock(number, str(number))
     assert stats.total() == Count(2, True)
 
 
-def test_as_many_questions_for_a_thousand_keys_as_for_one() -> None:
+def test_the_query_count_does_not_grow_with_the_keys() -> None:
     asked = []
     for number in (1, 1000):
         with connection.cursor() as cursor:

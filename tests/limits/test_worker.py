@@ -92,7 +92,7 @@ def all_done(ids):
     [(counted, 2), (counted_alone, 1), (counted_async, 1), (counted_transactional, 1)],
     ids=lambda made: getattr(made, "name", None),
 )
-def test_never_more_at_once_and_nobody_waits_for_a_poll(made, at_once):
+def test_the_limit_holds_and_promoted_jobs_start_without_a_poll(made, at_once):
     most["awaited"] = at_once
     ids = [enqueue(made) for _ in range(12)]
     with a_worker(threads=4, poll=NEVER):
@@ -102,7 +102,7 @@ def test_never_more_at_once_and_nobody_waits_for_a_poll(made, at_once):
     assert (keys(), slots(), parked()) == ({}, {}, [])
 
 
-def test_two_workers_are_held_to_one_limit():
+def test_two_workers_share_one_limit():
     ids = [enqueue(counted) for _ in range(20)] + [enqueue(counted_alone) for _ in range(5)]
     with a_worker(threads=4, poll=NEVER), a_worker(threads=4, poll=NEVER):
         until(all_done(ids))
@@ -110,7 +110,7 @@ def test_two_workers_are_held_to_one_limit():
     assert (keys(), slots(), parked()) == ({}, {}, [])
 
 
-def test_a_run_that_fails_lets_in_who_waits_for_its_key():
+def test_a_failed_run_promotes_the_job_that_waits_for_its_key():
     ids = [enqueue(counted_alone, True), enqueue(counted_alone), enqueue(counted_alone, True)]
     with a_worker(threads=4, poll=NEVER):
         until(all_done(ids))
@@ -119,7 +119,7 @@ def test_a_run_that_fails_lets_in_who_waits_for_its_key():
     assert (keys(), parked()) == ({}, [])
 
 
-def test_slot_and_key_and_uniqueness_together():
+def test_concurrency_and_uniqueness_limits_work_together():
     ids = [enqueue(alone_and_one, "k", limit) for limit in "xyxyx"]
     ids += [enqueue(unique_and_one, letter) for letter in "abc"]
     ids += [enqueue(one, "x") for _ in range(3)] + [enqueue(alone, "k"), enqueue(two, "y")]
@@ -146,7 +146,7 @@ def test_a_limited_job_that_snoozes_gives_its_slot_to_the_next_and_runs_again():
     assert (slots(), parked()) == ({}, [])
 
 
-def test_what_is_stopped_in_mid_flight_goes_on_with_the_next_worker():
+def test_a_job_stopped_mid_run_continues_on_the_next_worker():
     most["awaited"] = 2
     ids = [enqueue(counted) for _ in range(30)]
     with a_worker(threads=4, poll=NEVER):

@@ -24,7 +24,7 @@ def status(authorization: str | None = None, wanted: str | None = TOKEN) -> int:
 
 
 @pytest.mark.parametrize("scheme", ["Bearer", "bearer", "BEARER", " Bearer "])
-def test_the_token_opens(scheme: str) -> None:
+def test_the_token_grants_access(scheme: str) -> None:
     assert status(f"{scheme} {TOKEN}") == 200
 
 
@@ -48,22 +48,22 @@ def test_the_token_opens(scheme: str) -> None:
         "Bearer \x00",
     ],
 )
-def test_anything_else_does_not(given: str | None) -> None:
+def test_other_credentials_are_refused(given: str | None) -> None:
     assert status(given) == 401
 
 
 @pytest.mark.parametrize("given", [None, "Bearer", "Bearer ", "Bearer None", f"Bearer {TOKEN}"])
-def test_without_a_token_in_the_settings_none_opens(given: str | None) -> None:
+def test_no_token_works_if_none_is_configured(given: str | None) -> None:
     assert status(given, wanted=None) == 401
 
 
-def test_a_token_may_have_any_letters() -> None:
+def test_a_token_may_contain_any_characters() -> None:
     sent = "schlüssel 💿".encode().decode("latin-1")  # as a server hands on the bytes of a header
     assert status(f"Bearer {sent}", wanted="schlüssel 💿") == 200
     assert status("Bearer schlüssel", wanted="schlüssel") == 401, "that is another row of bytes"
 
 
-def test_the_refusal_says_how_to_ask() -> None:
+def test_the_refusal_names_the_authentication_scheme() -> None:
     response = Client().get(METRICS)
     assert response["WWW-Authenticate"] == 'Bearer realm="pgbus"'
     assert response["Cache-Control"] == "no-store"
@@ -82,7 +82,7 @@ def test_the_refusal_says_how_to_ask() -> None:
         ([], {"is_superuser": True, "is_staff": False}, 403),
     ],
 )
-def test_staff_who_may_see_the_workers(
+def test_staff_with_the_worker_view_permission_have_access(
     login: Login, permissions: list[str], fields: dict[str, Any], expected: int
 ) -> None:
     response = login(*permissions, **fields).get(METRICS)
@@ -90,7 +90,7 @@ def test_staff_who_may_see_the_workers(
     assert not response.cookies
 
 
-def test_who_is_not_active_any_more_is_unknown(login: Login) -> None:
+def test_an_inactive_user_is_treated_as_anonymous(login: Login) -> None:
     client = login("view_worker")
     get_user_model().objects.update(is_active=False)
     assert client.get(METRICS).status_code == 401
@@ -103,7 +103,7 @@ def test_a_wrong_token_is_refused_whoever_is_signed_in(login: Login) -> None:
     assert client.get(METRICS, headers={"Authorization": "Basic of-the-proxy"}).status_code == 200
 
 
-def test_a_project_without_accounts_has_the_token() -> None:
+def test_the_token_works_in_a_project_without_auth() -> None:
     with override_settings(PGBUS={"METRICS_TOKEN": TOKEN}):
         request = RequestFactory().get(METRICS)
         assert access(request) is Access.UNKNOWN
@@ -128,6 +128,6 @@ def test_head_answers_as_get_does(monitor: Client, address: str) -> None:
 
 
 @pytest.mark.parametrize("address", ADDRESSES)
-def test_a_login_that_is_required_everywhere_is_not_required_here(monitor: Client, address: str, settings: Any) -> None:
+def test_login_required_middleware_does_not_apply(monitor: Client, address: str, settings: Any) -> None:
     settings.MIDDLEWARE = [*settings.MIDDLEWARE, "django.contrib.auth.middleware.LoginRequiredMiddleware"]
     assert monitor.get(address).status_code == 200

@@ -71,7 +71,7 @@ def things(monkeypatch: pytest.MonkeyPatch) -> dict[str, int]:
     return counted
 
 
-def test_the_stand_in_is_as_the_package() -> None:
+def test_the_fake_matches_the_appsignal_package() -> None:
     """`register`, and the two functions: their names and arguments; a probe with a parameter gets what it returned last."""
     real = pytest.importorskip("appsignal")
     probes = pytest.importorskip("appsignal.probes")
@@ -91,7 +91,7 @@ def test_the_stand_in_is_as_the_package() -> None:
         probes.unregister("pgbus-test")
 
 
-def test_it_registers(minute: Minute) -> None:
+def test_the_probe_registers_itself(minute: Minute) -> None:
     appsignal.register()
     assert minute.probes == {"pgbus": appsignal.probe}
 
@@ -107,7 +107,7 @@ def test_every_gauge_of_the_scrape_is_set(minute: Minute) -> None:
     assert minute.gauges["pgbus_queue_depth", "mail"] == 1
 
 
-def test_dashboards_of_the_gem_find_their_names(minute: Minute) -> None:
+def test_metric_names_match_the_dashboards_of_the_ruby_gem(minute: Minute) -> None:
     rows.a_message(queue="mail")
     rows.a_delayed(queue="mail")
     rows.a_message(queue="orders")
@@ -132,7 +132,7 @@ def test_dashboards_of_the_gem_find_their_names(minute: Minute) -> None:
     assert latency == pytest.approx(age * 1000)
 
 
-def test_counters_tell_what_was_added(minute: Minute, things: dict[str, int]) -> None:
+def test_counters_report_increments(minute: Minute, things: dict[str, int]) -> None:
     state = appsignal.probe(None)
     assert minute.counters == {}, "what was counted before belongs to nobody's minute"
     things.update(a=7, b=1)
@@ -142,7 +142,7 @@ def test_counters_tell_what_was_added(minute: Minute, things: dict[str, int]) ->
     assert minute.counters == {("pgbus_things", "a"): 2, ("pgbus_things", "b"): 1}
 
 
-def test_what_could_not_be_read_is_told_with_the_next(minute: Minute, things: dict[str, int]) -> None:
+def test_increments_from_a_failed_read_are_reported_by_the_next(minute: Minute, things: dict[str, int]) -> None:
     state = appsignal.probe(None)
     things.clear()
     state = appsignal.probe(state)
@@ -151,7 +151,7 @@ def test_what_could_not_be_read_is_told_with_the_next(minute: Minute, things: di
     assert minute.counters == {("pgbus_things", "a"): 4}
 
 
-def test_what_could_not_be_read_at_first_is_where_counting_begins(minute: Minute, things: dict[str, int]) -> None:
+def test_counting_begins_at_the_first_successful_read(minute: Minute, things: dict[str, int]) -> None:
     things.clear()
     state = appsignal.probe(None)
     things.update(a=9)
@@ -161,7 +161,7 @@ def test_what_could_not_be_read_at_first_is_where_counting_begins(minute: Minute
     assert minute.counters == {("pgbus_things", "a"): 1}
 
 
-def test_what_may_have_been_left_out_is_where_counting_begins(
+def test_counting_begins_anew_for_a_series_that_may_have_been_truncated(
     minute: Minute, things: dict[str, int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(families, "MAX_SERIES", 1)
@@ -173,7 +173,7 @@ def test_what_may_have_been_left_out_is_where_counting_begins(
     assert minute.counters == {("pgbus_things", "a"): 1}
 
 
-def test_runs_are_told_with_their_rate(minute: Minute) -> None:
+def test_runs_are_reported_with_their_rate(minute: Minute) -> None:
     a_row(task="shop.pay", number=3)
     state = appsignal.probe(None)
     a_row(task="shop.pay", number=2)
@@ -210,7 +210,7 @@ def test_of_two_processes_one_sends(minute: Minute, things: dict[str, int]) -> N
     assert first.counted is None, "what others sent meanwhile is not sent again"
 
 
-def test_a_section_that_fails_is_not_told_as_nothing(minute: Minute, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_section_is_not_reported_as_zero(minute: Minute, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(metrics, "SECTIONS", [one for one in SECTIONS if one.name != "queues"])
     appsignal.probe(None)
     assert "pgbus_total_depth" not in {key[0] for key in minute.gauges}

@@ -71,7 +71,7 @@ def _written(parked: float, oldest: float, slots: float, at_limit: float) -> Num
 
 
 @pytest.mark.extended
-def test_everybody_shows_the_same(admin_client: Client) -> None:
+def test_all_views_show_the_same_limit_numbers(admin_client: Client) -> None:
     for key, capacity in (("a", 1), ("b", 2), ("c", 1)):
         rows.a_limit(key, capacity)
         rows.a_slot(rows.a_message().pk, key)

@@ -42,13 +42,13 @@ def away(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(type(connections["default"]), "get_new_connection", refused)
 
 
-def test_live_asks_nobody() -> None:
+def test_live_runs_no_query() -> None:
     """Outside of a test with a database any question is an error."""
     assert told(Client(), LIVE) == (200, {"ok": True})
 
 
 @pytest.mark.django_db
-def test_ready_is_told_to_anybody_without_reasons() -> None:
+def test_ready_answers_anonymous_users_without_reasons() -> None:
     assert told(Client()) == (200, {"ok": True})
     assert told(Client(), "/pgbus/api/health") == (200, {"ok": True})
 
@@ -79,7 +79,7 @@ def test_staff_gets_the_reasons_too(login: Login) -> None:
 
 
 @pytest.mark.django_db
-def test_other_people_do_not(login: Login) -> None:
+def test_other_users_get_no_reasons(login: Login) -> None:
     assert told(login("view_message"))[1] == {"ok": True}
     assert told(Client(headers={"Authorization": "Bearer wrong"}))[1] == {"ok": True}
 
@@ -94,13 +94,13 @@ def test_a_missing_migration_is_a_failure(monitor: Client) -> None:
 
 
 @pytest.mark.django_db
-def test_a_migration_of_a_newer_version_is_none() -> None:
+def test_a_migration_of_a_newer_version_is_no_failure() -> None:
     MigrationRecorder.Migration.objects.create(app="pgbus", name="9999_from_the_future")
     assert told(Client())[0] == 200
 
 
 @IN_TRANSACTIONS
-def test_a_database_that_is_away_is_a_failure_without_secrets(monitor: Client, away: None) -> None:
+def test_an_unreachable_database_is_a_failure_without_secrets(monitor: Client, away: None) -> None:
     assert told(Client()) == (503, {"ok": False})
     status, body = told(monitor)
     assert (status, body["ok"], body["reasons"]) == (503, False, ["database away (OperationalError)"])
@@ -108,7 +108,9 @@ def test_a_database_that_is_away_is_a_failure_without_secrets(monitor: Client, a
 
 
 @IN_TRANSACTIONS
-def test_a_session_is_not_asked_for_where_the_database_is_away(login: Login, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_session_is_not_loaded_while_the_database_is_unreachable(
+    login: Login, monkeypatch: pytest.MonkeyPatch
+) -> None:
     client = login("view_worker")
     monkeypatch.setattr(views, "SERVER", Statement(sql="SELECT no_such_column"))
     assert told(client) == (503, {"ok": False})
@@ -154,7 +156,7 @@ def test_live_needs_no_transaction(away: None) -> None:
             connections[alias].settings_dict["ATOMIC_REQUESTS"] = False
 
 
-def test_the_addresses_have_names() -> None:
+def test_the_health_urls_have_names() -> None:
     assert reverse("pgbus:metrics") == "/pgbus/api/metrics"
     assert reverse("pgbus:health") == "/pgbus/api/health"
     assert reverse("pgbus:live") == LIVE
@@ -162,7 +164,7 @@ def test_the_addresses_have_names() -> None:
 
 
 @pytest.mark.django_db
-def test_it_names_nobody(monitor: Client) -> None:
+def test_the_response_names_no_worker_or_host(monitor: Client) -> None:
     rows.a_worker(name="of-anna", host="secret.example")
     assert Worker.objects.count() == 1
     assert "anna" not in json.dumps(told(monitor)[1])

@@ -42,7 +42,7 @@ def ago(**time: float) -> Any:
 
 
 @pytest.mark.django_db
-def test_queues() -> None:
+def test_queue_metrics_are_correct() -> None:
     for _ in range(3):
         rows.a_message(queue="mail", ready_at=ago(minutes=2))
     rows.a_running(queue="mail")
@@ -78,7 +78,7 @@ def test_a_job_that_is_delayed_has_no_age() -> None:
 
 
 @pytest.mark.django_db
-def test_nothing_is_a_value() -> None:
+def test_empty_tables_give_zero_values() -> None:
     QueueState.objects.create(queue="idle")
     found = Scraped()
     for name in ("depth", "ready", "oldest_claimable_age_seconds", "oldest_due_age_seconds", "retrying", "workers"):
@@ -100,7 +100,7 @@ def test_nothing_is_a_value() -> None:
 
 
 @pytest.mark.django_db
-def test_limits_uniqueness_and_batches() -> None:
+def test_limit_uniqueness_and_batch_metrics_are_correct() -> None:
     for key, capacity in (("a", 1), ("b", 2)):
         rows.a_limit(key, capacity)
         rows.a_slot(rows.a_message().pk, key)
@@ -123,7 +123,7 @@ def test_limits_uniqueness_and_batches() -> None:
 
 
 @pytest.mark.django_db
-def test_events() -> None:
+def test_event_metrics_are_correct() -> None:
     Subscription.objects.all().delete()
     rows.a_message(**rows.event())
     rows.a_delayed(**rows.event())
@@ -146,7 +146,7 @@ def test_events() -> None:
 
 
 @pytest.mark.django_db
-def test_streams() -> None:
+def test_stream_metrics_are_correct() -> None:
     stream = a_stream(entries=9)
     group = a_group(stream, claimed=7, committed=4)
     a_lease(group, 5, 7)
@@ -166,7 +166,7 @@ def test_streams() -> None:
 
 
 @pytest.mark.django_db
-def test_workers() -> None:
+def test_worker_metrics_are_correct() -> None:
     dispatcher = rows.a_worker(queues="mail: 4", capacity=4, running=3)
     rows.a_worker(queues="mail: 4", capacity=4, running=0, listening=False, superseded=1)
     rows.a_worker(queues="mail: 4", capacity=4, running=2, state="draining")
@@ -185,7 +185,7 @@ def test_workers() -> None:
 
 
 @pytest.mark.django_db
-def test_runs() -> None:
+def test_run_metrics_are_correct() -> None:
     a_row(task="shop.pay", queue="mail", run=0.02, wait=0.2, number=3)
     a_row("5 minutes", "total", task="shop.pay", queue="mail", run=0.3, wait=40, number=2, failed=2)
     a_row("5 minutes", "minute", task="shop.pay", queue="mail", number=70)
@@ -242,7 +242,7 @@ def test_counters_only_rise_while_sweeps_sum_them_up() -> None:
 
 
 @COMMITTED
-def test_tables_and_transactions() -> None:
+def test_table_and_transaction_metrics_are_correct() -> None:
     rows.a_message()
     with connection.cursor() as cursor:
         cursor.execute("VACUUM ANALYZE pgbus_messages")
@@ -259,7 +259,7 @@ def test_tables_and_transactions() -> None:
 
 
 @pytest.mark.django_db
-def test_which_version_answers() -> None:
+def test_the_version_is_exported() -> None:
     assert Scraped().of("pgbus_build_info") == {(__version__,): 1}
 
 
@@ -267,7 +267,7 @@ def test_which_version_answers() -> None:
 
 
 @pytest.mark.django_db
-def test_more_series_than_there_is_room_for_are_counted(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_series_beyond_the_limit_are_counted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(families, "MAX_SERIES", 3)
     for name in "abcde":
         rows.a_message(queue=name)
@@ -279,7 +279,7 @@ def test_more_series_than_there_is_room_for_are_counted(monkeypatch: pytest.Monk
 
 
 @pytest.mark.django_db
-def test_a_count_that_stops_is_exported_and_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_capped_count_is_exported_and_flagged(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("django_pgbus.limits.uniqueness.stats.QUICK_COUNT_LIMIT", 2)
     for number in range(4):
         rows.a_lock(number, key=f"u{number}")
@@ -290,7 +290,7 @@ def test_a_count_that_stops_is_exported_and_told(monkeypatch: pytest.MonkeyPatch
 
 
 @pytest.mark.django_db
-def test_more_rows_take_as_many_questions() -> None:
+def test_the_query_count_does_not_grow_with_the_rows() -> None:
     def asked() -> int:
         with CaptureQueriesContext(connection) as queries:
             assert set(Scraped().up().values()) == {1}
@@ -312,13 +312,13 @@ def test_more_rows_take_as_many_questions() -> None:
     assert asked() == few
 
 
-def test_only_what_is_declared_so_stops_at_a_bound() -> None:
+def test_only_metrics_declared_as_bounded_are_capped() -> None:
     free = Metric("pgbus_free", "Without a bound.")
     with pytest.raises(KeyError):
         Readings([free]).set(free, Count(1, more=True))
 
 
-def test_metrics_are_declared_once_and_named_as_is_usual() -> None:
+def test_metrics_are_declared_once_and_follow_naming_conventions() -> None:
     declared = [family.metric for family in metrics.declared()]
     assert len({metric.name for metric in declared}) == len(declared)
     for metric in declared:
@@ -328,7 +328,7 @@ def test_metrics_are_declared_once_and_named_as_is_usual() -> None:
         assert not set(metric.labels) & {"key", "argument", "arguments", "pid", "id"}
 
 
-def test_the_guide_names_what_there_is() -> None:
+def test_the_guide_lists_every_metric() -> None:
     """Its alerts would be silent for ever about a metric that was renamed."""
     declared = {family.metric.name for family in metrics.declared()} | set(appsignal.SUMS)
     text = text_of("guides/monitoring.md")
@@ -369,13 +369,13 @@ def test_all_sections_see_the_same_instant(monkeypatch: pytest.MonkeyPatch) -> N
 
 
 @COMMITTED
-def test_a_look_cannot_write() -> None:
+def test_a_scrape_cannot_write() -> None:
     with pytest.raises(InternalError, match="read-only"), metrics.open_snapshot():
         rows.a_message()
 
 
 @COMMITTED
-def test_a_look_leaves_the_session_as_it_was() -> None:
+def test_a_scrape_leaves_the_session_unchanged() -> None:
     Scraped()
     with connection.cursor() as cursor:
         cursor.execute("SELECT current_setting('statement_timeout'), current_setting('transaction_isolation')")
@@ -409,7 +409,7 @@ def asks_wrongly(readings: Readings) -> None:
 )
 @pytest.mark.parametrize("name", ["queues", "streams"])
 @pytest.mark.parametrize("fault", [raises, hangs, asks_wrongly])
-def test_a_section_that_fails_leaves_out_its_own(
+def test_a_failing_section_omits_only_its_own_metrics(
     name: str, fault: Any, transactional: bool, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     whole = Scraped()
@@ -424,7 +424,7 @@ def test_a_section_that_fails_leaves_out_its_own(
 
 
 @pytest.mark.django_db
-def test_a_section_has_its_time(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_section_has_a_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
     def asks_for_ever(readings: Readings) -> None:
         while True:
             Statement(sql="SELECT 1 AS one").rows()
@@ -443,7 +443,7 @@ def test_when_the_time_is_used_up_the_rest_is_left_out(monkeypatch: pytest.Monke
 
 
 @COMMITTED
-def test_a_database_that_goes_away_in_the_middle_leaves_what_was_read(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_outage_during_a_scrape_keeps_what_was_read(monkeypatch: pytest.MonkeyPatch) -> None:
     def ended(readings: Readings) -> None:
         connection.connection.close()
         Statement(sql="SELECT 1 AS one").rows()
@@ -455,7 +455,7 @@ def test_a_database_that_goes_away_in_the_middle_leaves_what_was_read(monkeypatc
 
 
 @COMMITTED
-def test_a_database_that_is_away_is_told(monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> None:
+def test_an_unreachable_database_is_reported(monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture) -> None:
     def refused(*args: Any) -> None:
         raise OperationalError("connection refused: password=hunter2")
 
@@ -470,7 +470,7 @@ def test_a_database_that_is_away_is_told(monkeypatch: pytest.MonkeyPatch, caplog
 
 
 @pytest.mark.django_db
-def test_neither_arguments_nor_keys_are_told() -> None:
+def test_neither_arguments_nor_keys_are_exported() -> None:
     secret = f"patient-{uuid.uuid4()}"
     job = rows.a_message(payload=rows.payload(secret))
     rows.a_limit(secret, name=secret)

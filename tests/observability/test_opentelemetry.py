@@ -144,7 +144,7 @@ def test_async_code_and_its_threads_are_in_the_span(spans):
     assert same_trace(spans.the("GET /"), ran, label)
 
 
-def test_an_asynchronous_request(spans):
+def test_an_async_request_is_traced(spans):
     async def view() -> None:
         with spans.request():
             await traced.label.aenqueue(1)
@@ -153,7 +153,7 @@ def test_an_asynchronous_request(spans):
     assert is_child(spans.the("send default"), spans.the("GET /"))
 
 
-def test_many_are_sent_by_one_span(spans):
+def test_enqueue_many_has_one_span(spans):
     enqueue_many(traced.label, [((number,), {}) for number in range(3)])
     run_enqueued()
     sent = spans.the("send default")
@@ -178,7 +178,7 @@ def test_events_of_several_topics_are_published_by_one_span(spans):
     assert all(is_child(span, sent) for span in spans.named(f"process {MODULE}.ship"))
 
 
-def test_delayed_and_tried_again_each_attempt_is_a_span_of_the_same_parent(spans):
+def test_each_attempt_of_a_delayed_job_is_a_span_of_the_same_parent(spans):
     traced.fails.using(run_after=timedelta(hours=1)).enqueue()
     run_enqueued(include_delayed=True, raise_failures=False)
     sent, (first, second) = spans.the("send default"), spans.named(f"process {MODULE}.fails")
@@ -205,7 +205,7 @@ def test_a_redriven_job_stays_in_its_trace(spans):
 
 
 @COMMITTED
-def test_parked_and_promoted(spans):
+def test_a_parked_job_stays_in_its_trace(spans):
     for number in (1, 2):
         with spans.request():
             traced.one.enqueue("key", number)
@@ -234,7 +234,7 @@ def test_an_attempt_that_fails_before_its_function_is_called_has_a_span_too(span
     assert ran.status.status_code is StatusCode.ERROR
 
 
-def test_what_is_refused_is_an_error_of_the_one_who_sends(spans):
+def test_a_refused_enqueue_is_an_error_of_the_sending_span(spans):
     constrained.unique.enqueue("key")
     with pytest.raises(JobNotUnique):
         constrained.unique.enqueue("key")
@@ -246,7 +246,7 @@ def test_what_is_refused_is_an_error_of_the_one_who_sends(spans):
 # --- batches ------------------------------------------------------------------------------------------
 
 
-def test_members_and_callbacks_of_a_batch(spans):
+def test_members_and_callbacks_of_a_batch_are_traced(spans):
     with spans.request(), Batch(on_finish=traced.ended.using(queue_name="ends")):
         traced.label.enqueue(1)
     run_enqueued()
@@ -259,7 +259,7 @@ def test_members_and_callbacks_of_a_batch(spans):
 
 
 @COMMITTED
-def test_members_of_an_asynchronous_block(spans):
+def test_members_of_an_async_block_are_traced(spans):
     async def view() -> None:
         with spans.request():
             async with Batch(on_success=traced.ended):
@@ -301,7 +301,7 @@ def handle_entry(entry: Any) -> None:
 # --- what is told, and what is not --------------------------------------------------------------------
 
 
-def test_no_span_tells_arguments_keys_or_messages_of_exceptions(spans):
+def test_no_span_contains_arguments_keys_or_exception_messages(spans):
     traced.declare()
     with spans.request():
         traced.fails.enqueue(traced.SECRET)
@@ -327,7 +327,7 @@ def test_no_span_tells_arguments_keys_or_messages_of_exceptions(spans):
     assert (event.name, dict(event.attributes or {})) == ("exception", {"exception.type": "builtins.ValueError"})
 
 
-def test_tracebacks_are_told_to_who_asks_without_what_is_sensitive(spans):
+def test_tracebacks_are_recorded_on_request_and_masked(spans):
     opentelemetry.instrument(spans.provider, tracebacks=True)
     traced.login.enqueue("ann", token=traced.SECRET)
     run_enqueued(raise_failures=False)
@@ -336,7 +336,7 @@ def test_tracebacks_are_told_to_who_asks_without_what_is_sensitive(spans):
     assert traced.SECRET not in told(spans.all())
 
 
-def test_a_trace_of_its_own_with_a_link(spans):
+def test_a_run_can_start_a_new_trace_with_a_link(spans):
     opentelemetry.instrument(spans.provider, links=True)
     traced.label.enqueue(1)
     run_enqueued()
@@ -346,7 +346,7 @@ def test_a_trace_of_its_own_with_a_link(spans):
 
 
 @pytest.mark.parametrize("links", [False, True])
-def test_baggage_travels(spans, links):
+def test_baggage_is_propagated(spans, links):
     opentelemetry.instrument(spans.provider, links=links)
     token = context.attach(baggage.set_baggage("tenant", "acme"))
     try:
@@ -368,7 +368,7 @@ def test_baggage_travels(spans, links):
         "}",
     ],
 )
-def test_what_cannot_be_read_as_a_trace_is_a_run_without_a_parent(spans, tail):
+def test_an_invalid_trace_context_gives_a_run_without_a_parent(spans, tail):
     traced.label.enqueue(1)
     execute("UPDATE pgbus_messages SET payload = %s::json", ['{"args":[1],"kwargs":{}' + tail])
     run_enqueued()
@@ -380,7 +380,7 @@ def test_what_cannot_be_read_as_a_trace_is_a_run_without_a_parent(spans, tail):
 # --- the message --------------------------------------------------------------------------------------
 
 
-def test_the_message_is_as_ever_but_for_its_trace(spans):
+def test_tracing_adds_only_the_trace_context_to_a_payload(spans):
     result = traced.label.enqueue(1)
     document = json.loads(Message.objects.get().payload)
     assert list(document) == ["args", "kwargs", "trace"]
@@ -495,7 +495,7 @@ def test_a_propagator_that_breaks_changes_nothing(spans, announced, monkeypatch)
     assert spans.named(f"process {MODULE}.order"), "a run has its span all the same"
 
 
-def test_a_handler_of_a_stream_handles_beside_a_broken_tracer(spans):
+def test_a_stream_handler_runs_despite_a_broken_tracer(spans):
     spans.provider.add_span_processor(Breaks())
     with empty_registries():
         a_stream("traced", entries=2)
@@ -504,7 +504,7 @@ def test_a_handler_of_a_stream_handles_beside_a_broken_tracer(spans):
     assert [name for name, _ in traced.seen] == ["entry", "entry"]
 
 
-def test_a_task_that_fails_fails_beside_a_broken_tracer(spans):
+def test_a_task_failure_is_recorded_despite_a_broken_tracer(spans):
     spans.provider.add_span_processor(Breaks())
     traced.fails.enqueue("no")
     run_enqueued(include_delayed=True, raise_failures=False)
@@ -523,7 +523,7 @@ def test_a_second_call_replaces_the_first(spans):
     assert tracing.hooks == ()
 
 
-def test_what_opentelemetry_instrument_finds_by_its_entry_point():
+def test_the_entry_point_works_with_opentelemetry_instrument():
     pyproject = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text())
     module, _, name = pyproject["project"]["entry-points"]["opentelemetry_instrumentor"]["django_pgbus"].partition(":")
     instrumentor = getattr(import_module(module), name)()

@@ -52,7 +52,7 @@ def parsed(client: Client, accept: str = "") -> dict[str, Any]:
         (f"{OPEN},text/plain;version=0.0.4;q=0.5,*/*;q=0.1", "application/openmetrics-text"),
     ],
 )
-def test_the_format_is_what_was_asked_for(monitor: Client, accept: str, kind: str) -> None:
+def test_the_format_follows_the_accept_header(monitor: Client, accept: str, kind: str) -> None:
     response = monitor.get(METRICS, headers={"Accept": accept})
     assert response["Content-Type"].startswith(kind)
     assert response["Cache-Control"] == "no-store"
@@ -61,7 +61,7 @@ def test_the_format_is_what_was_asked_for(monitor: Client, accept: str, kind: st
 
 @pytest.mark.django_db
 @pytest.mark.parametrize("accept", ["", OPEN])
-def test_every_family_is_there_and_of_its_kind(monitor: Client, accept: str) -> None:
+def test_every_family_is_exported_with_its_type(monitor: Client, accept: str) -> None:
     rows.a_message()
     a_row()
     a_group(a_stream(entries=2))
@@ -75,7 +75,7 @@ def test_every_family_is_there_and_of_its_kind(monitor: Client, accept: str) -> 
 
 @pytest.mark.django_db
 @pytest.mark.parametrize("accept", ["", OPEN])
-def test_names_are_told_as_they_are(monitor: Client, accept: str) -> None:
+def test_label_values_are_exported_unchanged(monitor: Client, accept: str) -> None:
     for name in ODD:
         rows.a_message(queue=name)
         a_row(task=name)
@@ -100,13 +100,13 @@ def test_a_histogram_counts_as_prometheus_does(monitor: Client, accept: str) -> 
 
 
 @pytest.mark.django_db
-def test_a_scrape_ends_as_open_metrics_must(monitor: Client) -> None:
+def test_an_openmetrics_scrape_ends_with_eof(monitor: Client) -> None:
     response = monitor.get(METRICS, headers={"Accept": OPEN})
     assert response.content.endswith(b"# EOF\n")
 
 
 @pytest.mark.django_db
-def test_a_project_may_have_an_address_of_its_own() -> None:
+def test_a_project_can_serve_the_collector_at_its_own_url() -> None:
     rows.a_message(queue="mail")
     registry = CollectorRegistry(auto_describe=True)
     registry.register(PgbusCollector())
@@ -116,7 +116,7 @@ def test_a_project_may_have_an_address_of_its_own() -> None:
         registry.register(PgbusCollector())
 
 
-def test_registering_asks_no_database() -> None:
+def test_registering_runs_no_query() -> None:
     """Outside of a test with a database any question is an error."""
     CollectorRegistry(auto_describe=True).register(PgbusCollector())
 
@@ -140,7 +140,7 @@ def test_without_the_extra_it_says_what_to_install(monitor: Client, monkeypatch:
 
 
 @pytest.mark.django_db
-def test_a_token_asks_for_no_session(monitor: Client) -> None:
+def test_a_request_with_a_token_loads_no_session(monitor: Client) -> None:
     with CaptureQueriesContext(connection) as queries:
         assert monitor.get(METRICS).status_code == 200
     asked = " ".join(query["sql"] for query in queries.captured_queries)

@@ -91,7 +91,7 @@ def formatted(record: logging.LogRecord) -> str:
     return f"{logging.Formatter().format(record)} {fields}"
 
 
-def test_whatever_became_of_it_is_there(told: list[str]) -> None:
+def test_the_fixture_has_a_secret_job_in_every_state(told: list[str]) -> None:
     """Nothing is proved by what is not there."""
     assert Archived.objects.filter(task__endswith=".returns", result__contains=CORE).count() == 2
     dead = {path.rpartition(".")[2] for path in DeadLetter.objects.values_list("task", flat=True)}
@@ -103,7 +103,7 @@ def test_whatever_became_of_it_is_there(told: list[str]) -> None:
     assert RunCount.objects.exists()
 
 
-def test_what_is_stored_of_failures_does_not_hold_it(told: list[str]) -> None:
+def test_stored_failures_do_not_contain_the_secret(told: list[str]) -> None:
     for table in TABLES:
         for job in table.objects.all():
             assert not leaks(json.dumps(job.errors), job)
@@ -111,20 +111,20 @@ def test_what_is_stored_of_failures_does_not_hold_it(told: list[str]) -> None:
         assert not leaks(failed.exception + failed.traceback, failed.group.name)
 
 
-def test_it_is_in_no_line_of_the_log_and_in_no_signal(told: list[str], caplog: pytest.LogCaptureFixture) -> None:
+def test_the_secret_is_in_no_log_line_or_signal(told: list[str], caplog: pytest.LogCaptureFixture) -> None:
     records = [*caplog.get_records("setup"), *caplog.records]
     assert {"django_pgbus"} <= {record.name for record in records}
     assert [found for record in records if (found := leaks(formatted(record), record.name))] == []
     assert [found for text in told if (found := leaks(text, "signal"))] == []
 
 
-def test_it_is_in_no_span(told: list[str], spans: Spans) -> None:
+def test_the_secret_is_in_no_span(told: list[str], spans: Spans) -> None:
     assert f"process {secretive.__name__}.dies" in {span.name for span in spans.all()}
     assert not leaks(told_by_spans(spans.all()), "spans")
 
 
 @pytest.mark.extended
-def test_it_is_on_no_page(told: list[str]) -> None:
+def test_the_secret_is_on_no_page(told: list[str]) -> None:
     client = Client()
     client.force_login(get_user_model().objects.create_superuser("ann"))
     for path in every_page_about_it():
@@ -137,7 +137,7 @@ def test_it_is_on_no_page(told: list[str]) -> None:
     assert not leaks(client.get("/admin/").content.decode(), "recent actions")
 
 
-def test_it_is_in_no_number_of_monitors(told: list[str], settings: Any, minute: Minute) -> None:
+def test_the_secret_is_in_no_metric(told: list[str], settings: Any, minute: Minute) -> None:
     settings.PGBUS = {"METRICS_TOKEN": TOKEN}
     client = Client(headers={"Authorization": f"Bearer {TOKEN}"})
     for path in (METRICS, "/pgbus/api/health"):
@@ -151,7 +151,7 @@ def test_it_is_in_no_number_of_monitors(told: list[str], settings: Any, minute: 
 
 
 @pytest.mark.usefixtures("mcp_on_test_connection")
-def test_no_tool_of_the_mcp_server_tells_it(told: list[str], settings: Any) -> None:
+def test_no_mcp_tool_returns_the_secret(told: list[str], settings: Any) -> None:
     event = DeadLetter.objects.get(event_id__isnull=False).event_id
     given: dict[str, list[dict[str, Any]]] = {
         "pgbus_queue": [{"name": "default"}, {"name": "unserved"}],
@@ -168,7 +168,7 @@ def test_no_tool_of_the_mcp_server_tells_it(told: list[str], settings: Any) -> N
             assert not leaks(json.dumps(ask(tool, **question, **payload)), (tool, allowed, payload))
 
 
-def test_the_doctor_does_not_tell_it(told: list[str]) -> None:
+def test_the_doctor_does_not_print_the_secret(told: list[str]) -> None:
     for as_json in (False, True):
         out = io.StringIO()
         with contextlib.suppress(SystemExit):

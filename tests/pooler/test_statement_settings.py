@@ -62,7 +62,7 @@ def lent(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pooler, "is_pooled", lambda connection: True)
 
 
-def test_a_session_of_ours_is_set_once_and_prepares(own):
+def test_a_dedicated_session_is_configured_once_and_prepares_statements(own):
     hold(own)
     assert of_the_session(own) == ("off", "4321ms")
     for number in range(2):
@@ -78,7 +78,7 @@ def test_through_a_pooler_each_statement_brings_its_settings_and_leaves_none(own
     assert of_the_session(own) == ("on", "0")
 
 
-def test_so_it_does_inside_a_transaction_and_a_savepoint(own, lent):
+def test_settings_are_carried_inside_a_transaction_and_a_savepoint(own, lent):
     hold(own)
     with transaction.atomic():
         with transaction.atomic():
@@ -87,7 +87,7 @@ def test_so_it_does_inside_a_transaction_and_a_savepoint(own, lent):
     assert of_the_session(own) == ("on", "0")
 
 
-def test_rows_are_counted_and_read_as_of_the_statement_itself(own, lent):
+def test_row_counts_and_results_are_those_of_the_statement_itself(own, lent):
     hold(own)
     some = Statement(sql="SELECT n FROM generate_series(1, %(most)s::int) AS n")
     assert some.tuples(most=3) == [(1,), (2,), (3,)]
@@ -104,7 +104,7 @@ def test_each_statement_is_a_transaction_of_its_own(own, lent):
     assert first != second
 
 
-def test_a_default_that_is_stricter_does_not_reach_it(own, lent):
+def test_a_stricter_default_isolation_level_does_not_apply(own, lent):
     own.connection.execute("SELECT set_config('default_transaction_isolation', 'serializable', false)")
     hold(own)
     assert ASK.row(number=1).isolation == "read committed"
@@ -112,13 +112,13 @@ def test_a_default_that_is_stricter_does_not_reach_it(own, lent):
         assert ASK.row(number=1).isolation == "read committed"
 
 
-def test_what_cannot_stand_in_a_transaction_goes_alone(own, lent):
+def test_a_statement_that_cannot_run_in_a_transaction_is_sent_alone(own, lent):
     hold(own)
     with own.cursor() as cursor:
         cursor.execute("VACUUM pgbus_levels")
 
 
-def test_a_server_itself_is_told_from_a_pooler(own):
+def test_a_direct_server_is_distinguished_from_a_pooler(own):
     assert not pooler.is_pooled(own)
     assert pooler.pooler_wrapper(own) is None
 
@@ -132,13 +132,13 @@ def test_a_server_itself_is_told_from_a_pooler(own):
         ("AAAABBBBBB", "BBBBB", True),  # by the first three alone each would have its own
     ],
 )
-def test_who_takes_turns_with_others_is_found_out_though_others_interfere(monkeypatch, ours, theirs, shared):
+def test_a_pooler_is_detected_despite_other_clients(monkeypatch, ours, theirs, shared):
     lent = {"ours": iter(ours), "theirs": iter(theirs)}
     monkeypatch.setattr(listen, "_backend", lambda session: next(lent[session]))
     assert listen._is_transaction_pooled("ours", "theirs") is shared
 
 
-def test_a_pooler_that_lends_two_sessions_in_turn_is_found_out(monkeypatch):
+def test_a_pooler_that_alternates_two_sessions_is_detected(monkeypatch):
     turns = itertools.cycle("AB")
     monkeypatch.setattr(listen, "_backend", lambda session: next(turns))
     assert listen._is_transaction_pooled("ours", "theirs")

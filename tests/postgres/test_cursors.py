@@ -25,7 +25,7 @@ def used(monkeypatch):
         yield cursors
 
 
-def test_a_statement_has_one_cursor_whatever_it_is_given(used):
+def test_a_statement_reuses_one_cursor_for_any_parameters(used):
     assert UP_TO.tuples(last=2) == [(1,), (2,)]
     assert UP_TO.rows(last=None) == []
     assert UP_TO.row(last="1").number == 1
@@ -33,13 +33,13 @@ def test_a_statement_has_one_cursor_whatever_it_is_given(used):
     assert len(set(used)) == 1
 
 
-def test_a_long_answer_is_not_held_on_to(used):
+def test_a_large_result_is_not_retained(used):
     UP_TO.tuples(last=MAX_CACHED_ROWS + 1)
     assert used[0].closed
     assert UP_TO.count(last=1) == 1
 
 
-def test_an_error_is_djangos_and_the_statement_runs_again(used):
+def test_errors_are_django_errors_and_the_statement_can_run_again(used):
     UP_TO.count(last=1)
     with pytest.raises(DataError):
         UP_TO.count(last="many")
@@ -52,7 +52,7 @@ def test_a_cursor_does_not_outlive_its_session(used):
     assert [UP_TO.count(last=1), UP_TO.count(last=2)] == [1, 2]
 
 
-def test_the_driver_can_remember_every_statement():
+def test_the_drivers_query_cache_can_hold_every_statement():
     assert [name for name, statement in all_statements() if len(statement.sent.encode()) > MAX_CACHED_CHARACTERS] == []
 
 

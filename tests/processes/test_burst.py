@@ -14,7 +14,7 @@ from tests.processes.harness import count, execute, runs, until
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
 
-def test_a_burst_runs_what_there_is_and_leaves_with_0(runworker):
+def test_a_burst_runs_all_jobs_and_exits_with_0(runworker):
     enqueue_many(tasks.note, [(("note",), {})] * 300)
     for _ in range(20):
         tasks.areads.enqueue("async")
@@ -34,7 +34,7 @@ def read_and_deleted():
 
 
 @pytest.mark.slow
-def test_a_burst_into_a_line_that_was_vacuumed_empty_is_not_read_again_for_each_batch(runworker):
+def test_a_burst_does_not_rescan_a_freshly_vacuumed_table_for_each_batch(runworker):
     jobs = 10_000
     execute("ALTER TABLE pgbus_messages SET (autovacuum_enabled = false)")
     try:
@@ -52,11 +52,11 @@ def test_a_burst_into_a_line_that_was_vacuumed_empty_is_not_read_again_for_each_
 
 
 @pytest.mark.slow
-def test_a_burst_with_nothing_to_do_leaves_with_0(runworker):
+def test_a_burst_with_nothing_to_do_exits_with_0(runworker):
     assert runworker("--burst").wait() == 0
 
 
-def test_a_burst_in_which_a_job_failed_leaves_with_1(runworker):
+def test_a_burst_in_which_a_job_failed_exits_with_1(runworker):
     tasks.fails.enqueue()
     tasks.note.enqueue()
     assert runworker("--burst").wait() == 1
@@ -64,7 +64,7 @@ def test_a_burst_in_which_a_job_failed_leaves_with_1(runworker):
     assert count("pgbus_dead_letters") == 1
 
 
-def test_a_burst_that_is_killed_by_a_job_goes_on_and_leaves_with_1(runworker):
+def test_a_burst_whose_process_a_job_kills_continues_and_exits_with_1(runworker):
     tasks.leaves.enqueue("killer", 0)
     enqueue_many(tasks.note, [(("note",), {})] * 20)
     assert runworker("--burst", "--threads=1").wait(60) == 1
@@ -74,7 +74,7 @@ def test_a_burst_that_is_killed_by_a_job_goes_on_and_leaves_with_1(runworker):
     assert count("pgbus_messages") == count("pgbus_delayed") == 0
 
 
-def test_a_burst_runs_what_its_jobs_enqueue_whether_or_not_somebody_is_woken(runworker):
+def test_a_burst_runs_the_jobs_that_its_jobs_enqueue_with_or_without_notifications(runworker):
     tasks.enqueues_by_sql.enqueue(30)
     assert runworker("--burst", "--threads=2").wait() == 0
     assert runs("chain") == 31

@@ -57,7 +57,7 @@ def test_transactions_that_a_job_leaves_open_are_rolled_back(runworker, more):
     assert worker.stop() == 0
 
 
-def test_language_time_zone_and_context_are_as_in_the_settings_again(runworker):
+def test_language_time_zone_and_context_are_reset_between_jobs(runworker):
     worker = runworker("--threads=1")
     worker.ready()
     tasks.changes_everything_else.enqueue()
@@ -67,7 +67,7 @@ def test_language_time_zone_and_context_are_as_in_the_settings_again(runworker):
 
 
 @pytest.mark.parametrize("alone", [True, False], ids=["alone", "while another one runs on"])
-def test_what_an_async_job_leaves_behind_is_not_there_for_the_next(runworker, alone):
+def test_state_left_by_an_async_job_does_not_reach_the_next(runworker, alone):
     worker = runworker("--threads=1", "--grace=0", database_more=PERSISTENT)
     worker.ready()
     if not alone:
@@ -159,7 +159,7 @@ def test_with_conn_max_age_0_an_idle_worker_keeps_no_connection_of_its_jobs(runw
 
 @pytest.mark.parametrize("checks", [True, False], ids=["with health checks", "without"])
 @BY_NAME
-def test_a_connection_that_was_killed_while_the_worker_slept_stops_no_job(runworker, checks):
+def test_a_connection_killed_while_the_worker_was_idle_fails_no_job(runworker, checks):
     worker = runworker("--threads=1", database_more={"CONN_MAX_AGE": None, "CONN_HEALTH_CHECKS": checks})
     children = worker.ready()
     finished(tasks.reads.enqueue())
@@ -197,7 +197,7 @@ SESSION = {
 @pytest.mark.parametrize("options", SESSION.values(), ids=SESSION.keys())
 @pytest.mark.needs_session("sets up its sessions by `options`, which PgBouncer refuses")
 @pytest.mark.slow
-def test_what_the_database_sets_for_every_session_disturbs_no_worker(runworker, options):
+def test_database_wide_session_settings_do_not_disturb_a_worker(runworker, options):
     worker = runworker("--processes=2", "--threads=4", database_more={"OPTIONS": {"options": options, "pool": False}})
     children = worker.ready(2)
     for total in (400, 800):

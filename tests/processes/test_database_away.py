@@ -39,9 +39,7 @@ def lost(worker: RunWorker) -> list[str]:
     return [line.partition(" The ")[2].partition(" lost")[0] for line in lines]
 
 
-def test_an_outage_is_said_once_survived_and_over_two_seconds_after_the_database_is_back(
-    server, runworker_there, holding
-):
+def test_an_outage_is_logged_once_and_work_resumes_within_two_seconds_of_its_end(server, runworker_there, holding):
     worker = runworker_there("--threads=2", pgbus={"VISIBILITY_TIMEOUT": 30}, keeps_buffer=True)
     (child,) = worker.ready()
     warm_up()
@@ -90,7 +88,7 @@ def test_an_idle_worker_takes_the_next_job_within_two_seconds_of_the_databases_r
 
 
 @pytest.mark.slow
-def test_while_the_database_is_away_a_worker_obeys(server, runworker_there):
+def test_a_worker_obeys_signals_during_a_database_outage(server, runworker_there):
     worker = runworker_there("--threads=2", "--grace=1", pgbus={"VISIBILITY_TIMEOUT": 6})
     worker.ready()
     job = tasks.holds.enqueue("long", 60)
@@ -123,7 +121,7 @@ def test_while_the_database_is_away_a_worker_obeys(server, runworker_there):
 
 
 @COMMITTED
-def test_a_lost_listening_session_is_replaced_and_what_was_missed_is_looked_for(runworker):
+def test_a_lost_listening_session_is_replaced_and_missed_jobs_are_found(runworker):
     # Polls come half a minute apart: whatever starts at once was heard, or found by the look after the loss.
     worker = runworker("--threads=1", "--interval=30", pgbus={"VISIBILITY_TIMEOUT": 3})
     worker.ready()
@@ -161,7 +159,7 @@ def test_a_lost_listening_session_is_replaced_and_what_was_missed_is_looked_for(
 
 
 @COMMITTED
-def test_all_sessions_of_a_worker_may_be_ended_at_once_and_again(runworker, holding):
+def test_a_worker_survives_repeated_termination_of_all_its_sessions(runworker, holding):
     worker = runworker("--processes=2", "--threads=2", pgbus={"VISIBILITY_TIMEOUT": 30})
     children = worker.ready(2)
     with holding("long"):
@@ -194,7 +192,7 @@ def test_a_worker_that_is_started_before_its_database_waits_for_it(server, runwo
 
 
 @pytest.mark.slow
-def test_a_worker_that_waits_for_its_database_obeys(server, runworker_there):
+def test_a_worker_that_waits_for_its_database_obeys_signals(server, runworker_there):
     server.stop()
     worker = runworker_there()
     worker.until_logged("Database connection lost")

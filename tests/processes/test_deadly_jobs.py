@@ -30,7 +30,7 @@ def test_a_job_that_ends_its_process_runs_out_of_attempts_whatever_its_exit_code
 
 
 @pytest.mark.slow
-def test_one_killer_among_a_hundred_innocents(runworker):
+def test_one_crashing_job_does_not_exhaust_a_hundred_others(runworker):
     # What had been claimed and not yet been reported when its process died waits for its lease.
     worker = runworker("--processes=2", "--threads=4", pgbus={"VISIBILITY_TIMEOUT": 6})
     worker.ready(2)
@@ -72,7 +72,7 @@ def test_exits_by_exception_are_failures_and_the_process_goes_on(runworker):
     assert worker.stop() == 0
 
 
-def test_a_process_that_dies_while_something_it_started_lives_on_is_noticed_at_once(runworker):
+def test_a_dead_process_is_noticed_at_once_even_if_its_child_lives_on(runworker):
     worker = runworker("--threads=1", pgbus={"VISIBILITY_TIMEOUT": 60})
     (child,) = worker.ready()
     # The copy holds the pipes of its parent, and its connections.

@@ -114,19 +114,19 @@ def assert_adds_up(printed: str) -> None:
 
 
 @pytest.mark.timeout(600)
-def test_the_demo_adds_up(tmp_path: Path) -> None:
+def test_the_demo_passes_its_checks(tmp_path: Path) -> None:
     assert_adds_up(demo(tmp_path, seconds=590))
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
-def test_the_demo_adds_up_again_in_the_same_folder_while_serving_the_admin(tmp_path: Path) -> None:
+def test_the_demo_passes_again_in_the_same_folder_while_serving_the_admin(tmp_path: Path) -> None:
     assert_adds_up(demo(tmp_path, seconds=440))
     assert_adds_up(watched(tmp_path))
 
 
 @pytest.mark.slow
-def test_a_port_that_is_taken_is_said_before_the_shop_is_emptied(tmp_path: Path) -> None:
+def test_a_port_in_use_is_reported_before_the_shop_is_emptied(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         printed = demo(tmp_path, "--serve", "--address", f"127.0.0.1:{taken.getsockname()[1]}", seconds=60, code=1)
     assert "choose another port with --address" in printed
@@ -135,7 +135,7 @@ def test_a_port_that_is_taken_is_said_before_the_shop_is_emptied(tmp_path: Path)
 
 @pytest.mark.slow
 @pytest.mark.timeout(960)
-def test_it_gets_on_however_often_a_worker_is_killed(tmp_path: Path) -> None:
+def test_the_demo_finishes_however_often_a_worker_is_killed(tmp_path: Path) -> None:
     closing = table(demo(tmp_path, "--kill-every", "0.01", seconds=900))
     assert closing["orders written"] == closing["handled by totals"] == closing["handled by recount"] == "400"
     assert closing["rows lost"] == closing["lost"] == "0"
@@ -148,7 +148,7 @@ def test_it_gets_on_however_often_a_worker_is_killed(tmp_path: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.timeout(1860)
 @pytest.mark.skipif(not REAL, reason="PGBUS_TEST_ORDERS does not name the file")
-def test_the_real_file_with_a_kill_every_second(tmp_path: Path) -> None:
+def test_the_real_file_is_imported_with_a_kill_every_second(tmp_path: Path) -> None:
     closing = table(demo(tmp_path, "--file", str(REAL), "--kill-every", "1", seconds=1800))
     assert closing["orders written"] == "6,919"
     assert closing["customers"] == "2,357"

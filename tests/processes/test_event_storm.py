@@ -16,7 +16,7 @@ PLAN = Plan(events=EVENTS, seconds=(0.0, 0.03), kill_every=0.8, most_kills=15, r
 
 
 @pytest.mark.timeout(180)
-def test_events_are_done_in_a_storm_of_kills(server, runworker_there):
+def test_every_event_is_handled_despite_repeated_kills(server, runworker_there):
     def restart() -> None:
         server.stop("immediate")
         server.start()

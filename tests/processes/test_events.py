@@ -86,7 +86,7 @@ def test_a_handler_three_times_as_long_as_its_lease_runs_once(topic, worker):
     assert w.stop() == 0
 
 
-def test_a_run_whose_heart_stands_still_is_fenced_out_and_the_next_one_completes(worker):
+def test_a_run_whose_heartbeat_stops_is_superseded_and_the_next_one_completes(worker):
     """No beat tells the old one: it goes on, and ends nothing."""
     w = worker("--threads=1", "--processes=2", processes=2, lease=LEASE)
     event = published("slow.sync", name="heartless", seconds=3 * LEASE, stops_the_heart=True)
@@ -102,7 +102,7 @@ def test_a_run_whose_heart_stands_still_is_fenced_out_and_the_next_one_completes
     assert value("SELECT count(*) FROM pgbus_messages") == 0
 
 
-def test_a_run_in_a_process_that_stands_still_is_fenced_out_and_the_next_one_completes(worker, holding):
+def test_a_run_in_a_suspended_process_is_superseded_and_the_next_one_completes(worker, holding):
     first = worker("--worker-id=first", lease=LEASE)
     (child,) = first.ready()
     with holding("suspended"):
@@ -151,7 +151,7 @@ def test_a_worker_that_is_stopped_releases_the_claims_of_what_it_hands_back(work
 # --- who serves them ----------------------------------------------------------------------------------
 
 
-def test_all_queues_of_tasks_are_no_queues_of_events_and_events_are_no_tasks(worker):
+def test_wildcards_for_task_queues_and_event_queues_do_not_overlap(worker):
     first = worker("--queues=*")
     event = published("trips.created.us")
     note = finished(tasks.note.enqueue("task"))
@@ -167,7 +167,7 @@ def test_all_queues_of_tasks_are_no_queues_of_events_and_events_are_no_tasks(wor
     assert note
 
 
-def test_a_worker_that_is_told_nothing_serves_both(worker):
+def test_a_worker_without_options_serves_tasks_and_events(worker):
     w = worker()
     event = published("trips.created.us")
     finished(tasks.note.enqueue("task"))
@@ -251,7 +251,7 @@ def test_a_replaced_process_takes_away_no_pattern_that_a_newer_worker_has_writte
     ],
 )
 @pytest.mark.slow
-def test_an_event_for_a_handler_that_is_gone_fails_and_dies_with_a_reason(name, said, worker):
+def test_an_event_for_a_missing_handler_becomes_a_dead_letter_with_a_reason(name, said, worker):
     """It was renamed or removed while events were on their way: attempts, and then a dead letter that says why."""
     w = worker()
     path = f"{MODULE}.{name}"

@@ -36,7 +36,7 @@ def reported(name: str) -> None:
     until(lambda: runs(name, "began") and database_time() - when(name, "began", "max") > 0.1)
 
 
-def test_what_a_killed_process_held_is_back_at_once_and_the_process_is_replaced(runworker):
+def test_jobs_of_a_killed_process_are_requeued_at_once_and_the_process_is_replaced(runworker):
     worker = runworker("--threads=1", pgbus={"VISIBILITY_TIMEOUT": 60})
     (child,) = worker.ready()
     warm_up()
@@ -69,7 +69,7 @@ def test_what_a_killed_process_held_is_back_at_once_and_the_process_is_replaced(
     assert worker.stop() == 0
 
 
-def test_without_a_supervisor_the_children_finish_what_runs_and_leave(runworker):
+def test_without_a_supervisor_the_children_finish_their_jobs_and_exit(runworker):
     worker = runworker("--processes=2", "--threads=1", pgbus={"VISIBILITY_TIMEOUT": 60})
     children = worker.ready(2)
     job = tasks.holds.enqueue("long", 2)

@@ -40,7 +40,7 @@ POISON = [
 ]
 
 
-def test_poison_dead_letters_with_its_reason_and_the_next_job_runs_at_once(runworker):
+def test_an_unrunnable_job_is_dead_lettered_with_its_reason_and_the_next_runs_at_once(runworker):
     worker = runworker("--threads=1", pgbus={"MAX_ATTEMPTS": 2, "BACKOFF_BASE": 0.2})
     children = worker.ready()
     ids = {}
@@ -62,7 +62,7 @@ def test_poison_dead_letters_with_its_reason_and_the_next_job_runs_at_once(runwo
     assert worker.stop() == 0
 
 
-def test_rows_that_no_code_of_ours_would_write_stop_nobody(runworker):
+def test_malformed_rows_block_no_other_job(runworker):
     worker = runworker("--threads=1", pgbus={"MAX_ATTEMPTS": 2})
     children = worker.ready()
     ((exhausted,),) = execute(INSERT, NOTE, GOOD, "default", 2, 7)

@@ -106,7 +106,7 @@ def project(tmp_path):
     return Project(tmp_path)
 
 
-def test_settings_that_need_a_hook_of_manage_py(project, monkeypatch):
+def test_workers_get_settings_that_need_a_hook_in_manage_py(project, monkeypatch):
     project.configure("import sys; GREETING = sys.hook", prepare=f"{MODULE}; sys.hook = 'hooked'")
     project.enqueue(monkeypatch)
     assert [report["greeting"] for report in project.reports("runworker", "--burst")] == ["hooked"]
@@ -116,14 +116,14 @@ def test_settings_that_need_a_hook_of_manage_py(project, monkeypatch):
 @pytest.mark.parametrize(
     "run", ["execute_from_command_line(sys.argv)", "import django; django.setup(); call_command(*sys.argv[1:])"]
 )
-def test_settings_that_are_configured_in_code(project, monkeypatch, run):
+def test_workers_get_settings_that_are_configured_in_code(project, monkeypatch, run):
     project.configure(prepare=CONFIGURE, run=run)
     project.enqueue(monkeypatch)
     assert [report["greeting"] for report in project.reports("runworker", "--burst")] == ["set"]
 
 
 @pytest.mark.slow
-def test_settings_and_pythonpath_options(project, monkeypatch):
+def test_workers_get_the_settings_and_pythonpath_options(project, monkeypatch):
     project.configure("GREETING = 'elsewhere'", name="elsewhere/chosen.py")
     project.enqueue(monkeypatch)
     reports = project.reports("runworker", "--burst", "--settings", "chosen", "--pythonpath", "elsewhere")

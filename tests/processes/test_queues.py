@@ -42,7 +42,7 @@ def put_by_sql(queue: str, name: str, priority: int = 0) -> None:
     ],
     ids=lambda value: " ".join(value) if isinstance(value, list) else None,
 )
-def test_a_worker_serves_the_queues_it_is_told(runworker, options, served, left):
+def test_a_worker_serves_only_the_given_queues(runworker, options, served, left):
     worker = runworker(*options)
     worker.ready()
     for queue in (*left, *served):  # first what it must not take
@@ -54,14 +54,14 @@ def test_a_worker_serves_the_queues_it_is_told(runworker, options, served, left)
     assert value("SELECT coalesce(max(delivery), 0) FROM pgbus_messages") == 0
 
 
-def test_a_level_nobody_announced_is_found_when_a_worker_starts(runworker):
+def test_an_unregistered_level_is_found_when_a_worker_starts(runworker):
     put_by_sql("orphaned", "orphan", priority=-7)
     worker = runworker()
     until(lambda: runs("orphan"))
     assert worker.stop() == 0
 
 
-def test_a_level_nobody_announced_is_found_by_the_dispatcher(runworker):
+def test_an_unregistered_level_is_found_by_the_dispatcher(runworker):
     worker = runworker("--processes=2", sweep_every=1.0)  # a minute else
     worker.ready(2)
     until(lambda: value("SELECT count(*) FROM pgbus_election"))
@@ -88,7 +88,7 @@ def test_delayed_jobs_start_when_they_are_due(runworker):
 
 
 @pytest.mark.slow
-def test_a_paused_queue_rests_within_a_second_and_goes_on_when_resumed(runworker):
+def test_a_paused_queue_stops_within_a_second_and_continues_when_resumed(runworker):
     worker = runworker("--processes=2", "--threads=2")
     worker.ready(2)
     enqueue_many(tasks.naps, [(("busy", 0.01), {})] * 800)
@@ -118,7 +118,7 @@ def test_a_paused_queue_rests_within_a_second_and_goes_on_when_resumed(runworker
 
 
 @pytest.mark.slow
-def test_what_waits_behind_long_jobs_is_not_claimed_over_and_over(runworker):
+def test_jobs_behind_long_jobs_are_not_claimed_repeatedly(runworker):
     worker = runworker("--threads=4")
     worker.ready()
     enqueue_many(tasks.nothing, [((n,), {}) for n in range(200)])  # short ones: it begins to buffer
@@ -139,7 +139,7 @@ def test_what_waits_behind_long_jobs_is_not_claimed_over_and_over(runworker):
 
 @pytest.mark.needs_session("it counts what a worker asks that listens", listen="none")
 @pytest.mark.slow
-def test_an_idle_worker_asks_little_and_writes_one_row_per_beat(runworker):
+def test_an_idle_worker_runs_few_queries_and_writes_one_row_per_heartbeat(runworker):
     def numbers() -> dict[str, int]:
         written = execute("SELECT relname, n_tup_ins + n_tup_upd + n_tup_del FROM pg_stat_user_tables")
         asked = value("SELECT xact_commit + xact_rollback FROM pg_stat_database WHERE datname = current_database()")

@@ -11,7 +11,7 @@ from tests.processes.harness import archived, count, execute, is_archived, runs,
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
 
-def test_after_so_many_jobs_a_process_is_replaced_and_nothing_is_lost_or_doubled(runworker):
+def test_a_process_is_replaced_after_max_jobs_and_nothing_is_lost_or_doubled(runworker):
     worker = runworker("--processes=2", "--threads=4", "--max-jobs=100")
     worker.ready(2)
     jobs = enqueue_many(tasks.naps, [((f"job {n}", 0.02), {}) for n in range(600)])
@@ -55,7 +55,7 @@ def test_a_job_that_runs_when_its_process_is_to_be_replaced_is_waited_for_beyond
     assert worker.stop() == 0
 
 
-def test_a_process_that_waits_to_be_replaced_obeys(runworker):
+def test_a_process_that_waits_to_be_replaced_obeys_signals(runworker):
     worker = runworker("--threads=2", "--max-jobs=10", "--grace=0.5")
     worker.ready()
     tasks.holds.enqueue("long", 600)

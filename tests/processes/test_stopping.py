@@ -36,7 +36,7 @@ def warm_up(number: int = 20) -> None:
     until(lambda: count("pgbus_archive") == number)
 
 
-def test_a_running_job_finishes_and_what_was_buffered_goes_back_without_an_attempt(runworker, holding):
+def test_on_stop_a_running_job_finishes_and_buffered_jobs_are_requeued_without_an_attempt(runworker, holding):
     worker = runworker("--threads=1", keeps_buffer=True)
     worker.ready()
     warm_up()
@@ -62,7 +62,7 @@ def test_a_running_job_finishes_and_what_was_buffered_goes_back_without_an_attem
     print("deliveries of what was buffered:", sorted(delivery for delivery, *_ in left))
 
 
-def test_a_sync_job_that_ignores_the_grace_goes_back_once_its_process_is_gone(runworker, holding):
+def test_a_sync_job_that_ignores_the_grace_period_is_requeued_after_its_process_ends(runworker, holding):
     worker = runworker("--threads=1", "--grace=0.5")
     worker.ready()
     with holding("stubborn"):
@@ -85,7 +85,7 @@ def test_a_sync_job_that_ignores_the_grace_goes_back_once_its_process_is_gone(ru
 
 
 @pytest.mark.parametrize("cleans", [0.0, 1.0])
-def test_an_async_job_is_cancelled_and_goes_back_once_it_has_stopped(runworker, cleans):
+def test_an_async_job_is_cancelled_and_requeued_once_it_has_stopped(runworker, cleans):
     worker = runworker("--grace=0.2")
     (child,) = worker.ready()
     job = tasks.awaits.enqueue("async", 60, cleans)
@@ -98,7 +98,7 @@ def test_an_async_job_is_cancelled_and_goes_back_once_it_has_stopped(runworker, 
     assert f"(pid {child}) finished" in worker.log
 
 
-def test_an_async_job_that_fails_over_its_cancellation_goes_back_too(runworker):
+def test_an_async_job_that_raises_on_cancellation_is_requeued_too(runworker):
     worker = runworker("--grace=0.2")
     worker.ready()
     job = tasks.fails_when_cancelled.enqueue("async")
@@ -127,7 +127,7 @@ def test_the_second_signal_ends_at_once(runworker):
     assert row(jobs[0].id)["ready_at"] > when("stubborn", "lives", "max")
 
 
-def test_a_signal_that_reaches_all_processes_is_one_demand(runworker, holding):
+def test_a_signal_that_reaches_all_processes_counts_as_one_shutdown_request(runworker, holding):
     worker = runworker("--processes=2", "--threads=1", "--grace=60")
     children = worker.ready(2)
     with holding("long"):
@@ -143,7 +143,7 @@ def test_a_signal_that_reaches_all_processes_is_one_demand(runworker, holding):
     assert runs("long") == 2
 
 
-def test_a_worker_that_has_hardly_begun_stops_too(runworker):
+def test_a_worker_stops_even_while_it_is_starting(runworker):
     worker = runworker("--processes=2")
     until(worker.children)
     assert worker.stop() == 0

@@ -26,7 +26,7 @@ PLAN = Plan(
 
 
 @pytest.mark.timeout(180)
-def test_limits_and_keys_hold_in_a_storm(server, runworker_there):
+def test_limits_and_keys_hold_under_repeated_kills(server, runworker_there):
     def restart() -> None:
         server.stop("immediate")
         server.start()

@@ -168,7 +168,7 @@ def test_the_ranges_of_a_worker_that_is_killed_as_a_whole_are_handled_when_their
 
 
 @COMMITTED
-def test_a_range_that_kills_its_processes_is_taken_apart_and_only_the_entry_that_does_it_dies(follow):
+def test_a_range_that_crashes_its_processes_is_split_and_only_the_guilty_entry_dies(follow):
     worker = follow("*/entries", processes=2, lease=15)
     appended(12, n6={"kills": True})
     wait_until_dead(6, attempts=3, lease=15)
@@ -217,7 +217,7 @@ def test_sigterm_lets_the_batch_end(follow, holding):
 
 
 @COMMITTED
-def test_what_ignores_the_grace_is_handed_back_once_its_process_is_gone(follow):
+def test_a_handler_that_ignores_the_grace_period_is_handed_back_after_its_process_ends(follow):
     first = follow("*/entries", "--grace=0.3", lease=60)
     appended(10, n4={"seconds": 60, "once": True})
     until(lambda: began(4))
@@ -248,7 +248,7 @@ def test_a_handler_three_times_as_long_as_its_lease_keeps_it(group, follow):
 
 @COMMITTED
 @pytest.mark.parametrize("group", ["entries", "atomic"])
-def test_a_process_that_stands_still_loses_its_range_and_writes_nothing_afterwards(group, follow, holding):
+def test_a_suspended_process_loses_its_range_and_writes_nothing_afterwards(group, follow, holding):
     first = follow("*/" + group, "--worker-id=first")
     (child,) = first.children()
     with holding("step 2"):
@@ -284,7 +284,7 @@ def test_timeout_ends_an_entry(follow):
 
 
 @COMMITTED
-def test_an_entry_that_does_not_end_at_its_timeout_ends_its_process_and_dies_at_last(follow):
+def test_an_entry_that_ignores_its_timeout_ends_its_process_and_becomes_a_dead_letter(follow):
     worker = follow("*/limited", processes=2, lease=15, hard_margin=0.5)
     appended(4, n2={"seconds": 60, "stubborn": True})
     wait_until_dead(2, attempts=2, lease=15)
@@ -298,7 +298,7 @@ def test_an_entry_that_does_not_end_at_its_timeout_ends_its_process_and_dies_at_
 
 @pytest.mark.parametrize("group", [pytest.param("entries", marks=pytest.mark.slow), "atomic"])
 @pytest.mark.needs_session("restarts a server of its own, before which no pooler stands")
-def test_the_database_restarts_in_the_middle(group, server, runworker_there):
+def test_consuming_survives_a_database_restart(group, server, runworker_there):
     follow = following(runworker_there)
     worker = follow("*/" + group, processes=2, lease=5)
     children = worker.children()
@@ -334,7 +334,7 @@ def test_two_processes_share_a_group(follow):
 
 @COMMITTED
 @pytest.mark.slow
-def test_several_groups_follow_one_stream_each_at_its_own_pace(follow):
+def test_several_groups_consume_one_stream_each_at_its_own_pace(follow):
     worker = follow("steps/entries,steps/others")
     appended(20, n3={"seconds": 5})
     done_with(20, "others")
@@ -348,7 +348,7 @@ def test_several_groups_follow_one_stream_each_at_its_own_pace(follow):
 
 
 @COMMITTED
-def test_a_group_that_was_never_there_begins_with_what_was_appended_before(follow):
+def test_a_new_group_begins_with_the_entries_appended_before_it(follow):
     appended(5)
     worker = follow("steps")
     done_with(5)
@@ -359,7 +359,7 @@ def test_a_group_that_was_never_there_begins_with_what_was_appended_before(follo
 
 @COMMITTED
 @pytest.mark.slow
-def test_a_burst_ends_when_it_has_caught_up_and_its_exit_code_tells(follow):
+def test_a_burst_ends_when_it_has_caught_up_and_its_exit_code_shows_failures(follow):
     appended(300)
     assert follow("*/entries", "--burst", processes=2).wait() == 0
     assert ended(300) == [1] * 300

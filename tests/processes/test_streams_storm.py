@@ -22,7 +22,7 @@ SECONDS = float(os.environ.get("PGBUS_TEST_STREAM_STORM", "60"))
 
 
 @pytest.mark.timeout(SECONDS + 300)
-def test_a_stream_in_a_storm(tmp_path, django_db_blocker, monkeypatch):
+def test_a_stream_loses_nothing_under_repeated_kills(tmp_path, django_db_blocker, monkeypatch):
     try:
         find_binaries()
     except EmbeddedPostgresError as error:

@@ -24,7 +24,7 @@ from tests.processes.harness import (
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
 
 
-def test_what_a_suspended_process_held_is_taken_over_and_its_own_results_are_refused(runworker, holding):
+def test_jobs_of_a_suspended_process_are_taken_over_and_its_results_are_rejected(runworker, holding):
     pgbus = {"VISIBILITY_TIMEOUT": 3}
     first = runworker("--threads=2", "--worker-id=first", pgbus=pgbus)
     (child,) = first.ready()
@@ -60,7 +60,7 @@ RUNNING = """
 """
 
 
-def test_a_limited_run_that_comes_back_from_a_suspension_is_fenced_out_and_the_limit_is_one_again(runworker, holding):
+def test_a_limited_run_that_resumes_after_suspension_is_superseded_and_the_limit_holds(runworker, holding):
     """
     `to=1`, and its holder stands still for longer than lease and slot: another takes its place, alone.
 
@@ -108,7 +108,7 @@ def test_a_suspended_supervisor_holds_up_no_job(runworker):
     assert worker.stop() == 0
 
 
-def test_a_worker_whose_row_was_deleted_is_there_again_with_its_next_beat(runworker):
+def test_a_worker_whose_row_was_deleted_registers_again_with_its_next_heartbeat(runworker):
     worker = runworker(pgbus={"VISIBILITY_TIMEOUT": 3})
     worker.ready()
     execute("DELETE FROM pgbus_workers")

@@ -29,7 +29,7 @@ def test_past_its_timeout_a_job_is_stopped_and_its_thread_takes_the_next(runwork
     [tasks.ignores_its_timeout, tasks.awaits_in_spite_of_its_timeout, tasks.blocks_the_event_loop],
     ids=["a thread that swallows it", "a coroutine that swallows it", "a blocked event loop"],
 )
-def test_a_job_that_does_not_stop_is_ended_with_its_process_and_the_others_go_back(runworker, task):
+def test_a_job_that_ignores_its_timeout_ends_its_process_and_the_others_are_requeued(runworker, task):
     worker = runworker("--threads=2", "--grace=0.2", hard_margin=1.0)
     children = worker.ready()
     neighbour = tasks.holds.enqueue("neighbour", 60)

@@ -26,7 +26,7 @@ def provider():
     opentelemetry.uninstrument()
 
 
-def test_a_worker_goes_on_with_the_trace_and_exports_it_when_it_is_stopped(runworker, provider, tmp_path):
+def test_a_worker_continues_the_trace_and_exports_it_when_it_stops(runworker, provider, tmp_path):
     apps = [*WORKER_APPS, TRACED]
     worker = runworker(settings={"INSTALLED_APPS": apps, "SPANS": str(tmp_path)})
     worker.ready()

@@ -30,7 +30,7 @@ def simulate(rate, producers, jobs=5000):
 
 @pytest.mark.parametrize("producers", [1, 16])
 @pytest.mark.parametrize("rate", [20, 100])
-def test_everyday_traffic_is_calm(rate, producers):
+def test_everyday_traffic_is_not_coalesced(rate, producers):
     assert simulate(rate, producers) == {Send.CALM: 5000}
 
 
@@ -43,12 +43,12 @@ def test_heavy_traffic_is_coalesced(rate, producers, most):
     assert counts[Send.CALM] + counts[Send.BUSY] <= most
 
 
-def test_a_producer_that_commits_rarely_stays_calm_beside_busy_ones():
+def test_a_rare_producer_is_not_coalesced_beside_busy_ones():
     coalescer = Coalescer()
     assert {coalescer.decide("queue", 5000 * second, second) for second in range(1, 10)} == {Send.CALM}
 
 
-def test_traffic_is_calm_again_soon_after_a_burst():
+def test_coalescing_ends_soon_after_a_burst():
     coalescer = Coalescer()
     assert [coalescer.decide("queue", position, 1.0) for position in range(1000)][-1] is Send.BUSY
     coalescer.record_busy("queue", 1.0)

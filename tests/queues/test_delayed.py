@@ -39,13 +39,13 @@ def test_a_host_whose_clock_is_wrong_changes_nothing(off):
     assert execute("SELECT leased_until > now() + interval '25 s' FROM pgbus_messages") == [(True,)]
 
 
-def test_a_moment_is_kept_to_the_microsecond():
+def test_a_due_time_is_kept_to_the_microsecond():
     moment = datetime(2090, 1, 2, 3, 4, 5, 678901, tzinfo=UTC)
     id = lifecycle.enqueue(work(due=moment)).id
     assert Delayed.objects.get(id=id).due_at == moment
 
 
-def test_many_keep_their_order_and_their_ids():
+def test_delayed_bulk_jobs_keep_their_order_and_their_ids():
     payloads = [f'{{"args": [{n}], "kwargs": {{}}}}' for n in range(2500)]
     sent = lifecycle.enqueue_many(work(due=timedelta(hours=1)), payloads)
     stored = dict(execute("SELECT id, payload::text FROM pgbus_delayed"))
@@ -53,13 +53,13 @@ def test_many_keep_their_order_and_their_ids():
     assert [one.id for one in sent] == sorted(one.id for one in sent)
 
 
-def test_many_that_are_due_already_keep_their_order_in_the_line():
+def test_bulk_jobs_that_are_already_due_keep_their_order_in_the_queue():
     payloads = [f'{{"args": [{n}], "kwargs": {{}}}}' for n in range(20)]
     sent = lifecycle.enqueue_many(work(due=timedelta(0)), payloads)
     assert [(d.id, d.payload) for d in claim()] == [(one.id, text) for one, text in zip(sent, payloads, strict=True)]
 
 
-def test_the_id_stays_when_it_is_moved():
+def test_a_job_keeps_its_id_when_it_becomes_due():
     sent = lifecycle.enqueue(work(due=timedelta(hours=1), queue="q", priority=9))
     make_due(sent.id)
     ((queue, priority, suspect, position),) = delayed.move_due(["q"])
@@ -68,12 +68,12 @@ def test_the_id_stays_when_it_is_moved():
     assert message.enqueued_at == sent.enqueued_at
 
 
-def test_no_queue_no_statement(django_assert_num_queries):
+def test_moving_due_jobs_of_no_queues_runs_no_statement(django_assert_num_queries):
     with django_assert_num_queries(0):
         assert delayed.move_due([]) == []
 
 
-def test_a_far_future_does_not_slow_those_that_are_due():
+def test_jobs_in_the_far_future_do_not_slow_those_that_are_due():
     """The mover reads by (queue, due time): what is not due yet is not looked at."""
     lifecycle.enqueue_many(work(due=timedelta(days=1)), ["{}"] * 1000)
     id = lifecycle.enqueue(work(due=timedelta(hours=1))).id

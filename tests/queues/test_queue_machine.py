@@ -274,7 +274,7 @@ class Machine(RuleBasedStateMachine):
 
 @COMMITTED
 @pytest.mark.races
-def test_the_line_does_what_a_plain_model_does(monkeypatch):
+def test_the_queue_matches_the_model(monkeypatch):
     Machine.clock, Machine.said = Clock(), []
     Machine.producers = [Session(), Session()]
     monkeypatch.setattr(line_module, "time", Machine.clock)

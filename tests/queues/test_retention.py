@@ -34,7 +34,7 @@ def kind(request, settings):
     return purge, end, age, model
 
 
-def test_what_is_older_than_promised_goes_and_the_rest_stays(kind):
+def test_only_jobs_older_than_the_retention_are_purged(kind):
     purge, end, age, model = kind
     old, young = put(2)
     end(*claim())
@@ -54,7 +54,7 @@ def test_a_purge_is_bounded(kind, monkeypatch):
     assert [purge() for _ in range(4)] == [10, 10, 5, 0]
 
 
-def test_two_purges_share_the_work_and_wait_for_nobody(kind, monkeypatch):
+def test_two_purges_share_the_work_without_blocking(kind, monkeypatch):
     purge, end, age, model = kind
     monkeypatch.setattr(sweeps, "MAX_ROWS_PER_SWEEP", 10)
     ids = put(15)
@@ -68,7 +68,7 @@ def test_two_purges_share_the_work_and_wait_for_nobody(kind, monkeypatch):
     assert not model.objects.exists()
 
 
-def test_a_redrive_in_progress_is_passed_over(settings):
+def test_a_purge_skips_a_dead_letter_that_is_being_redriven(settings):
     settings.PGBUS = {"DEAD_LETTER_RETENTION": 0}
     (id,) = put()
     dead_letter(claim_one())
@@ -80,7 +80,7 @@ def test_a_redrive_in_progress_is_passed_over(settings):
     assert state(id) == "ready"
 
 
-def test_what_is_not_finished_is_never_purged(settings):
+def test_unfinished_jobs_are_never_purged(settings):
     settings.PGBUS = {"ARCHIVE_RETENTION": 0, "DEAD_LETTER_RETENTION": 0}
     ids = put(2)
     fail(claim_one(limit=1), delay=3600)
@@ -89,7 +89,7 @@ def test_what_is_not_finished_is_never_purged(settings):
     assert {state(id) for id in ids} == {"ready", "delayed"}
 
 
-def test_levels_unused_for_a_day_are_forgotten_and_used_ones_are_not():
+def test_only_levels_unused_for_a_day_are_deleted():
     put(queue="used")
     put(queue="delayed")
     (delayed,) = list(claim(levels=[message.Level("delayed", 0)]))
@@ -103,7 +103,7 @@ def test_levels_unused_for_a_day_are_forgotten_and_used_ones_are_not():
     assert set(Level.objects.values_list("queue", flat=True)) == {"used", "delayed"}
 
 
-def test_levels_nobody_announced_are_found():
+def test_unregistered_levels_are_found():
     execute("INSERT INTO pgbus_messages (queue, priority, task, payload) VALUES ('psql', 3, 't', '{}')")
     put(3)
     Level.objects.all().delete()
@@ -114,7 +114,7 @@ def test_levels_nobody_announced_are_found():
     }
 
 
-def test_silent_workers_are_shown_for_an_hour_and_then_forgotten():
+def test_unresponsive_workers_are_shown_for_an_hour_and_then_deleted():
     for minutes in (59, 61):
         execute(
             "INSERT INTO pgbus_workers (id, name, host, pid, version, queues, capacity, running, superseded, state, "

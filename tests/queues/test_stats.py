@@ -39,7 +39,7 @@ def test_each_queue_has_its_own_numbers() -> None:
     assert (found["b"].ready, found["b"].delayed, found["b"].dead) == (Count(0), Count(1), Count(1))
 
 
-def test_nothing_is_known_of_an_empty_database() -> None:
+def test_an_empty_database_has_no_queue_stats() -> None:
     assert stats.queues() == []
     assert stats.names() == []
     assert stats.pauses().queues == {}
@@ -57,7 +57,7 @@ def test_names_come_from_every_table_that_has_them() -> None:
     assert stats.names(2) == ["dead", "decided"]
 
 
-def test_a_wait_counts_from_the_line_not_from_the_enqueueing() -> None:
+def test_a_wait_counts_from_becoming_ready_and_not_from_the_enqueue() -> None:
     delayed = rows.a_delayed(enqueued_at=rows.now() - timedelta(days=2), due_at=rows.now() - timedelta(seconds=1))
     recover.move_due(["default"])
     (queue,) = stats.queues()
@@ -66,7 +66,7 @@ def test_a_wait_counts_from_the_line_not_from_the_enqueueing() -> None:
     assert queue.oldest_ready < 3600
 
 
-def test_a_job_handed_back_waits_anew() -> None:
+def test_the_wait_of_a_requeued_job_starts_again() -> None:
     job = rows.a_running(ready_at=rows.now() - timedelta(hours=5))
     recover.requeue([(job.pk, job.delivery)])
     (queue,) = stats.queues()
@@ -74,7 +74,7 @@ def test_a_job_handed_back_waits_anew() -> None:
     assert queue.oldest_ready < 3600
 
 
-def test_the_oldest_is_that_of_the_longest_wait() -> None:
+def test_the_oldest_job_is_the_one_that_has_waited_longest() -> None:
     rows.a_message(ready_at=rows.now() - timedelta(hours=3))
     rows.a_message(ready_at=rows.now() - timedelta(hours=4), priority=5)
     rows.a_running(ready_at=rows.now() - timedelta(hours=9))
@@ -82,14 +82,14 @@ def test_the_oldest_is_that_of_the_longest_wait() -> None:
     assert queue.oldest_ready == pytest.approx(4 * 3600, abs=60)
 
 
-def test_the_next_due_is_told_in_seconds() -> None:
+def test_the_next_due_time_is_reported_in_seconds() -> None:
     rows.a_delayed(due_at=rows.now() + timedelta(hours=2))
     rows.a_delayed(due_at=rows.now() + timedelta(hours=1))
     (queue,) = stats.queues()
     assert queue.next_due == pytest.approx(3600, abs=60)
 
 
-def test_counts_end_at_the_limit_and_say_so(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_counts_stop_at_the_limit_and_are_marked_as_capped(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stats, "MAX_COUNT", 3)
     for _ in range(3):
         rows.a_dead_letter(queue="three")
@@ -103,7 +103,7 @@ def test_counts_end_at_the_limit_and_say_so(monkeypatch: pytest.MonkeyPatch) -> 
     assert (found["four"].ready, found["four"].dead, found["four"].delayed) == (Count(3, True),) * 3
 
 
-def test_what_runs_is_not_counted_as_ready_beyond_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_running_jobs_are_not_counted_as_ready_beyond_the_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stats, "MAX_COUNT", 5)
     for _ in range(2):
         rows.a_running()
@@ -113,7 +113,7 @@ def test_what_runs_is_not_counted_as_ready_beyond_the_limit(monkeypatch: pytest.
     assert (queue.running, queue.ready) == (Count(2), Count(4, True))
 
 
-def test_many_levels_share_what_may_be_looked_at(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_many_levels_share_one_scan_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stats, "ROW_BUDGET", 200)
     for queue in ("a", "b"):
         for _ in range(101):
@@ -133,7 +133,7 @@ def test_totals_leave_out_the_wait_in_paused_queues() -> None:
     assert (pause.by, list(stats.pauses().queues)) == ("anna", ["b"])
 
 
-def test_what_goes_first_is_counted_within_the_queue() -> None:
+def test_jobs_ahead_are_counted_within_the_queue() -> None:
     rows.a_message(queue="other", priority=9)
     rows.a_running(priority=9)
     rows.a_message(priority=9)
@@ -144,21 +144,21 @@ def test_what_goes_first_is_counted_within_the_queue() -> None:
     assert stats.ahead(job.queue, job.priority, job.suspect, job.position) == Count(2)
 
 
-def test_what_runs_is_found_in_every_level() -> None:
+def test_running_jobs_are_found_in_every_level() -> None:
     for _ in range(3):
         rows.a_message()
     running = [rows.a_running().pk, rows.a_running(queue="b", priority=3).pk, rows.a_running(suspect=True).pk]
     assert sorted(stats.running_ids()) == sorted(running)
 
 
-def test_what_is_delayed_is_found_by_its_reason() -> None:
+def test_delayed_jobs_are_found_by_their_reason() -> None:
     retry = [rows.a_delayed(reason="retry").pk, rows.a_delayed(reason="retry", queue="b").pk]
     rows.a_delayed()
     assert sorted(stats.soonest_ids("retry")) == sorted(retry)
     assert stats.soonest_ids("snoozed") == []
 
 
-def test_a_count_reads_like_a_number() -> None:
+def test_a_count_is_formatted_like_a_number() -> None:
     assert [str(Count(0)), str(Count(12_345)), str(Count(10_000, True))] == ["0", "12,345", "10,000+"]
     assert Count(1) + Count(2, True) == Count(3, True)
     assert [bool(Count(0)), bool(Count(1))] == [False, True]

@@ -36,7 +36,7 @@ def pause():
 @pytest.mark.django_db
 class TestTimedPause:
     @pytest.mark.parametrize("until", [lambda: HOUR, lambda: datetime.now(UTC) + HOUR], ids=["timedelta", "datetime"])
-    def test_ends_by_itself(self, until):
+    def test_a_timed_pause_ends_by_itself(self, until):
         result = nothing.enqueue()
         pause_queue("default", until=until())
         assert run_enqueued() == []
@@ -74,7 +74,7 @@ class TestTimedPause:
         pass_time(2)
         assert pause() is None
 
-    def test_a_new_pause_after_one_has_ended(self):
+    def test_a_queue_can_be_paused_again_after_a_pause_has_ended(self):
         pause_queue("default", "ann", until=HOUR)
         began = pause().at
         pass_time(2)
@@ -82,7 +82,7 @@ class TestTimedPause:
         assert pause().at > began
         assert pause().by == "bob"
 
-    def test_resuming_ends_it_early(self):
+    def test_resuming_ends_a_timed_pause_early(self):
         async_to_sync(apause_queue)("default", until=HOUR)
         assert async_to_sync(aresume_queue)("default") is True
         assert pause() is None
@@ -97,11 +97,11 @@ class TestTimedPause:
         [(60, TypeError), (datetime.now(UTC).replace(tzinfo=None), ValueError), (timedelta(days=367), ValueError)],
         ids=["number", "naive", "too far"],
     )
-    def test_invalid_end(self, end, error, django_assert_num_queries):
+    def test_an_invalid_end_time_is_refused(self, end, error, django_assert_num_queries):
         with django_assert_num_queries(0), pytest.raises(error):
             pause_queue("default", until=end)
 
-    def test_the_doctor_sees_it_only_while_it_lasts(self):
+    def test_the_doctor_reports_a_timed_pause_only_while_it_lasts(self):
         nothing.enqueue()
         pause_queue("default", until=HOUR)
         (row,) = doctor_sql.BACKLOGS.rows(counted=10)
@@ -113,7 +113,7 @@ class TestTimedPause:
 class TestCommitted:
     pytestmark = COMMITTED
 
-    def test_a_worker_claims_only_after_it(self):
+    def test_a_worker_claims_only_after_the_pause_ends(self):
         id = int(nothing.enqueue().id)
         pause_queue("default", until=HOUR)
         run_burst()
@@ -123,7 +123,7 @@ class TestCommitted:
             pass_time(2)
             until(lambda: state(id) == "succeeded")
 
-    def test_it_does_not_shorten_a_manual_pause_that_commits_meanwhile(self):
+    def test_a_timed_pause_does_not_shorten_a_concurrent_manual_pause(self):
         with sessions(2) as (operator, code):
             operator.open()
             operator.do(pause_queue, "default", "ann")
@@ -134,7 +134,7 @@ class TestCommitted:
         pass_time(2)
         assert pause().by == "ann"
 
-    def test_parked_jobs_are_promoted_only_after_it(self):
+    def test_parked_jobs_are_promoted_only_after_the_pause_ends(self):
         constrained.enqueue(constrained.one, "key")
         waiting = constrained.enqueue(constrained.one, "key")
         running = constrained.run()

@@ -43,7 +43,7 @@ def notes(monkeypatch, clock):
     return sent
 
 
-def test_a_note_names_queue_priority_and_lowest_position(notes):
+def test_a_notification_names_queue_priority_and_lowest_position(notes):
     with transaction.atomic():
         put(3, queue="mail", priority=7)
         put(2, queue="mail", priority=7)
@@ -72,14 +72,14 @@ def become_busy(notes):
     del notes[:-1]
 
 
-def test_a_calm_producer_notifies_for_every_commit(notes, clock):
+def test_a_low_rate_producer_notifies_for_every_commit(notes, clock):
     for pause in (0, 0.001, 0.015, 0, 0.030):
         clock.now += pause
         put()
     assert [type(note) for note in notes] == [Calm] * 5
 
 
-def test_a_busy_notification_that_failed_does_not_silence_the_producer(notes, monkeypatch):
+def test_a_failed_coalesced_notification_does_not_suppress_the_next(notes, monkeypatch):
     def lost(notifications):
         raise OperationalError("gone")
 
@@ -91,7 +91,7 @@ def test_a_busy_notification_that_failed_does_not_silence_the_producer(notes, mo
     assert [type(note) for note in notes] == [list]
 
 
-def test_commits_that_closely_follow_a_busy_notification_send_none(notes, clock):
+def test_commits_that_closely_follow_a_coalesced_notification_send_none(notes, clock):
     """The worker polls for 55 ms, and so finds what was committed within 50 ms."""
     become_busy(notes)
     for pause in (0, 0.015, 0.030):
@@ -103,7 +103,7 @@ def test_commits_that_closely_follow_a_busy_notification_send_none(notes, clock)
     assert len(notes) == 2
 
 
-def test_each_queue_and_priority_is_told_of(notes):
+def test_each_queue_and_priority_gets_a_notification(notes):
     put(queue="a")
     put(queue="b")
     put(queue="b", priority=1)
@@ -130,7 +130,7 @@ def test_the_length_of_a_transaction_counts_from_its_first_enqueue(notes, clock)
     assert len(notes) == 1
 
 
-def test_levels_are_announced_once_a_minute_and_process(notes, clock):
+def test_levels_are_registered_once_a_minute_per_process(notes, clock):
     put()
     LevelRow.objects.all().delete()
     clock.now += 59
@@ -153,7 +153,7 @@ def test_levels_are_written_after_the_commit_in_a_transaction_of_their_own(notes
     assert LevelRow.objects.get().queue == "new"
 
 
-def test_levels_are_announced_anew_when_their_table_was_emptied(notes):
+def test_levels_are_registered_again_when_their_table_was_emptied(notes):
     """As between two tests of a project whose worker runs: for a minute it would not find what is enqueued."""
     put()
     call_command("flush", interactive=False, verbosity=0)
@@ -162,7 +162,7 @@ def test_levels_are_announced_anew_when_their_table_was_emptied(notes):
     assert LevelRow.objects.count() == 1
 
 
-def test_an_announcement_that_failed_is_made_again(notes, monkeypatch):
+def test_a_failed_level_registration_is_repeated(notes, monkeypatch):
     real = wake.write_levels
 
     def lost(levels):
@@ -176,7 +176,7 @@ def test_an_announcement_that_failed_is_made_again(notes, monkeypatch):
     assert LevelRow.objects.exists()
 
 
-def test_a_delayed_task_announces_its_level_and_wakes_only_if_it_is_due_soon(notes):
+def test_a_delayed_job_registers_its_level_and_notifies_only_if_it_is_due_soon(notes):
     lifecycle.enqueue(work(queue="later", due=timedelta(hours=1)))
     assert LevelRow.objects.get().queue == "later"
     assert notes == []
@@ -186,7 +186,7 @@ def test_a_delayed_task_announces_its_level_and_wakes_only_if_it_is_due_soon(not
     assert 0.4 < seconds <= 0.5
 
 
-def test_the_soonest_of_a_transaction_is_told_as_it_is_at_the_commit(notes, clock):
+def test_the_earliest_due_time_of_a_transaction_is_notified_as_of_the_commit(notes, clock):
     with transaction.atomic():
         lifecycle.enqueue(work(due=timedelta(seconds=30)))
         lifecycle.enqueue(work(due=timedelta(seconds=20)))
@@ -196,7 +196,7 @@ def test_the_soonest_of_a_transaction_is_told_as_it_is_at_the_commit(notes, cloc
     assert seconds == pytest.approx(1, abs=0.1)
 
 
-def test_one_that_came_due_before_its_commit_is_told_of_at_once(notes, clock):
+def test_a_job_that_came_due_before_its_commit_is_notified_at_once(notes, clock):
     with transaction.atomic():
         lifecycle.enqueue(work(due=timedelta(seconds=20)))
         clock.now += 100
@@ -204,7 +204,7 @@ def test_one_that_came_due_before_its_commit_is_told_of_at_once(notes, clock):
 
 
 @pytest.mark.parametrize("way", ["redrive", "hand back", "lapse"])
-def test_whatever_comes_back_into_the_line_is_told_of(way, notes):
+def test_every_requeue_sends_a_notification(way, notes):
     (id,) = put()
     delivery = claim_one()
     notes.clear()
@@ -224,7 +224,7 @@ def test_whatever_comes_back_into_the_line_is_told_of(way, notes):
 
 
 @pytest.mark.needs_session("it listens itself", listen="none")
-def test_notes_arrive_where_somebody_listens():
+def test_notifications_reach_a_listener():
     with sessions() as listener:
         session = listener.do(_listening)
         try:
@@ -242,7 +242,7 @@ def _listening():
     return session
 
 
-def test_the_memory_of_what_was_said_is_bounded(clock):
+def test_the_record_of_sent_notifications_is_bounded(clock):
     sent = wake._RecentlySent()
     for number in range(10_500):
         sent.coalescer.decide((f"q{number}", 0), number, clock.now)

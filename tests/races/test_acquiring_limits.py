@@ -30,7 +30,7 @@ def buffered(w):
     return [delivery.id for delivery in w.shelf.buffer]
 
 
-def test_what_may_not_run_never_reaches_the_buffer(worker):  # noqa: F811
+def test_a_job_that_may_not_run_never_reaches_the_buffer(worker):  # noqa: F811
     first, second, third = enqueue(alone, "k"), enqueue(alone, "k"), enqueue(alone_or_none, "k")
     (free,) = put()
     w = worker()
@@ -46,7 +46,7 @@ def nothing_goes_back(monkeypatch):
 
 @pytest.mark.parametrize("when", ["before the commit", "after it, and the reply was lost"])
 @fails_if(nothing_goes_back)
-def test_a_pick_up_that_fails_runs_nothing_and_costs_nothing(when, worker):  # noqa: F811
+def test_a_failed_acquisition_runs_nothing_and_costs_no_attempt(when, worker):  # noqa: F811
     """Slot and key are given back with the delivery, whether they were taken or not; what is not limited goes back too."""
     first, second = enqueue(alone_and_one, "k", "s"), enqueue(alone_and_one, "k", "t")
     (free,) = put()
@@ -76,7 +76,7 @@ def test_a_pick_up_that_fails_runs_nothing_and_costs_nothing(when, worker):  # n
     assert BlockedExecution.objects.get().attempts == 0
 
 
-def test_a_hand_back_between_claim_and_pick_up_keeps_the_slot():
+def test_a_requeue_between_claim_and_acquisition_keeps_the_slot():
     id = enqueue(one, "a")
     (delivery,) = claim()
     assert recover.requeue([(delivery.id, delivery.delivery)]) == [id]
@@ -91,7 +91,7 @@ def every_delivery_is_still_leased(monkeypatch):
 
 
 @fails_if(every_delivery_is_still_leased)
-def test_a_delivery_that_was_superseded_before_its_pick_up_takes_nothing():
+def test_a_delivery_superseded_before_its_acquisition_takes_nothing():
     """Its process stood still between claim and pick-up; another has claimed the job meanwhile."""
     id = enqueue(alone_and_one, "k", "s")
     (old,) = claim()
@@ -104,7 +104,7 @@ def test_a_delivery_that_was_superseded_before_its_pick_up_takes_nothing():
     assert lifecycle.pick_up([new]).taken == [new]
 
 
-def test_a_discard_between_claim_and_pick_up_is_told_with_the_next_beat_and_holds_its_slot():
+def test_a_job_discarded_before_its_acquisition_keeps_its_slot_and_learns_by_heartbeat():
     id = enqueue(one, "a")
     waiting = enqueue(one, "a")
     (delivery,) = claim()
@@ -114,14 +114,14 @@ def test_a_discard_between_claim_and_pick_up_is_told_with_the_next_beat_and_hold
     assert (state(id), slots("a")) == ("discarded", {waiting: 1})
 
 
-def test_two_of_one_claim_that_want_one_key_and_the_first_has_it():
+def test_the_first_of_two_jobs_in_one_claim_gets_their_shared_key():
     ids = [enqueue(alone, "k") for _ in range(3)]
     picked = lifecycle.pick_up(claim())
     assert [d.id for d in picked.taken] == ids[:1]
     assert parked() == ids[1:]
 
 
-def test_a_pick_up_of_many_limited_jobs_is_one_statement_for_their_slots(django_assert_max_num_queries):
+def test_acquiring_the_slots_of_many_jobs_takes_one_statement(django_assert_max_num_queries):
     ids = [enqueue(two, f"key-{number}") for number in range(20)]
     deliveries = claim()
     assert len(deliveries) == len(ids)
@@ -129,7 +129,7 @@ def test_a_pick_up_of_many_limited_jobs_is_one_statement_for_their_slots(django_
         assert len(lifecycle.pick_up(deliveries).taken) == 20
 
 
-def test_a_paused_queue_gives_back_what_was_picked_up_with_its_key(worker):  # noqa: F811
+def test_pausing_a_queue_requeues_an_acquired_job_and_frees_its_key(worker):  # noqa: F811
     first, second = enqueue(alone, "k"), enqueue(alone, "k")
     w = worker()
     w.settle()
@@ -142,7 +142,7 @@ def test_a_paused_queue_gives_back_what_was_picked_up_with_its_key(worker):  # n
     assert state(second) == "ready"
 
 
-def test_a_worker_runs_them_all_one_at_a_time():
+def test_a_worker_runs_all_jobs_of_a_key_one_at_a_time():
     """The whole way: claimed, picked up, run, settled, the next let in."""
     jobs.calls.clear()
     ids = [enqueue(alone_and_one, "k", "s") for _ in range(5)] + [enqueue(one, "a") for _ in range(5)]
@@ -165,7 +165,7 @@ def test_a_slot_is_freed_by_the_transaction_of_a_transactional_job():
 
 
 @fails_if(without("limits.DISCARD", ("WHERE blocked.id = ANY", "WHERE false AND blocked.id = ANY")))
-def test_a_discard_that_meets_a_pick_up_that_parks_settles_the_parked_row():
+def test_a_discard_that_races_with_parking_at_acquisition_settles_the_parked_row():
     """It waits for the message and finds it gone; it looks among the parked after that, in a statement of its own."""
     started(alone, "k")
     id = enqueue(alone, "k")
@@ -180,7 +180,7 @@ def test_a_discard_that_meets_a_pick_up_that_parks_settles_the_parked_row():
     assert state(id) == "discarded"
 
 
-def test_a_pick_up_waits_for_no_callers_transaction():
+def test_acquisition_waits_for_no_callers_transaction():
     """
     One namespace: a task that is unique until executed may be enqueued, under a key that another needs to run.
 
@@ -209,7 +209,7 @@ def test_a_key_that_a_caller_holds_keeps_no_other_job_of_the_claim_from_running(
     assert [d.id for d in picked.taken] == [free]
 
 
-def test_a_pick_up_leaves_the_settings_of_its_transaction_as_they_were():
+def test_acquisition_leaves_the_settings_of_its_transaction_unchanged():
     """It may be the transaction of a project's test, which goes on after it."""
     enqueue(alone, "k")
     with transaction.atomic():

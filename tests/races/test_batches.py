@@ -50,7 +50,7 @@ def nobody_looks_again_after_the_lock(monkeypatch):
 @fails_if(
     without("batches.LOCK_UNFINISHED", "FOR UPDATE SKIP LOCKED"), without("batches.LOCK_UNFINISHED", "SKIP LOCKED")
 )
-def test_of_two_who_finish_one_passes_over():
+def test_one_of_two_concurrent_finishers_skips_the_batch():
     """Without the lock both enqueue the callbacks; without SKIP LOCKED the second waits for the first's commit."""
     batch, deliveries = opened()
     with skipping_promotion_check():
@@ -64,7 +64,7 @@ def test_of_two_who_finish_one_passes_over():
 
 
 @fails_if(nobody_looks_again_after_the_lock, without_promotion_check)
-def test_a_member_that_ends_while_the_batch_is_locked_is_found_by_who_locked_it():
+def test_a_member_that_ends_while_the_batch_is_locked_is_seen_by_the_lock_holder():
     """Ann looks with one outstanding and holds the lock; Bob settles the last one, finds it locked and goes."""
     _batch, (first, second) = opened()
     fold = counts.fold
@@ -85,7 +85,7 @@ def test_a_member_that_ends_while_the_batch_is_locked_is_found_by_who_locked_it(
     assert (done, called()) == ([{second.id}], ENDED)
 
 
-def test_each_of_two_uncommitted_settlements_leaves_the_end_to_the_later():
+def test_of_two_concurrent_settlements_the_later_one_finishes_the_batch():
     _batch, (first, second) = opened()
     with sessions(2) as (ann, bob):
         ann.open()
@@ -98,7 +98,7 @@ def test_each_of_two_uncommitted_settlements_leaves_the_end_to_the_later():
     assert called() == ENDED
 
 
-def test_twenty_members_that_end_at_the_same_instant_end_it_once():
+def test_twenty_members_that_end_at_the_same_instant_finish_the_batch_once():
     batch, deliveries = opened(20)
     start = threading.Barrier(20)
 
@@ -115,7 +115,7 @@ def test_twenty_members_that_end_at_the_same_instant_end_it_once():
     assert (batch.progress().succeeded, BatchCount.objects.count()) == (20, 0)
 
 
-def test_who_settles_the_last_one_and_dies_leaves_it_to_the_sweep():
+def test_the_sweep_finishes_a_batch_if_the_last_settler_dies():
     _batch, deliveries = opened()
     with skipping_promotion_check():
         complete(*deliveries)
@@ -124,7 +124,7 @@ def test_who_settles_the_last_one_and_dies_leaves_it_to_the_sweep():
     assert (BatchFinisher().sweep(), called()) == (0, ENDED)
 
 
-def test_who_finishes_and_dies_before_the_commit_has_finished_nothing():
+def test_a_finisher_that_dies_before_its_commit_has_finished_nothing():
     batch, deliveries = opened()
     with skipping_promotion_check():
         complete(*deliveries)
@@ -140,7 +140,7 @@ def test_who_finishes_and_dies_before_the_commit_has_finished_nothing():
 # --- nobody waits -------------------------------------------------------------------------------------
 
 
-def test_settling_and_enqueueing_wait_for_nobody_who_holds_the_batch():
+def test_settling_and_enqueueing_do_not_wait_for_a_locked_batch():
     batch, (first, second) = opened()
     with sessions(2) as (ann, bob):
         ann.open()
@@ -155,7 +155,7 @@ def at_once_here(call, *args):
         return run_without_blocking(one, call, *args)
 
 
-def test_two_callers_that_add_to_one_batch_wait_for_nobody():
+def test_two_callers_add_to_one_batch_without_blocking():
     batch, _ = opened()
 
     def add() -> None:
@@ -174,7 +174,7 @@ def test_two_callers_that_add_to_one_batch_wait_for_nobody():
 
 
 @fails_if(without("batches.REOPEN", "FOR SHARE"))
-def test_a_batch_that_is_open_again_is_not_finished_meanwhile():
+def test_a_reopened_batch_is_not_finished_meanwhile():
     """Without the lock it ends with the member settled, and the one being added comes too late."""
     batch, deliveries = opened(1)
 
@@ -221,7 +221,7 @@ def test_a_batch_whose_last_member_ended_while_it_was_open_in_a_block_that_raise
     assert called() == ENDED
 
 
-def test_opening_one_again_that_is_being_finished_waits_and_is_told():
+def test_reopening_a_batch_that_is_being_finished_waits_and_fails():
     batch, deliveries = opened()
     with skipping_promotion_check():
         complete(*deliveries)
@@ -241,7 +241,7 @@ def test_opening_one_again_that_is_being_finished_waits_and_is_told():
 
 
 @fails_if(without("batches.READ_COMMITTED", ("SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "SELECT 1")))
-def test_under_repeatable_read_a_member_added_before_the_lock_was_had_is_seen():
+def test_under_repeatable_read_a_member_added_before_the_lock_is_seen():
     """By the snapshot of the statement that asked for the lock, the batch would be finished without it."""
     batch, deliveries = opened(1)
     with skipping_promotion_check():
@@ -263,7 +263,7 @@ def test_under_repeatable_read_a_member_added_before_the_lock_was_had_is_seen():
     assert (finished, called(), batch.progress().outstanding) == (0, {}, 1)
 
 
-def test_a_batch_that_cannot_be_finished_keeps_no_other_from_its_end(caplog):
+def test_a_batch_that_cannot_be_finished_does_not_block_the_others(caplog):
     broken, deliveries = opened(1)
     whole, more = opened(1)
     with skipping_promotion_check():
@@ -277,7 +277,7 @@ def test_a_batch_that_cannot_be_finished_keeps_no_other_from_its_end(caplog):
 # --- keys ---------------------------------------------------------------------------------------------
 
 
-def test_of_two_who_open_a_batch_of_one_key_the_second_waits_and_is_refused():
+def test_the_second_of_two_batches_with_one_key_waits_and_is_refused():
     def open_one() -> int | None:
         with Batch(key="import", on_conflict="discard") as batch:
             noop.enqueue()
@@ -297,7 +297,7 @@ def test_of_two_who_open_a_batch_of_one_key_the_second_waits_and_is_refused():
 
 
 @fails_if(without("batches.FIND_MISSING_MEMBERS", ("message.batch_id BETWEEN batch.id AND batch.id", "false")))
-def test_the_repair_counts_nobody_as_lost_who_is_there():
+def test_the_repair_counts_no_existing_member_as_lost():
     batch, deliveries = opened()
     assert finish.repair_batches([batch.id]) == 0
     assert batch.progress().failed == 0
@@ -305,7 +305,7 @@ def test_the_repair_counts_nobody_as_lost_who_is_there():
     assert called() == ENDED
 
 
-def test_the_repair_passes_over_a_batch_that_is_open():
+def test_the_repair_skips_an_open_batch():
     batch, _deliveries = opened(1)
     with sessions() as caller:
         caller.open()
@@ -395,7 +395,7 @@ def steps_of(call, *args) -> int:
 
 
 @pytest.mark.needs_session("it waits for the end of a session of its own")
-def test_killed_between_any_two_steps_of_the_end_it_ends_once():
+def test_a_batch_finishes_once_after_a_kill_at_any_step_of_finishing():
     _, deliveries = opened()
     steps = steps_of(settle_all, deliveries)
     assert (steps > 5, called()) == (True, ENDED)
@@ -414,7 +414,7 @@ def test_killed_between_any_two_steps_of_the_end_it_ends_once():
 
 
 @pytest.mark.needs_session("it waits for the end of a session of its own")
-def test_killed_between_any_two_steps_of_the_block_it_was_never_there():
+def test_a_kill_at_any_step_of_the_block_leaves_no_batch():
     steps = steps_of(open_a_batch)
     Row.objects.all().delete()
     UniquenessKey.objects.all().delete()

@@ -35,7 +35,7 @@ def redrive(*ids):
 
 
 @fails_if(without("LOCK_DEAD", "FOR UPDATE OF letter"))
-def test_two_who_redrive_and_it_is_there_once():
+def test_two_concurrent_redrives_requeue_the_job_once():
     id = dead(one, "a")
     with sessions(2) as (ann, bob):
         ann.open()
@@ -89,7 +89,7 @@ def test_a_redrive_waits_for_an_enqueue_that_takes_its_key(end):
     assert enqueue_came_to("a") is JobNotUnique
 
 
-def test_a_redrive_and_an_enqueue_that_want_the_last_place():
+def test_a_redrive_and_an_enqueue_never_both_get_the_last_slot():
     id = dead(one_or_error, "a")
     with sessions(2) as (person, web):
         person.open()
@@ -101,7 +101,7 @@ def test_a_redrive_and_an_enqueue_that_want_the_last_place():
     assert slots("a") == {id: 1}
 
 
-def test_of_many_each_is_judged_for_itself():
+def test_each_job_of_a_bulk_redrive_has_its_own_outcome():
     free, held, full, plain = dead(unique, "a"), dead(unique, "b"), dead(one_or_error, "c"), dead(one, "d")
     holder = enqueue(unique, "b")
     enqueue(one_or_error, "c")
@@ -111,7 +111,7 @@ def test_of_many_each_is_judged_for_itself():
     assert [state(id) for id in (free, held, full, plain)] == ["ready", "dead", "dead", "ready"]
 
 
-def test_two_dead_letters_of_one_key_and_the_first_has_it():
+def test_the_first_of_two_dead_letters_with_one_key_gets_it():
     first, second = dead(unique, "a"), dead(unique, "a")
     redriven = redrive(second, first)
     assert redriven.ids == [first]

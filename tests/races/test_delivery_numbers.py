@@ -99,7 +99,7 @@ def test_five_deploys_over_one_long_job_do_not_use_up_its_attempts():
     assert (delivery.attempts, delivery.errors) == (1, None)
 
 
-def test_the_history_goes_wherever_the_task_goes_and_keeps_the_last_ten():
+def test_the_error_history_follows_the_job_and_keeps_the_last_ten():
     (id,) = put()
     for _ in range(12):
         retry(claim_one())

@@ -74,7 +74,7 @@ def test_a_marked_run_is_discarded_however_it_ends(ending):
     assert not Message.objects.exists()
 
 
-def test_a_marked_run_that_succeeds_all_the_same_has_succeeded():
+def test_a_marked_run_that_still_succeeds_counts_as_succeeded():
     (id,) = put()
     delivery = claim_one()
     lifecycle.discard([id])
@@ -83,7 +83,7 @@ def test_a_marked_run_that_succeeds_all_the_same_has_succeeded():
 
 
 @pytest.mark.parametrize("ending", ["hand back", "reap", "lapse"])
-def test_an_ending_that_waited_for_the_mark_sees_it(ending, monkeypatch):
+def test_a_settlement_that_waited_for_the_discard_mark_sees_it(ending, monkeypatch):
     """The person's transaction is still open when the run ends."""
     (id,) = put()
     delivery = claim_one()
@@ -106,7 +106,7 @@ def test_an_ending_that_waited_for_the_mark_sees_it(ending, monkeypatch):
     assert state(id) == "discarded"
 
 
-def test_what_is_claimed_while_the_discard_waits_is_marked(monkeypatch):
+def test_a_job_claimed_while_the_discard_waits_is_marked(monkeypatch):
     (id,) = put()
     with sessions(2) as (worker, person):
         worker.open()
@@ -118,7 +118,7 @@ def test_what_is_claimed_while_the_discard_waits_is_marked(monkeypatch):
     assert state(id) == "running"
 
 
-def test_what_moves_while_the_discard_waits_is_found_where_it_went():
+def test_a_job_that_moves_while_the_discard_waits_is_still_found():
     (id,) = put()
     fail(claim_one())
     make_due(id)
@@ -132,7 +132,7 @@ def test_what_moves_while_the_discard_waits_is_found_where_it_went():
     assert state(id) == "discarded"
 
 
-def test_a_claim_passes_over_what_is_being_discarded():
+def test_a_claim_skips_a_job_that_is_being_discarded():
     doomed, other = put(2)
     with sessions() as person:
         person.open()
@@ -154,7 +154,7 @@ def test_a_discard_that_rolls_back_leaves_everything_as_it_was():
     assert len(claim(line)) == 1
 
 
-def test_each_is_told_apart():
+def test_a_bulk_discard_reports_the_outcome_of_each_job():
     ids = put(3)
     running, later, ready = claim()
     snooze(later)
@@ -182,7 +182,7 @@ def test_a_discard_takes_its_locks_in_order():
     assert seen == order
 
 
-def test_the_beat_tells_its_worker_once():
+def test_the_heartbeat_reports_a_discard_to_the_worker_once():
     (id,) = put()
     delivery = claim_one()
     lifecycle.discard([id])
@@ -193,7 +193,7 @@ def test_the_beat_tells_its_worker_once():
     assert not delivery.superseded
 
 
-def test_a_look_never_shows_a_marked_one_as_free():
+def test_a_rescan_never_shows_a_marked_job_as_free():
     (id,) = put()
     claim()
     lifecycle.discard([id])
@@ -225,7 +225,7 @@ def test_a_discarded_job_that_had_not_started_does_not_start():
     assert jobs.calls == []
 
 
-def test_a_claim_that_ignored_leases_would_run_a_marked_one_again(monkeypatch):
+def test_a_claim_that_ignored_leases_would_rerun_a_marked_job(monkeypatch):
     """What keeps a marked message out of the line is that it stays leased, lapsed or not."""
     (id,) = put()
     claim()

@@ -26,13 +26,13 @@ def later(seconds=3600.0, **more):
 @pytest.mark.parametrize(
     "due", [timedelta(0), timedelta(seconds=-1), timezone.now() - timedelta(days=400)], ids=["now", "past", "long past"]
 )
-def test_what_is_due_already_goes_into_the_line_at_once(due):
+def test_a_job_that_is_already_due_is_ready_at_once(due):
     id = lifecycle.enqueue(work(due=due)).id
     assert state(id) == "ready"
     assert claim_one().id == id
 
 
-def test_due_exactly_now_is_due():
+def test_a_job_due_exactly_now_is_due():
     """The instant itself counts: `<=`, by the clock of the statement."""
     id = later()
     with transaction.atomic(), sessions():
@@ -41,7 +41,7 @@ def test_due_exactly_now_is_due():
     assert state(id) == "ready"
 
 
-def test_one_moment_before_is_not():
+def test_a_job_is_not_due_just_before_its_time():
     id = later()
     assert recover.move_due(["default"]) == []
     assert state(id) == "delayed"
@@ -71,7 +71,7 @@ def test_a_mover_that_rolls_back_moved_nothing():
     assert len(recover.move_due(["default"])) == 1
 
 
-def test_moved_ones_get_fresh_positions_in_the_order_of_their_due_times():
+def test_moved_jobs_get_fresh_positions_in_the_order_of_their_due_times():
     second, first = later(), later()
     fresh = put()
     make_due(first)
@@ -82,7 +82,7 @@ def test_moved_ones_get_fresh_positions_in_the_order_of_their_due_times():
     assert [d.id for d in claim()] == [*fresh, first, second]
 
 
-def test_an_older_task_is_not_overtaken_for_ever_by_those_that_retry():
+def test_an_older_job_is_not_overtaken_for_ever_by_retries():
     (retrying,) = put()
     fail(claim_one())
     (waiting,) = put()
@@ -107,7 +107,7 @@ def test_a_batch_is_bounded():
 
 @pytest.mark.needs_session("it is woken by a notification", listen="none")
 @pytest.mark.parametrize("seconds", [0.3, 1.2])
-def test_a_worker_asleep_is_told_of_a_task_due_before_its_next_poll(seconds, monkeypatch):
+def test_an_idle_worker_is_notified_of_a_job_due_before_its_next_poll(seconds, monkeypatch):
     monkeypatch.setattr(wake, "wakes_for_delay", lambda seconds: seconds < 60)
     with a_worker(poll=30.0):
         put()
@@ -120,7 +120,7 @@ def test_a_worker_asleep_is_told_of_a_task_due_before_its_next_poll(seconds, mon
     assert float(lateness) >= seconds
 
 
-def test_the_first_task_ever_may_be_a_delayed_one():
+def test_the_first_job_ever_may_be_a_delayed_one():
     """Fresh sequence, an idle worker that has looked around a few times, and then it moves the first one itself."""
     execute("ALTER SEQUENCE pgbus_position RESTART WITH 1")
     id = later(3600)
@@ -150,6 +150,6 @@ def test_the_time_a_transaction_takes_is_not_added_to_the_delay(monkeypatch):
     assert 0 <= seconds <= 0.1
 
 
-def test_the_mover_uses_the_index_and_the_clock_that_keeps_it():
+def test_the_mover_uses_the_index_and_a_stable_clock():
     assert "statement_timestamp()" in sql.MOVE_DUE.sql
     assert "SKIP LOCKED" in sql.MOVE_DUE.sql

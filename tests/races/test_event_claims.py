@@ -324,7 +324,7 @@ def test_a_claim_that_is_purged_between_insert_and_read_is_claimed(when, monkeyp
     assert is_held(event, duplicate)
 
 
-def test_what_vanishes_each_time_it_is_looked_at_is_asked_for_again(monkeypatch):
+def test_a_claim_that_keeps_vanishing_is_retried_later(monkeypatch):
     """Not skipped, not lost, not run without a claim."""
     _, _, duplicate = holder_and_duplicate()
     monkeypatch.setattr(verbs, "take", lambda deliveries: set())
@@ -335,7 +335,7 @@ def test_what_vanishes_each_time_it_is_looked_at_is_asked_for_again(monkeypatch)
 
 
 @fails_if(nobody_is_fenced_out)
-def test_a_silent_claim_is_taken_over_once_its_holder_is_fenced_out():
+def test_an_expired_claim_is_taken_over_once_its_holder_is_superseded():
     event, holder, duplicate = silent_holder_and_duplicate()
     with told(signals.claim_taken_over) as said:
         assert pick_up(duplicate).taken == [duplicate]
@@ -390,7 +390,7 @@ def test_the_only_copy_of_an_event_is_never_skipped_for_its_own_claim():
 
 
 @pytest.mark.parametrize("known", ["by the claim", "by the cache"])
-def test_what_is_completed_is_skipped(known):
+def test_a_copy_of_a_completed_event_is_skipped(known):
     event, holder, duplicate, third = holder_and_duplicate(2)
     complete(holder)
     if known == "by the claim":
@@ -410,7 +410,7 @@ def test_what_is_completed_is_skipped(known):
 
 
 @fails_if(combined_mutations(ANYBODYS, ITS_MESSAGE_MAY_BE_LEASED))
-def test_of_two_who_take_over_an_abandoned_claim_one_wins():
+def test_one_of_two_concurrent_takeovers_of_an_abandoned_claim_wins():
     event, _, first, second = silent_holder_and_duplicate(2)
     with sessions(2) as (ann, bob):
         ann.open()
@@ -427,7 +427,7 @@ def test_of_two_who_take_over_an_abandoned_claim_one_wins():
     comes_to_one_run(event, [first])
 
 
-def test_the_second_taker_has_it_if_the_first_rolls_back():
+def test_the_second_takeover_wins_if_the_first_rolls_back():
     event, _, first, second = silent_holder_and_duplicate(2)
     with sessions(2) as (ann, bob):
         ann.open()
@@ -459,7 +459,7 @@ def test_two_first_deliveries_at_the_same_time_make_one_run():
 
 
 @pytest.mark.parametrize("winner", ["the message of the holder", "another"])
-def test_the_redelivered_message_and_a_duplicate_want_the_silent_claim_and_one_has_it(winner):
+def test_either_the_redelivered_job_or_a_duplicate_gets_the_expired_claim(winner):
     event, holder, duplicate = silent_holder_and_duplicate()
     release(holder.id)
     again = redelivered(holder)
@@ -475,7 +475,7 @@ def test_the_redelivered_message_and_a_duplicate_want_the_silent_claim_and_one_h
 
 
 @fails_if(combined_mutations(nobody_is_fenced_out, ITS_MESSAGE_MAY_BE_LEASED))
-def test_a_claim_is_not_taken_over_from_a_holder_that_was_not_fenced_out():
+def test_a_claim_is_not_taken_over_from_a_holder_that_was_not_superseded():
     """Its message is locked: it is about to be settled, and what can be seen of its lease is old."""
     event, holder, duplicate = silent_holder_and_duplicate()
     with sessions(2) as (worker, taker):
@@ -504,7 +504,7 @@ def test_a_holder_that_comes_back_during_the_take_over_finds_itself_superseded(e
 
 
 @pytest.mark.parametrize("end", [complete, fail, dead_letter, requeue, snooze])
-def test_a_silent_holder_that_ends_first_has_ended(end):
+def test_an_unresponsive_holder_that_settles_before_the_takeover_counts(end):
     event, holder, duplicate = silent_holder_and_duplicate()
     with sessions(2) as (worker, taker):
         worker.open()
@@ -542,7 +542,7 @@ def test_hosts_whose_clocks_are_ten_minutes_apart_agree(minutes):
 
 
 @pytest.mark.parametrize("minutes", [-10, 10])
-def test_a_claim_made_by_a_host_with_a_wrong_clock_lapses_when_it_should(minutes):
+def test_a_claim_made_by_a_host_with_a_wrong_clock_expires_on_time(minutes):
     event = uuid.uuid4()
     with time_machine.travel(time.time() + minutes * 60):
         holder = picked_up(event)
@@ -560,7 +560,7 @@ def test_a_claim_made_by_a_host_with_a_wrong_clock_lapses_when_it_should(minutes
 
 
 @pytest.mark.parametrize("since", range(0, 10, 3))
-def test_with_the_slowest_legal_beat_a_crash_loses_nothing_and_nobody_is_doubled(since, settings):
+def test_with_the_slowest_allowed_heartbeat_a_crash_loses_and_doubles_nothing(since, settings):
     """Beats at a third of the lease, the crash at any time after the last one: silent when the lease ends, not before."""
     settings.PGBUS = {"VISIBILITY_TIMEOUT": LEASE, "HEARTBEAT_INTERVAL": LEASE / 3}
     event, holder, duplicate = holder_and_duplicate()
@@ -581,7 +581,7 @@ def test_with_the_slowest_legal_beat_a_crash_loses_nothing_and_nobody_is_doubled
     comes_to_one_run(event, [duplicate])
 
 
-def test_a_claim_taken_long_after_the_last_beat_of_its_message_is_no_longer_than_both_leases():
+def test_a_claim_taken_long_after_the_last_heartbeat_lasts_at_most_both_leases():
     """The lease of the claim begins with it: redelivered at once, the only copy waits, and then runs."""
     event = publish_once()
     delivery = claim_event()
@@ -596,7 +596,7 @@ def test_a_claim_taken_long_after_the_last_beat_of_its_message_is_no_longer_than
     comes_to_one_run(event)
 
 
-def test_a_beat_renews_message_and_claim_together():
+def test_a_heartbeat_renews_job_and_claim_together():
     event = uuid.uuid4()
     holder = picked_up(event)
     before = claim_of(event)
@@ -612,7 +612,7 @@ def test_a_beat_renews_message_and_claim_together():
 
 
 @fails_if(what_has_ended_is_stamped)
-def test_what_has_ended_is_stamped_no_more():
+def test_the_claim_of_a_finished_run_is_no_longer_renewed():
     event = uuid.uuid4()
     holder = picked_up(event)
     before = claim_of(event)
@@ -622,7 +622,7 @@ def test_what_has_ended_is_stamped_no_more():
 
 
 @fails_if(STAMPS_COMPLETED)
-def test_a_beat_never_arms_a_completed_claim_again():
+def test_a_heartbeat_never_revives_a_completed_claim():
     event = uuid.uuid4()
     holder = picked_up(event)
     assert complete(holder) == {holder.id}
@@ -631,7 +631,7 @@ def test_a_beat_never_arms_a_completed_claim_again():
 
 
 @fails_if(STAMPS_OTHERS)
-def test_a_beat_never_stamps_the_claim_of_another_delivery():
+def test_a_heartbeat_never_renews_the_claim_of_another_delivery():
     event = uuid.uuid4()
     old = picked_up(event)
     fall_silent(old)
@@ -645,7 +645,7 @@ def test_a_beat_never_stamps_the_claim_of_another_delivery():
 
 
 @fails_if(without("RENEW_LEASES", "SKIP LOCKED"))
-def test_a_beat_waits_for_no_settlement():
+def test_a_heartbeat_waits_for_no_settlement():
     event = uuid.uuid4()
     holder = picked_up(event)
     with sessions(2) as (worker, heart):
@@ -656,7 +656,7 @@ def test_a_beat_waits_for_no_settlement():
     assert is_held(event, holder)
 
 
-def test_the_beat_of_a_silent_holder_brings_nothing_back():
+def test_a_late_heartbeat_does_not_revive_an_expired_claim():
     event, holder, duplicate = silent_holder_and_duplicate()
     beat(holder)
     assert pick_up(duplicate).taken == [duplicate]
@@ -679,7 +679,7 @@ def test_after_a_restart_no_claim_is_taken_over_for_the_length_of_a_lease(monkey
 
 
 @fails_if(its_only_copy_is_a_duplicate, a_claim_goes_back_with_its_message)
-def test_a_running_one_that_an_operator_hands_back_is_not_run_beside_itself_and_not_lost():
+def test_a_run_that_an_operator_hands_back_is_neither_doubled_nor_lost():
     """Its run is told with the next beat; until then, or until the lease is over, nobody begins anew."""
     event = uuid.uuid4()
     holder = picked_up(event)
@@ -692,7 +692,7 @@ def test_a_running_one_that_an_operator_hands_back_is_not_run_beside_itself_and_
     comes_to_one_run(event)
 
 
-def test_what_an_operator_handed_back_is_there_if_its_run_dies():
+def test_a_job_that_an_operator_handed_back_survives_the_death_of_its_run():
     """The old hole: the second reader throws away the message, then the holder dies."""
     event = uuid.uuid4()
     holder = picked_up(event)
@@ -707,7 +707,7 @@ def test_what_an_operator_handed_back_is_there_if_its_run_dies():
 
 
 @pytest.mark.parametrize("end", [complete, fail, dead_letter, requeue, snooze])
-def test_a_run_that_was_handed_back_by_an_operator_ends_nothing(end):
+def test_a_run_that_an_operator_handed_back_settles_nothing(end):
     event = uuid.uuid4()
     holder = picked_up(event)
     recover.requeue([(holder.id, holder.delivery)], even_running=True)
@@ -743,7 +743,7 @@ def test_a_dead_letter_that_is_redriven_after_its_event_was_done_is_skipped():
     comes_to_one_run(event)
 
 
-def test_a_dead_letter_whose_event_nobody_has_done_runs():
+def test_a_redriven_dead_letter_of_an_unhandled_event_runs():
     event = uuid.uuid4()
     dead = picked_up(event)
     dead_letter(dead)
@@ -811,7 +811,7 @@ def test_a_crash_that_the_supervisor_sees_frees_the_claim_at_once(running):
     comes_to_one_run(event, [again])
 
 
-def test_a_crash_that_nobody_sees_leaves_a_claim_that_can_be_taken_over():
+def test_an_unnoticed_crash_leaves_a_claim_that_can_be_taken_over():
     event = uuid.uuid4()
     holder = picked_up(event)
     fall_silent(holder)
@@ -824,7 +824,7 @@ def test_a_crash_that_nobody_sees_leaves_a_claim_that_can_be_taken_over():
     comes_to_one_run(event, [again])
 
 
-def test_a_crash_between_claim_and_pick_up_leaves_no_claim():
+def test_a_crash_between_job_claim_and_acquisition_leaves_no_event_claim():
     event = publish_once()
     delivery = claim_event()
     expire_leases(delivery.id)
@@ -836,7 +836,7 @@ def test_a_crash_between_claim_and_pick_up_leaves_no_claim():
     comes_to_one_run(event, [again])
 
 
-def test_a_crash_within_the_pick_up_leaves_nothing_of_it():
+def test_a_crash_during_acquisition_leaves_no_claim():
     event = publish_once()
     delivery = claim_event()
     with sessions() as worker:
@@ -890,7 +890,7 @@ def test_a_suspect_that_has_to_wait_for_its_own_claim_stays_a_suspect():
     comes_to_one_run(event, [again])
 
 
-def test_a_worker_works_on_while_a_suspect_waits_for_its_own_claim():
+def test_a_worker_continues_while_a_suspect_waits_for_its_own_claim():
     """It asks again now and then, and runs it once it may."""
     event = uuid.uuid4()
     holder = picked_up(event)
@@ -908,7 +908,7 @@ def test_a_worker_works_on_while_a_suspect_waits_for_its_own_claim():
 
 
 @pytest.mark.parametrize("when", ["before the commit", "after it, and the reply was lost"])
-def test_a_pick_up_that_fails_in_a_worker_loses_nothing_and_leaves_no_claim(when, monkeypatch):
+def test_a_failed_acquisition_in_a_worker_loses_nothing_and_leaves_no_claim(when, monkeypatch):
     real, failed = lifecycle.pick_up, []
 
     def fails(deliveries):
@@ -942,7 +942,7 @@ def run_beside_another():
 
 
 @fails_if(COMPLETES_OTHERS)
-def test_a_completion_whose_claim_is_anothers_rolls_back_and_its_neighbours_do_not():
+def test_a_completion_that_lost_its_claim_rolls_back_and_its_neighbours_do_not():
     event, holder, duplicate, neighbour = run_beside_another()
     assert complete(holder, neighbour) == {neighbour.id}
     assert (state(holder.id), state(neighbour.id)) == ("running", "succeeded"), "nothing of it is archived"
@@ -951,7 +951,7 @@ def test_a_completion_whose_claim_is_anothers_rolls_back_and_its_neighbours_do_n
 
 
 @fails_if(COMPLETES_OTHERS)
-def test_a_completion_that_comes_after_anothers_rolls_back():
+def test_a_second_completion_of_an_event_rolls_back():
     event, holder, duplicate, _ = run_beside_another()
     assert complete(duplicate) == {duplicate.id}
     assert complete(holder) == set()
@@ -980,7 +980,7 @@ def test_a_run_whose_claim_was_deleted_by_hand_counts_all_the_same():
     comes_to_one_run(event)
 
 
-def test_a_silent_run_that_nobody_took_over_completes():
+def test_an_unresponsive_run_that_was_not_taken_over_completes():
     event = uuid.uuid4()
     holder = picked_up(event)
     fall_silent(holder)
@@ -998,7 +998,7 @@ def test_a_completion_repeated_after_a_lost_reply_is_a_success(completer, supers
     comes_to_one_run(event)
 
 
-def test_a_superseded_completion_is_told_so(completer, superseded):  # noqa: F811
+def test_a_superseded_completion_is_reported_as_superseded(completer, superseded):  # noqa: F811
     event, holder, duplicate = silent_holder_and_duplicate()
     assert pick_up(duplicate).taken == [duplicate]
     completer.settle(success(holder))
@@ -1006,7 +1006,7 @@ def test_a_superseded_completion_is_told_so(completer, superseded):  # noqa: F81
     comes_to_one_run(event, [duplicate])
 
 
-def test_a_pick_up_repeated_after_a_lost_reply_finds_its_own_claim():
+def test_an_acquisition_repeated_after_a_lost_reply_finds_its_own_claim():
     event = uuid.uuid4()
     holder = picked_up(event)
     assert pick_up(holder).taken == [holder]
@@ -1054,7 +1054,7 @@ ENDS = {
 
 
 @pytest.mark.parametrize("end", ENDS)
-def test_a_delivery_that_ends_without_having_done_it_releases_its_claim(end):
+def test_a_delivery_that_ends_without_success_releases_its_claim(end):
     event = uuid.uuid4()
     holder = picked_up(event)
     neighbour = picked_up()
@@ -1092,7 +1092,7 @@ def test_an_older_delivery_of_the_same_message_releases_nothing():
 
 
 @fails_if(without("events.RELEASE", "AND claim.completed_at IS NULL"))
-def test_what_is_completed_is_released_by_nobody():
+def test_a_completed_claim_is_never_released():
     event = uuid.uuid4()
     holder = picked_up(event)
     complete(holder)
@@ -1117,7 +1117,7 @@ def impatient(long_lock_timeout, monkeypatch):  # noqa: F811
 
 
 @pytest.mark.parametrize("end", ["commit", "roll back"])
-def test_a_pick_up_waits_no_longer_than_its_patience(end, impatient):
+def test_acquisition_waits_no_longer_than_its_lock_timeout(end, impatient):
     """Nothing is decided before the other transaction ends, and the worker has other things to do."""
     event = uuid.uuid4()
     publish_once(event)
@@ -1137,7 +1137,7 @@ def test_a_pick_up_waits_no_longer_than_its_patience(end, impatient):
     comes_to_one_run(event, [first] if end == "commit" else [second])
 
 
-def test_a_duplicate_of_a_live_holder_is_skipped_though_somebody_has_locked_the_claim(impatient):
+def test_a_duplicate_of_a_live_holder_is_skipped_even_if_the_claim_is_locked(impatient):
     """It is read without a lock."""
     event, holder, duplicate = holder_and_duplicate()
     with sessions(2) as (person, worker):
@@ -1148,7 +1148,7 @@ def test_a_duplicate_of_a_live_holder_is_skipped_though_somebody_has_locked_the_
     comes_to_one_run(event, [holder])
 
 
-def test_a_take_over_waits_no_longer_than_its_patience(impatient):
+def test_a_takeover_waits_no_longer_than_its_lock_timeout(impatient):
     event, _, duplicate = silent_holder_and_duplicate()
     with sessions(2) as (person, worker):
         person.open()
@@ -1160,7 +1160,7 @@ def test_a_take_over_waits_no_longer_than_its_patience(impatient):
     comes_to_one_run(event, [duplicate])
 
 
-def test_a_claim_that_somebody_has_locked_keeps_no_other_from_being_taken_over(impatient):
+def test_a_locked_claim_does_not_block_the_takeover_of_others(impatient):
     event, _, duplicate = silent_holder_and_duplicate()
     other, _, its_duplicate = silent_holder_and_duplicate()
     with sessions(2) as (person, worker):
@@ -1177,7 +1177,7 @@ def test_a_claim_that_somebody_has_locked_keeps_no_other_from_being_taken_over(i
 
 
 @fails_if(pending_ones_are_remembered)
-def test_only_what_is_completed_is_remembered():
+def test_only_completed_claims_are_cached():
     event, holder, duplicate, third = holder_and_duplicate(2)
     assert len(completed) == 0
     assert pick_up(duplicate).skipped == [duplicate]
@@ -1190,7 +1190,7 @@ def test_only_what_is_completed_is_remembered():
     comes_to_one_run(event)
 
 
-def test_a_completion_that_is_not_committed_is_not_remembered():
+def test_an_uncommitted_completion_is_not_cached():
     event = uuid.uuid4()
     holder = picked_up(event)
     with transaction.atomic():
@@ -1200,7 +1200,7 @@ def test_a_completion_that_is_not_committed_is_not_remembered():
     comes_to_one_run(event)
 
 
-def test_a_completion_seen_in_a_transaction_that_is_rolled_back_is_not_remembered():
+def test_a_completion_seen_in_a_rolled_back_transaction_is_not_cached():
     """As in a test of a project: what it saw there never was."""
     event, holder, duplicate = holder_and_duplicate()
     with transaction.atomic():
@@ -1212,14 +1212,14 @@ def test_a_completion_seen_in_a_transaction_that_is_rolled_back_is_not_remembere
     comes_to_one_run(event, [holder])
 
 
-def test_a_completion_that_lost_its_claim_is_not_remembered():
+def test_a_completion_that_lost_its_claim_is_not_cached():
     event, holder, duplicate, _ = run_beside_another()
     complete(holder)
     assert holder not in completed
     comes_to_one_run(event, [duplicate])
 
 
-def test_what_is_remembered_is_bounded_and_ends(monkeypatch):
+def test_the_completion_cache_is_bounded_and_expires(monkeypatch):
     monkeypatch.setattr(verbs, "MAX_CACHED_CLAIMS", 3)
     deliveries = [picked_up() for _ in range(5)]
     for delivery in deliveries:
@@ -1249,7 +1249,7 @@ def done_long_ago():
     return event
 
 
-def test_a_claim_completed_long_ago_is_forgotten_and_a_younger_one_is_not():
+def test_an_old_completed_claim_is_purged_and_a_recent_one_is_not():
     old, young = done_long_ago(), uuid.uuid4()
     complete(picked_up(young))
     assert claim_sweeps.purge_claims() == 1
@@ -1257,7 +1257,7 @@ def test_a_claim_completed_long_ago_is_forgotten_and_a_younger_one_is_not():
 
 
 @fails_if(without("PURGE_CLAIMS", ("claim.completed_at < statement_timestamp() - %(age)s::interval", "true")))
-def test_a_pending_claim_is_never_forgotten():
+def test_a_pending_claim_is_never_purged():
     event = uuid.uuid4()
     holder = picked_up(event)
     execute("DELETE FROM pgbus_messages")
@@ -1273,7 +1273,7 @@ def a_month_ago():
 
 
 @fails_if(without("PURGE_ORPHANED", ("message.id = claim.message_id", "false")))
-def test_a_pending_claim_is_kept_while_its_message_is_anywhere():
+def test_a_pending_claim_is_kept_while_its_job_exists_in_any_state():
     event = uuid.uuid4()
     holder = picked_up(event)
     a_month_ago()
@@ -1289,7 +1289,7 @@ def test_a_pending_claim_is_kept_while_its_message_is_anywhere():
 
 
 @fails_if(without("PURGE_ORPHANED", ("- %(age)s::interval", "+ interval '1 hour'")))
-def test_a_claim_whose_message_is_nowhere_is_forgotten_after_a_long_silence():
+def test_a_claim_without_a_job_is_purged_long_after_its_last_heartbeat():
     picked_up(uuid.uuid4())
     execute("DELETE FROM pgbus_messages")
     assert claim_sweeps.purge_orphaned() == 0
@@ -1331,7 +1331,7 @@ def test_a_copy_of_another_handler_keeps_no_claim():
     assert claim_sweeps.purge_claims() == 1
 
 
-def test_a_purge_waits_for_nobody():
+def test_purging_claims_never_blocks():
     done_long_ago()
     with sessions(2) as (person, sweeper):
         person.open()
@@ -1363,7 +1363,7 @@ def test_skips_are_counted_by_reason_once_each():
     comes_to_one_run(event)
 
 
-def test_sums_are_made_of_the_rows_and_lose_none():
+def test_rolling_up_skip_counts_loses_none():
     _, _, *duplicates = holder_and_duplicate(4)
     for duplicate in duplicates:
         pick_up(duplicate)
@@ -1382,7 +1382,7 @@ def test_a_skip_that_is_rolled_back_is_not_counted():
     comes_to_one_run(event, [holder])
 
 
-def test_two_who_sum_at_the_same_time_lose_nothing():
+def test_two_concurrent_rollups_lose_nothing():
     _, _, *duplicates = holder_and_duplicate(4)
     for duplicate in duplicates:
         pick_up(duplicate)

@@ -100,7 +100,7 @@ def test_an_effect_that_was_rolled_back_is_no_completion(event):
 
 @pytest.mark.parametrize("by", ["its own message", "a duplicate"])
 @pytest.mark.parametrize("successor", ["runs", "is done"])
-def test_a_run_that_was_taken_over_takes_its_effect_back(by, successor, event):
+def test_a_run_that_was_taken_over_rolls_back_its_effect(by, successor, event):
     delivery = started(event)
     with sessions() as others:
 
@@ -124,7 +124,7 @@ def test_a_run_that_was_taken_over_takes_its_effect_back(by, successor, event):
 
 
 @fails_if(COMPLETES_OTHERS)
-def test_a_run_whose_claim_is_anothers_takes_its_effect_back():
+def test_a_run_that_lost_its_claim_rolls_back_its_effect():
     """The claim was deleted by hand while it ran, and a duplicate had it: its message is still its own."""
     subscriptions.declare([handlers[f"{__name__}.effect"]])
     event = uuid.uuid4()

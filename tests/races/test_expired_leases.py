@@ -51,7 +51,7 @@ def held_below_the_base(line):
     return first
 
 
-def test_a_lease_that_lapses_below_the_base_is_found():
+def test_an_expired_lease_below_the_low_water_mark_is_found():
     line = Claimer()
     held = held_below_the_base(line)
     assert looks(line).expired_leases == []
@@ -59,7 +59,7 @@ def test_a_lease_that_lapses_below_the_base_is_found():
     assert look(line).expired_leases == [held.id]
 
 
-def test_a_lease_that_lapses_between_base_and_floor_is_found():
+def test_an_expired_lease_between_low_water_mark_and_floor_is_found():
     line = Claimer()
     with sessions() as older:
         older.open()
@@ -72,7 +72,7 @@ def test_a_lease_that_lapses_between_base_and_floor_is_found():
         assert look(line).expired_leases == [held.id]
 
 
-def test_an_idle_worker_finds_the_lapsed_lease_of_another():
+def test_an_idle_worker_finds_the_expired_lease_of_another():
     """It never claimed anything: the lease stands above its floor, and later, when it is idle for long, below."""
     idle = Claimer()
     put()
@@ -84,7 +84,7 @@ def test_an_idle_worker_finds_the_lapsed_lease_of_another():
     assert look(idle).expired_leases == [held.id]
 
 
-def test_a_lapsed_lease_that_is_locked_just_now_is_released_later():
+def test_a_locked_expired_lease_is_released_later():
     """The release waits for nobody. What it passed over below the base must not be forgotten."""
     line = Claimer()
     held = held_below_the_base(line)
@@ -100,7 +100,7 @@ def test_a_lapsed_lease_that_is_locked_just_now_is_released_later():
     assert looks(line).expired_leases == []
 
 
-def test_two_looks_release_it_once():
+def test_two_rescans_release_an_expired_lease_once():
     put()
     held = claim_one()
     expire_leases(held.id)
@@ -113,7 +113,7 @@ def test_two_looks_release_it_once():
     assert (message.delivery, message.attempts, message.suspect) == (1, 0, True)
 
 
-def test_a_lease_renewed_between_look_and_release_stays():
+def test_a_lease_renewed_between_rescan_and_release_is_kept():
     line = Claimer()
     put()
     held = claim_one(line=line)
@@ -124,7 +124,7 @@ def test_a_lease_renewed_between_look_and_release_stays():
     assert state(held.id) == "running"
 
 
-def test_a_released_message_is_claimed_again_from_the_end_of_the_line():
+def test_a_released_job_is_claimed_again_from_the_end_of_the_queue():
     line = Claimer()
     held = held_below_the_base(line)
     put()
@@ -136,7 +136,7 @@ def test_a_released_message_is_claimed_again_from_the_end_of_the_line():
 
 
 @fails_if(without("RENEW", ("message.leased_until > statement_timestamp()", "true")))
-def test_a_lapsed_lease_is_never_renewed():
+def test_an_expired_lease_is_never_renewed():
     """Not by its own holder either: somebody may have seen it lapsed, and be about to release it."""
     put()
     delivery = claim_one()
@@ -152,7 +152,7 @@ def just_started(monkeypatch):
     server_started(monkeypatch, "5 s")
 
 
-def test_after_a_restart_no_lease_lapses_for_the_length_of_a_lease(just_started):
+def test_after_a_restart_no_lease_expires_for_the_length_of_a_lease(just_started):
     line = Claimer()
     put()
     delivery = claim_one(line=line)
@@ -163,7 +163,7 @@ def test_after_a_restart_no_lease_lapses_for_the_length_of_a_lease(just_started)
     assert state(delivery.id) == "running"
 
 
-def test_after_a_restart_the_living_renew_what_has_lapsed_meanwhile(just_started):
+def test_after_a_restart_live_workers_renew_leases_that_expired_meanwhile(just_started):
     put()
     delivery = claim_one()
     expire_leases(delivery.id)
@@ -190,7 +190,7 @@ def test_the_grace_after_a_restart_ends_with_one_lease(monkeypatch):
     assert release(delivery.id) == [delivery.id]
 
 
-def test_a_delayed_message_has_no_lease_to_lapse():
+def test_a_delayed_job_has_no_lease_to_expire():
     put()
     delivery = claim_one()
     snooze(delivery, delay=3600)

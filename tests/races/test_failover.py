@@ -167,7 +167,7 @@ def test_the_supervisor_finds_the_token_of_an_unreported_claim():
 
 
 @pytest.mark.parametrize("order", [1, -1])
-def test_one_pick_up_tells_two_jobs_with_one_id_apart(order):
+def test_acquisition_distinguishes_two_jobs_with_one_id(order):
     enqueue(one, "old limit")
     old = claim_one()
     lose_everything_from(old)
@@ -178,7 +178,7 @@ def test_one_pick_up_tells_two_jobs_with_one_id_apart(order):
     assert list(keys().values()) == [new.id]
 
 
-def test_one_pick_up_tells_two_events_with_one_id_apart():
+def test_acquisition_distinguishes_two_events_with_one_id():
     old, new = reissued(lambda: sample_handlers.publish_once() and sample_handlers.claim_event())
     picked = sample_handlers.pick_up(old, new)
     assert (picked.taken, picked.lost) == ([new], [old])
@@ -231,7 +231,7 @@ def test_a_role_without_privileges_can_identify_the_server():
     ) == [(True, True)]
 
 
-def test_a_producer_announces_its_levels_to_a_new_server():
+def test_a_producer_registers_its_levels_with_a_new_server():
     put(queue="mail")
     execute("DELETE FROM pgbus_levels")
     put(queue="mail")
@@ -252,7 +252,7 @@ def test_an_event_whose_completion_was_lost_is_handled_again_before_any_poll():
     assert sample_handlers.pick_up(new).taken == [new]
 
 
-def test_a_consumer_starts_over_without_a_reconnect(worker):  # noqa: F811
+def test_the_fetch_loop_resets_without_a_reconnect(worker):  # noqa: F811
     changes = []
 
     def note(**kwargs):
@@ -278,7 +278,7 @@ def test_a_consumer_starts_over_without_a_reconnect(worker):  # noqa: F811
 
 
 @pytest.mark.parametrize("lost", [True, False])
-def test_a_consumer_writes_its_subscriptions_again_only_if_they_were_lost(worker, lost):  # noqa: F811
+def test_the_fetch_loop_stores_its_subscriptions_again_only_if_they_were_lost(worker, lost):  # noqa: F811
     Subscription.objects.all().delete()
     w = worker()
     w.loop._subscriptions._declare = lambda: sample_handlers.declare() or 2

@@ -87,7 +87,7 @@ def test_a_superseded_delivery_changes_nothing(ending, supersede, guarded, monke
 
 
 @pytest.mark.parametrize("ending", [name for name in ENDINGS if name != "renew"])
-def test_an_ending_that_waited_for_the_release_changes_nothing(ending):
+def test_a_settlement_that_waited_for_the_release_changes_nothing(ending):
     """Both saw the lapsed lease; the look was first, and the run that comes back waits for it and finds it gone."""
     end = ENDINGS[ending][0]
     (id,) = put()
@@ -103,7 +103,7 @@ def test_an_ending_that_waited_for_the_release_changes_nothing(ending):
     assert (claim_one().delivery, Message.objects.get().attempts) == (delivery.delivery + 1, 1)
 
 
-def test_a_run_that_comes_back_before_anybody_looked_is_settled():
+def test_a_run_that_returns_before_its_expired_lease_is_released_is_settled():
     """The lease lapsed, but nobody released it or took over: it may still complete."""
     (id,) = put()
     delivery = claim_one()
@@ -124,7 +124,7 @@ def test_an_older_renewal_cannot_shorten_its_successors_lease():
 
 @pytest.mark.parametrize("job", [jobs.note, jobs.anote], ids=["sync", "async"])
 @pytest.mark.parametrize("why", ["superseded", "not confirmed for a lease"])
-def test_what_may_have_been_taken_over_does_not_start(why, job):
+def test_a_job_that_may_have_been_taken_over_does_not_start(why, job):
     """Buffered in a process that stood still: its threads wake up before its heart finds out."""
     jobs.calls.clear()
     job.enqueue("never")

@@ -40,7 +40,7 @@ def now():
     return execute("SELECT statement_timestamp()")[0][0]
 
 
-def test_it_is_ready_again_and_its_worker_hears_of_it_with_the_next_beat():
+def test_a_handed_back_job_is_ready_and_its_worker_learns_at_the_next_heartbeat():
     (id,) = put()
     delivery = claim_one()
     assert lifecycle.hand_back_running([id]) == [id]
@@ -51,13 +51,13 @@ def test_it_is_ready_again_and_its_worker_hears_of_it_with_the_next_beat():
     assert [(d.id, d.delivery) for d in claim()] == [(id, 3)]
 
 
-def test_only_what_runs_is_taken():
+def test_only_running_jobs_are_handed_back():
     running, ready = put(2)
     assert [d.id for d in claim(limit=1)] == [running]
     assert lifecycle.hand_back_running([running, ready, 10**9]) == [running]
 
 
-def test_what_was_claimed_since_the_person_looked_is_left_alone():
+def test_a_job_claimed_after_the_operator_saw_it_is_not_handed_back():
     (id,) = put()
     seen = now()
     delivery = claim_one()
@@ -66,7 +66,7 @@ def test_what_was_claimed_since_the_person_looked_is_left_alone():
     assert complete(delivery) == set()
 
 
-def test_what_is_being_discarded_is_left_alone():
+def test_a_job_marked_for_discard_is_not_handed_back():
     (id,) = put()
     claim()
     lifecycle.discard([id])
@@ -75,7 +75,7 @@ def test_what_is_being_discarded_is_left_alone():
 
 
 @pytest.mark.parametrize("ending", ENDINGS)
-def test_a_run_that_ends_first_has_ended(ending):
+def test_a_run_that_ends_before_the_hand_back_counts(ending):
     (id,) = put()
     delivery = claim_one()
     with sessions(2) as (worker, person):
@@ -89,7 +89,7 @@ def test_a_run_that_ends_first_has_ended(ending):
 
 
 @pytest.mark.parametrize("ending", ENDINGS)
-def test_a_run_that_ends_later_changes_nothing(ending):
+def test_a_run_that_ends_after_the_hand_back_changes_nothing(ending):
     (id,) = put()
     delivery = claim_one()
     with sessions(2) as (person, worker):
@@ -102,7 +102,7 @@ def test_a_run_that_ends_later_changes_nothing(ending):
     assert state(id) == "ready"
 
 
-def test_of_two_people_one_takes_it():
+def test_only_one_of_two_concurrent_hand_backs_takes_the_job():
     (id,) = put()
     claim()
     with sessions(2) as (one_person, other):
@@ -115,7 +115,7 @@ def test_of_two_people_one_takes_it():
     assert Message.objects.get(id=id).delivery == 2
 
 
-def test_one_that_was_claimed_anew_between_look_and_lock_is_left_alone(monkeypatch):
+def test_a_job_claimed_again_between_read_and_lock_is_not_handed_back(monkeypatch):
     (id,) = put()
     claim()
     requeue = recover.requeue
@@ -130,7 +130,7 @@ def test_one_that_was_claimed_anew_between_look_and_lock_is_left_alone(monkeypat
     assert (state(id), Message.objects.get(id=id).delivery) == ("running", 3)
 
 
-def test_it_keeps_its_slot_and_nobody_is_let_in_beside_it():
+def test_a_handed_back_job_keeps_its_slot_and_no_other_is_promoted():
     id, other = enqueue(one, "a"), enqueue(one, "a")
     lifecycle.pick_up(claim())
     assert lifecycle.hand_back_running([id]) == [id]
@@ -138,7 +138,7 @@ def test_it_keeps_its_slot_and_nobody_is_let_in_beside_it():
     assert [d.id for d in lifecycle.pick_up(claim()).taken] == [id]
 
 
-def test_one_that_rolls_back_leaves_the_run_alone():
+def test_a_rolled_back_hand_back_leaves_the_run_alone():
     (id,) = put()
     delivery = claim_one()
     with sessions() as person:
@@ -155,7 +155,7 @@ def lose_the_lease(ids):
 
 
 @pytest.mark.parametrize(("take_away", "next_delivery"), [(lose_the_lease, 2), (lifecycle.hand_back_running, 3)])
-def test_an_async_run_that_is_fenced_out_is_cancelled_and_runs_again(take_away, next_delivery):
+def test_a_superseded_async_run_is_cancelled_and_runs_again(take_away, next_delivery):
     jobs.reached["awaits"].clear()
     jobs.reached["cancelled"].clear()
     id = int(jobs.awaits.enqueue(60).id)

@@ -23,7 +23,7 @@ def shorten(*ids):
     )
 
 
-def test_it_waits_for_nobody_and_calls_nobody_superseded_who_is_only_locked():
+def test_a_heartbeat_skips_locked_jobs_without_calling_them_superseded():
     first, second = put(2)
     locked, free = claim()
     shorten(first, second)
@@ -45,7 +45,7 @@ def test_it_waits_for_nobody_and_calls_nobody_superseded_who_is_only_locked():
     assert locked.confirmed_at > 0
 
 
-def test_a_person_who_reads_for_update_is_not_kept_waiting_by_keys():
+def test_a_heartbeat_does_not_block_key_share_locks():
     """It takes the weaker lock: a foreign key to the line, if somebody makes one, does not stop beats."""
     put()
     delivery = claim_one()
@@ -58,7 +58,7 @@ def test_a_person_who_reads_for_update_is_not_kept_waiting_by_keys():
         person.commit()
 
 
-def test_one_statement_for_however_many():
+def test_a_heartbeat_takes_one_statement_for_any_number_of_jobs():
     put(50)
     held = holding(*claim())
     seen = []
@@ -67,7 +67,7 @@ def test_one_statement_for_however_many():
     assert len(seen) == 1
 
 
-def test_what_was_settled_here_meanwhile_is_not_called_superseded():
+def test_a_job_that_this_process_just_settled_is_not_called_superseded():
     put()
     delivery = claim_one()
     held = holding(delivery)
@@ -77,7 +77,7 @@ def test_what_was_settled_here_meanwhile_is_not_called_superseded():
     assert not delivery.superseded
 
 
-def test_it_says_which_runs_have_started():
+def test_a_heartbeat_records_which_runs_have_started():
     put(2)
     started, buffered = claim()
     started.started = True
@@ -86,7 +86,7 @@ def test_it_says_which_runs_have_started():
 
 
 @fails_if(without("RENEW", ("message.started OR mine.started", "mine.started")))
-def test_a_start_once_said_stays_said():
+def test_a_recorded_start_is_never_cleared():
     """A suspect counts as started from its claim on, whatever its worker has got to."""
     put()
     delivery = claim_one()
@@ -95,7 +95,7 @@ def test_a_start_once_said_stays_said():
     assert Message.objects.get().started
 
 
-def test_confirmed_means_before_the_statement_was_sent():
+def test_a_lease_is_confirmed_as_of_before_the_statement_was_sent():
     put()
     delivery = claim_one()
     before = time.monotonic()
@@ -103,7 +103,7 @@ def test_confirmed_means_before_the_statement_was_sent():
     assert before <= delivery.confirmed_at <= time.monotonic()
 
 
-def test_nothing_held_is_no_statement():
+def test_a_heartbeat_without_jobs_runs_no_statement():
     seen = []
     with connection.execute_wrapper(lambda run, *args: seen.append(args[0]) or run(*args)):
         heartbeat.renew(holding(), LEASE)

@@ -68,19 +68,19 @@ def late(clock):
     return line, id
 
 
-def test_a_late_commit_is_found_by_its_wake_up(late):
+def test_a_late_commit_is_found_by_its_notification(late):
     line, id = late
     line.lower(DEFAULT, 1)
     assert claim_one(line=line).id == id
 
 
-def test_a_late_commit_is_found_by_a_look(late, clock):
+def test_a_late_commit_is_found_by_a_rescan(late, clock):
     line, id = late
     assert look(line, clock).free == {DEFAULT}
     assert claim_one(line=line).id == id
 
 
-def test_a_late_commit_is_found_by_a_look_after_the_worker_was_idle(clock):
+def test_a_late_commit_is_found_by_a_rescan_after_the_worker_was_idle(clock):
     """An idle worker takes over the end of the line as its floor; the late one was in it already."""
     line = Claimer()
     put()
@@ -98,7 +98,7 @@ def test_a_late_commit_is_found_by_a_look_after_the_worker_was_idle(clock):
     assert claim_one(line=line).id == id
 
 
-def test_a_short_late_commit_needs_neither():
+def test_a_slightly_late_commit_needs_neither_notification_nor_rescan():
     """Its wake-up may have been coalesced: a floor moves past a position only 50 ms after a claim that saw it."""
     line = Claimer()
     with sessions() as producer:
@@ -110,7 +110,7 @@ def test_a_short_late_commit_needs_neither():
     assert claim_one(line=line).id == id
 
 
-def test_without_wake_up_and_look_it_would_be_lost(late, clock):
+def test_without_notification_and_rescan_a_late_commit_would_be_lost(late, clock):
     """What the nets above are for: claims alone never find it."""
     line, _ = late
     put()
@@ -120,7 +120,7 @@ def test_without_wake_up_and_look_it_would_be_lost(late, clock):
     assert claim(line) == []
 
 
-def test_a_wake_up_is_read_after_the_claim_in_flight(clock):
+def test_a_notification_is_applied_after_the_claim_in_flight(clock):
     """One that was read before the claim raised the floor would be overwritten; `Consumer` reads notes between claims."""
     line = Claimer()
     with sessions() as producer:
@@ -171,7 +171,7 @@ def test_a_long_row_of_leases_above_the_floor_does_not_hide_the_rest(clock):
     assert len(claim(line)) == 1
 
 
-def test_looks_prove_in_between_polls_too(clock):
+def test_rescans_advance_the_low_water_mark_between_polls_too(clock):
     """Polls are more frequent than looks; what one of them proves must not be forgotten before the next look."""
     line = Claimer()
     put(3)
@@ -186,7 +186,7 @@ def test_looks_prove_in_between_polls_too(clock):
     until(moved)
 
 
-def test_wake_ups_that_come_late_do_not_hold_the_floor_down(clock):
+def test_late_notifications_do_not_hold_the_floor_down(clock):
     """Under load most of them do: what they name was claimed already, and only what is not below them is in doubt."""
     line = Claimer()
     for _ in range(40):
@@ -198,7 +198,7 @@ def test_wake_ups_that_come_late_do_not_hold_the_floor_down(clock):
     assert delivery.position - line.floors[DEFAULT].floor < 20
 
 
-def test_a_wake_up_from_far_below_takes_the_floor_down_to_it(clock):
+def test_a_notification_from_far_below_lowers_the_floor_to_it(clock):
     line = Claimer()
     put(10)
     first, *_ = passed_over(line, clock, 10)
@@ -206,7 +206,7 @@ def test_a_wake_up_from_far_below_takes_the_floor_down_to_it(clock):
     assert line.floors[DEFAULT].floor == line.floors[DEFAULT].reach() == first.position - 1
 
 
-def test_a_claim_that_stopped_at_its_limit_lets_the_floor_rise_only_as_far_as_it_looked(clock):
+def test_a_claim_that_reached_its_limit_raises_the_floor_only_as_far_as_it_scanned(clock):
     line = Claimer()
     with sessions() as producer:
         producer.open()
@@ -220,7 +220,7 @@ def test_a_claim_that_stopped_at_its_limit_lets_the_floor_rise_only_as_far_as_it
     assert [delivery.id for delivery in claim(line)] == late[1:]
 
 
-def test_levels_behind_one_that_fills_a_claim_have_not_been_looked_at(clock):
+def test_levels_behind_one_that_fills_a_claim_count_as_not_scanned(clock):
     line, levels = Claimer(), [Level("default", 9), DEFAULT]
     with sessions() as producer:
         producer.open()

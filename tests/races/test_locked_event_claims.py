@@ -71,7 +71,7 @@ def publish_held(person, topic, handler):
     publish(topic, event_id=event)
 
 
-def test_a_session_that_is_lost_while_one_is_asked_for_again_loses_none_of_the_others():
+def test_a_session_lost_while_retrying_one_locked_claim_loses_no_other_job():
     with sessions() as person:
         person.open()
         publish_held(person, "contested.a", "first")
@@ -88,7 +88,7 @@ def test_a_session_that_is_lost_while_one_is_asked_for_again_loses_none_of_the_o
             until(lambda: sorted(ran) == ["first", "second"])
 
 
-def test_suspects_that_were_contested_run_one_at_a_time():
+def test_suspects_with_locked_claims_run_one_at_a_time():
     with sessions() as person:
         person.open()
         for _ in range(3):
@@ -102,7 +102,7 @@ def test_suspects_that_were_contested_run_one_at_a_time():
     assert at_once == [1, 1, 1]
 
 
-def test_what_is_contested_goes_back_when_its_queue_is_paused():
+def test_a_job_with_a_locked_claim_is_requeued_when_its_queue_is_paused():
     with sessions() as person:
         person.open()
         publish_held(person, "contested.a", "first")
@@ -115,7 +115,7 @@ def test_what_is_contested_goes_back_when_its_queue_is_paused():
     assert (ran, Message.objects.get().attempts) == ([], 0)
 
 
-def test_what_is_contested_takes_the_room_it_will_need():
+def test_a_job_with_a_locked_claim_reserves_capacity():
     with sessions() as person:
         person.open()
         for _ in range(6):
@@ -127,7 +127,7 @@ def test_what_is_contested_takes_the_room_it_will_need():
             until(lambda: len(ran) == 6)
 
 
-def test_what_was_picked_up_when_a_receiver_exits_goes_back():
+def test_acquired_jobs_are_requeued_when_a_receiver_exits():
     def exits(**kwargs):
         raise SystemExit(3)
 
@@ -145,7 +145,7 @@ def test_what_was_picked_up_when_a_receiver_exits_goes_back():
 # --- subscriptions that somebody has locked -----------------------------------------------------------
 
 
-def test_a_worker_that_cannot_declare_works_and_tries_again(monkeypatch):
+def test_a_worker_that_cannot_store_subscriptions_runs_and_retries(monkeypatch):
     monkeypatch.setattr("django_pgbus.worker.loops.subscriptions.DECLARE_RETRY_SECONDS", 0.3)
     execute("UPDATE pgbus_subscriptions SET declared_at = declared_at - interval '1 hour'")
     with sessions() as person:
@@ -169,7 +169,7 @@ def test_a_worker_that_cannot_declare_works_and_tries_again(monkeypatch):
 # --- claims that are damaged, or cannot be stamped ----------------------------------------------------
 
 
-def test_a_message_that_was_renewed_is_confirmed_though_its_claim_could_not_be_stamped(monkeypatch):
+def test_a_renewed_job_is_confirmed_even_if_its_claim_could_not_be_renewed(monkeypatch):
     delivery = picked_up(uuid.uuid4())
     before = delivery.confirmed_at
 
@@ -183,7 +183,7 @@ def test_a_message_that_was_renewed_is_confirmed_though_its_claim_could_not_be_s
 
 
 @pytest.mark.parametrize("constraints", ["{}", '{"idempotent": false}', '"yes"', '{"new": 1}'])
-def test_a_copy_whose_constraints_do_not_say_so_claims_nothing_and_completes_nothing(constraints):
+def test_a_copy_not_marked_as_idempotent_claims_and_completes_nothing(constraints):
     event = publish_once()
     publish_once(event)
     execute("UPDATE pgbus_messages SET constraints = %s::json", [constraints])
@@ -193,7 +193,7 @@ def test_a_copy_whose_constraints_do_not_say_so_claims_nothing_and_completes_not
     assert not ProcessedEvent.objects.exists()
 
 
-def test_a_pending_claim_without_a_lease_is_silent():
+def test_a_pending_claim_without_a_lease_counts_as_expired():
     event = publish_once()
     execute(
         "INSERT INTO pgbus_processed_events (event_id, handler, message_id, delivery) VALUES (%s, %s, 0, 1)",

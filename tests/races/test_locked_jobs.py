@@ -20,7 +20,7 @@ def step_until(step, true):
     until(lambda: (step(), true())[1])
 
 
-def test_the_consumer_goes_on_claiming(worker):  # noqa: F811
+def test_the_fetch_loop_keeps_claiming_beside_a_locked_job(worker):  # noqa: F811
     doomed, other = put(2)
     w = worker(poll=60.0)
     w.settle()
@@ -36,7 +36,7 @@ def test_the_consumer_goes_on_claiming(worker):  # noqa: F811
     assert state(doomed) == "discarded"
 
 
-def test_a_consumer_that_drains_asks_again(worker):  # noqa: F811
+def test_a_draining_fetch_loop_retries_a_locked_job(worker):  # noqa: F811
     spared, other = put(2)
     w = worker()
     w.settle()
@@ -51,7 +51,7 @@ def test_a_consumer_that_drains_asks_again(worker):  # noqa: F811
     assert state(spared) == "ready"
 
 
-def test_a_locked_slot_keeps_no_other_from_going_back():
+def test_a_locked_slot_does_not_block_requeueing_other_jobs():
     locked, other = enqueue(one, "a"), enqueue(one, "b")
     deliveries = lifecycle.pick_up(claim()).taken
     with sessions() as caller:
@@ -63,7 +63,7 @@ def test_a_locked_slot_keeps_no_other_from_going_back():
     assert recover.requeue_uncontested(contested) == ([locked], [])
 
 
-def test_a_result_waits_for_the_lock_and_counts_while_nobody_has_released_its_lapsed_lease():
+def test_a_result_waits_for_the_lock_and_counts_unless_its_expired_lease_was_released():
     (id,) = put()
     (delivery,) = claim()
     expire_leases(id)

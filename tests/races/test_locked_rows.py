@@ -22,7 +22,7 @@ from tests.sessions import sessions, until
 pytestmark = [COMMITTED, pytest.mark.races]
 
 
-def test_a_job_is_not_dropped_for_a_key_that_nobody_came_to_hold():
+def test_a_job_is_not_dropped_for_a_key_whose_enqueue_rolled_back():
     """A caller enqueues with the key and rolls back: whoever drops its duplicates must not drop the only one."""
     id = enqueue(alone_or_none, "k")
     with sessions() as caller:
@@ -35,7 +35,7 @@ def test_a_job_is_not_dropped_for_a_key_that_nobody_came_to_hold():
     assert keys() == {"k": id}
 
 
-def test_a_pick_up_waits_for_no_caller_that_releases_its_slot():
+def test_acquisition_waits_for_no_caller_that_releases_its_slot():
     id = enqueue(one, "a")
     fail(run(), delay=60)
     with sessions() as person:
@@ -49,7 +49,7 @@ def test_a_pick_up_waits_for_no_caller_that_releases_its_slot():
     assert (state(id), list(slots("a"))) == ("ready", [id])
 
 
-def test_a_pick_up_waits_for_no_caller_that_discards_its_job():
+def test_acquisition_waits_for_no_caller_that_discards_its_job():
     id = enqueue(one, "a")
     (delivery,) = claim()
     with sessions() as person:
@@ -60,7 +60,7 @@ def test_a_pick_up_waits_for_no_caller_that_discards_its_job():
     assert lifecycle.pick_up([delivery]).taken == [delivery]
 
 
-def test_a_worker_works_on_and_takes_what_was_contested_as_soon_as_it_can():
+def test_a_worker_continues_and_takes_a_locked_job_as_soon_as_it_can():
     with sessions() as caller:
         caller.open()
         caller.do(enqueue, unique, "k")
@@ -75,7 +75,7 @@ def test_a_worker_works_on_and_takes_what_was_contested_as_soon_as_it_can():
 # --- who waits for a key ------------------------------------------------------------------------------
 
 
-def test_a_newcomer_does_not_overtake_who_was_parked_for_the_key():
+def test_a_new_job_does_not_overtake_one_parked_for_the_key():
     enqueue(alone, "k")
     holder = run()
     waiter = enqueue(alone, "k")
@@ -104,7 +104,7 @@ def test_a_key_is_kept_for_a_waiter_only_while_it_may_be_claimed():
 
 
 @pytest.mark.parametrize("end", ["settled", "parked"])
-def test_a_beat_between_commit_and_look_supersedes_nobody(end, monkeypatch):
+def test_a_heartbeat_between_commit_and_promotion_check_supersedes_no_run(end, monkeypatch):
     """The message is gone or parked already, and the process has not yet let go of it."""
     enqueue(one, "a")
     delivery = run() if end == "settled" else None
@@ -129,7 +129,7 @@ def slots_gone() -> None:
     Slot.objects.update(message_id=-1)
 
 
-def test_patience_is_short():
+def test_the_lock_timeout_is_short():
     """A claim of many goes on after a moment, whoever holds what one of them needs."""
     enqueue(alone, "k")
     with sessions() as caller:

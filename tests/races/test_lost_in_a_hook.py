@@ -40,7 +40,7 @@ def test_the_rest_of_the_batch_is_written(outcome, where, completer, monkeypatch
     assert (state(first.id), state(second.id), completer.superseded) == ("succeeded", where, 0)
 
 
-def test_a_pick_up_costs_no_attempt(worker, monkeypatch):  # noqa: F811
+def test_a_session_lost_during_acquisition_costs_no_attempt(worker, monkeypatch):  # noqa: F811
     enqueue(alone, "k")
     w = worker()
     with monkeypatch.context() as patch:

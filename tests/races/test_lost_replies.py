@@ -122,7 +122,7 @@ def losing_its_reply(monkeypatch, name):
     [(success, "SUCCEED", "succeeded"), (retry, "RESCHEDULE", "delayed"), (death, "DEAD_LETTER", "dead")],
     ids=["succeed", "put off", "give up"],
 )
-def test_it_is_written_once_and_nobody_is_called_superseded(
+def test_a_repeated_settlement_is_written_once_and_not_called_superseded(
     outcome, statement, where, completer, superseded, monkeypatch
 ):
     ids = put(3)
@@ -140,7 +140,7 @@ def test_it_is_written_once_and_nobody_is_called_superseded(
 
 
 @pytest.mark.parametrize("then", ["it is in the line again", "it runs again"])
-def test_one_that_was_put_off_may_have_moved_on_before_the_repetition(then, completer, superseded, monkeypatch):
+def test_a_rescheduled_job_may_have_moved_on_before_the_repetition(then, completer, superseded, monkeypatch):
     (id,) = put()
     outcome = retry(claim_one())
     losing_its_reply(monkeypatch, "RESCHEDULE")
@@ -156,7 +156,7 @@ def test_one_that_was_put_off_may_have_moved_on_before_the_repetition(then, comp
 
 
 @pytest.mark.parametrize("how", ["released", "taken over", "handed back", "dead", "done by its successor"])
-def test_one_that_was_superseded_is_told_so(how, completer, superseded, caplog):
+def test_a_superseded_repeated_settlement_is_reported_as_superseded(how, completer, superseded, caplog):
     (id,) = put()
     old = claim_one()
     if how == "handed back":
@@ -199,7 +199,7 @@ def test_one_bad_row_never_fails_its_neighbours(completer, superseded):
     assert completer.counted() == {"succeeded": 1, "failed": 2, "dead": 2}
 
 
-def test_a_hand_back_that_fails_is_no_reason_to_forget_the_others(completer, monkeypatch):
+def test_a_failed_requeue_does_not_drop_the_other_outcomes(completer, monkeypatch):
     ids = put(2)
     done, returned = claim()
 
@@ -213,7 +213,7 @@ def test_a_hand_back_that_fails_is_no_reason_to_forget_the_others(completer, mon
     assert completer.counted() == {"succeeded": 1}
 
 
-def test_what_cannot_be_settled_at_all_is_not_renewed_for_ever(completer, monkeypatch):
+def test_a_job_that_cannot_be_settled_is_not_renewed_for_ever(completer, monkeypatch):
     """Whatever went wrong: it is not held any longer, so its lease lapses."""
     put()
     delivery = claim_one()
@@ -227,7 +227,7 @@ def test_what_cannot_be_settled_at_all_is_not_renewed_for_ever(completer, monkey
     assert len(completer.held) == 0
 
 
-def test_a_superseded_outcome_in_a_batch_is_told_and_the_rest_written(completer, superseded):
+def test_a_superseded_outcome_in_a_batch_is_reported_and_the_rest_written(completer, superseded):
     ids = put(2)
     good, gone = claim()
     completer.settle(success(good), Superseded(delivery=gone, ran_for=0.1))
@@ -236,7 +236,7 @@ def test_a_superseded_outcome_in_a_batch_is_told_and_the_rest_written(completer,
     assert completer.counted() == {"succeeded": 1, "superseded": 1}
 
 
-def test_what_was_settled_before_the_connection_was_lost_is_counted_once(completer, superseded, monkeypatch):
+def test_a_job_settled_before_the_connection_was_lost_is_counted_once(completer, superseded, monkeypatch):
     """The whole batch is settled again, also what had been before the reply was lost."""
     put(4)
     first, second, third, fourth = claim()
@@ -248,7 +248,7 @@ def test_what_was_settled_before_the_connection_was_lost_is_counted_once(complet
     assert completer.counted() == {"succeeded": 1, "failed": 1, "dead": 1, "handed_back": 1}
 
 
-def test_what_a_person_discarded_meanwhile_is_no_dead_letter(completer):
+def test_a_job_that_an_operator_discarded_meanwhile_is_no_dead_letter(completer):
     ids = put(3)
     deliveries = claim()
     lifecycle.discard(ids)
@@ -274,7 +274,7 @@ def test_flush_sees_a_batch_that_is_being_written(completer):
     assert completer.flush(time.monotonic()) is True
 
 
-def test_a_claim_whose_reply_was_lost_lapses_and_costs_no_attempt():
+def test_a_claim_whose_reply_was_lost_expires_and_costs_no_attempt():
     """Nobody knows that he holds it: it is released once its lease is over, as one that never started."""
     (id,) = put()
     claim(worker=uuid.uuid4())

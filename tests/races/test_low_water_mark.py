@@ -62,13 +62,13 @@ def line():
     return line
 
 
-def test_the_base_follows_once_nothing_older_is_open(line):
+def test_the_low_water_mark_advances_once_no_older_transaction_is_open(line):
     put(5)
     look_until(line, work_off(line, 5))
 
 
 @pytest.mark.parametrize("ending", ["commit", "roll_back"])
-def test_the_older_transaction_takes_the_lower_position(line, ending):
+def test_no_job_is_lost_if_the_older_transaction_takes_the_lower_position(line, ending):
     with sessions() as a:
         a.open()
         (id,) = a.do(put)
@@ -84,7 +84,7 @@ def test_the_older_transaction_takes_the_lower_position(line, ending):
 
 
 @pytest.mark.parametrize("first", ["older", "newer"])
-def test_two_overlapping_transactions_and_the_newer_one_takes_the_lower_position(line, first):
+def test_no_job_is_lost_if_the_newer_transaction_takes_the_lower_position(line, first):
     """A has the older transaction id and B the newer; B takes 1 and A takes 2."""
     with sessions(2) as (a, b):
         a.open()
@@ -107,7 +107,7 @@ def test_two_overlapping_transactions_and_the_newer_one_takes_the_lower_position
         assert claim_one(line=line).id == ids[second]
 
 
-def test_a_proof_is_kept_while_newer_transactions_overlap(line):
+def test_a_checkpoint_is_kept_while_newer_transactions_overlap(line):
     """A mark that a newer one replaced would never be proven while each look meets an open transaction."""
     put()
     reached = work_off(line)
@@ -131,7 +131,7 @@ def test_a_proof_is_kept_while_newer_transactions_overlap(line):
         current.commit()
 
 
-def test_a_transaction_that_only_reads_holds_nobody_back(line):
+def test_a_read_only_transaction_does_not_hold_the_mark_back(line):
     with sessions() as reader:
         reader.open()
         reader.sql("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
@@ -205,7 +205,7 @@ def test_a_bound_by_the_snapshots_xmax_would_lose_a_message(line, monkeypatch):
     assert lost
 
 
-def test_a_place_taken_before_the_transaction_id_would_be_lost(line):
+def test_a_position_taken_before_the_transaction_id_would_be_lost(line):
     """Why the default of `position` asks for the transaction id first."""
     with sessions() as a:
         position = execute("SELECT nextval('pgbus_position')")[0][0]  # as a default without it would, in the gap
@@ -218,7 +218,7 @@ def test_a_place_taken_before_the_transaction_id_would_be_lost(line):
     assert claim(line) == []
 
 
-def test_every_way_into_the_line_takes_its_transaction_id_before_its_position():
+def test_every_insert_into_the_queue_takes_its_transaction_id_before_its_position():
     """`pg_current_xact_id_if_assigned()` evaluated beside the position: it is there already, whoever inserts."""
     default = execute(
         "SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef JOIN pg_attribute ON attrelid = adrelid AND attnum = adnum "

@@ -71,7 +71,7 @@ ORDERS = [
 
 @pytest.mark.parametrize("order", ORDERS, ids=", ".join)
 @fails_if(without_promotion_check)
-def test_a_job_that_is_parked_while_the_slot_is_freed_is_let_in(order):
+def test_a_job_parked_while_the_slot_is_freed_is_promoted(order):
     """Whichever way park and release overlap (rails/solid_queue#689); without the look after a commit it is stranded."""
     delivery = started(one, "a")
     with sessions(2) as (worker, web):
@@ -94,7 +94,7 @@ def test_a_job_that_is_parked_while_the_slot_is_freed_is_let_in(order):
 
 @pytest.mark.parametrize("end", ["succeed", "snooze", "give up", "discard", "presumed dead", "release"])
 @fails_if(without_promotion_check)
-def test_whatever_frees_a_slot_lets_in_who_was_parked_meanwhile(end):
+def test_every_way_of_freeing_a_slot_promotes_a_job_parked_meanwhile(end):
     """The park is not committed yet when the slot is freed; without the looks it is stranded."""
     delivery = started(one, "a")
     ends = {
@@ -115,7 +115,7 @@ def test_whatever_frees_a_slot_lets_in_who_was_parked_meanwhile(end):
 
 
 @fails_if(without_promotion_check)
-def test_a_job_that_is_parked_for_a_key_while_it_is_freed_is_let_in():
+def test_a_job_parked_while_its_key_is_freed_is_promoted():
     """The pick-up sees the key held and parks; its holder, who waits for that, frees it. Without the looks: stranded."""
     holder = started(alone, "a")
     second = enqueue(alone, "a")
@@ -129,7 +129,7 @@ def test_a_job_that_is_parked_for_a_key_while_it_is_freed_is_let_in():
     assert state(second) == "ready"
 
 
-def test_a_pick_up_that_meets_a_settlement_waits_and_has_the_key():
+def test_an_acquisition_that_races_with_a_settlement_waits_and_gets_the_key():
     holder = started(alone, "a")
     second = enqueue(alone, "a")
     with sessions(2) as (worker, other):
@@ -144,7 +144,7 @@ def test_a_pick_up_that_meets_a_settlement_waits_and_has_the_key():
 # --- a process that died in between -------------------------------------------------------------------
 
 
-def test_the_sweep_lets_in_whom_a_process_parked_and_died():
+def test_the_sweep_promotes_a_job_whose_process_died_after_parking_it():
     with skipping_promotion_check():
         ids = [enqueue(one, key) for key in "aab"]
     assert parked() == ids
@@ -152,7 +152,7 @@ def test_the_sweep_lets_in_whom_a_process_parked_and_died():
     assert [state(id) for id in ids] == ["ready", "parked", "ready"]
 
 
-def test_the_sweep_lets_in_who_waits_for_what_a_process_freed_and_died():
+def test_the_sweep_promotes_a_job_whose_slot_a_process_freed_before_dying():
     running, alone_there = started(one, "a"), started(alone, "k")
     waits_for_slot, waits_for_key = enqueue(one, "a"), enqueue(alone, "k")
     claim_and_pick_up()
@@ -163,7 +163,7 @@ def test_the_sweep_lets_in_who_waits_for_what_a_process_freed_and_died():
     assert [state(waits_for_slot), state(waits_for_key)] == ["ready", "ready"]
 
 
-def test_the_sweep_lets_in_what_is_due_and_nobody_looked_at():
+def test_the_sweep_promotes_a_due_job_that_no_promotion_check_saw():
     later = enqueue(one, "a", after=60)
     make_parked_due(later)
     PromotionSweep().sweep()
@@ -227,7 +227,7 @@ def test_a_completion_waits_for_no_callers_transaction():
     assert slots("b") == {third: 1}
 
 
-def test_whoever_held_the_semaphore_and_rolled_back_leaves_it_to_the_sweep():
+def test_the_sweep_promotes_after_the_semaphore_holder_rolls_back():
     with sessions() as caller:
         caller.open()
         caller.do(enqueue, one_or_error, "a")
@@ -253,7 +253,7 @@ def test_a_parked_delivery_has_settled_nothing():
 
 
 @pytest.mark.parametrize("through", ["parked for a slot", "parked for a key", "snoozed", "redriven"])
-def test_no_way_round_repeats_a_delivery_number(through):
+def test_no_path_through_parking_repeats_a_delivery_number(through):
     """Each run of a job has a number that no other run of it had, whatever way it took in between."""
     task, args = (alone, ("a",)) if through == "parked for a key" else (one, ("a",))
     id = enqueue(task, *args)
@@ -342,7 +342,7 @@ def test_a_process_that_dies_while_it_settles_has_settled_nothing(step, end, mon
 
 
 @pytest.mark.parametrize("task", [unique_and_one, unique_or_error], ids=["block", "raise"])
-def test_an_enqueue_whose_commit_was_not_answered_is_there_with_all_it_took(task, monkeypatch):
+def test_an_enqueue_with_a_lost_commit_reply_keeps_its_job_and_locks(task, monkeypatch):
     """The caller sees an error and the job is there: key and slot are kept beside it, and it runs."""
     real = tasks_sql.ADMIT
 
@@ -381,7 +381,7 @@ def test_a_job_whose_code_is_gone_is_promoted_and_its_key_goes_with_it(monkeypat
     assert (state(waiting), keys(), slots()) == ("dead", {}, {})
 
 
-def test_an_enqueue_in_a_savepoint_that_rolls_back_takes_no_look_with_it():
+def test_a_savepoint_rollback_does_not_drop_the_promotion_check_of_other_enqueues():
     """Each look is bound to the outermost block that its job is sure to be committed with."""
     with transaction.atomic():
         with pytest.raises(ZeroDivisionError), transaction.atomic():

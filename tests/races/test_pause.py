@@ -41,7 +41,7 @@ def test_a_claim_before_the_pause_may_finish():
     assert complete(delivery) == {delivery.id}
 
 
-def test_two_who_pause_and_the_first_is_remembered():
+def test_of_two_concurrent_pauses_the_first_is_recorded():
     with sessions(2) as (ann, bob):
         ann.open()
         ann.do(lifecycle.pause_queue, "default", by="ann")

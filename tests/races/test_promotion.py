@@ -59,7 +59,7 @@ def park(task, *args, number=1):
 
 
 @fails_if(without("LOCK_FREE", "FOR UPDATE SKIP LOCKED"), without("LOCK_FREE", "SKIP LOCKED"))
-def test_of_two_who_promote_one_passes_over():
+def test_one_of_two_concurrent_promotions_skips_the_key():
     """Without the lock both hand out the same place; without SKIP LOCKED the second waits for the first's commit."""
     Semaphore.objects.create(key="a", capacity=1)
     first, second = park(one, "a", number=2)
@@ -71,7 +71,7 @@ def test_of_two_who_promote_one_passes_over():
     assert (slots("a"), parked()) == ({first: 1}, [second])
 
 
-def test_room_that_was_seen_before_the_lock_is_counted_again():
+def test_free_slots_are_counted_again_under_the_lock():
     first, second = park(one, "a", number=2)
     seen = slots_module.find_promotable(["a"], limit_for_parked)
     assert list(seen) == ["a"]
@@ -81,7 +81,7 @@ def test_room_that_was_seen_before_the_lock_is_counted_again():
     assert (slots("a"), parked()) == ({first: 1}, [second])
 
 
-def test_who_promotes_and_dies_leaves_nothing_behind():
+def test_a_process_that_dies_while_promoting_leaves_nothing_behind():
     first, second = park(one, "a", number=2)
     with sessions() as ann:
         ann.open()
@@ -93,7 +93,7 @@ def test_who_promotes_and_dies_leaves_nothing_behind():
 
 
 @fails_if(without("limits.CANDIDATES", "SKIP LOCKED"))
-def test_what_a_person_discards_is_passed_over_and_the_next_goes():
+def test_promotion_skips_a_job_being_discarded_and_takes_the_next():
     first, second = park(one, "a", number=2)
     with sessions(2) as (person, worker):
         person.open()
@@ -104,7 +104,7 @@ def test_what_a_person_discards_is_passed_over_and_the_next_goes():
 
 
 @fails_if(without("WAITING_OR_RUNNING", ("ORDER BY id", "ORDER BY id LIMIT 0")))
-def test_a_discard_that_meets_a_promotion_looks_again_and_frees_the_slot():
+def test_a_discard_that_races_with_a_promotion_retries_and_frees_the_slot():
     """The parked row is gone when the discard has its lock: the job stands in the line now, with a slot."""
     first, second = park(one, "a", number=2)
     with sessions(2) as (worker, person):
@@ -118,7 +118,7 @@ def test_a_discard_that_meets_a_promotion_looks_again_and_frees_the_slot():
 
 
 @fails_if(without("PARKED_OF_KEY", "SKIP LOCKED"))
-def test_discard_parked_passes_over_what_is_being_promoted():
+def test_discard_parked_skips_a_job_that_is_being_promoted():
     first, *others = park(one, "a", number=3)
     with sessions(2) as (worker, person):
         worker.open()
@@ -129,7 +129,7 @@ def test_discard_parked_passes_over_what_is_being_promoted():
 
 
 @fails_if(without("limits.CANDIDATES", "SKIP LOCKED"))
-def test_a_promotion_passes_over_what_discard_parked_settles():
+def test_a_promotion_skips_jobs_that_discard_parked_is_settling():
     ids = park(one, "a", number=3)
     with sessions(2) as (person, worker):
         person.open()
@@ -141,7 +141,7 @@ def test_a_promotion_passes_over_what_discard_parked_settles():
 
 
 @fails_if(without("MAKE_DUE", "SKIP LOCKED"))
-def test_two_who_move_what_is_due_pass_each_other_over():
+def test_two_movers_of_due_parked_jobs_skip_each_others_rows():
     later = enqueue(one, "a", after=60)
     make_parked_due(later)
     with sessions(2) as (ann, bob):
@@ -169,7 +169,7 @@ def counted_with_the_lock(monkeypatch):
 
 
 @fails_if(without("limits.LOCK", "FOR UPDATE"), counted_with_the_lock)
-def test_of_two_that_raise_the_second_waits_and_counts_the_first():
+def test_under_raise_the_second_enqueue_waits_and_counts_the_first():
     """What it counts dates from after the wait: counted in the statement that waited, both would have the last place."""
     Semaphore.objects.create(key="a", capacity=1)
     with sessions(2) as (ann, bob):
@@ -183,7 +183,7 @@ def test_of_two_that_raise_the_second_waits_and_counts_the_first():
 
 
 @pytest.mark.parametrize("there", [True, False], ids=["the semaphore is there", "it is made first"])
-def test_if_the_first_rolls_back_the_second_has_its_place(there):
+def test_under_raise_the_second_enqueue_gets_the_slot_if_the_first_rolls_back(there):
     if there:
         Semaphore.objects.create(key="a", capacity=1)
     with sessions(2) as (ann, bob):
@@ -197,7 +197,7 @@ def test_if_the_first_rolls_back_the_second_has_its_place(there):
 
 
 @pytest.mark.parametrize("task", [one_or_error, one_or_none])
-def test_who_makes_a_semaphore_is_waited_for_by_who_must_be_decided(task):
+def test_an_enqueue_that_needs_a_decision_waits_for_the_semaphores_creator(task):
     """Its row cannot be seen yet; the advisory lock is there."""
     with sessions(2) as (ann, bob):
         ann.open()
@@ -211,7 +211,7 @@ def test_who_makes_a_semaphore_is_waited_for_by_who_must_be_decided(task):
 
 
 @fails_if(without("TRY_TO_CREATE", ("WHERE pg_try_advisory_xact_lock(hashtextextended(missing.key, 20618))", "")))
-def test_who_makes_a_semaphore_is_passed_over_by_a_promotion():
+def test_a_promotion_skips_a_semaphore_that_is_being_created():
     """It may be a caller's transaction; without the advisory lock, inserting the same row would wait for its end."""
     with sessions(2) as (caller, web):
         caller.open()
@@ -232,7 +232,7 @@ def two_are_announced(monkeypatch):
 
 
 @pytest.mark.parametrize("at_a_time", [1, 6])
-def test_a_transaction_takes_few_of_the_servers_locks_however_many_semaphores_it_makes(at_a_time, two_are_announced):
+def test_creating_many_semaphores_takes_few_server_locks(at_a_time, two_are_announced):
     for turn in "ab":  # The count ends with the transaction.
         with transaction.atomic():
             for start in range(0, 6, at_a_time):
@@ -241,7 +241,7 @@ def test_a_transaction_takes_few_of_the_servers_locks_however_many_semaphores_it
     assert len(slots()) == 12
 
 
-def test_the_limit_of_a_semaphore_that_is_made_unannounced_holds(two_are_announced):
+def test_the_limit_holds_for_a_semaphore_created_without_an_advisory_lock(two_are_announced):
     with sessions(2) as (ann, bob):
         ann.open()
         *_, last = [ann.do(enqueue, one_or_error, key) for key in "abc"]
@@ -252,7 +252,7 @@ def test_the_limit_of_a_semaphore_that_is_made_unannounced_holds(two_are_announc
     assert slots("c") == {last: 1}
 
 
-def test_a_promotion_passes_over_a_semaphore_that_is_made_unannounced(two_are_announced, caplog):
+def test_a_promotion_skips_a_semaphore_being_created_without_an_advisory_lock(two_are_announced, caplog):
     with sessions(2) as (caller, worker):
         caller.open()
         for key in "abc":
@@ -286,7 +286,7 @@ def test_a_refusal_holds_no_lock_until_its_callers_transaction_ends():
         caller.commit()
 
 
-def test_a_place_that_was_kept_for_a_job_whose_key_is_held_is_given_back():
+def test_a_slot_reserved_for_a_job_whose_key_is_held_is_given_back():
     """Both or neither: the next of the batch has the place."""
     enqueue(unique_or_error, "a")
     dead_letter(claim_and_pick_up().taken[0])
@@ -324,7 +324,7 @@ def test_a_limit_that_is_lowered_is_honoured_at_the_next_promotion(monkeypatch):
 
 
 @fails_if(without_promotion_check)
-def test_a_limit_that_is_raised_is_honoured_with_the_next_look_of_anybody(monkeypatch_of_code):
+def test_a_raised_limit_is_honoured_by_the_next_promotion_check(monkeypatch_of_code):
     running = started(one, "a")
     waiting = park(one, "a", number=3)
     monkeypatch_of_code(one, to=3)
@@ -339,7 +339,7 @@ def monkeypatch_of_code():
         yield lambda task, to: declare(patch, task, to)
 
 
-def test_two_processes_with_different_code_never_hand_out_a_place_twice(monkeypatch):
+def test_two_processes_with_different_code_never_hand_out_a_slot_twice(monkeypatch):
     """A rolling deploy: the old code allows two, the new one; each honours its own, and a place is one row."""
     ids = park(two, "a", number=4)
     with sessions(2) as (old, new):
@@ -401,7 +401,7 @@ def test_the_sweep_of_semaphores_waits_for_no_caller():
 
 
 @fails_if(without_promotion_check)
-def test_a_job_parked_while_its_semaphore_is_swept_is_let_in_after_its_commit():
+def test_a_job_parked_while_its_semaphore_is_swept_is_promoted_after_its_commit():
     """The enqueue found the semaphore locked and passed over; who had swept it looks again once that is committed."""
     Semaphore.objects.create(key="a", capacity=1)
     with sessions(2) as (sweeper, web):
@@ -423,7 +423,7 @@ def repeatable_read(session):
 
 
 @pytest.mark.parametrize("task", [one_or_error, constrained.unique], ids=["limited", "unique"])
-def test_a_caller_under_repeatable_read_is_told_to_try_again(task):
+def test_a_caller_under_repeatable_read_gets_a_serialization_failure(task):
     """It cannot see who came first: neither lets it in beside the other, nor fails in another way than PostgreSQL's own."""
     Semaphore.objects.create(key="a", capacity=1)
     with sessions(2) as (caller, other):
@@ -438,7 +438,7 @@ def test_a_caller_under_repeatable_read_is_told_to_try_again(task):
 
 
 @pytest.mark.parametrize("number", [1, 2], ids=["the same candidate", "the next candidate"])
-def test_a_connection_that_is_set_to_repeatable_read_never_hands_out_a_place_twice(number):
+def test_a_repeatable_read_connection_never_hands_out_a_slot_twice(number):
     """What it counts may date from before the lock; the place is taken, PostgreSQL says 40001, and it begins anew."""
     Semaphore.objects.create(key="a", capacity=number)
     ids = park(one if number == 1 else two, "a", number=4)

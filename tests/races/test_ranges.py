@@ -67,7 +67,7 @@ def claimed_first(claimer: Claimer) -> Any:
 
 
 @fails_if(without("streams.CLAIM", ("FOR NO KEY UPDATE", "")))
-def test_two_workers_claim_at_the_same_time():
+def test_two_concurrent_claims_get_disjoint_ranges():
     stream = a_stream(entries=10)
     a_group()
     one, other = Claimer(limit=5), Claimer(limit=5)
@@ -84,7 +84,7 @@ def test_two_workers_claim_at_the_same_time():
     assert open_ranges() == [(0, 5), (5, 10)]
 
 
-def test_one_that_had_looked_before_the_other_had_claimed_goes_on_after_it():
+def test_a_claim_with_an_outdated_probe_starts_after_the_other_claim():
     a_stream(entries=10)
     a_group()
     one, other = Claimer(limit=3), Claimer(limit=5)
@@ -127,7 +127,7 @@ WHOEVER = "WHERE token = %(token)s::uuid", "WHERE true"
 
 
 @fails_if(without("streams.COMMIT", WHOEVER))
-def test_who_has_lost_a_range_commits_nothing():
+def test_a_worker_that_lost_its_range_commits_nothing():
     a_stream(entries=5)
     a_group()
     old, new = Claimer(), Claimer()
@@ -144,7 +144,7 @@ def test_who_has_lost_a_range_commits_nothing():
 
 
 @fails_if(without("streams.CLAIM", ("WHERE token = %(done)s::uuid", "WHERE true")))
-def test_who_has_lost_a_range_frees_none_with_its_next_claim():
+def test_a_worker_that_lost_its_range_frees_none_with_its_next_claim():
     stream = a_stream(entries=5)
     a_group()
     old, new = Claimer(limit=5), Claimer()
@@ -159,7 +159,7 @@ def test_who_has_lost_a_range_frees_none_with_its_next_claim():
 
 
 @fails_if(without("streams.REQUEUE_RANGE", WHOEVER))
-def test_who_has_lost_a_range_hands_nothing_back():
+def test_a_worker_that_lost_its_range_hands_nothing_back():
     a_stream(entries=5)
     a_group()
     old, new = Claimer(), Claimer()
@@ -171,7 +171,7 @@ def test_who_has_lost_a_range_hands_nothing_back():
 
 
 @fails_if(without("streams.SPLIT_RANGE", WHOEVER))
-def test_who_has_lost_a_range_does_not_take_it_apart():
+def test_a_worker_that_lost_its_range_does_not_split_it():
     a_stream(entries=5)
     a_group()
     old, new = Claimer(), Claimer()
@@ -192,7 +192,7 @@ def test_a_range_under_its_lease_is_not_taken_over():
 
 
 @fails_if(without("streams.RECLAIM", "FOR UPDATE OF lease SKIP LOCKED"))
-def test_two_take_over_at_the_same_time():
+def test_only_one_of_two_concurrent_takeovers_gets_the_range():
     a_stream(entries=10)
     a_group()
     dead = Claimer(limit=5)
@@ -243,7 +243,7 @@ def noted() -> list[int]:
 
 @pytest.mark.parametrize("how", ["claimed again", "rewound"])
 @fails_if(without("streams.COMMIT", WHOEVER, ("SELECT group_id FROM lease", "SELECT 1")))
-def test_what_a_transactional_handler_wrote_goes_with_its_lease(how):
+def test_writes_of_a_transactional_handler_roll_back_if_its_lease_is_lost(how):
     a_stream(entries=5)
     consumer = a_group(takes_note, batch_size=10, transactional=True)
     old = Claimer()
@@ -303,7 +303,7 @@ def test_committed_does_not_pass_a_range_that_is_being_claimed():
     assert cursor()[:2] == (10, 0)
 
 
-def test_committed_stands_below_what_is_not_done():
+def test_the_committed_position_stays_below_unfinished_entries():
     a_stream(entries=10)
     a_group()
     claimer = Claimer(limit=4)
@@ -335,7 +335,7 @@ class _Then:
 
 
 @fails_if(without("streams.RAISE_COMMITTED", "AND computed.rewinds = cursors.rewinds"))
-def test_what_was_computed_before_a_rewind_is_not_written_after_it():
+def test_a_position_computed_before_a_rewind_is_not_written_after_it():
     a_stream(entries=10)
     a_group()
     claimer = Claimer()
@@ -358,7 +358,7 @@ def forgets_no_lease(monkeypatch):
 
 
 @fails_if(forgets_no_lease)
-def test_a_range_that_is_handled_while_its_group_is_rewound_is_committed_by_nobody():
+def test_a_range_in_progress_during_a_rewind_is_never_committed():
     a_stream(entries=10)
     a_group()
     held = Claimer().claim().range
@@ -369,7 +369,7 @@ def test_a_range_that_is_handled_while_its_group_is_rewound_is_committed_by_nobo
 
 
 @fails_if(without("streams.DROP_RETRY_ENTRIES", "AND exception.position > %(position)s::bigint"))
-def test_what_failed_below_is_kept_and_above_it_comes_again():
+def test_a_rewind_keeps_failures_below_its_position_and_replays_those_above():
     a_stream(entries=10)
     a_group()
     held = Claimer().claim().range
@@ -382,7 +382,7 @@ def test_what_failed_below_is_kept_and_above_it_comes_again():
 
 
 @fails_if(without("streams.DROP_LEASES", "AND lease.high > %(position)s::bigint"), forgets_no_lease)
-def test_a_range_below_goes_on_when_its_group_is_rewound():
+def test_a_range_below_the_rewind_position_continues():
     """And of one that lies on both sides the part below is anybody's: what is in it is not done."""
     a_stream(entries=12)
     a_group()
@@ -401,7 +401,7 @@ def test_a_range_below_goes_on_when_its_group_is_rewound():
     assert polls(Claimer()) == [7, 8, 9, 10, 11, 12]
 
 
-def test_keys_of_ranges_go_with_them():
+def test_keys_of_ranges_are_deleted_with_them():
     a_stream(entries=8)
     a_group(key=lambda entry: "k")
     claimer = Claimer(limit=4)
@@ -438,7 +438,7 @@ def test_a_rewind_waits_for_a_claim_and_takes_its_range():
 
 
 @pytest.mark.parametrize("limit", [1, 7, 10, 100])
-def test_ranges_across_partitions(limit):
+def test_ranges_may_span_partitions(limit):
     stream = a_stream(partition_size=10)
     a_group()
     claimer, got = Claimer(limit=limit), []
@@ -452,7 +452,7 @@ def test_ranges_across_partitions(limit):
     assert cursor()[0] == stream.head()
 
 
-def test_a_log_whose_first_partitions_are_gone():
+def test_claims_start_after_dropped_partitions():
     stream = a_stream(entries=35, partition_size=10)
     a_group()
     execute(f"DROP TABLE pgbus_stream_{stream.id()}_p0, pgbus_stream_{stream.id()}_p1")
@@ -460,7 +460,7 @@ def test_a_log_whose_first_partitions_are_gone():
     assert cursor()[0] == 35
 
 
-def test_a_log_of_which_nothing_is_left():
+def test_claims_work_when_all_partitions_were_dropped():
     stream = a_stream(entries=35, partition_size=10)
     a_group()
     execute(f"TRUNCATE pgbus_stream_{stream.id()}")

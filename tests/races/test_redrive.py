@@ -24,7 +24,7 @@ def dead():
     return id
 
 
-def test_two_who_redrive_and_it_is_in_the_line_once(dead):
+def test_two_concurrent_redrives_requeue_the_job_once(dead):
     with sessions(2) as (ann, bob):
         ann.open()
         assert ann.do(redrive, [dead]) == [dead]
@@ -35,7 +35,7 @@ def test_two_who_redrive_and_it_is_in_the_line_once(dead):
     assert Message.objects.filter(id=dead).count() == 1
 
 
-def test_a_redrive_against_a_discard_and_one_of_them_finds_nothing(dead):
+def test_only_one_of_a_concurrent_redrive_and_discard_finds_the_dead_letter(dead):
     with sessions(2) as (ann, bob):
         ann.open()
         assert ann.do(redrive, [dead]) == [dead]
@@ -55,7 +55,7 @@ def test_a_redrive_that_rolls_back_leaves_the_dead_letter(dead):
     assert not Message.objects.exists()
 
 
-def test_it_runs_again_with_fresh_attempts_its_history_and_a_higher_delivery(dead):
+def test_a_redriven_job_has_fresh_attempts_its_history_and_a_higher_delivery(dead):
     redrive([dead])
     delivery = claim_one()
     assert (delivery.id, delivery.attempts, delivery.delivery > 1) == (dead, 1, True)
@@ -83,7 +83,7 @@ def test_the_run_that_died_cannot_come_back_after_the_redrive(dead):
 
 
 @pytest.mark.parametrize("decide", [redrive, lifecycle.discard_dead])
-def test_a_decision_that_met_a_conflict_is_repeated_whole(dead, decide, monkeypatch):
+def test_an_action_that_hits_a_conflict_is_retried_as_a_whole(dead, decide, monkeypatch):
     """Also for ids that can be read only once."""
     from django.db import OperationalError
 

@@ -45,7 +45,7 @@ def every_pick_up_finds_a_slot(monkeypatch):
 
 
 @fails_if(every_pick_up_finds_a_slot)
-def test_a_job_whose_slot_was_released_before_its_pick_up_is_parked():
+def test_a_job_whose_slot_was_released_before_its_acquisition_is_parked():
     first = enqueue(one, "a")
     with skipping_promotion_check():
         second = enqueue(one, "a", after=None)
@@ -58,7 +58,7 @@ def test_a_job_whose_slot_was_released_before_its_pick_up_is_parked():
 
 
 @fails_if(without("FREE_IF_UNCHANGED", ("slot.leased_until IS NOT DISTINCT FROM seen.leased_until", "true")))
-def test_a_release_that_waited_for_a_pick_up_leaves_its_slot():
+def test_a_release_that_waited_for_an_acquisition_leaves_its_slot():
     """What it saw on the slot's row is tested again after the wait: the lease has changed."""
     id = enqueue(one, "a")
     with sessions(2) as (worker, person):
@@ -93,7 +93,7 @@ def test_a_release_that_meets_a_claim_leaves_the_slot():
 
 
 @fails_if(without("LOCK_UNLESS_LOCKED", "SKIP LOCKED"))
-def test_a_release_passes_over_what_is_being_picked_up():
+def test_a_release_skips_a_job_that_is_acquiring_its_slot():
     id = enqueue(one, "a")
     delivery = claim_one()
     with sessions(2) as (worker, person):
@@ -107,7 +107,7 @@ def test_a_release_passes_over_what_is_being_picked_up():
 
 
 @fails_if(without("LOCK_LEASED", "FOR UPDATE OF message"))
-def test_a_pick_up_waits_for_a_release_that_leaves_its_slot():
+def test_an_acquisition_waits_for_a_release_that_leaves_its_slot():
     id = enqueue(one, "a")
     delivery = claim_one()
     with sessions(2) as (person, worker):
@@ -121,7 +121,7 @@ def test_a_pick_up_waits_for_a_release_that_leaves_its_slot():
 
 
 @fails_if(without("LOCK_LEASED", (SAME_HELD, "true"), ("message.leased_until IS NOT NULL", "true")))
-def test_a_pick_up_that_waited_for_its_eviction_finds_itself_lost():
+def test_an_acquisition_that_waited_for_its_eviction_is_superseded():
     """The sterner text: the claimed job goes back into the line under a raised number, and its pick-up comes too late."""
     id = enqueue(one, "a")
     delivery = claim_one()
@@ -136,7 +136,7 @@ def test_a_pick_up_that_waited_for_its_eviction_finds_itself_lost():
 
 
 @fails_if(without("CLAIM", "SKIP LOCKED"))
-def test_a_claim_passes_over_what_is_being_released():
+def test_a_claim_skips_a_job_whose_slot_is_being_released():
     enqueue(one, "a")
     other = enqueue(one, "b")
     with sessions(2) as (person, worker):
@@ -165,7 +165,7 @@ def test_release_of_all_never_goes_past_the_limit(comes_back_by):
 
 
 @fails_if(without("LOCK_UNLESS_LOCKED", "SKIP LOCKED"))
-def test_two_who_release_free_a_slot_once():
+def test_two_concurrent_releases_free_a_slot_once():
     id = enqueue(one, "a")
     waiting = enqueue(one, "a")
     with sessions(2) as (ann, bob):

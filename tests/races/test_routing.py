@@ -65,7 +65,7 @@ def remembered() -> list[int]:
 @pytest.mark.parametrize("fresh", [False, True], ids=["one worker", "new workers"])
 @pytest.mark.parametrize("commits", [True, False], ids=["commits", "rolls back"])
 @fails_if(without("streams.UNROUTED", XMAX))
-def test_the_older_one_commits_first(commits, fresh):
+def test_no_entry_is_skipped_if_the_older_transaction_commits_first(commits, fresh):
     everything: list[int] = []
     for _ in range(TRIES):  # What others of the cluster complete meanwhile may hide it.
         with sessions(2) as (older, newer):
@@ -93,7 +93,7 @@ def does_not_remember(monkeypatch):
 
 
 @fails_if(does_not_remember)
-def test_what_was_routed_above_a_hole_is_not_routed_again():
+def test_an_entry_routed_above_a_gap_is_not_routed_again():
     stream = a_stream()
     a_group(route_to="mail")
     with sessions() as producer:
@@ -111,7 +111,7 @@ def test_what_was_routed_above_a_hole_is_not_routed_again():
 
 
 @fails_if(without("streams.LOCK_TO_ROUTE", "FOR NO KEY UPDATE OF cursors"))
-def test_two_workers_route_at_the_same_time():
+def test_two_concurrent_routers_route_each_entry_once():
     a_stream(entries=5)
     a_group(route_to="mail")
     one, other = Router(), Router()
@@ -136,7 +136,7 @@ newest_replaces = without("streams.LOCK_TO_ROUTE", ("cursors.pending_xid::text::
 
 
 @fails_if(newest_replaces)
-def test_transactions_that_overlap():
+def test_entries_of_overlapping_transactions_are_all_routed():
     stream = a_stream()
     a_group(route_to="mail")
     append_in_vain(stream)
@@ -154,7 +154,7 @@ def test_transactions_that_overlap():
         assert (sent(), cursor()[0]) == ([2], 2)
 
 
-def test_a_rewind_routes_again_what_comes_after():
+def test_a_rewind_routes_later_entries_again():
     a_stream(entries=5)
     a_group(route_to="mail")
     router = Router()
@@ -183,7 +183,7 @@ def test_a_rewind_forgets_what_was_routed_above_it():
     assert sent() == [1, 3, 1, 3, 2]
 
 
-def test_what_is_rolled_back_was_not_routed():
+def test_a_rolled_back_routing_routes_nothing():
     """Messages, mark and memory are one transaction."""
     a_stream(entries=3)
     a_group(route_to="mail")
@@ -198,7 +198,7 @@ def test_what_is_rolled_back_was_not_routed():
     assert (sent(), cursor()[:2]) == ([1, 2, 3], (3, 3))
 
 
-def test_it_is_refused_in_a_transaction():
+def test_routing_is_refused_inside_a_transaction():
     a_stream(entries=3)
     a_group(route_to="mail")
     router = Router()
@@ -210,7 +210,7 @@ def test_it_is_refused_in_a_transaction():
     assert sent() == []
 
 
-def test_more_than_one_transaction_routes():
+def test_a_large_backlog_is_routed_in_several_transactions():
     stream = a_stream(partition_size=10)
     a_group(route_to="mail")
     stream.append_many([{}] * 25)

@@ -101,7 +101,7 @@ def test_a_locked_table_is_not_waited_for_and_nothing_is_lost():
 
 
 @pytest.mark.parametrize("statement", ["postgres.sql.SET_LOCK_TIMEOUT", "insights.sql.COUNT"])
-def test_what_certainly_was_not_written_is_kept(statement, monkeypatch):
+def test_counts_that_were_certainly_not_written_are_kept(statement, monkeypatch):
     tally = a_tally()
 
     class Lost:
@@ -119,7 +119,7 @@ def test_what_certainly_was_not_written_is_kept(statement, monkeypatch):
     assert total() == {"t": 1}
 
 
-def test_what_may_have_been_written_is_not_written_again():
+def test_counts_that_may_have_been_written_are_not_written_again():
     """Its COMMIT took effect and was not answered: rather too few for once than twice for ever."""
     tally = a_tally()
 

@@ -32,7 +32,7 @@ def parked_until_due(key="a"):
     return id
 
 
-def test_it_stands_in_the_line_with_all_it_carries_and_behind_who_was_there():
+def test_the_job_is_queued_last_with_all_its_fields():
     (id,) = put(queue="mail", priority=4)
     fail(claim_one(levels=[Level("mail", 4)]), delay=3600)
     before = Delayed.objects.values().get(id=id)
@@ -45,7 +45,7 @@ def test_it_stands_in_the_line_with_all_it_carries_and_behind_who_was_there():
     assert [d.id for d in claim(levels=[Level("mail", 4)])] == [waiting, id]
 
 
-def test_each_is_told_apart():
+def test_run_now_reports_the_outcome_of_each_job():
     parked_one, delayed_one = parked_until_due(), later()
     running, ready = put(2)
     assert claim(limit=1)[0].id == running
@@ -54,7 +54,7 @@ def test_each_is_told_apart():
 
 
 @pytest.mark.needs_session("it is woken by a notification", listen="none")
-def test_a_worker_asleep_is_told(monkeypatch):
+def test_run_now_notifies_an_idle_worker(monkeypatch):
     monkeypatch.setattr(wake, "wakes_for_delay", lambda seconds: seconds < 60)
     id = later()
     with a_worker(poll=30.0) as worker:
@@ -63,7 +63,7 @@ def test_a_worker_asleep_is_told(monkeypatch):
         until(lambda: state(id) == "succeeded")
 
 
-def test_while_a_mover_has_it_the_person_waits_and_it_is_in_the_line_once():
+def test_run_now_waits_for_a_mover_and_the_job_is_queued_once():
     id = later()
     make_due(id)
     with sessions(2) as (mover, person):
@@ -76,7 +76,7 @@ def test_while_a_mover_has_it_the_person_waits_and_it_is_in_the_line_once():
     assert [d.id for d in claim()] == [id]
 
 
-def test_a_mover_that_rolls_back_leaves_it_to_the_person():
+def test_run_now_moves_the_job_if_a_mover_rolls_back():
     id = later()
     make_due(id)
     with sessions(2) as (mover, person):
@@ -89,7 +89,7 @@ def test_a_mover_that_rolls_back_leaves_it_to_the_person():
     assert [d.id for d in claim()] == [id]
 
 
-def test_a_mover_passes_over_what_a_person_moves():
+def test_a_mover_skips_a_job_that_run_now_is_moving():
     mine, other = later(), later()
     make_due(mine, other)
     with sessions() as person:
@@ -102,7 +102,7 @@ def test_a_mover_passes_over_what_a_person_moves():
     assert [d.id for d in claim()] == [mine]
 
 
-def test_of_two_people_one_moves_it():
+def test_only_one_of_two_concurrent_calls_moves_the_job():
     ids = [later() for _ in range(3)]
     with sessions(2) as (one_person, other):
         one_person.open()
@@ -116,7 +116,7 @@ def test_of_two_people_one_moves_it():
 
 
 @pytest.mark.parametrize("first", ["discard", "run now"])
-def test_a_discard_and_run_now_meet(first):
+def test_a_concurrent_discard_and_run_now_agree(first):
     id = later()
     calls = {"discard": lifecycle.discard, "run now": lifecycle.run_now}
     (second,) = calls.keys() - {first}
@@ -132,7 +132,7 @@ def test_a_discard_and_run_now_meet(first):
     assert state(id) == "discarded"
 
 
-def test_one_that_rolls_back_leaves_everything_as_it_was():
+def test_a_rolled_back_run_now_changes_nothing():
     id, parked_one = later(), parked_until_due()
     before = Delayed.objects.values().get(id=id), BlockedExecution.objects.values().get(id=parked_one)
     with sessions() as person:
@@ -142,7 +142,7 @@ def test_one_that_rolls_back_leaves_everything_as_it_was():
     assert (Delayed.objects.values().get(id=id), BlockedExecution.objects.values().get(id=parked_one)) == before
 
 
-def test_what_a_worker_claimed_meanwhile_is_left_to_it():
+def test_a_job_that_a_worker_claimed_meanwhile_is_unchanged():
     id = later()
     make_due(id)
     recover.move_due(["default"])
@@ -151,7 +151,7 @@ def test_what_a_worker_claimed_meanwhile_is_left_to_it():
     assert complete(delivery) == {id}
 
 
-def test_one_that_is_tried_again_runs_with_the_slot_that_it_kept():
+def test_a_retried_job_runs_with_the_slot_that_it_kept():
     id = enqueue(one, "a")
     other = enqueue(one, "a")
     fail(*lifecycle.pick_up(claim()).taken, delay=3600)
@@ -160,7 +160,7 @@ def test_one_that_is_tried_again_runs_with_the_slot_that_it_kept():
     assert (state(other), Slot.objects.get().message_id) == ("parked", id)
 
 
-def test_one_that_is_parked_gets_no_slot_that_is_taken():
+def test_a_parked_job_gets_no_slot_that_is_taken():
     id = parked_until_due()
     other = enqueue(one, "a")
     (running,) = lifecycle.pick_up(claim()).taken
@@ -171,13 +171,13 @@ def test_one_that_is_parked_gets_no_slot_that_is_taken():
     assert [d.id for d in lifecycle.pick_up(claim()).taken] == [id]
 
 
-def test_one_that_is_parked_is_let_in_where_there_is_room():
+def test_a_parked_job_is_promoted_if_a_slot_is_free():
     id = parked_until_due()
     assert lifecycle.run_now([id]).parked == {id}
     assert [d.id for d in lifecycle.pick_up(claim()).taken] == [id]
 
 
-def test_while_a_mover_makes_it_due_the_person_waits_and_one_slot_is_given():
+def test_run_now_waits_for_a_mover_of_a_parked_job_and_one_slot_is_given():
     id = parked_until_due()
     make_parked_due(id)
     with sessions(2) as (mover, person):

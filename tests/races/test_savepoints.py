@@ -55,7 +55,7 @@ def test_nothing_remains_of_an_enqueue_in_a_savepoint_that_rolled_back(notes):
     assert queues(notes) == ["kept"]
 
 
-def test_nobody_is_woken_before_the_commit(notes):
+def test_no_worker_is_woken_before_the_commit(notes):
     with transaction.atomic():
         put()
         assert notes == []
@@ -168,7 +168,7 @@ def test_a_failing_wake_up_never_reaches_the_caller(monkeypatch):
     assert Message.objects.count() == 2
 
 
-def test_without_hooks_nothing_is_said_and_everything_stored(notes):
+def test_without_commit_hooks_jobs_are_stored_without_notifications(notes):
     """Autocommit off, no `atomic()`: Django runs no hooks, so polls have to find it."""
     connection.set_autocommit(False)
     try:

@@ -84,7 +84,7 @@ def everything():
 # --- the beat -----------------------------------------------------------------------------------------
 
 
-def test_a_beat_renews_the_slot_with_the_message():
+def test_a_heartbeat_renews_the_slot_with_the_job():
     delivery = started(one, "a")
     expire_slot_leases(delivery.id)
     before = slot_lease(delivery.id)
@@ -93,7 +93,7 @@ def test_a_beat_renews_the_slot_with_the_message():
 
 
 @fails_if(without("limits.RENEW", "SKIP LOCKED"))
-def test_a_beat_waits_for_no_slot_and_renews_it_with_the_next_one():
+def test_a_heartbeat_skips_a_locked_slot_and_renews_it_next_time():
     delivery, other = started(one, "a"), started(one, "b")
     before = slot_lease(delivery.id), slot_lease(other.id)
     with sessions(2) as (somebody, heart):
@@ -129,7 +129,7 @@ def test_a_run_that_lost_its_lease_renews_no_slot():
 
 
 @fails_if(without("limits.RENEW", "AND num_nonnulls(slot.leased_until) = 1"))
-def test_a_beat_starts_no_lease_before_the_pick_up():
+def test_a_heartbeat_starts_no_slot_lease_before_acquisition():
     """Claimed, not yet picked up: its slot has no lease yet, and a job that waits must not seem to run."""
     id = enqueue(one, "a")
     renew(claim_one())
@@ -151,7 +151,7 @@ ENDINGS = {
 @pytest.mark.parametrize("guarded", [True, False], ids=["holds", "fails without its guards"])
 @pytest.mark.parametrize("supersede", ["released", "runs again", "presumed dead"])
 @pytest.mark.parametrize("ending", ENDINGS)
-def test_a_superseded_delivery_frees_nothing_and_lets_nobody_in(ending, supersede, guarded, monkeypatch):
+def test_a_superseded_delivery_frees_and_promotes_nothing(ending, supersede, guarded, monkeypatch):
     end, statement, older = ENDINGS[ending]
     old = started(alone_and_one, "k", "a")
     with skipping_promotion_check():
@@ -177,7 +177,7 @@ def test_a_superseded_delivery_frees_nothing_and_lets_nobody_in(ending, supersed
 
 
 @fails_if(without("LOCK_UNLESS_LOCKED", "SKIP LOCKED"))
-def test_a_holder_that_beats_at_this_moment_is_not_presumed_dead():
+def test_a_holder_with_a_heartbeat_in_progress_is_not_presumed_dead():
     """Its beat is not committed yet, and what can be seen is silence: locked means live."""
     delivery = started(one, "a")
     waiting = enqueue(one, "a")
@@ -235,7 +235,7 @@ def test_a_holder_that_was_presumed_dead_comes_back_and_changes_nothing(ending):
 
 
 @fails_if(without("RENEW", "SKIP LOCKED"))
-def test_the_beat_of_a_holder_that_is_being_fenced_out_waits_for_nobody_and_is_told_with_the_next():
+def test_a_heartbeat_does_not_wait_for_a_takeover_and_reports_it_next_time():
     delivery = started(one, "a")
     with sessions(2) as (person, heart):
         person.open()
@@ -246,7 +246,7 @@ def test_the_beat_of_a_holder_that_is_being_fenced_out_waits_for_nobody_and_is_t
 
 
 @fails_if(without("REQUEUE", "delivery = message.delivery + 1,"))
-def test_who_is_presumed_dead_is_fenced_out_before_the_next_is_let_in():
+def test_a_holder_presumed_dead_is_superseded_before_the_next_job_is_promoted():
     """Its number is raised by the transaction that frees its slot, so that its supervisor's hand-back comes too late."""
     delivery = started(one, "a")
     enqueue(one, "a")
@@ -269,7 +269,7 @@ def test_after_a_restart_no_holder_is_presumed_dead_for_the_length_of_a_lease(mo
     assert promoting.presume_dead(10) == 0, "it was renewed in that time"
 
 
-def test_the_sweep_presumes_dead_and_lets_in_the_next(monkeypatch):
+def test_the_sweep_frees_the_slot_of_a_dead_holder_and_promotes_the_next_job(monkeypatch):
     """rails/solid_queue#735, janbjorge/pgqueuer#475: a dead holder's slot and its job are both free again."""
     delivery = started(one, "a")
     waiting = enqueue(one, "a")
@@ -291,7 +291,7 @@ def every_pick_up_finds_a_slot(monkeypatch):
 
 @pytest.mark.parametrize("comes_back_by", ["beat", "completion", "failure", "hand back"])
 @fails_if(every_pick_up_finds_a_slot)
-def test_one_lapsed_lease_never_becomes_a_chain_of_runs(comes_back_by):
+def test_one_expired_lease_never_causes_a_chain_of_runs(comes_back_by):
     """
     A holder loses its lease, is presumed dead, and comes back while the next runs.
 
@@ -323,7 +323,7 @@ def test_one_lapsed_lease_never_becomes_a_chain_of_runs(comes_back_by):
 
 
 @fails_if(without("SUCCEED", OLDER))
-def test_a_job_that_is_taken_over_keeps_its_slot_and_runs_once_fenced_in():
+def test_a_job_that_is_taken_over_keeps_its_slot_for_the_new_delivery():
     """Its lease lapsed and a look released it; it is claimed again, with the slot it has. The old run is over."""
     old = started(one, "a")
     waiting = enqueue(one, "a")
@@ -357,7 +357,7 @@ def test_the_limit_holds_in_the_first_second_after_everything_was_killed():
 # --- finish against sweep, and the reaper -------------------------------------------------------------
 
 
-def test_a_run_that_finishes_while_the_sweep_looks():
+def test_the_limit_holds_if_a_run_finishes_during_the_sweep():
     delivery = started(one, "a")
     waiting = [enqueue(one, "a") for _ in range(2)]
     with sessions(2) as (worker, sweeper):
@@ -375,7 +375,7 @@ def it_looks_only_once(monkeypatch):
 
 
 @fails_if(it_looks_only_once)
-def test_a_run_that_finishes_while_somebody_lets_in():
+def test_the_limit_holds_if_a_run_finishes_during_a_promotion():
     """The completion finds the semaphore locked and passes over; who held it looks again after its commit."""
     first, second = started(two, "a"), started(two, "a")
     with skipping_promotion_check():
@@ -419,7 +419,7 @@ def test_the_reaper_leaves_a_slot_whose_message_came_back_meanwhile():
 
 
 @fails_if(without("limits.LOCK_UNOWNED", "SKIP LOCKED"))
-def test_the_reaper_waits_for_nobody():
+def test_the_slot_reaper_never_blocks():
     id = enqueue(one, "a")
     waiting = enqueue(one, "a")
     Message.objects.filter(id=id).delete()
@@ -432,7 +432,7 @@ def test_the_reaper_waits_for_nobody():
     assert slots("a") == {waiting: 1}
 
 
-def test_a_slot_of_nobody_keeps_nobody_out_for_ever():
+def test_an_orphaned_slot_is_eventually_freed():
     """Only a restore or a hand in psql leaves one; what waits behind it is let in."""
     Slot.objects.create(message_id=2**40, key="a", ordinal=1, duration=900)
     with skipping_promotion_check():

@@ -79,7 +79,7 @@ def test_a_handler_of_batches_gets_a_backlog_in_batches(transactional):
 
 
 @BOTH
-def test_one_that_fails_in_a_backlog_has_used_an_attempt_and_the_rest_waits_again(transactional):
+def test_a_failing_backlog_entry_uses_an_attempt_and_the_rest_waits_again(transactional):
     one, _ = a_backlog(transactional=transactional)
     broken.add(4)
     assert one.alone() == [2]
@@ -90,7 +90,7 @@ def test_one_that_fails_in_a_backlog_has_used_an_attempt_and_the_rest_waits_agai
     assert (one.alone(), one.alone(), seen, waiting()) == ([4], [5], [4, 5, 6], {})
 
 
-def test_one_that_dies_in_a_backlog_carries_its_entry_and_holds_up_nobody():
+def test_a_dead_lettered_backlog_entry_keeps_its_payload_and_blocks_no_other():
     one, _ = a_backlog()
     broken.add(4)
     handled(one, claimed(one)[0], max_attempts=1)
@@ -107,7 +107,7 @@ def test_a_worker_that_stops_leaves_the_rest_of_a_backlog():
 
 
 @fails_if(without("streams.GATHER_BACKLOG", ("lease.low < open.position", "false")))
-def test_a_backlog_ends_where_an_open_range_has_its_key(impatient):  # noqa: F811
+def test_a_backlog_stops_at_an_open_range_with_its_key(impatient):  # noqa: F811
     one, other = two_workers("aaaaaaaa")
     first, second, open_range, last = one.claim(), one.claim(), other.claim(), one.claim()
     one.handle(second)
@@ -121,7 +121,7 @@ def test_a_backlog_ends_where_an_open_range_has_its_key(impatient):  # noqa: F81
 
 
 @fails_if(without("streams.GATHER_BACKLOG", "open.attempts = 0 AND"))
-def test_a_backlog_ends_at_one_that_has_failed_before():
+def test_a_backlog_stops_at_an_entry_that_has_failed_before():
     one, _ = a_backlog()
     execute("UPDATE pgbus_stream_exceptions SET attempts = 1, due_at = now() + interval '1 h' WHERE position = 4")
     one.alone()
@@ -141,7 +141,7 @@ def test_a_backlog_whose_process_ended_is_tried_one_by_one_and_has_used_no_attem
 
 
 @fails_if(without("streams.GATHER_BACKLOG", "AND EXISTS (SELECT FROM head)"))
-def test_who_has_lost_the_first_gathers_nothing():
+def test_a_worker_that_lost_the_first_entry_gathers_no_backlog():
     one, other = a_backlog()
     (lost,) = claimed(one)
     lapse()
@@ -150,7 +150,7 @@ def test_who_has_lost_the_first_gathers_nothing():
 
 
 @fails_if(without("streams.END_BACKLOG", ("(SELECT count(*) FROM mine) = cardinality(%(ids)s::bigint[])", "true")))
-def test_what_a_transactional_handler_wrote_goes_with_the_first_of_its_backlog():
+def test_transactional_writes_roll_back_if_the_first_backlog_entry_is_lost():
     one, other = a_backlog(transactional=True)
     with sessions() as elsewhere:
 
@@ -165,7 +165,7 @@ def test_what_a_transactional_handler_wrote_goes_with_the_first_of_its_backlog()
 
 
 @fails_if(without("streams.GATHER_BACKLOG", "AND NOT open.suspect"))
-def test_a_backlog_ends_at_one_that_is_suspect():
+def test_a_backlog_stops_at_a_suspect_entry():
     one, _ = a_backlog()
     execute("UPDATE pgbus_stream_exceptions SET suspect = true WHERE position = 4")
     one.alone()
@@ -181,7 +181,7 @@ def test_a_group_that_is_paused_gathers_nothing():
     assert seen == [2]
 
 
-def test_a_beat_sees_that_the_first_of_a_backlog_is_lost():
+def test_a_heartbeat_detects_that_the_first_entry_of_a_backlog_is_lost():
     one, other = a_backlog()
     (first,) = claimed(one)
     retry_entries.gather_backlog(first, 10)
@@ -210,7 +210,7 @@ def test_a_backlog_is_ended_though_the_connection_was_lost_meanwhile():
     assert (seen, waiting()) == ([2, 3, 4, 5, 6], {})
 
 
-def test_what_a_rewind_leaves_of_a_backlog_waits_for_no_lease():
+def test_backlog_entries_left_by_a_rewind_wait_for_no_lease():
     one, other = a_backlog()
     handled(one, claimed(one)[0], meanwhile(2, lambda: groups.rewind("ledger", "totals", 4)))
     assert [alone.position for alone in claimed(other)] == [2]
@@ -218,7 +218,7 @@ def test_what_a_rewind_leaves_of_a_backlog_waits_for_no_lease():
 
 @pytest.mark.parametrize("payload", [None, '"a"'], ids=["has waited", "redriven"])
 @pytest.mark.parametrize("name", ["MAY_RUN_NOW", "RELEASE_BACKLOG"])
-def test_a_look_at_the_first_of_a_key_does_not_read_those_behind_it(name, payload):
+def test_reading_the_first_entry_of_a_key_does_not_scan_those_behind_it(name, payload):
     one, _ = two_workers("a")
     execute(
         "INSERT INTO pgbus_stream_exceptions (group_id, position, key, payload) "
@@ -232,14 +232,14 @@ def test_a_look_at_the_first_of_a_key_does_not_read_those_behind_it(name, payloa
     assert max(plan["Actual Rows"] + plan.get("Rows Removed by Filter", 0) for plan in nodes) < 5
 
 
-def test_a_person_discards_nothing_of_a_backlog_that_runs():
+def test_an_operator_cannot_discard_entries_of_a_running_backlog():
     one, _ = a_backlog()
     retry_entries.gather_backlog(claimed(one)[0], 3)
     assert retry_entries.discard(EntryException.objects.values_list("id", flat=True)) == 2
     assert sorted(waiting()) == [2, 3, 4]
 
 
-def test_a_range_that_was_taken_apart_is_no_backlog():
+def test_a_split_range_is_not_run_as_a_backlog():
     one, _ = two_workers("aa")
     leases.split(one.claim(), {1: "a", 2: "a"}, "")
     assert (one.alone(), seen) == ([1], [1])
@@ -280,7 +280,7 @@ def test_a_redriven_entry_waits_for_one_of_its_key_that_runs():
 
 
 @fails_if(without("streams.MAY_RUN_NOW", ("AND held.key = mine.key", "AND false")))
-def test_a_redriven_entry_waits_for_a_range_that_may_be_at_its_key():
+def test_a_redriven_entry_waits_for_a_range_that_may_contain_its_key():
     one, other = a_dead_letter()
     one.alone()
     one.claim()

@@ -69,7 +69,7 @@ whatever_the_epoch = combined_mutations(
 
 @pytest.mark.parametrize("happens", [another_cluster, truncated, begun_anew, another_fence])
 @fails_if(whatever_the_epoch)
-def test_a_cursor_that_belongs_elsewhere_claims_nothing(happens):
+def test_a_cursor_from_another_log_claims_nothing(happens):
     stream = a_stream(entries=2)
     a_group()
     assert Claimer().poll() == [1, 2]
@@ -84,7 +84,7 @@ def test_a_cursor_that_belongs_elsewhere_claims_nothing(happens):
 
 
 @pytest.mark.parametrize("happens", [another_cluster, truncated, begun_anew, another_fence])
-def test_a_follower_refuses_it_until_it_is_repaired(happens):
+def test_the_stream_loop_refuses_a_mismatched_cursor_until_it_is_repaired(happens):
     stream = a_stream(entries=2)
     consumer = a_group()
     assert Claimer().poll() == [1, 2]
@@ -103,7 +103,7 @@ def test_a_follower_refuses_it_until_it_is_repaired(happens):
     assert cursor()[0] == stream.head()
 
 
-def test_what_is_repaired_moves_nothing():
+def test_a_repair_does_not_move_the_cursor():
     stream = a_stream(entries=2)
     a_group()
     claimer = Claimer(limit=1)
@@ -131,7 +131,7 @@ def test_an_observation_of_another_cluster_is_discarded():
 
 
 @fails_if(without("streams.REPAIR", ("settled_head = 0", "settled_head = cursors.settled_head")))
-def test_what_was_settled_in_another_log_is_not_settled_here():
+def test_positions_final_in_another_log_are_not_final_here():
     stream = a_stream(entries=5)
     a_group()
     assert Claimer(limit=1).poll() == [1]
@@ -149,7 +149,7 @@ def test_what_was_settled_in_another_log_is_not_settled_here():
 
 
 @fails_if(without("streams.REPAIR", ("settled_head = 0", "settled_head = cursors.claimed")))
-def test_a_cursor_beyond_the_log_says_to_rewind():
+def test_a_cursor_beyond_the_log_advises_a_rewind():
     stream = a_stream(entries=5)
     consumer = a_group()
     assert len(Claimer().poll()) == 5
@@ -207,7 +207,7 @@ def dropped(log: str) -> str:
 @pytest.mark.parametrize(
     "damage", [caches, cycles, skips, disabled, disabled_on_a_partition, disabled_for_replicas, dropped]
 )
-def test_a_log_that_the_proof_does_not_hold_for_is_refused(damage: Callable[[str], str]):
+def test_a_log_with_an_unsafe_definition_is_refused(damage: Callable[[str], str]):
     stream = a_stream(entries=2)
     consumer = a_group()
     expected = damage(log_table(stream.id()))
@@ -261,7 +261,7 @@ def test_a_connection_in_a_transaction_is_refused():
     assert claimer.poll() == [1, 2]
 
 
-def test_a_token_is_claimed_with_once():
+def test_a_claim_token_is_used_only_once():
     a_stream(entries=2)
     a_group()
     claimer, token = Claimer(limit=1), uuid.uuid4()

@@ -57,7 +57,7 @@ def test_a_router_with_the_proof_of_another_server_moves_nothing():
 
 
 @pytest.mark.parametrize("looks_first", [True, False])
-def test_a_follower_waits_for_a_position_that_only_the_old_server_had_settled(looks_first, monkeypatch):
+def test_a_worker_waits_for_a_position_that_was_final_only_on_the_old_server(looks_first, monkeypatch):
     stream = a_stream()
     with followed(a_group(takes)) as worker, sessions() as late:
         worker.steps()
@@ -76,7 +76,7 @@ def test_a_follower_waits_for_a_position_that_only_the_old_server_had_settled(lo
     assert seen == [1, 2]
 
 
-def test_a_follower_leaves_the_group_that_has_its_old_id(monkeypatch):
+def test_a_worker_leaves_a_different_group_that_has_its_old_id(monkeypatch):
     stream = a_stream()
     with followed(a_group(takes)) as worker:
         worker.steps()
@@ -87,7 +87,7 @@ def test_a_follower_leaves_the_group_that_has_its_old_id(monkeypatch):
     assert (seen, cursor()[0], cursor(group="other")[0]) == ([1], 1, 0)
 
 
-def test_a_follower_forgets_its_proof_when_the_log_goes_back():
+def test_a_worker_discards_its_proof_when_the_log_goes_back():
     stream = a_stream()
     with followed(a_group(takes)) as worker:
         worker.steps()

@@ -49,7 +49,7 @@ newest_is_stored = without("streams.CLAIM", "leap.is_free AND ")
 
 @pytest.mark.parametrize("fresh", [False, True], ids=["one worker", "new workers"])
 @fails_if(combined_mutations(newest_replaces, newest_is_stored))
-def test_transactions_that_overlap(fresh):
+def test_no_entry_is_skipped_when_transactions_overlap(fresh):
     """One of them runs at any moment; none of them has anything to do with the log."""
     stream = a_stream()
     a_group()
@@ -92,7 +92,7 @@ def test_an_observation_is_stored_until_it_is_proven():
 
 
 @fails_if(newest_replaces)
-def test_a_worker_keeps_what_it_has_observed():
+def test_a_worker_keeps_its_observations_between_claims():
     """The newest that is old enough counts, with a transaction of each age behind it."""
     fence = Fence()
     for head in range(1, 11):
@@ -102,7 +102,7 @@ def test_a_worker_keeps_what_it_has_observed():
     assert fence.settled == 5
 
 
-def test_the_ring_is_full():
+def test_no_entry_is_skipped_when_the_observation_ring_is_full():
     """What it holds gets older, and is proven first."""
     fence = Fence()
     for head in range(1, 101):
@@ -153,7 +153,7 @@ def passes_unchecked(monkeypatch):
 
 
 @fails_if(passes_unchecked)
-def test_no_hole_is_passed_while_a_partition_is_attached():
+def test_no_gap_is_passed_while_a_partition_is_attached():
     """
     Its commit is visible before other sessions hear of the new partition: until then their plans do not read it.
 
@@ -224,7 +224,7 @@ def passes_holes(monkeypatch):
 
 
 @fails_if(passes_holes)
-def test_savepoints():
+def test_no_entry_is_skipped_when_producers_use_savepoints():
     """A position of a savepoint that was rolled back is a hole for as long as its transaction runs."""
     stream = a_stream()
     a_group()
@@ -246,7 +246,7 @@ def test_savepoints():
 
 @pytest.mark.parametrize("how", ["COMMIT", "ROLLBACK"])
 @fails_if(passes_holes)
-def test_prepared_transactions(how):
+def test_no_entry_is_skipped_when_producers_use_prepared_transactions(how):
     if execute("SHOW max_prepared_transactions")[0][0] == "0":
         pytest.skip("this server has no prepared transactions")
     stream = a_stream()
@@ -270,7 +270,7 @@ WAITS_ALWAYS = without("streams.CLAIM", ("unbroken.last,\n", "proof.claimed,\n")
 
 @pytest.mark.parametrize("elsewhere", [False, True], ids=["in this database", "in another database"])
 @fails_if(WAITS_ALWAYS)
-def test_a_long_transaction_holds_back_no_entry_without_a_hole_before_it(elsewhere):
+def test_a_long_transaction_holds_back_no_entry_without_a_gap_before_it(elsewhere):
     stream = a_stream()
     a_group()
     claimer = Claimer()

@@ -164,7 +164,7 @@ def test_an_entry_waits_for_its_key_in_a_lower_range(transactional):
     assert sorted(seen) == [1, 2, 3, 4]
 
 
-def test_others_do_not_wait_for_it():
+def test_other_keys_do_not_wait_for_a_blocked_key():
     one, other = two_workers("abac")
     lower, upper = one.claim(), other.claim()
     before: list[int] = []
@@ -186,7 +186,7 @@ def test_a_lower_range_does_not_wait_for_a_higher_one():
 
 
 @fails_if(without("streams.BLOCKED_KEYS", HELD_BY_A_RANGE), holds_no_keys)
-def test_what_waits_too_long_waits_on_its_own(impatient):
+def test_an_entry_that_waits_too_long_becomes_a_retry_entry(impatient):
     one, other = two_workers("abac")
     lower, upper = one.claim(), other.claim()
     other.handle(upper)
@@ -198,7 +198,7 @@ def test_what_waits_too_long_waits_on_its_own(impatient):
 
 
 @fails_if(without("streams.CLAIM_RETRY_ENTRIES", ("lease.low < exception.position", "false")), holds_no_keys)
-def test_an_entry_on_its_own_waits_for_an_open_range_below(impatient):
+def test_a_retry_entry_waits_for_an_open_range_below(impatient):
     one, other = two_workers("abac")
     lower, upper = one.claim(), other.claim()
     other.handle(upper)
@@ -209,7 +209,7 @@ def test_an_entry_on_its_own_waits_for_an_open_range_below(impatient):
 
 
 @fails_if(without("streams.CLAIM", ("FOR NO KEY UPDATE", "")), holds_no_keys)
-def test_who_claims_next_sees_the_keys():
+def test_the_next_claim_sees_the_keys_of_open_ranges():
     """They are entered under the lock of the cursor."""
     one, other = two_workers("abac")
     with sessions() as second:
@@ -244,7 +244,7 @@ def test_an_entry_that_failed_defers_later_ones_of_its_key_in_the_range_of_anoth
 
 
 @fails_if(without("streams.CLAIM_RETRY_ENTRIES", ("earlier.position < exception.position", "false")))
-def test_entries_on_their_own_are_run_in_the_order_of_their_key():
+def test_retry_entries_of_a_key_run_in_order():
     one, other = two_workers("aaaa")
     broken.add(1)
     one.handle(one.claim())
@@ -278,7 +278,7 @@ def next_of(worker: Worker, *wanted: str) -> list[Any]:
     without("streams.CLAIM_NEXT_OF_KEYS", "exception.status = 'ready' AND"),
     without("streams.CLAIM_NEXT_OF_KEYS", "AND exception.due_at <= statement_timestamp()"),
 )
-def test_the_next_of_a_key_is_its_first_that_is_open_if_that_is_due():
+def test_the_next_entry_of_a_key_is_its_first_open_one_if_that_is_due():
     one, other = two_workers("aaaa")
     broken.add(1)
     one.handle(one.claim())
@@ -293,7 +293,7 @@ def test_the_next_of_a_key_is_its_first_that_is_open_if_that_is_due():
 
 
 @fails_if(without("streams.CLAIM_NEXT_OF_KEYS", ("lease.low < exception.position", "false")))
-def test_the_next_of_a_key_waits_for_an_open_range_below(impatient):
+def test_the_next_entry_of_a_key_waits_for_an_open_range_below(impatient):
     one, other = two_workers("abac")
     lower, upper = one.claim(), other.claim()
     other.handle(upper)
@@ -303,7 +303,7 @@ def test_the_next_of_a_key_waits_for_an_open_range_below(impatient):
     assert [alone.position for alone in next_of(other, "a")] == [3]
 
 
-def test_a_dead_letter_holds_back_nobody():
+def test_a_dead_letter_blocks_no_entry():
     one, other = two_workers("aaaa")
     broken.add(1)
     one.handle(one.claim())
@@ -329,7 +329,7 @@ def test_a_range_that_is_claimed_again_keeps_its_keys():
     assert "a" not in keys.blocked(other.claimer.group, upper.low, ["a"], first=upper.low + 1)
 
 
-def test_a_range_that_is_taken_apart_keeps_the_order_of_its_keys():
+def test_a_split_range_keeps_the_order_of_its_keys():
     one, other = two_workers("aaac")
     lower = one.claim()
     lapse_ranges()
@@ -342,7 +342,7 @@ def test_a_range_that_is_taken_apart_keeps_the_order_of_its_keys():
     assert [one.alone() for _ in range(4)] == [[1], [2], [3], []]
 
 
-def test_what_is_handed_back_keeps_its_keys():
+def test_a_range_that_is_handed_back_keeps_its_keys():
     one, other = two_workers("abac")
     lower, upper = one.claim(), other.claim()
     leases.requeue(lower.token, 1)

@@ -99,7 +99,7 @@ def fails_first(entry):
     seen.append(entry.position)
 
 
-def test_the_follower_starts_the_clock_of_a_single_entry(monkeypatch):
+def test_the_stream_loop_starts_the_clock_of_a_single_entry(monkeypatch):
     a_stream(entries=1)
     jobs = []
     with followed(a_group(fails_first, backoff=at_once)) as worker:
@@ -186,7 +186,7 @@ def fails_after_a_rewind(entry):
     seen.append(entry.position)
 
 
-def test_a_lost_range_announces_no_dead_letter():
+def test_a_lost_range_signals_no_dead_letter():
     a_stream(entries=1)
     consumer = a_group(fails_after_a_rewind, max_attempts=1)
     with (

@@ -95,7 +95,7 @@ LOGS = [
 
 
 @pytest.mark.parametrize("log", LOGS)
-def test_a_look_takes_no_transaction_id(log: Callable[[Stream], None]):
+def test_a_probe_takes_no_transaction_id(log: Callable[[Stream], None]):
     stream = a_stream(partition_size=3)
     a_group()
     log(stream)
@@ -119,7 +119,7 @@ def claims_whatever_it_sees(monkeypatch):
 @pytest.mark.parametrize("options", [{}, {"route_to": "mail"}], ids=["", "routes"])
 @pytest.mark.parametrize("log", LOGS)
 @fails_if(claims_whatever_it_sees)
-def test_an_idle_follower_takes_no_transaction_id(log, options):
+def test_an_idle_stream_loop_takes_no_transaction_id(log, options):
     stream = a_stream(partition_size=3)
     consumer = a_group(takes, **options)
     if options:  # what was claimed by hand was not routed
@@ -135,7 +135,7 @@ def test_an_idle_follower_takes_no_transaction_id(log, options):
 
 
 @fails_if(claims_whatever_it_sees)
-def test_a_follower_that_waits_for_a_hole_takes_no_more_ids():
+def test_a_stream_loop_that_waits_for_a_gap_takes_no_more_ids():
     """What it has observed is stored; nothing newer is to be seen."""
     stream = a_stream()
     consumer = a_group(takes)
@@ -154,7 +154,7 @@ def test_a_follower_that_waits_for_a_hole_takes_no_more_ids():
 # --- a restart ------------------------------------------------------------------------------------------------
 
 
-def test_a_follower_that_begins_goes_on_with_what_another_has_observed():
+def test_a_new_stream_loop_continues_from_the_observations_of_another():
     """It may prove what the other one has seen before it was gone, also while transactions overlap."""
     stream = a_stream()
     consumer = a_group(takes)
@@ -205,7 +205,7 @@ def looks_for_no_claim(monkeypatch):
 
 @pytest.mark.parametrize("keyed", [False, True], ids=["", "with a key"])
 @fails_if(looks_for_no_claim)
-def test_a_claim_whose_answer_was_lost(keyed):
+def test_a_claim_with_a_lost_reply_is_recovered(keyed):
     a_stream(entries=5)
     consumer = a_group(takes, **({"key": the_same} if keyed else {}))
     with pytest.MonkeyPatch.context() as patch, followed(consumer) as worker:
@@ -230,7 +230,7 @@ def open_ranges() -> list[Any]:
 
 
 @pytest.mark.parametrize("keyed", [False, True], ids=["", "with a key"])
-def test_a_claim_that_was_lost_before_it_was_made(keyed):
+def test_a_claim_lost_before_it_ran_is_repeated(keyed):
     a_stream(entries=5)
     consumer = a_group(takes, **({"key": the_same} if keyed else {}))
     with pytest.MonkeyPatch.context() as patch, followed(consumer) as worker:
@@ -245,7 +245,7 @@ def test_a_claim_that_was_lost_before_it_was_made(keyed):
 
 
 @pytest.mark.parametrize("at", ["before", "after"])
-def test_a_commit_whose_answer_was_lost(at):
+def test_a_commit_with_a_lost_reply_counts_once(at):
     """The entry that fails is entered once, and the rest is not handled again."""
     a_stream(entries=5)
     consumer = a_group(fails_at_three)
@@ -268,7 +268,7 @@ def fails_at_three(entry: Any) -> None:
         raise ValueError
 
 
-def test_a_range_that_is_freed_by_a_claim_whose_answer_was_lost():
+def test_a_range_freed_by_a_claim_with_a_lost_reply_stays_committed():
     stream = a_stream(entries=5)
     consumer = a_group(takes)
     lost = []
@@ -305,7 +305,7 @@ def test_a_range_that_another_has_taken_over_is_not_committed_by_the_first():
         assert worker.runner.held() == []
 
 
-def test_a_beat_stops_what_was_taken_over():
+def test_a_heartbeat_stops_a_range_that_was_taken_over():
     a_stream(entries=5)
     consumer = a_group(takes)
     with followed(consumer) as worker:

@@ -53,7 +53,7 @@ def _only_these() -> Iterator[None]:
 @pytest.mark.parametrize("fresh", [False, True], ids=["one worker", "new workers"])
 @pytest.mark.parametrize("commits", [True, False], ids=["commits", "rolls back"])
 @fails_if(without("streams.CLAIM", XMAX))
-def test_the_older_one_commits_first(commits, fresh):
+def test_no_entry_is_skipped_if_the_older_transaction_commits_first(commits, fresh):
     for _ in range(TRIES):  # What others of the cluster complete meanwhile may hide it.
         with sessions(2) as (older, newer):
             stream, id = two_producers(older, newer)
@@ -70,7 +70,7 @@ def test_the_older_one_commits_first(commits, fresh):
             break
 
 
-def test_what_is_stored_of_it():
+def test_the_cursor_stores_the_pending_observation():
     with sessions(2) as (older, newer):
         stream, _ = two_producers(older, newer)
         claimer = Claimer(stream.name)
@@ -91,7 +91,7 @@ def the_head_of_the_same_statement(monkeypatch):
 
 
 @fails_if(the_head_of_the_same_statement)
-def test_a_claim_that_pauses_after_it_has_locked_the_cursor():
+def test_no_entry_is_skipped_if_a_claim_pauses_after_locking_the_cursor():
     """It owns its id, and while it waits for the range that it frees another takes a younger one and a position."""
     stream = a_stream()
     a_group()
@@ -121,7 +121,7 @@ def inside_any_transaction(monkeypatch):
 
 
 @fails_if(inside_any_transaction)
-def test_a_claim_in_a_transaction_that_has_written_before():
+def test_no_entry_is_skipped_by_a_claim_in_a_transaction_that_has_written():
     stream = a_stream()
     a_group()
     claimer = Claimer()
@@ -176,7 +176,7 @@ def test_an_empty_log_has_nothing_to_wait_for():
         ),
     )
 )
-def test_a_claim_believes_no_peer_that_it_has_waited_for():
+def test_a_claim_distrusts_the_observation_of_a_peer_that_it_waited_for():
     """What is proven meanwhile is visible later, and not in the snapshot of a claim that has begun before."""
     stream = a_stream(entries=3)
     a_group()
@@ -236,7 +236,7 @@ def created_in_bulk(model):
 
 @pytest.mark.parametrize("write", [created, created_in_bulk])
 @fails_if(no_trigger_on_the_log)
-def test_a_model_of_the_log_that_waits_between_position_and_row(write):
+def test_no_entry_is_skipped_if_a_model_insert_pauses_between_position_and_row(write):
     """The table of the partition is locked when its position is taken already."""
     stream = a_log_in_use()
     claimer = Claimer()
@@ -269,7 +269,7 @@ def test_a_model_of_the_log_that_waits_between_position_and_row(write):
 
 @pytest.mark.parametrize("how", ["INSERT", "COPY"])
 @fails_if(no_trigger_on_partitions)
-def test_who_writes_into_a_partition_and_waits_between_position_and_row(how):
+def test_no_entry_is_skipped_if_a_partition_insert_pauses_between_position_and_row(how):
     stream = a_log_in_use()
     leaf = partitions.partition(stream.id(), 0)
     execute(
@@ -310,7 +310,7 @@ def sessions_keep_positions(monkeypatch):
 
 @pytest.mark.needs_session("a sequence's cache is of a session")
 @fails_if(sessions_keep_positions)
-def test_two_sessions_that_append_in_turn():
+def test_no_entry_is_skipped_if_two_sessions_append_in_turn():
     stream = a_stream()
     a_group()
     claimer = Claimer()

@@ -72,7 +72,7 @@ def run_until_dead(killer):
     return spent
 
 
-def test_one_of_a_hundred_kills_its_process_and_no_innocent_runs_out_of_attempts():
+def test_one_crashing_job_does_not_exhaust_a_hundred_others():
     ids = put(100)
     killer = ids[37]
     spent = []
@@ -113,7 +113,7 @@ def test_if_a_suspect_ran_only_its_attempt_counts():
 
 
 @fails_if(without("REQUEUE_EXPIRED", ("AND other.started", "AND false")))
-def test_without_a_supervisor_the_look_judges_in_the_same_way():
+def test_without_a_supervisor_the_rescan_counts_attempts_in_the_same_way():
     put(3)
     first, *rest = claim()
     expire_leases(first.id)
@@ -131,7 +131,7 @@ def test_without_a_supervisor_the_look_judges_in_the_same_way():
     assert attempts() == {first.id: 1, **{d.id: 0 for d in neighbours}}
 
 
-def test_a_suspect_of_another_process_excuses_nobody():
+def test_a_suspect_of_another_process_excuses_no_job():
     put(2)
     first, second = claim()
     recover.reap(held([first], {first.id}))
@@ -143,7 +143,7 @@ def test_a_suspect_of_another_process_excuses_nobody():
     assert attempts() == {first.id: 2, second.id: 1}
 
 
-def test_a_lapsed_run_counts_if_a_beat_had_said_that_it_started():
+def test_an_expired_run_counts_if_a_heartbeat_recorded_its_start():
     put(2)
     started, buffered = claim()
     started.started = True
@@ -178,7 +178,7 @@ def test_a_normal_outcome_clears_the_mark_and_a_hand_back_does_not(end):
     assert Message.objects.get().suspect is (end is requeue)
 
 
-def test_a_culprit_that_is_reaped_twice_counts_once():
+def test_a_crashed_suspect_that_is_reaped_twice_counts_once():
     """The supervisor repeats a repair whose reply was lost."""
     put()
     delivery = claim_one()

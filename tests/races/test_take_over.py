@@ -117,7 +117,7 @@ def test_a_holder_that_comes_back_during_the_take_over_finds_itself_superseded(e
 
 
 @pytest.mark.parametrize("ending", ENDINGS)
-def test_a_holder_that_ends_first_has_ended_and_the_next_has_the_key(ending):
+def test_a_holder_that_settles_first_passes_the_key_to_the_next_job(ending):
     """Its lease lapsed and nobody had taken over: that end counts. Who wants the key waits for it, and no longer."""
     old, new = silent_holder_and_next()
     with sessions(2) as (worker, taker):
@@ -150,7 +150,7 @@ def test_a_holder_whose_message_is_locked_is_alive():
 
 
 @fails_if(without("RENEW", ("message.leased_until > statement_timestamp()", "true")))
-def test_the_beat_of_a_silent_holder_brings_nothing_back():
+def test_a_late_heartbeat_does_not_revive_an_expired_key():
     """A lapsed lease is never renewed, so the test of silence that the taker made holds."""
     old, new = silent_holder_and_next()
     renew(old)
@@ -160,7 +160,7 @@ def test_the_beat_of_a_silent_holder_brings_nothing_back():
 
 
 @fails_if(without("RENEW", "SKIP LOCKED"))
-def test_the_beat_of_the_process_waits_for_no_take_over():
+def test_a_heartbeat_waits_for_no_takeover():
     """Its other runs are renewed, though one of them is being taken over."""
     old, new = silent_holder_and_next()
     other = started(one, "b")
@@ -185,7 +185,7 @@ def test_the_beat_of_the_process_waits_for_no_take_over():
         without("uniqueness.REVOKE", ("message.leased_until IS NOT NULL", "false")),
     ),
 )
-def test_a_holder_that_beats_keeps_its_key():
+def test_a_holder_with_heartbeats_keeps_its_key():
     holder = started(alone, "a")
     second = enqueue(alone, "a")
     with sessions(2) as (heart, taker):
@@ -209,7 +209,7 @@ def test_after_a_restart_no_key_is_taken_over_for_the_length_of_a_lease(monkeypa
 
 
 @fails_if(without("REQUEUE", "delivery = message.delivery + 1,"))
-def test_the_old_holder_is_fenced_out_before_the_new_one_runs():
+def test_the_old_holder_is_superseded_before_the_new_one_runs():
     old, new = silent_holder_and_next()
     assert lifecycle.pick_up([new]).taken == [new]
     assert (state(old.id), lifecycle.find(old.id).delivery) == ("ready", old.delivery + 1)
@@ -218,7 +218,7 @@ def test_the_old_holder_is_fenced_out_before_the_new_one_runs():
     assert lifecycle.pick_up(again).parked == again
 
 
-def test_a_take_over_is_announced():
+def test_a_takeover_sends_a_signal():
     told = []
 
     def note(key, **kwargs):
@@ -234,7 +234,7 @@ def test_a_take_over_is_announced():
 
 
 @pytest.mark.parametrize("gone", ["released by a look", "claimed again and not yet picked up"])
-def test_a_holder_that_is_under_no_lease_of_its_delivery_holds_nothing(gone):
+def test_a_holder_without_a_lease_of_its_delivery_holds_nothing(gone):
     old = started(alone, "a")
     enqueue(alone, "a")
     new = claim_one()
@@ -284,7 +284,7 @@ KEY_OF_ANYBODY = without(
 
 
 @fails_if(KEY_OF_ANYBODY)
-def test_of_two_who_take_over_one_has_the_key():
+def test_only_one_of_two_concurrent_takeovers_gets_the_key():
     old, new = silent_holder_and_next()
     enqueue(alone, "a")
     third = claim_one()
@@ -301,7 +301,7 @@ def test_of_two_who_take_over_one_has_the_key():
 
 
 @fails_if(KEY_OF_ANYBODY)
-def test_of_two_who_want_a_free_key_one_has_it():
+def test_only_one_of_two_concurrent_jobs_gets_a_free_key():
     enqueue(alone, "a")
     enqueue(alone, "a")
     first, second = claim()
@@ -335,7 +335,7 @@ def slots_are_kept(monkeypatch):
 
 
 @fails_if(slots_are_kept)
-def test_who_waits_for_the_key_gives_its_slot_to_the_next():
+def test_a_job_that_waits_for_the_key_gives_its_slot_to_the_next():
     running = started(alone_and_one, "k", "x")
     waits_for_key = enqueue(alone_and_one, "k", "s")
     waits_for_slot = enqueue(alone_and_one, "other", "s")
@@ -351,7 +351,7 @@ def every_pick_up_finds_a_slot(monkeypatch):
 
 
 @fails_if(every_pick_up_finds_a_slot)
-def test_crossed_waits_hold_nobody_up():
+def test_crossed_waits_for_slot_and_key_do_not_block():
     """
     One has lost its slot and wants a key that is free, the other has the slot and wants the same key.
 
@@ -377,7 +377,7 @@ def test_crossed_waits_hold_nobody_up():
     assert run().id == first
 
 
-def test_two_pick_ups_of_many_in_opposite_order_do_not_deadlock():
+def test_two_bulk_acquisitions_in_opposite_order_do_not_deadlock():
     for key in "abc":
         enqueue(alone, key)
     for key in "cba":
@@ -420,7 +420,7 @@ def test_a_waiter_that_finds_no_slot_waits_for_that_and_the_next_has_the_key():
 
 
 @pytest.mark.parametrize("released", [False, True], ids=["lapsed", "released by a look"])
-def test_the_sweep_lets_in_who_waits_behind_a_silent_holder(released):
+def test_the_sweep_promotes_a_job_behind_an_unresponsive_holder(released):
     old = started(alone, "a")
     waiting = enqueue(alone, "a")
     claim_and_pick_up()
@@ -434,7 +434,7 @@ def test_the_sweep_lets_in_who_waits_behind_a_silent_holder(released):
     assert keys() == {"a": waiting}
 
 
-def test_a_holder_that_beats_is_left_alone_by_the_sweep():
+def test_the_sweep_leaves_a_holder_with_heartbeats_alone():
     holder = started(alone, "a")
     waiting = enqueue(alone, "a")
     claim_and_pick_up()

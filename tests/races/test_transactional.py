@@ -75,7 +75,7 @@ def test_effect_and_settlement_are_one_transaction(job):
 
 
 @pytest.mark.parametrize("successor", ["is waiting", "runs", "is done"])
-def test_a_superseded_run_takes_its_effect_back(job, successor):
+def test_a_superseded_run_rolls_back_its_effect(job, successor):
     id, delivery = job
     with sessions() as others:
 
@@ -97,7 +97,7 @@ def test_a_superseded_run_takes_its_effect_back(job, successor):
         assert values() == [7]
 
 
-def test_without_it_the_effect_of_a_superseded_run_stays():
+def test_a_non_transactional_superseded_run_keeps_its_effect():
     """What the transaction is for: an ordinary task has its effect twice."""
     effects.loose_effect.enqueue(7)
     old = claim_one()
@@ -108,7 +108,7 @@ def test_without_it_the_effect_of_a_superseded_run_stays():
     assert values() == [7, 7]
 
 
-def test_a_run_that_lost_the_race_to_the_row_takes_its_effect_back(job):
+def test_a_run_that_lost_the_race_for_the_row_rolls_back_its_effect(job):
     """The look releases it while its transaction waits for the row, at the very end."""
     id, delivery = job
     expire_leases(id)
@@ -122,7 +122,7 @@ def test_a_run_that_lost_the_race_to_the_row_takes_its_effect_back(job):
     assert values() == []
 
 
-def test_a_failed_run_takes_its_effect_back(job):
+def test_a_failed_run_rolls_back_its_effect(job):
     id, delivery = job
 
     def fail_once(call):
@@ -265,7 +265,7 @@ def test_a_failure_written_while_the_commit_is_still_on_its_way_changes_nothing(
     assert state(id) == "succeeded"
 
 
-def test_its_lease_is_renewed_while_it_runs(job):
+def test_the_lease_is_renewed_during_the_transaction(job):
     """The message is locked at the end only: the beat would pass over a locked one."""
     id, delivery = job
     execute("UPDATE pgbus_messages SET leased_until = statement_timestamp() + interval '5 s'")
@@ -279,7 +279,7 @@ def test_its_lease_is_renewed_while_it_runs(job):
         assert type(run(delivery)) is Committed
 
 
-def test_under_a_stricter_level_a_beat_in_between_is_a_conflict(job):
+def test_under_a_stricter_isolation_level_a_heartbeat_causes_a_conflict(job):
     """Its snapshot is older than the renewed row; so a run longer than a beat cannot be settled at such a level."""
     _, delivery = job
     levels = []

@@ -18,7 +18,7 @@ from tests.sessions import TIMEOUT_SECONDS, execute, sessions
 pytestmark = [COMMITTED, pytest.mark.races]
 
 
-def test_a_claim_passes_over_what_another_is_claiming():
+def test_a_claim_skips_jobs_that_another_is_claiming():
     ids = put(4)
     with sessions(2) as (one, two):
         one.open()
@@ -58,7 +58,7 @@ def test_a_claim_locks_only_what_it_returns():
         one.commit()
 
 
-def test_a_message_claimed_between_snapshot_and_lock_is_passed_over(monkeypatch):
+def test_a_job_claimed_between_snapshot_and_lock_is_skipped(monkeypatch):
     """The second claim chose its rows before the first one's were marked; under the lock it sees what they are now."""
     lock = 8015
     slow = mutated_statement(

@@ -72,7 +72,7 @@ def test_an_enqueue_waits_for_the_transaction_that_holds_its_key_and_wins_or_is_
         assert outcome_of(carl.begin(enqueue, unique, "a")) is JobNotUnique
 
 
-def test_who_waited_and_drops_returns_the_result_of_the_winner():
+def test_a_dropped_duplicate_that_waited_returns_the_result_of_the_winner():
     with sessions(2) as (ann, bob):
         ann.open()
         first = ann.do(enqueue, unique_or_none, "a")
@@ -138,7 +138,7 @@ def test_a_holder_that_vanishes_before_it_is_named_leaves_the_key_to_the_enqueue
     assert keys() == {"a": second}
 
 
-def test_holders_that_come_and_go_three_times_refuse_without_a_name(monkeypatch):
+def test_after_three_vanishing_holders_the_enqueue_is_refused_without_naming_one(monkeypatch):
     """Somebody else is always faster: the caller hears so, instead of trying for ever."""
     enqueue(unique, "a")
     asked = []
@@ -281,7 +281,7 @@ def test_a_bulk_names_every_holder_however_many_end_meanwhile(monkeypatch):
     assert [bool(error.holder) for error in refused] == [True] * 3
 
 
-def test_a_bulk_comes_to_what_its_rows_would_one_by_one():
+def test_a_bulk_enqueue_matches_enqueueing_one_by_one():
     enqueue(unique, "held")
     rows = [("held", "1"), ("a", "1"), ("b", "1"), ("a", "2"), ("b", "2"), ("held", "2"), ("c", "3")]
     assert within(*rows) == [
@@ -382,7 +382,7 @@ def test_the_reaper_leaves_a_key_whose_job_was_redriven_meanwhile():
 
 
 @fails_if(without("uniqueness.LOCK_UNOWNED", "SKIP LOCKED"))
-def test_the_reaper_waits_for_nobody():
+def test_the_key_reaper_never_blocks():
     id = gone()
     with sessions(2) as (person, reaper):
         person.open()
@@ -414,7 +414,7 @@ def test_an_enqueue_that_meets_the_reaper_waits_and_wins():
     ids=["succeed", "fail", "give up", "snooze"],
 )
 @fails_if(without("SETTLED", ("WHERE id = ANY (%(ids)s::bigint[])", "WHERE id = ANY (%(ids)s::bigint[]) AND false")))
-def test_what_was_settled_is_freed_once_though_the_reply_to_its_commit_was_lost(
+def test_a_key_is_freed_once_even_if_the_commit_reply_was_lost(
     outcome,
     place,
     completer,  # noqa: F811

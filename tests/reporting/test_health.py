@@ -59,7 +59,7 @@ def test_durations_have_two_units() -> None:
 # --- OK ------------------------------------------------------------------------------------------------
 
 
-def test_all_is_well(well: Worker) -> None:
+def test_a_healthy_system_is_ok(well: Worker) -> None:
     for make in (rows.a_message, rows.a_running, rows.a_delayed, rows.an_archived):
         make()
     found = health_report()
@@ -68,12 +68,12 @@ def test_all_is_well(well: Worker) -> None:
     assert found.totals.ready.number == 1
 
 
-def test_a_job_that_was_enqueued_this_moment_stalls_nothing(well: Worker) -> None:
+def test_a_job_that_was_just_enqueued_stalls_nothing(well: Worker) -> None:
     waits(45)
     assert health_report().status is Status.OK
 
 
-def test_a_job_that_is_tried_again_waits_from_then_on(well: Worker) -> None:
+def test_the_wait_of_a_retry_counts_from_when_it_became_ready(well: Worker) -> None:
     long_ago = rows.now() - timedelta(hours=1)
     rows.a_message(attempts=2, enqueued_at=long_ago)
     rows.a_delayed(attempts=2, enqueued_at=long_ago, reason="retry")
@@ -92,7 +92,7 @@ def test_workers_that_are_busy_stall_nothing(well: Worker) -> None:
 # --- STALLED -------------------------------------------------------------------------------------------
 
 
-def test_work_and_no_worker() -> None:
+def test_jobs_without_any_worker_are_stalled() -> None:
     waits(125)
     found = health_report()
     assert found.status is Status.STALLED
@@ -103,20 +103,20 @@ def test_work_and_no_worker() -> None:
 @pytest.mark.parametrize(
     "fields", [{"state": "draining"}, {"lease": timedelta(seconds=-1)}, {"queues": "", "streams": "a/b"}]
 )
-def test_work_and_no_worker_that_takes_it(fields: dict[str, Any]) -> None:
+def test_jobs_without_a_worker_for_their_queue_are_stalled(fields: dict[str, Any]) -> None:
     rows.a_worker(**fields)
     rows.a_message()
     assert health_report().status is Status.STALLED
 
 
-def test_workers_that_take_nothing(well: Worker) -> None:
+def test_idle_workers_that_claim_nothing_are_reported(well: Worker) -> None:
     waits(61)
     found = health_report()
     assert found.status is Status.STALLED
     assert 61 <= seconds_in(said(found), "1 ready job waiting, the oldest for {}, but its workers are idle") < 76
 
 
-def test_what_is_due_is_not_moved(well: Worker) -> None:
+def test_due_jobs_that_are_not_moved_are_reported(well: Worker) -> None:
     rows.a_delayed(due_at=rows.now() - timedelta(seconds=90))
     assert 90 <= seconds_in(said(found := health_report()), "overdue by {}") < 105
     assert found.status is Status.STALLED
@@ -134,45 +134,45 @@ def degraded(text: str) -> str:
     return said(found)
 
 
-def test_no_worker_and_nothing_to_do() -> None:
+def test_no_worker_and_no_jobs_is_reported() -> None:
     degraded("No running worker serves any queue. Enqueued jobs will not run.")
 
 
-def test_a_worker_that_fell_silent(well: Worker) -> None:
+def test_an_unresponsive_worker_is_reported(well: Worker) -> None:
     rows.a_worker(name="lost", lease=timedelta(seconds=-1))
     assert seconds_in(degraded("unresponsive"), "1 worker is unresponsive (last heartbeat {} ago): lost.") < 15
 
 
-def test_a_worker_that_is_deaf(well: Worker) -> None:
+def test_a_worker_without_notifications_is_reported(well: Worker) -> None:
     Worker.objects.update(listening=False)
     degraded("1 worker is not receiving notifications (polling only): shop-1.")
 
 
-def test_no_dispatcher(well: Worker) -> None:
+def test_a_missing_dispatcher_is_reported(well: Worker) -> None:
     Election.objects.all().delete()
     degraded("No worker is the dispatcher")
 
 
-def test_a_paused_queue_with_a_backlog(well: Worker) -> None:
+def test_a_paused_queue_with_a_backlog_is_reported(well: Worker) -> None:
     lifecycle.pause_queue("default", by="anna")
     assert health_report().status is Status.OK
     waits(4000)
     degraded("Queue default is paused by anna: 1 ready job waiting, the oldest for 1 h 6 min.")
 
 
-def test_a_queue_that_nobody_serves(well: Worker) -> None:
+def test_a_queue_without_a_worker_is_reported(well: Worker) -> None:
     Worker.objects.update(queues="mail: 4")
     rows.a_message()
     degraded("No running worker serves queue default: 1 ready job waiting")
 
 
-def test_a_queue_that_is_behind(well: Worker) -> None:
+def test_a_queue_that_is_behind_is_reported(well: Worker) -> None:
     waits(301)
     rows.a_running(well.id)
     assert 301 <= seconds_in(degraded("Queue default is behind"), ": 1 ready job waiting, the oldest for {}.") < 316
 
 
-def test_dead_letters(well: Worker) -> None:
+def test_dead_letters_are_reported(well: Worker) -> None:
     rows.a_dead_letter()
     degraded("1 dead letter needs attention.")
     rows.a_dead_letter()
@@ -180,13 +180,13 @@ def test_dead_letters(well: Worker) -> None:
     assert DeadLetter.objects.count() == 2
 
 
-def test_handlers_whose_queue_nobody_serves(well: Worker) -> None:
+def test_handlers_with_an_unserved_queue_are_reported(well: Worker) -> None:
     for nth in range(5):
         rows.a_subscription(handler=f"a.handler_{nth}", queue=f"@q{nth}")
     degraded("no running worker serves their queue: @q0, @q1, @q2 and 2 more.")
 
 
-def test_streams(well: Worker) -> None:
+def test_stream_problems_are_reported(well: Worker) -> None:
     stream = a_stream(entries=3)
     group = a_group(stream, claimed=3)
     assert health_report().status is Status.OK
@@ -199,12 +199,12 @@ def test_streams(well: Worker) -> None:
     degraded("its cursor does not match the stream: ledger/lost.")
 
 
-def test_an_old_transaction(well: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_old_transaction_is_reported(well: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(database_stats, "transactions", lambda: database_stats.Transactions(oldest=301.0, held_back=0))
     degraded("A transaction has been open for 5 min 1 s")
 
 
-def test_what_cannot_be_looked_at(well: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_part_that_cannot_be_read_is_reported(well: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
     def broken() -> Iterator[Any]:
         with connection.cursor() as cursor:
             cursor.execute("SELECT no_such_column")
@@ -216,7 +216,7 @@ def test_what_cannot_be_looked_at(well: Worker, monkeypatch: pytest.MonkeyPatch)
     assert health_report().workers is not None
 
 
-def test_the_worst_comes_first_and_there_is_an_end(well: Worker) -> None:
+def test_reasons_are_sorted_by_severity_and_limited(well: Worker) -> None:
     Worker.objects.update(queues="mail: 4")
     for nth in range(60):
         rows.a_message(queue=f"queue-{nth:02}")

@@ -88,7 +88,7 @@ def told_by_both(client: Client) -> tuple[str, str]:
     return " ".join(health_report().reasons), " ".join(str(warning["text"]) for warning in found.context["warnings"])
 
 
-def test_all_is_well_to_both(admin_client: Client) -> None:
+def test_health_report_and_overview_agree_that_all_is_well(admin_client: Client) -> None:
     assert told_by_both(admin_client) == ("", "")
 
 
@@ -112,7 +112,7 @@ def test_all_is_well_to_both(admin_client: Client) -> None:
         (a_dead_entry, "1 dead letter in streams", "1 dead letter in a stream"),
     ],
 )
-def test_each_hindrance_is_told_by_both(
+def test_health_report_and_overview_both_show_each_problem(
     admin_client: Client, hindrance: Callable[[], None], said: str, shown: str
 ) -> None:
     hindrance()
@@ -123,7 +123,7 @@ def test_each_hindrance_is_told_by_both(
 
 
 @pytest.mark.parametrize(("seconds", "long"), [(299.0, False), (301.0, True)])
-def test_a_transaction_is_long_to_both(
+def test_health_report_and_overview_agree_on_a_long_transaction(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch, seconds: float, long: bool
 ) -> None:
     def rows_of(*asked: Any) -> list[Any]:

@@ -126,7 +126,7 @@ def test_every_job_is_listed_once(limit, seconds):
 @pytest.mark.parametrize(
     ("nth", "state"), list(enumerate(["ready", "running", "delayed", "parked", "succeeded", "dead"]))
 )
-def test_one_state(nth, state):
+def test_a_search_can_be_limited_to_one_state(nth, state):
     made = [make() for make in MAKERS]
     assert ids(states=[state]) == [made[nth].pk]
 

@@ -207,7 +207,7 @@ def test_map_replaces_a_task_name(tables):
     assert Schedule.objects.get().task == DIGEST
 
 
-def test_the_kinds_of_a_dict(db, settings):
+def test_each_kind_of_schedule_in_a_dict_is_imported(db, settings):
     kinds = {
         "number": 30.0,
         "timedelta": timedelta(hours=1),
@@ -293,7 +293,7 @@ def test_a_schedule_that_is_only_written_differently_is_unchanged(tables):
     assert Schedule.objects.values().get() == before
 
 
-def test_the_keys_of_a_dict_entry(db, settings):
+def test_the_options_of_a_dict_entry_are_imported(db, settings):
     keys = {
         "plain": {"description": "text", "start_time": PAST, "options": {"countdown": 0}},
         "disabled": {"enabled": False},

@@ -39,19 +39,19 @@ def warnings():
         ("no.such.Backend", ["pgbus.W012"]),
     ],
 )
-def test_the_backend_of_a_recurring_task(settings, backend, expected):
+def test_a_recurring_task_needs_a_suitable_backend(settings, backend, expected):
     recurring(every=60)(noop)
     settings.TASKS = {"default": {"BACKEND": backend}}
     assert warnings() == expected
 
 
-def test_a_recurring_task_that_is_not_at_its_path(monkeypatch):
+def test_a_recurring_task_must_be_importable_at_its_path(monkeypatch):
     recurring(every=60)(noop)
     monkeypatch.setattr("tests.jobs.noop", noop.func)
     assert warnings() == ["pgbus.W013"]
 
 
-def test_schedulable_tasks_that_are_not_tasks(settings):
+def test_schedulable_tasks_must_be_tasks(settings):
     paths = [noop.module_path, "tests.jobs.gone", "tests.jobs.calls", "tests.admin.exits.on_import"]
     settings.PGBUS = {"SCHEDULABLE_TASKS": paths}
     assert warnings() == ["pgbus.W014"] * 3

@@ -52,7 +52,7 @@ def test_slot_is_enqueued_once_and_not_early():
         ({"missed": "all", "overlap": "skip"}, [1], [("overlap", at(2), at(4), 3)]),
     ],
 )
-def test_policies_after_an_outage(options, hours, skipped):
+def test_each_missed_slot_policy_applies_after_an_outage(options, hours, skipped):
     schedule("one", plain, cron=HOURLY, **options)
     fire(at(4, 20))
     assert queued_slots() == [at(hour) for hour in hours]
@@ -132,7 +132,7 @@ def test_schedules_beyond_a_limit_are_left_for_the_next_transaction(monkeypatch,
     assert [len(fire(at(1)).results) for _ in range(3)] == [1, 1, 0]
 
 
-def test_without_time_zone_support(settings):
+def test_firing_works_without_time_zone_support(settings):
     settings.USE_TZ, settings.TIME_ZONE = False, "Asia/Tokyo"
     assert schedule("one", plain, cron="0 10 * * *").next_slot == at(1)
     fire(at(1))
@@ -153,21 +153,21 @@ def in_threads():
 
 class TestCurrentSlot:
     @pytest.mark.parametrize("task", [plain, support.asynchronous, support.transactional], ids=lambda task: task.name)
-    def test_has_the_offset_of_the_schedule(self, task):
+    def test_the_slot_has_the_offset_of_the_schedule(self, task):
         schedule("one", task, cron=HOURLY, timezone="Europe/Berlin")
         fire(at(1, 20))
         assert run_enqueued()[0].return_value == "2127-01-01T02:00:00+01:00"
         assert current_slot() is None
 
     @pytest.mark.django_db(transaction=True)
-    def test_is_known_in_threads_that_the_task_starts(self):
+    def test_the_slot_is_known_in_threads_that_the_task_starts(self):
         schedule("one", in_threads, cron=HOURLY)
         (job,) = fire(at(1)).results
         run_burst()
         job.refresh()
         assert job.return_value == [at(1)] * 2
 
-    def test_survives_retries_and_a_redrive(self):
+    def test_the_slot_survives_retries_and_a_redrive(self):
         schedule("one", support.failing, cron=HOURLY)
         (job,) = fire(at(1)).results
         run_enqueued(include_delayed=True, raise_failures=False)
@@ -177,12 +177,12 @@ class TestCurrentSlot:
         assert len(job.errors) == 3
         assert all(at(1).isoformat() in error.traceback for error in job.errors)
 
-    def test_survives_waiting_for_a_concurrency_slot(self):
+    def test_the_slot_survives_waiting_for_a_concurrency_slot(self):
         schedule("one", support.limited_block, cron=HOURLY, args=["key"], missed="all")
         fire(at(2))
         assert [job.return_value for job in run_enqueued()] == [at(1).isoformat(), at(2).isoformat()]
 
-    def test_with_tracing_headers(self):
+    def test_the_slot_is_kept_beside_tracing_headers(self):
         schedule("one", plain, cron=HOURLY)
         fire(at(1))
         traced = Document(trace={"traceparent": "00-1-2-01"}).around(Message.objects.get().payload)
@@ -190,12 +190,12 @@ class TestCurrentSlot:
         Message.objects.update(payload=traced)
         assert run_enqueued()[0].return_value == at(1).isoformat()
 
-    def test_is_the_current_time_in_a_manual_run(self):
+    def test_the_slot_is_the_current_time_in_a_manual_run(self):
         schedule("one", plain, cron=HOURLY)
         run_schedule("one")
         assert run_enqueued()[0].return_value == at(0, 30).isoformat()
 
-    def test_is_none_in_other_jobs(self):
+    def test_the_slot_is_none_in_other_jobs(self):
         schedule("one", support.enqueues_another, cron=HOURLY)
         fire(at(1))
         plain.enqueue({"slot": at(1).isoformat()})

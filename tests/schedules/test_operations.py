@@ -67,7 +67,7 @@ def test_invalid_actor_is_refused_before_any_sql(django_assert_num_queries, oper
 
 
 @pytest.mark.parametrize("operation", [pause_schedule, resume_schedule, run_schedule])
-def test_unknown_schedule(operation):
+def test_an_unknown_schedule_is_an_error(operation):
     with pytest.raises(ScheduleDoesNotExist):
         operation("one")
 
@@ -138,7 +138,7 @@ def test_run_now_raises_if_the_job_is_refused():
     assert row().last_job_id == int(job.id)
 
 
-def test_async_functions():
+def test_the_async_functions_work_like_the_sync_ones():
     async def use_all():
         return [
             (await pgbus.aschedule("one", plain, every=HOUR, args=[1])).created,

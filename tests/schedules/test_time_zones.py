@@ -92,21 +92,21 @@ def check(name, start, end, searches):
 
 
 @pytest.mark.parametrize("name", [*ODD_ZONES, *random.Random(1).sample(sorted(available_timezones()), 4)])
-def test_the_nights_of_clock_changes(name):
+def test_slots_are_correct_on_the_nights_of_clock_changes(name):
     chance = random.Random(name)
     for change, _ in clock_changes(name)[:2] or [(START, None)]:
         searches = [change + timedelta(seconds=chance.uniform(-3, 2) * 3600) for _ in range(20)]
         check(name, change - DAY, change + DAY, searches)
 
 
-def test_a_day_that_a_zone_skipped():
+def test_slots_are_correct_on_a_day_that_a_zone_skipped():
     change = datetime(2011, 12, 30, 10, tzinfo=UTC)
     check("Pacific/Apia", change - DAY, change + DAY, [change - MINUTE, change])
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
-def test_all_zones_for_two_years():
+def test_slots_are_correct_in_all_zones_for_two_years():
     # Zones with the same offsets and changes are checked once.
     names = sorted(available_timezones())
     kinds = {(START.astimezone(ZoneInfo(name)).utcoffset(), clock_changes(name)): name for name in names}

@@ -70,11 +70,11 @@ def test_intervals_count_from_the_epoch_and_ignore_clock_changes():
         ("@monthly", "03-01"),
     ],
 )
-def test_aliases(alias, expected):
+def test_aliases_expand_to_cron_expressions(alias, expected):
     assert parse_timing(alias, timezone=UTC).next_slot(utc("02-02 10:30")) == utc(expected)
 
 
-def test_yearly_aliases():
+def test_yearly_aliases_expand_to_cron_expressions():
     assert parse_timing("@yearly") == parse_timing("@annually") == parse_timing("0  0 1 1\t*")
 
 
@@ -192,7 +192,7 @@ def test_due_slots_agree_with_a_list_of_all_slots(monkeypatch, max_counted):
 
 
 @pytest.mark.parametrize(("cron", "every", "count"), [("* * * * *", None, None), (None, 60, 300 * 1440 - 1)])
-def test_long_outage(cron, every, count):
+def test_due_slots_are_correct_after_a_long_outage(cron, every, count):
     now = utc("01-01") + timedelta(days=300)
     minute = timedelta(minutes=1)
     due = due_slots(parse_timing(cron, every, "UTC"), utc("01-01"), now, "all", 2)

@@ -33,7 +33,7 @@ def work(*times):
 
 @TIMINGS
 @pytest.mark.parametrize("old_worker", [False, True])
-def test_a_clock_that_was_ahead(timing, old_worker):
+def test_a_schedule_recovers_from_a_clock_that_was_ahead(timing, old_worker):
     schedule("one", plain, timezone="UTC", **timing)
     work(at(1), at(5))
     if old_worker:
@@ -44,13 +44,13 @@ def test_a_clock_that_was_ahead(timing, old_worker):
 
 @TIMINGS
 @pytest.mark.parametrize("missed", ["latest", "all"])
-def test_a_clock_that_was_behind(timing, missed):
+def test_a_schedule_recovers_from_a_clock_that_was_behind(timing, missed):
     schedule("one", plain, timezone="UTC", missed=missed, **timing)
     work(at(1), at(2), at(0, 59), at(1), at(2), at(2, 10) - YEAR, at(2, 20), at(3))
     assert queued_slots() == [at(1), at(2), at(3)]
 
 
-def test_a_schedule_that_was_created_while_the_clock_was_ahead(clock):  # noqa: F811
+def test_a_schedule_created_while_the_clock_was_ahead_recovers(clock):  # noqa: F811
     clock.now += YEAR
     schedule("one", plain, cron=HOURLY, timezone="UTC")
     run_schedule("one")
@@ -69,7 +69,7 @@ def test_resuming_or_editing_after_a_step_back_repeats_no_slot():
     assert queued_slots() == [at(1), at(2)]
 
 
-def test_a_retry_that_was_set_while_the_clock_was_ahead(monkeypatch):
+def test_a_retry_set_while_the_clock_was_ahead_recovers(monkeypatch):
     schedule("one", support.fragile, cron=HOURLY, timezone="UTC", args=["key"])
     with monkeypatch.context() as patch:
         patch.setitem(support.failing_keys, "key", ValueError())
@@ -86,14 +86,14 @@ def test_other_time_zone_data_does_not_repeat_a_slot():
     assert queued_slots() == [at(1)]
 
 
-def test_many_outages_while_the_clock_was_ahead(monkeypatch):
+def test_a_schedule_recovers_from_many_outages_while_the_clock_was_ahead(monkeypatch):
     monkeypatch.setattr(history, "MAX_PERIODS", 4)
     schedule("one", plain, every=3600)
     work(at(1), *(at(hour) + YEAR for hour in range(0, 20, 2)), at(1, 30), at(2))
     assert queued_slots()[-1] == at(2)
 
 
-def test_a_clock_that_jumps_at_random(monkeypatch):
+def test_no_slot_repeats_under_a_clock_that_jumps_at_random(monkeypatch):
     monkeypatch.setattr(history, "MAX_PERIODS", 4)
     chance = random.Random(1)
     schedule("one", plain, every=3600, missed="all", max_missed=2)
@@ -103,7 +103,7 @@ def test_a_clock_that_jumps_at_random(monkeypatch):
     assert len(store.find(["one"])["one"].history.periods) <= 4
 
 
-def test_the_doctor_reports_it_until_a_worker_has_recovered():
+def test_the_doctor_reports_a_wrong_clock_until_a_worker_has_recovered():
     def warnings():
         with no_schedules_in_code():
             return [finding.where for finding in doctor.check() if finding.grade == Grade.WARN]

@@ -96,7 +96,7 @@ def test_a_static_method_is_a_function():
     assert consumers["ledger", "totals"].path == f"{__name__}.Handler.static"
 
 
-def test_a_stream_keeps_what_was_declared_of_it():
+def test_a_stream_keeps_its_declared_options():
     Stream("ledger", retention=60)
     consume("ledger", group="totals")(handler)
     assert streams["ledger"].retention == timedelta(minutes=1)
@@ -110,7 +110,7 @@ def test_a_stream_may_be_given_instead_of_its_name():
     assert not streams["orders"].by_hand
 
 
-def test_the_same_function_may_be_declared_anew_and_the_last_word_holds():
+def test_declaring_the_same_function_again_replaces_its_options():
     """As when its module is loaded again."""
     consume("ledger", group="totals", batch_size=5)(handler)
     consume("ledger", group="totals", batch_size=6)(handler)
@@ -152,7 +152,7 @@ def test_a_task_is_rejected_as_a_handler():
 @pytest.mark.parametrize(
     "func", [None, 7, "handler", Handler, Handler(), Handler().method, functools.partial(handler), print]
 )
-def test_what_is_no_function_is_refused(func):
+def test_a_handler_must_be_a_function(func):
     refused(r"consume\(\) must decorate a function", func)
 
 
@@ -170,7 +170,7 @@ def test_a_handler_takes_one_argument(func):
 
 
 @pytest.mark.parametrize("func", [yields, ayields])
-def test_a_generator_would_do_nothing(func):
+def test_a_generator_handler_is_refused(func):
     refused("is a generator function", func)
 
 
@@ -192,18 +192,18 @@ def test_a_naive_start_datetime_is_rejected():
 
 
 @pytest.mark.parametrize("start", ["beginning", "end", 1, 10**12, datetime(2026, 1, 1, tzinfo=UTC)])
-def test_where_a_group_may_begin(start):
+def test_valid_start_positions_are_accepted(start):
     consume("ledger", group="totals", start=start)(handler)
     assert consumers["ledger", "totals"].start == start
 
 
 @pytest.mark.parametrize("key", ["account", 7, akey])
-def test_key_is_a_function(key):
+def test_key_must_be_a_function(key):
     refused("key must be a synchronous function that takes an entry", key=key)
 
 
 @pytest.mark.parametrize("name", ["key", "route_to"])
-def test_functions_are_called_with_one_entry(name):
+def test_key_and_route_functions_must_take_one_entry(name):
     refused(f"{name} must be callable with one argument, the entry", **{name: lambda: "a"})
     refused(f"{name} must be callable with one argument, the entry", **{name: lambda entry, more: "a"})
 
@@ -219,17 +219,17 @@ def test_the_name_of_a_queue_is_checked(route):
 
 
 @pytest.mark.parametrize("route", ["mail", "@mail"])
-def test_a_queue_of_entries_is_one_of_events(route):
+def test_a_route_to_queue_is_an_event_queue(route):
     consume("ledger", group="totals", route_to=route)(handler)
     assert consumers["ledger", "totals"].route_to == "@mail"
 
 
 @pytest.mark.parametrize(("name", "value"), [("batch_size", 10), ("key", lambda entry: "a"), ("transactional", True)])
-def test_what_has_no_meaning_with_route_to_is_refused(name, value):
+def test_options_without_meaning_for_route_to_are_refused(name, value):
     refused(f"{name} cannot be combined with route_to", route_to="mail", **{name: value})
 
 
-def test_an_async_handler_is_not_transactional():
+def test_an_async_handler_cannot_be_transactional():
     refused("Django's transactions are synchronous", ahandler, transactional=True)
 
 
@@ -249,7 +249,7 @@ def test_timeout_is_checked(value):
 
 
 @pytest.mark.parametrize("value", [10, "10", akey, lambda: 10, lambda exception: 10])
-def test_backoff_is_checked_and_named_as_it_is_called(value):
+def test_backoff_is_checked_with_an_error_that_names_the_option(value):
     refused(r"backoff must be a function \(exception, entry\)", backoff=value)
 
 

@@ -139,7 +139,7 @@ def test_a_handler_may_be_async(size):
     all_done(25)
 
 
-def test_groups_read_the_same_entries_each_for_itself():
+def test_groups_read_the_same_entries_independently():
     a_stream(entries=5)
     a_stream("other", entries=2)
     seen: dict[str, list[int]] = {"one": [], "two": [], "three": []}
@@ -163,7 +163,7 @@ def test_groups_read_the_same_entries_each_for_itself():
     assert seen == {"one": [1, 2, 3, 4, 5], "two": [1, 2, 3, 4, 5], "three": [1, 2]}
 
 
-def test_only_the_groups_that_are_named_are_followed():
+def test_only_the_named_groups_are_consumed():
     a_stream(entries=3)
     seen = []
 
@@ -181,7 +181,7 @@ def test_only_the_groups_that_are_named_are_followed():
     assert seen == ["two"] * 3
 
 
-def test_what_is_appended_while_a_worker_follows_is_handled_at_once(long_server_uptime):  # noqa: F811
+def test_an_entry_appended_while_a_worker_runs_is_handled_at_once(long_server_uptime):  # noqa: F811
     stream = a_stream()
     seen: list[tuple[int, float]] = []
 
@@ -201,7 +201,7 @@ def test_what_is_appended_while_a_worker_follows_is_handled_at_once(long_server_
     all_done(20)
 
 
-def test_what_waits_for_a_hole_waits_for_that_transaction_only():
+def test_entries_behind_a_gap_wait_only_for_its_transaction():
     stream = a_stream()
     seen = []
 
@@ -260,7 +260,7 @@ def test_positions_that_were_rolled_back_are_passed():
         ("since", [3, 4, 5, 6]),
     ],
 )
-def test_a_new_group_begins_where_it_says(start, expected):
+def test_a_new_group_begins_at_its_declared_start(start, expected):
     stream = a_stream(entries=5)
     execute(f"UPDATE pgbus_stream_{stream.id()} SET appended_at = appended_at - interval '1 day' WHERE position < 3")
     seen = []
@@ -275,7 +275,7 @@ def test_a_new_group_begins_where_it_says(start, expected):
     assert seen == expected
 
 
-def test_where_a_group_began_holds_when_it_is_declared_anew():
+def test_a_group_keeps_its_start_when_it_is_declared_again():
     stream = a_stream(entries=3)
     seen = []
 
@@ -330,7 +330,7 @@ def test_a_batch_that_fails_is_tried_entry_by_entry():
 
 
 @pytest.mark.parametrize("attempts", [1, 2, 4])
-def test_what_failed_as_often_as_it_may_is_a_dead_letter_with_a_copy_of_its_entry(attempts):
+def test_an_entry_out_of_attempts_is_a_dead_letter_with_a_copy_of_its_payload(attempts):
     stream = a_stream()
     stream.append({"n": 1, "text": "Zürich"})
     seen = []
@@ -370,7 +370,7 @@ def test_the_default_number_of_attempts_is_the_setting():
     assert (letter.status, letter.attempts) == ("dead", 3)
 
 
-def test_backoff_is_asked_and_taken_at_its_word():
+def test_the_delay_of_a_custom_backoff_is_used_exactly():
     a_stream(entries=3)
     asked = []
 
@@ -469,7 +469,7 @@ def test_timeout_ends_an_entry_and_the_others_go_on(is_async):
     assert (letter.position, letter.attempts, letter.exception) == (2, 2, "django_pgbus.exceptions.TaskTimeout")
 
 
-def test_what_cannot_be_read_fails_alone():
+def test_an_unreadable_entry_fails_alone():
     stream = a_stream(entries=1)
     execute(f"INSERT INTO pgbus_stream_{stream.id()} (payload) VALUES ('{UNREADABLE}')")
     stream.append({"n": 3})
@@ -489,7 +489,7 @@ def test_what_cannot_be_read_fails_alone():
 
 
 @pytest.mark.parametrize("text", ["a\x00b", "\ud800", "x" * 100_000])
-def test_an_exception_that_cannot_be_stored_as_it_is_fails_like_any(text):
+def test_an_unstorable_exception_fails_the_entry_like_any_other(text):
     a_stream(entries=2)
     seen = []
 
@@ -549,7 +549,7 @@ def test_an_async_handler_under_a_plain_decorator_is_awaited():
 
 @pytest.mark.parametrize("size", [None, 2])
 @pytest.mark.parametrize("leaves", ["atomic", "autocommit", "begun"])
-def test_a_transaction_that_a_handler_leaves_open_takes_nothing_of_the_others_with_it(leaves, size):
+def test_a_transaction_that_a_handler_leaves_open_does_not_undo_other_entries(leaves, size):
     """It is rolled back with its connection; the next entry begins as if nothing had been."""
     a_stream(entries=4)
 
@@ -574,7 +574,7 @@ def test_a_transaction_that_a_handler_leaves_open_takes_nothing_of_the_others_wi
 
 
 @pytest.mark.parametrize("leaves", ["atomic", "autocommit"])
-def test_an_entry_on_its_own_that_leaves_a_transaction_open_is_done_nevertheless(leaves):
+def test_a_retry_entry_that_leaves_a_transaction_open_is_still_done(leaves):
     a_stream(entries=2)
     seen = []
 
@@ -636,7 +636,7 @@ def test_a_transactional_handler_and_its_range_are_one_transaction(size):
 
 @pytest.mark.parametrize("size", [None, 10])
 @pytest.mark.parametrize("how", ["raises", "sql", "exits"])
-def test_an_entry_that_fails_in_a_transaction_takes_its_own_effects_with_it_and_no_others(size, how):
+def test_a_failing_transactional_entry_rolls_back_only_its_own_effects(size, how):
     a_stream(entries=6)
     runs = []
 
@@ -722,7 +722,7 @@ def test_a_connection_that_is_lost_in_a_transaction_costs_no_attempt():
 
 
 @pytest.mark.parametrize("state", ["40001", "40P01"])
-def test_a_transaction_that_postgresql_ended_for_another_one_runs_again_without_an_attempt(state):
+def test_a_transaction_aborted_by_a_conflict_reruns_without_an_attempt(state):
     a_stream(entries=3)
     runs = []
 
@@ -809,7 +809,7 @@ def test_a_dead_letter_is_redriven_from_its_copy_where_the_log_has_dropped_its_e
     assert not failed()
 
 
-def test_what_is_discarded_is_done_with():
+def test_a_discarded_entry_is_finished():
     letter = a_dead_letter()
     calls, _kept = heard(signals.entries_discarded)
     assert retry_entries.discard([letter.id], by="anna") == 1
@@ -837,7 +837,7 @@ def test_an_entry_that_waits_for_its_next_attempt_can_be_discarded():
     all_done(2)
 
 
-def test_an_entry_that_the_log_does_not_have_any_more_is_a_dead_letter_that_says_so():
+def test_an_entry_missing_from_the_log_is_a_dead_letter_with_that_reason():
     stream = a_stream(entries=1)
 
     @top
@@ -967,7 +967,7 @@ def test_the_backlog_of_a_key_is_not_searched_anew_for_each_of_its_entries(monke
     assert (done, searched_for) == (list(range(30)), [1])
 
 
-def test_a_search_that_has_found_enough_is_carried_on_and_not_begun_again(monkeypatch):
+def test_a_search_that_reached_its_limit_is_resumed_and_not_restarted(monkeypatch):
     entries = 2 * group_runner.MAX_RETRY_ENTRIES_PER_CLAIM + 5
     a_stream(entries=entries)
     done = failing_at_first(entries)
@@ -985,7 +985,7 @@ def test_a_search_that_has_found_enough_is_carried_on_and_not_begun_again(monkey
     assert began_at == [0, group_runner.MAX_RETRY_ENTRIES_PER_CLAIM, 2 * group_runner.MAX_RETRY_ENTRIES_PER_CLAIM]
 
 
-def test_a_range_that_has_ended_is_a_reason_to_search_before_a_burst_ends(monkeypatch):
+def test_a_finished_range_triggers_a_search_before_a_burst_ends(monkeypatch):
     """The last search had found that all that is due waits for its key; that says nothing of what has failed since."""
     a_stream(entries=1)
     done = failing_at_first(1)
@@ -1001,7 +1001,7 @@ def test_a_range_that_has_ended_is_a_reason_to_search_before_a_burst_ends(monkey
     assert done == [1]
 
 
-def test_a_burst_does_not_end_while_the_search_rests(monkeypatch):
+def test_a_burst_does_not_end_while_the_search_backs_off(monkeypatch):
     a_stream(entries=1)
     done = failing_at_first(2)
     after_a_find_the_search_rests(monkeypatch, 1.0)
@@ -1010,7 +1010,7 @@ def test_a_burst_does_not_end_while_the_search_rests(monkeypatch):
 
 
 @pytest.mark.parametrize("why", ["it follows no group", "it drains"])
-def test_one_that_claims_nothing_keeps_no_notes(why):
+def test_a_loop_that_may_not_claim_does_not_accumulate_notifications(why):
     a_stream()
     a_group()
     with a_worker(streams=("*",) if why == "it drains" else ()) as worker:
@@ -1042,7 +1042,7 @@ def test_a_dead_letter_lets_the_others_of_its_key_pass():
     assert (letter.position, letter.key, letter.attempts) == (2, "a", 2)
 
 
-def test_what_waits_for_its_key_holds_up_no_other_key():
+def test_an_entry_that_waits_for_its_key_blocks_no_other_key():
     stream = a_stream()
     stream.append_many([{"n": n, "account": "ab"[n % 2]} for n in range(6)])
     done = []
@@ -1065,7 +1065,7 @@ def test_what_waits_for_its_key_holds_up_no_other_key():
 
 
 @pytest.mark.parametrize("value", ["raises", "exits", "null", "surrogate", "list", "sql"])
-def test_an_entry_whose_key_cannot_be_told_waits_for_nobody(value):
+def test_an_entry_whose_key_function_fails_waits_for_no_other(value):
     stream = a_stream()
     stream.append_many([{"n": n} for n in range(4)])
     done = []
@@ -1100,7 +1100,7 @@ def test_an_entry_whose_key_cannot_be_told_waits_for_nobody(value):
     all_done(4)
 
 
-def test_a_key_may_be_none_and_is_otherwise_the_text_of_what_is_returned():
+def test_a_key_is_none_or_the_string_of_the_returned_value():
     stream = a_stream()
     stream.append_many([{"n": 0, "account": 7}, {"n": 1, "account": "7"}, {"n": 2, "account": None}])
 
@@ -1217,7 +1217,7 @@ def test_a_cursor_of_another_log_is_refused_and_accepted_again_when_it_is_repair
 # --- fan-out --------------------------------------------------------------------------------------------
 
 
-def test_a_burst_runs_what_it_has_routed_after_its_last_look_at_the_line(monkeypatch):
+def test_a_burst_runs_jobs_that_it_routed_after_its_last_poll(monkeypatch):
     monkeypatch.setattr(wake, "notify", lambda notes: None)
     a_stream(entries=1)
     seen: list[Entry] = []
@@ -1275,7 +1275,7 @@ def nobody(entry: Entry) -> None: ...
 
 
 @pytest.mark.parametrize("how", ["raises", "exits", "no name", "bad name"])
-def test_an_entry_whose_route_cannot_be_told_goes_where_it_is_seen(how):
+def test_an_entry_whose_route_function_fails_goes_to_a_fallback_queue(how):
     a_stream(entries=2)
 
     def route(entry):
@@ -1299,7 +1299,7 @@ def test_an_entry_whose_route_cannot_be_told_goes_where_it_is_seen(how):
     assert [call["position"] for call in broken] == [1]
 
 
-def test_what_is_routed_fails_and_dies_as_jobs_do_with_secrets_hidden():
+def test_a_routed_entry_retries_and_dead_letters_like_a_job_with_secrets_masked():
     stream = a_stream()
     stream.append({"n": 1, "card": "4111-1111"})
 
@@ -1314,7 +1314,7 @@ def test_what_is_routed_fails_and_dies_as_jobs_do_with_secrets_hidden():
     assert "4111" not in str(letter.errors)
 
 
-def test_entries_above_a_hole_are_routed_at_once_and_only_once():
+def test_entries_above_a_gap_are_routed_at_once_and_only_once():
     stream = a_stream()
     routed(nobody, route_to="mail")
     with a_worker("nowhere", **FOLLOW), sessions() as old:
@@ -1378,7 +1378,7 @@ def test_a_worker_that_has_ended_leaves_no_thread_or_session_behind():
 # --- entries on their own, and the rest -------------------------------------------------------------------
 
 
-def test_a_range_that_has_lapsed_does_not_wait_for_all_entries_on_their_own():
+def test_an_expired_range_does_not_wait_for_all_retry_entries():
     a_stream().append_many([{"n": n} for n in range(201)])
     seen = []
 
@@ -1413,13 +1413,13 @@ def searching(monkeypatch):
     return one, one._runners[0], now
 
 
-def test_a_search_that_has_waited_for_a_lock_does_not_rest_for_ten_times_as_long(searching):
+def test_time_spent_waiting_for_a_lock_does_not_lengthen_the_search_backoff(searching):
     one, runner, now = searching
     one._claimer._claim_retries(runner)
     assert 0 < runner._next_full_search - now[0] <= group_runner.MAX_SEARCH_BACKOFF_SECONDS
 
 
-def test_while_a_search_rests_it_is_not_forgotten_that_it_found_nothing(searching):
+def test_an_empty_search_result_is_remembered_during_the_backoff(searching):
     """Else a burst of several groups would end only if all of them searched in the same round."""
     one, runner, _ = searching
     one._claimer._claim_retries(runner)
@@ -1427,7 +1427,7 @@ def test_while_a_search_rests_it_is_not_forgotten_that_it_found_nothing(searchin
     assert runner._waits_for_keys
 
 
-def test_one_that_may_not_claim_does_not_ask_without_a_pause_for_what_is_due(searching):
+def test_a_loop_that_may_not_claim_does_not_busy_poll_for_due_entries(searching):
     one, runner, now = searching
     one.may_claim, one._shared.next_probe, runner.due_at = False, now[0] + 1, 0.0
     assert one._seconds_until_work() == 1

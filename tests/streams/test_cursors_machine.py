@@ -468,7 +468,7 @@ def a_log() -> Iterator[None]:
 @COMMITTED
 @pytest.mark.races
 @pytest.mark.timeout(3600)
-def test_cursors_do_what_they_promise(a_log):
+def test_cursors_match_the_model(a_log):
     run_state_machine_as_test(
         Machine,
         settings=settings(

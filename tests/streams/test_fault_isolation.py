@@ -98,7 +98,7 @@ def test_entries_that_fail_again_and_again_do_not_keep_new_ones_waiting():
         until(lambda: 201 in seen)
 
 
-def test_a_hunt_that_ends_during_a_look_is_followed_by_another_look(monkeypatch):
+def test_a_fast_poll_window_that_ends_during_a_probe_is_followed_by_another_probe(monkeypatch):
     """Who committed after the snapshot of that look has not woken."""
     a_stream()
     probe = groups.probe
@@ -117,7 +117,7 @@ def test_a_hunt_that_ends_during_a_look_is_followed_by_another_look(monkeypatch)
         assert worker.session.do(worker.follower.step) > FAST_POLL_PAUSE_SECONDS
 
 
-def test_a_group_that_is_paused_is_not_looked_at_for_each_note(monkeypatch):
+def test_a_paused_group_is_not_probed_for_each_notification(monkeypatch):
     stream = a_stream()
     consumer = a_group(takes)
     groups.pause("ledger", "totals")
@@ -196,7 +196,7 @@ def test_a_transactional_handler_that_does_not_reach_another_server_fails_like_a
 
 
 @pytest.mark.parametrize("size", [None, 10])
-def test_what_fails_after_the_commit_does_not_run_what_is_committed_again(size):
+def test_a_failure_after_the_commit_does_not_rerun_committed_entries(size):
     a_stream(entries=3)
 
     def handler(given):
@@ -219,7 +219,7 @@ def ends_its_connection(entries):
     execute("SELECT pg_terminate_backend(pg_backend_pid())")
 
 
-def test_a_handler_that_ends_its_connection_each_time_is_taken_apart():
+def test_a_range_whose_handler_always_closes_its_connection_is_split():
     a_stream(entries=2)
     a_group(ends_its_connection, transactional=True, batch_size=10, max_attempts=1)
     with a_worker(**FOLLOW):
@@ -227,7 +227,7 @@ def test_a_handler_that_ends_its_connection_each_time_is_taken_apart():
     assert seen.count(2) == leases.SPLIT_AFTER_CLAIMS
 
 
-def test_a_range_that_was_claimed_when_batches_were_larger():
+def test_a_range_claimed_with_a_larger_batch_size_is_handled_in_the_new_size():
     a_stream(entries=25)
     a_group(takes, batch_size=25)
     claimer = Claimer(limit=25)
@@ -247,7 +247,7 @@ def test_a_range_that_was_claimed_when_batches_were_larger():
 # --- a group that routes from now on --------------------------------------------------------------------
 
 
-def test_a_group_that_routes_from_now_on_routes_what_it_had_claimed():
+def test_a_group_that_gains_route_to_routes_its_claimed_entries():
     a_stream(entries=6)
     a_group(takes)
     claimer = Claimer(limit=5)
@@ -268,7 +268,7 @@ def test_a_group_that_routes_from_now_on_routes_what_it_had_claimed():
     assert not EntryException.objects.exists()
 
 
-def test_what_it_had_claimed_and_is_not_routed_yet_is_kept():
+def test_claimed_entries_are_kept_until_they_are_routed():
     a_stream(entries=6)
     a_group(takes)
     Claimer(limit=5).poll()
@@ -291,7 +291,7 @@ def loses(entry):
 held: list[Any] = []
 
 
-def test_what_is_left_of_a_range_is_not_begun_once_it_is_lost():
+def test_the_rest_of_a_lost_range_is_not_started():
     a_stream(entries=5)
     consumer = a_group(loses)
     claimer = Claimer()
@@ -314,7 +314,7 @@ def test_a_process_that_was_halted_for_longer_than_its_lease_begins_nothing():
     assert seen == []
 
 
-def test_handing_back_twice_enters_nothing_twice():
+def test_handing_back_twice_stores_no_entry_twice():
     a_stream(entries=5)
     a_group(takes)
     claimer = Claimer()
@@ -327,7 +327,7 @@ def test_handing_back_twice_enters_nothing_twice():
     assert EntryException.objects.count() == 1
 
 
-def test_what_is_handled_is_committed_also_while_nothing_may_be_claimed():
+def test_handled_entries_are_committed_even_while_claiming_is_stopped():
     stream = a_stream(entries=5)
     consumer = a_group(takes)
     with followed(consumer) as worker:
@@ -342,7 +342,7 @@ def test_what_is_handled_is_committed_also_while_nothing_may_be_claimed():
 # --- another log ------------------------------------------------------------------------------------------
 
 
-def test_what_was_proven_of_a_stream_proves_nothing_of_one_that_is_made_anew_under_its_name():
+def test_a_proof_does_not_carry_over_to_a_recreated_stream():
     stream = a_stream(entries=50)
     consumer = a_group(takes)
     with followed(consumer) as worker, sessions() as producer:
@@ -362,7 +362,7 @@ def test_what_was_proven_of_a_stream_proves_nothing_of_one_that_is_made_anew_und
     assert seen == [1, 2]
 
 
-def test_nor_of_one_that_is_emptied_and_repaired_between_two_looks():
+def test_a_proof_does_not_carry_over_to_a_stream_emptied_and_repaired_between_probes():
     stream = a_stream(entries=50)
     consumer = a_group(takes)
     with followed(consumer) as worker, sessions() as producer:
@@ -381,7 +381,7 @@ def test_nor_of_one_that_is_emptied_and_repaired_between_two_looks():
 
 
 @pytest.mark.needs_session("it sets up a session of its own")
-def test_a_role_that_may_not_read_the_sequence_is_told():
+def test_a_role_that_may_not_read_the_sequence_gets_a_clear_error():
     """To it the log would seem never to have been used."""
     a_stream(entries=3)
     a_group(takes)

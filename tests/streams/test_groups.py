@@ -25,7 +25,7 @@ def _only_these(declared: object) -> Iterator[None]:  # noqa: F811
 
 
 @pytest.mark.parametrize("change", [groups.pause, groups.resume])
-def test_a_group_that_is_not_there_cannot_be_paused_or_resumed(change):
+def test_a_missing_group_cannot_be_paused_or_resumed(change):
     a_stream()
     a_group(group="mail")
     a_group(group="balances")
@@ -42,14 +42,14 @@ def test_a_group_that_is_not_there_cannot_be_paused_or_resumed(change):
     assert not told
 
 
-def test_one_that_is_paused_already_is_no_error():
+def test_pausing_a_paused_group_is_no_error():
     a_stream()
     a_group()
     assert [groups.resume("ledger", "totals"), groups.pause("ledger", "totals")] == [False, True]
     assert [groups.pause("ledger", "totals"), groups.resume("ledger", "totals")] == [False, True]
 
 
-def test_a_group_that_does_not_refuse_is_not_repaired():
+def test_a_group_that_has_not_halted_is_not_repaired():
     a_stream(entries=3)
     a_group()
     Cursor.objects.update(claimed=2, committed=1, settled_head=3)
@@ -72,7 +72,7 @@ def said(caplog: pytest.LogCaptureFixture) -> list[tuple[str, str]]:
     return [(level, text) for level, text in texts if text.startswith(("Running consumer groups", "--streams"))]
 
 
-def test_a_worker_says_what_it_follows_and_what_it_does_not_find(caplog):
+def test_a_worker_reports_the_groups_that_it_consumes_and_those_it_cannot_find(caplog):
     a_group(group="mail")
     a_group(group="balances")
     a_group(stream="orders")
@@ -88,7 +88,7 @@ def test_a_worker_says_what_it_follows_and_what_it_does_not_find(caplog):
     assert [call["pattern"] for call in unknown] == ["ledger/nonesuch", "legder"]
 
 
-def test_a_worker_of_all_groups_says_nothing_where_there_are_none(caplog):
+def test_a_worker_for_all_groups_reports_nothing_if_there_are_none(caplog):
     with caplog.at_level(logging.INFO, "django_pgbus"):
         run_burst(streams=("*/*",))
         assert said(caplog) == []

@@ -48,7 +48,7 @@ def test_a_decorator_above_consume_is_called(wrap, monkeypatch):
     assert seen == ["around", 1]
 
 
-def test_another_function_of_the_same_name_is_not(monkeypatch):
+def test_another_function_of_the_same_name_is_not_called(monkeypatch):
     a_stream(entries=1)
     a_group(takes)
     monkeypatch.setattr(activates, "__qualname__", "takes")
@@ -86,7 +86,7 @@ async def aactivates(entry):
 
 
 @pytest.mark.parametrize("handler", [activates, aactivates])
-def test_what_one_call_has_activated_is_not_there_for_the_next(handler):
+def test_state_activated_by_one_call_does_not_reach_the_next(handler):
     a_stream(entries=2)
     a_group(handler)
     follow()
@@ -138,7 +138,7 @@ async def hangs(entry):
     await sync_to_async(lambda: takes(entry) or gate.wait(TIMEOUT_SECONDS))()
 
 
-def test_an_async_handler_past_its_hard_limit_is_stuck_until_it_ends():
+def test_an_async_handler_past_its_hard_limit_is_reported_as_stuck_until_it_ends():
     a_stream(entries=1)
     with followed(a_group(hangs, timeout=60)) as worker:
         until(lambda: worker.steps() or seen)
@@ -169,7 +169,7 @@ def test_a_rewind_keeps_the_dead_letter_that_has_the_only_copy_of_its_entry():
     assert [one.position for one in failed()] == [2]
 
 
-def test_redriven_after_a_rewind_it_holds_back_its_key_in_a_range_that_begins_below_it():
+def test_an_entry_redriven_after_a_rewind_holds_back_its_key_in_a_lower_range():
     rewound_past_what_is_kept(key=lambda entry: "a")
     execute("UPDATE pgbus_stream_exceptions SET status = 'running', until = now() + interval '1 h'")
     follow()

@@ -28,7 +28,7 @@ def test_no_statement_parses_an_xid8_as_an_xid():
     assert [name for name, statement in all_statements() if re.search(r"::text::xid\b", statement.sql)] == []
 
 
-def test_appends_in_one_transaction():
+def test_appends_in_one_transaction_work_with_large_transaction_ids():
     log = made()
     with transaction.atomic():
         log.append(1)
@@ -36,7 +36,7 @@ def test_appends_in_one_transaction():
     assert payloads(log) == [1, 2]
 
 
-def test_a_partition_made_in_a_later_savepoint_is_not_settled():
+def test_a_partition_created_in_a_later_savepoint_is_not_treated_as_committed():
     log = made(partition_size=10)
     with transaction.atomic():
         log.append(1)
@@ -44,7 +44,7 @@ def test_a_partition_made_in_a_later_savepoint_is_not_settled():
         assert not partitions.attached(log.id())[-1].is_settled
 
 
-def test_ids_and_positions_beyond_32_bits():
+def test_ids_and_positions_beyond_32_bits_work():
     log = made()
     before = execute("SELECT nextval('pgbus_task_id'), nextval('pgbus_position')")[0]
     for name in ("pgbus_task_id", "pgbus_position", f"pgbus_stream_{log.id()}_position"):

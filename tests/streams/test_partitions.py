@@ -64,7 +64,7 @@ def test_a_new_partition_is_like_the_first():
     assert described[3][0] == "FOR VALUES FROM ('30') TO ('40')"
 
 
-def test_making_them_waits_for_nobody_who_appends_or_reads():
+def test_creating_partitions_waits_for_no_appender_or_reader():
     log = made(partition_size=10)
     with sessions() as producer:
         producer.open()
@@ -78,7 +78,7 @@ def test_making_them_waits_for_nobody_who_appends_or_reads():
     assert payloads(log) == list(range(10))
 
 
-def test_a_log_that_somebody_works_on_is_left_to_them():
+def test_the_sweep_skips_a_log_that_another_session_is_changing():
     log = made(partition_size=10)
     without(log, 2)
     with sessions() as other:
@@ -118,7 +118,7 @@ def test_in_a_callers_transaction_the_lock_timeout_stays_as_it_was():
 # --- by an append ---------------------------------------------------------------------------------------
 
 
-def test_an_append_that_finds_none_makes_it():
+def test_an_append_creates_a_missing_partition():
     log = made(partition_size=10)
     without(log, 0, 1, 2)
     log.append("a")
@@ -126,7 +126,7 @@ def test_an_append_that_finds_none_makes_it():
     assert payloads(log) == ["a"]
 
 
-def test_inside_a_transaction_which_goes_on():
+def test_an_append_creates_a_missing_partition_without_ending_its_transaction():
     log = made(partition_size=10)
     without(log, 0, 1, 2)
     with transaction.atomic():
@@ -138,7 +138,7 @@ def test_inside_a_transaction_which_goes_on():
     assert logs.faults() == {}
 
 
-def test_what_a_rolled_back_transaction_made_is_gone_and_made_again():
+def test_a_partition_that_was_rolled_back_is_created_again():
     log = made(partition_size=10)
     without(log, 0, 1, 2)
     with transaction.atomic():
@@ -153,7 +153,7 @@ def test_what_a_rolled_back_transaction_made_is_gone_and_made_again():
 @pytest.mark.parametrize("how_many", [35, 1000, 2500])
 @pytest.mark.parametrize("inside", [False, True])
 @pytest.mark.extended
-def test_many_across_partitions_make_all_of_them_first(how_many, inside):
+def test_append_many_creates_all_needed_partitions_first(how_many, inside):
     log = made(partition_size=10)
     with CaptureQueriesContext(connection) as queries:
         if inside:
@@ -166,7 +166,7 @@ def test_many_across_partitions_make_all_of_them_first(how_many, inside):
     assert sum("INSERT INTO" in query["sql"] for query in queries.captured_queries) <= 1
 
 
-def test_two_that_find_none_at_once_do_not_fail():
+def test_two_appends_that_miss_the_same_partition_both_succeed():
     log = made(partition_size=10)
     without(log, 0, 1, 2)
     with sessions(2) as (one, two):
@@ -182,7 +182,7 @@ def test_two_that_find_none_at_once_do_not_fail():
     assert numbers(log) == [0, 1, 2]
 
 
-def test_of_two_that_find_none_the_second_goes_on_when_the_first_is_rolled_back():
+def test_the_second_append_creates_the_partition_if_the_first_rolls_back():
     log = made(partition_size=10)
     without(log, 0, 1, 2)
     with sessions(2) as (one, two):
@@ -197,7 +197,7 @@ def test_of_two_that_find_none_the_second_goes_on_when_the_first_is_rolled_back(
     assert payloads(log) == ["two"]
 
 
-def test_a_repeatable_read_transaction_finds_what_was_made_since_it_began():
+def test_a_repeatable_read_transaction_finds_a_partition_created_since_it_began():
     log = made(partition_size=10)
     without(log, 0, 1, 2)
     with sessions() as other:
@@ -221,7 +221,7 @@ def test_a_detached_partition_is_attached_again_with_what_it_holds():
     assert logs.faults() == {}
 
 
-def test_a_constraint_of_somebody_else_is_no_missing_partition():
+def test_another_constraint_violation_is_not_taken_for_a_missing_partition():
     log = made()
     execute(f"ALTER TABLE {log_table(log.id())} ADD CONSTRAINT short CHECK (length(payload::text) < 5)")
     with mock.patch.object(partitions, "create_for_append") as never, pytest.raises(IntegrityError, match="short"):
@@ -238,7 +238,7 @@ def savepoints(call):
     return sum(query["sql"].startswith("SAVEPOINT") for query in queries.captured_queries)
 
 
-def test_where_there_is_room_the_second_append_of_a_transaction_takes_no_savepoint(monkeypatch):
+def test_with_enough_headroom_the_second_append_of_a_transaction_takes_no_savepoint(monkeypatch):
     monkeypatch.setattr(logs, "POSITION_TTL_SECONDS", 60)
     log = made()
     with transaction.atomic():
@@ -249,7 +249,7 @@ def test_where_there_is_room_the_second_append_of_a_transaction_takes_no_savepoi
     assert len(payloads(log)) == 1103
 
 
-def test_what_was_seen_too_long_ago_does_not_count(monkeypatch):
+def test_outdated_knowledge_of_headroom_is_not_used(monkeypatch):
     log = made()
     with transaction.atomic():
         log.append(1)
@@ -257,7 +257,7 @@ def test_what_was_seen_too_long_ago_does_not_count(monkeypatch):
         assert savepoints(lambda: log.append(2)) == 1
 
 
-def test_without_a_million_positions_it_takes_one(monkeypatch):
+def test_an_append_takes_a_savepoint_without_a_million_positions_of_headroom(monkeypatch):
     monkeypatch.setattr(logs, "POSITION_TTL_SECONDS", 60)
     log = made(partition_size=300_000)
     with transaction.atomic():
@@ -270,7 +270,7 @@ def test_without_a_million_positions_it_takes_one(monkeypatch):
         assert savepoints(lambda: log.append(4)) == 0
 
 
-def test_partitions_that_may_be_rolled_back_are_no_room(monkeypatch):
+def test_uncommitted_partitions_do_not_count_as_headroom(monkeypatch):
     monkeypatch.setattr(logs, "POSITION_TTL_SECONDS", 60)
     monkeypatch.setattr(logs, "CATALOG_INTERVAL_SECONDS", -1)
     log = made(partition_size=10_000_000)
@@ -284,7 +284,7 @@ def test_partitions_that_may_be_rolled_back_are_no_room(monkeypatch):
     assert payloads(log) == [3]
 
 
-def test_it_gives_up_when_the_partition_is_never_there(monkeypatch):
+def test_an_append_gives_up_if_the_partition_never_appears(monkeypatch):
     log = made(partition_size=10)
     without(log, 0, 1, 2)
     monkeypatch.setattr(partitions, "create_for_append", lambda *args: 0)

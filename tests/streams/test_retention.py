@@ -53,7 +53,7 @@ def test_without_retention_everything_stays():
     assert len(payloads(log)) == 35
 
 
-def test_what_is_young_stays():
+def test_recent_entries_are_kept():
     log = filled()
     age(log, -2 * DAY)
     assert sweeps.drop_old_partitions() == 0
@@ -62,7 +62,7 @@ def test_what_is_young_stays():
     assert payloads(log)[0] == 10
 
 
-def test_what_a_group_has_not_done_with_stays():
+def test_entries_that_a_group_has_not_handled_are_kept():
     log = filled()
     group(log, committed=29)
     slow = group(log, "slow", committed=18)
@@ -74,14 +74,14 @@ def test_what_a_group_has_not_done_with_stays():
     assert payloads(log)[0] == 30
 
 
-def test_a_group_that_has_no_cursor_yet_has_not_begun():
+def test_a_group_without_a_cursor_keeps_all_entries():
     log = filled()
     group(log, committed=35)
     group(log, "new", committed=None)
     assert sweeps.drop_old_partitions() == sweeps.trim_tail() == 0
 
 
-def test_a_person_may_let_it_drop_what_is_not_handled():
+def test_an_operator_can_allow_dropping_unhandled_entries():
     log = filled()
     group(log, committed=0)
     assert sweeps.drop_old_partitions() == 0
@@ -90,14 +90,14 @@ def test_a_person_may_let_it_drop_what_is_not_handled():
     assert payloads(log)[0] == 30
 
 
-def test_a_dead_entry_keeps_nothing():
+def test_a_dead_letter_does_not_prevent_retention():
     log = filled()
     readers = group(log, committed=35)
     EntryException.objects.create(group=readers, position=3, status="dead", payload='{"a": 1}')
     assert sweeps.drop_old_partitions() == 3
 
 
-def test_an_empty_partition_is_as_old_as_what_comes_after_it():
+def test_an_empty_partition_is_as_old_as_the_entries_after_it():
     log = filled()
     execute(f"DELETE FROM {log_table(log.id())} WHERE position BETWEEN 10 AND 19")
     assert sweeps.drop_old_partitions() == 3
@@ -106,14 +106,14 @@ def test_an_empty_partition_is_as_old_as_what_comes_after_it():
     assert sweeps.drop_old_partitions() == 0, "nobody knows how old it is"
 
 
-def test_twenty_at_once():
+def test_at_most_twenty_partitions_are_dropped_at_once():
     log = filled(255)
     assert sweeps.drop_old_partitions() == 20
     assert sweeps.drop_old_partitions() == 5
     assert payloads(log)[0] == 250
 
 
-def test_on_the_connection_of_a_dispatcher():
+def test_retention_works_on_the_dispatchers_connection():
     log = filled()
     before = connections[database()]
     own = own_connection("test")
@@ -126,7 +126,7 @@ def test_on_the_connection_of_a_dispatcher():
     assert numbers(log)[0] == 3
 
 
-def test_inside_a_transaction_they_are_dropped_with_it():
+def test_inside_a_transaction_partitions_are_dropped_with_it():
     log = filled()
     with transaction.atomic():
         assert sweeps.drop_old_partitions() == 3
@@ -172,7 +172,7 @@ def begin_blocked_sweep(sweeper):
 
 
 @pytest.mark.needs_session("what is begun beside appends needs its lock timeout from statement to statement")
-def test_appends_go_on_while_it_waits_for_a_transaction_that_used_the_log(monkeypatch):
+def test_appends_continue_while_retention_waits_for_a_transaction(monkeypatch):
     monkeypatch.setattr(partitions, "LOCK_TIMEOUT", "300ms")
     log = filled()
     with sessions(2) as (reader, sweeper):
@@ -192,7 +192,7 @@ def test_appends_go_on_while_it_waits_for_a_transaction_that_used_the_log(monkey
 
 
 @pytest.mark.needs_session("it sets up a session of its own")
-def test_what_is_finished_later_waits_for_old_snapshots_but_not_long_enough_to_be_in_the_way():
+def test_finishing_a_detach_waits_only_briefly_for_old_snapshots():
     log = filled()
     with sessions(3) as (user, reader, sweeper):
         user.open()
@@ -214,7 +214,7 @@ def test_what_is_finished_later_waits_for_old_snapshots_but_not_long_enough_to_b
 
 
 @pytest.mark.needs_session("it sets up a session of its own")
-def test_the_lock_timeout_is_what_it_was():
+def test_the_lock_timeout_is_restored():
     log = filled()
     with sessions() as sweeper:
         sweeper.sql("SET lock_timeout = '7s'")
@@ -223,7 +223,7 @@ def test_the_lock_timeout_is_what_it_was():
     assert log.append("a") == 36
 
 
-def test_what_a_crash_left_detached_is_dropped_later_unless_it_is_kept():
+def test_a_partition_left_detached_by_a_crash_is_dropped_later_unless_it_is_kept():
     log = filled()
     for number in (0, 2):
         execute(
@@ -237,7 +237,7 @@ def test_what_a_crash_left_detached_is_dropped_later_unless_it_is_kept():
     assert partitions.partition(log.id(), 2) not in tables(log)
 
 
-def test_two_at_once_do_not_fail():
+def test_two_concurrent_sweeps_do_not_fail():
     log = filled(255)
     with sessions(3) as them:
         counts = [one.begin(sweeps.drop_old_partitions) for one in them]
@@ -247,7 +247,7 @@ def test_two_at_once_do_not_fail():
     assert payloads(log)[0] == 250
 
 
-def test_while_somebody_holds_the_stream_nothing_is_dropped_and_nothing_waits():
+def test_a_locked_stream_is_skipped_without_waiting():
     log = filled()
     with sessions() as other:
         other.open()
@@ -279,7 +279,7 @@ def test_a_short_log_is_trimmed_by_age_and_by_what_is_handled():
     assert log.head() == 9
 
 
-def test_a_thousand_at_once_of_each():
+def test_at_most_a_thousand_entries_per_stream_are_trimmed_at_once():
     log, other = short(2500), short(5, name="other")
     age(log, 2 * DAY)
     age(other, 2 * DAY)
@@ -303,7 +303,7 @@ def test_an_old_entry_behind_a_young_one_goes_too():
     assert payloads(log) == [2]
 
 
-def test_streams_without_a_log_disturb_nobody():
+def test_streams_without_a_log_do_not_disturb_the_sweep():
     log = filled()
     StreamLog.objects.create(name="broken", partition_size=10, retention=timedelta(0))
     assert sweeps.make_partitions_ahead() >= 0

@@ -67,7 +67,7 @@ def test_an_invalid_partition_size_is_rejected(size):
         Stream("ledger", partition_size=size)
 
 
-def test_what_is_said_once_holds_for_all_and_two_different_things_are_refused():
+def test_options_declared_once_apply_everywhere_and_conflicting_ones_are_refused():
     Stream("ledger", retention=60)
     Stream("ledger", partition_size=100)
     Stream("ledger")
@@ -81,7 +81,7 @@ def test_what_is_said_once_holds_for_all_and_two_different_things_are_refused():
         Stream("ledger", partition_size=7)
 
 
-def test_what_is_only_read_is_told_from_what_is_declared():
+def test_a_stream_that_is_only_read_is_distinguished_from_a_declared_one():
     stream.register_name("ledger")
     assert not stream.streams["ledger"].by_hand
     Stream("ledger", retention=60)
@@ -115,7 +115,7 @@ def test_ensure_makes_row_log_and_partitions_once():
     ]
 
 
-def test_a_new_retention_is_written_and_one_that_is_not_said_stays():
+def test_a_new_retention_is_stored_and_an_omitted_one_is_kept():
     made(retention=60)
     stream.streams.clear()
     made(retention=None)
@@ -126,7 +126,7 @@ def test_a_new_retention_is_written_and_one_that_is_not_said_stays():
     assert StreamLog.objects.get().retention == timedelta(seconds=5)
 
 
-def test_made_in_a_transaction_that_is_rolled_back_it_was_never_there():
+def test_a_stream_created_in_a_rolled_back_transaction_does_not_exist():
     ledger = Stream("ledger")
     with transaction.atomic():
         assert ledger.ensure()
@@ -141,7 +141,7 @@ def test_made_in_a_transaction_that_is_rolled_back_it_was_never_there():
         assert StreamLog.objects.count() == 0, "the transaction goes on"
 
 
-def test_of_two_that_make_it_at_once_one_waits_for_the_other():
+def test_one_of_two_concurrent_creators_waits_for_the_other():
     ledger = Stream("ledger")
     with sessions() as other:
         other.open()
@@ -182,7 +182,7 @@ def test_a_log_that_is_missing_is_made_again():
         ("DROP TABLE {log}", "{log} of the stream ledger is missing"),
     ],
 )
-def test_what_the_proof_rests_on_is_checked(harm, says):
+def test_the_log_definition_that_the_proof_needs_is_checked(harm, says):
     ledger, sound = made(), made("sound")
     id = ledger.id()
     execute(harm.format(log=log_table(id)))
@@ -192,7 +192,7 @@ def test_what_the_proof_rests_on_is_checked(harm, says):
     assert logs.faults(sound.id()) == {}
 
 
-def test_drop_takes_everything_also_what_is_detached():
+def test_drop_removes_detached_partitions_too():
     ledger = made(partition_size=10)
     ledger.append(1)
     execute(f"ALTER TABLE {log_table(ledger.id())} DETACH PARTITION {log_table(ledger.id())}_p0")
@@ -237,7 +237,7 @@ def flush():
     call_command("flush", interactive=False, verbosity=0)
 
 
-def test_migrate_makes_them_and_so_does_flush():
+def test_migrate_and_flush_create_the_declared_streams():
     ledger = Stream("ledger", retention=60)
     call_command("migrate", "pgbus", verbosity=0)
     before = ledger.id()
@@ -263,7 +263,7 @@ def test_a_log_that_was_not_used_survives_a_flush():
         gone.append(1)
 
 
-def test_a_log_of_other_partitions_does_not():
+def test_a_log_with_other_partitions_does_not_survive_a_flush():
     made(partition_size=10)
     stream.streams.clear()
     ledger = Stream("ledger", partition_size=20)
@@ -290,7 +290,7 @@ def test_without_streams_a_flush_costs_one_statement():
     assert len(queries.captured_queries) == 1
 
 
-def test_the_log_of_a_process_that_remembers_one_that_is_gone():
+def test_an_append_recreates_a_log_that_the_process_still_has_cached():
     ledger = made()
     ledger.append(1)
     with sessions() as elsewhere:
@@ -325,7 +325,7 @@ def test_positions_begin_with_one_and_ascend():
     assert payloads(ledger, after=1) == [{"n": 1}, {"n": 2}]
 
 
-def test_it_is_in_the_callers_transaction():
+def test_an_append_joins_the_callers_transaction():
     ledger = made()
     with sessions() as producer:
         producer.open()
@@ -351,7 +351,7 @@ def test_many_are_appended_in_their_order(how_many):
 
 
 @pytest.mark.parametrize("bad", ["a\x00b", "\ud800", float("nan"), object(), {1, 2}])
-def test_what_cannot_be_stored_is_refused_before_any_sql(bad):
+def test_an_unstorable_payload_is_refused_before_any_sql(bad):
     ledger = made()
     ledger.head()
     with CaptureQueriesContext(connection) as queries:
@@ -375,7 +375,7 @@ def test_append_many_rejects_a_single_payload(given):
     assert ledger.append_many(n for n in range(3)) == 3
 
 
-def test_too_large_is_refused_with_its_place():
+def test_an_oversized_payload_is_refused_with_its_location():
     ledger = made()
     with (
         override_settings(PGBUS={"MAX_PAYLOAD_BYTES": 10}),
@@ -384,7 +384,7 @@ def test_too_large_is_refused_with_its_place():
         ledger.append_many([1, "x" * 20])
 
 
-def test_nobody_knows_this_stream():
+def test_an_undeclared_stream_raises_with_advice():
     ledger = Stream("my-ledger")
     for call in (ledger.head, ledger.read, ledger.id, lambda: ledger.append(1), lambda: ledger.append_many([1])):
         with pytest.raises(StreamDoesNotExist, match=r'`my_ledger = Stream\("my-ledger"\)`'):
@@ -466,7 +466,7 @@ def test_workers_are_woken_after_the_commit_and_once(notes):
     assert notes == [["stream", ledger.id()]]
 
 
-def test_each_occasional_append_sends_a_calm_notification(notes, monkeypatch):
+def test_each_occasional_append_sends_a_notification(notes, monkeypatch):
     ledger = made()
     for number in range(30):
         monkeypatch.setattr("django_pgbus.queues.wake.time", SimpleNamespace(monotonic=lambda at=number * 0.02: at))
@@ -483,7 +483,7 @@ def test_a_busy_producer_skips_notifications_only_after_one_that_starts_polling(
     assert [type(note) for note in notes] == [Calm] * (BURST_JOBS + 1) + [list]
 
 
-def test_nobody_is_woken_for_what_was_rolled_back(notes):
+def test_no_worker_is_woken_for_a_rolled_back_append(notes):
     ledger = made()
     with transaction.atomic():
         ledger.append(1)
@@ -491,7 +491,7 @@ def test_nobody_is_woken_for_what_was_rolled_back(notes):
     assert notes == []
 
 
-def test_a_wake_that_fails_costs_nothing(monkeypatch):
+def test_a_failed_notification_does_not_fail_the_append(monkeypatch):
     def fails(notes):
         raise DatabaseError("no")
 
@@ -509,7 +509,7 @@ def test_a_wake_that_fails_costs_nothing(monkeypatch):
 # --- async ----------------------------------------------------------------------------------------------
 
 
-def test_the_twins_do_the_same():
+def test_the_async_functions_behave_like_the_sync_ones():
     async def all_of_them():
         ledger = Stream("ledger")
         assert await ledger.aensure()

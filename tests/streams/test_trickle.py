@@ -68,7 +68,7 @@ def notify(worker, stream, *, keep_polling=False):
     return waits[-1]
 
 
-def test_an_announced_entry_costs_one_claim_and_one_commit(worker, stream, sent):
+def test_a_notified_entry_costs_one_claim_and_one_commit(worker, stream, sent):
     for _ in range(3):
         append(stream)
         assert notify(worker, stream) > 30

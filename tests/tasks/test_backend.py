@@ -73,7 +73,7 @@ def stock(**values) -> Task:
 # --- what is stored, and what is returned -------------------------------------------------------------
 
 
-def test_the_backend_says_what_it_can():
+def test_the_backend_declares_its_supported_features():
     backend = task_backends["default"]
     assert isinstance(backend, PgbusBackend)
     assert backend.supports_defer
@@ -164,7 +164,7 @@ def test_enqueue_from_async_code():
 
 
 @pytest.mark.parametrize("make", [add.using, stock])
-def test_run_after_is_a_moment_or_the_time_from_now(make):
+def test_run_after_is_a_datetime_or_a_timedelta(make):
     at = datetime(2030, 1, 1, 12, tzinfo=UTC)
     make(run_after=at).enqueue(1)
     assert Delayed.objects.get().due_at == at
@@ -176,7 +176,7 @@ def test_run_after_is_a_moment_or_the_time_from_now(make):
 
 
 @pytest.mark.parametrize("run_after", [timedelta(0), timedelta(-1), datetime(2020, 1, 1, tzinfo=UTC)])
-def test_what_is_due_already_is_ready(run_after):
+def test_a_job_that_is_already_due_is_ready(run_after):
     add.using(run_after=run_after).enqueue(1)
     assert Message.objects.count() == 1
 
@@ -192,13 +192,13 @@ def test_what_is_due_already_is_ready(run_after):
         (datetime(9999, 12, 31, 23, 59, tzinfo=timezone.get_fixed_timezone(-60)), "within the years 1 to 9999"),
     ],
 )
-def test_moments_that_cannot_be_kept_are_refused(make, run_after, message, no_sql):
+def test_datetimes_that_cannot_be_stored_are_refused(make, run_after, message, no_sql):
     with pytest.raises(InvalidTask) as caught:
         make(run_after=run_after)
     assert message in str(caught.value)
 
 
-def test_without_use_tz_moments_are_of_the_project_s_time_zone(settings):
+def test_without_use_tz_datetimes_are_in_the_project_time_zone(settings):
     settings.USE_TZ = False
     settings.TIME_ZONE = "Europe/Berlin"
     result = add.using(run_after=datetime(2030, 7, 1, 12)).enqueue(1)
@@ -240,7 +240,7 @@ def test_arguments_that_cannot_be_stored_are_refused(no_sql, announced):
     ],
 )
 @pytest.mark.parametrize("make", [add.using, stock])
-def test_queue_names_that_no_worker_could_be_told_are_refused(make, name, no_sql):
+def test_queue_names_that_no_worker_could_select_are_refused(make, name, no_sql):
     if name is None and make is not stock:
         pytest.skip("None means unchanged")
     with pytest.raises(InvalidTask) as caught:
@@ -254,7 +254,7 @@ def test_other_queue_names_are_fine(name):
     assert Message.objects.get().queue == name
 
 
-def test_queues_of_the_settings_are_the_only_ones(settings, no_sql):
+def test_only_queues_listed_in_the_settings_are_allowed(settings, no_sql):
     settings.TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": ["mail"]}}
     add.using(queue_name="mail")
     with pytest.raises(InvalidTask, match="Queue 'default' is not valid for backend"):
@@ -262,13 +262,13 @@ def test_queues_of_the_settings_are_the_only_ones(settings, no_sql):
 
 
 @pytest.mark.parametrize("priority", [101, -101, 1.5, "5", float("nan"), float("inf"), [], None])
-def test_priorities_that_are_none_are_refused(priority, no_sql):
+def test_invalid_priorities_are_refused(priority, no_sql):
     with pytest.raises(InvalidTask, match="priority must be a whole number between -100 and 100"):
         stock(priority=priority)
 
 
 @pytest.mark.parametrize(("priority", "stored"), [(-100, -100), (100, 100), (True, 1), (2.0, 2)])
-def test_priorities_as_django_takes_them(priority, stored):
+def test_priorities_that_django_allows_are_accepted(priority, stored):
     stock(priority=priority).enqueue(1)
     assert Message.objects.get().priority == stored
 
@@ -308,7 +308,7 @@ def test_a_task_whose_module_is_gone_is_refused(no_sql):
 # --- many ---------------------------------------------------------------------------------------------
 
 
-def test_many_are_stored_in_order_by_one_statement(django_assert_num_queries, announced):
+def test_enqueue_many_stores_jobs_in_order_with_one_statement(django_assert_num_queries, announced):
     rows = (([n], {"b": n}) for n in range(1000))
     with django_assert_num_queries(1):
         results = enqueue_many(add, rows)
@@ -325,12 +325,12 @@ def test_more_than_a_thousand_are_still_all_or_none():
     assert Message.objects.count() == 2500
 
 
-def test_many_of_none_is_none(django_assert_num_queries):
+def test_enqueue_many_of_no_rows_returns_nothing(django_assert_num_queries):
     with django_assert_num_queries(0):
         assert enqueue_many(add, []) == []
 
 
-def test_many_may_be_later():
+def test_enqueue_many_can_delay_its_jobs():
     results = enqueue_many(import_order.using(run_after=timedelta(hours=1)), [([n], {}) for n in range(3)])
     assert sorted(Delayed.objects.values_list("id", flat=True)) == [int(result.id) for result in results]
 
@@ -346,7 +346,7 @@ def test_many_may_be_later():
         ({"order_id": 1}, InvalidPayload, "rows[1] must be a pair (args, kwargs)"),
     ],
 )
-def test_a_row_that_cannot_be_stored_is_named_and_nothing_is(row, error, message, no_sql, announced):
+def test_an_unstorable_row_is_named_and_nothing_is_stored(row, error, message, no_sql, announced):
     with pytest.raises(error) as caught:
         enqueue_many(add, [([1], {}), row])
     assert message in str(caught.value)
@@ -378,13 +378,13 @@ def test_a_result_is_found_by_its_id():
         *[None, -1, 2**63, True, 1.0, b"1"],
     ],
 )
-def test_what_is_no_id_is_not_found_without_a_look(result_id, no_sql):
+def test_an_invalid_id_is_not_found_and_runs_no_query(result_id, no_sql):
     with pytest.raises(TaskResultDoesNotExist):
         task_backends["default"].get_result(result_id)
 
 
 @pytest.mark.parametrize("result_id", [str(2**63 - 1), 2**63 - 1, "123456789"])
-def test_what_could_be_an_id_is_looked_for(result_id):
+def test_a_valid_id_is_looked_up(result_id):
     with pytest.raises(TaskResultDoesNotExist):
         task_backends["default"].get_result(result_id)
 

@@ -46,7 +46,7 @@ def test_the_settings_decide(settings):
 @pytest.mark.parametrize(
     ("answer", "seconds"), [(7, 7.0), (0.25, 0.25), (0, 0.0), (timedelta(minutes=2), 120.0), (1e9, 1e9), (None, None)]
 )
-def test_a_task_s_own_function_is_taken_at_its_word(answer, seconds, broken):
+def test_the_delay_of_a_custom_backoff_is_used_exactly(answer, seconds, broken):
     asked = []
 
     def backoff(exception, task_result):
@@ -59,14 +59,14 @@ def test_a_task_s_own_function_is_taken_at_its_word(answer, seconds, broken):
 
 
 @pytest.mark.parametrize("answer", [True, "10", -1, -0.001, math.nan, math.inf, 1e10, [], timedelta(-1), timedelta.max])
-def test_nonsense_falls_back_to_the_default_and_is_announced(answer, broken):
+def test_an_invalid_delay_falls_back_to_the_default_and_is_reported(answer, broken):
     assert 17 <= delay(lambda exception, task_result: answer, ERROR, RESULT, 3, path="shop.pay") <= 23
     assert [said["task"] for said in broken] == ["shop.pay"]
     assert "backoff must return" in str(broken[0]["exception"])
 
 
 @pytest.mark.parametrize("kind", [KeyError, SystemExit, KeyboardInterrupt])
-def test_a_function_that_raises_or_exits_falls_back_to_the_default_and_is_announced(broken, kind):
+def test_a_function_that_raises_or_exits_falls_back_to_the_default_and_is_reported(broken, kind):
     def backoff(exception, task_result):
         raise kind("gone")
 

@@ -181,7 +181,7 @@ def test_a_receiver_that_exits_leaves_a_committed_run_done(exits, announced):
     ],
     ids=["failed", "snoozed", "timed out"],
 )
-def test_a_receiver_that_exits_leaves_what_is_put_off_as_it_is(name, signal, delay, exits, announced):
+def test_a_receiver_that_exits_leaves_a_rescheduled_job_rescheduled(name, signal, delay, exits, announced):
     exits(signal)
     outcome = prepared(name).sync()
     assert (type(outcome), outcome.delay) == (Rescheduled, delay)
@@ -196,14 +196,14 @@ def test_receivers_that_exit_leave_a_dead_letter_a_dead_letter(exits, announced)
     assert announced == [RECEIVER, RECEIVER]
 
 
-def test_a_receiver_that_exits_leaves_what_cannot_run_any_more_a_dead_letter(exits, announced):
+def test_a_receiver_that_exits_leaves_an_unrunnable_job_a_dead_letter(exits, announced):
     exits(signals.task_dead_lettered)
     outcome = prepared("fails", attempts=3)
     assert (type(outcome), outcome.not_run) == (DeadLettered, True)
     assert announced == [RECEIVER]
 
 
-def test_a_receiver_that_exits_on_hearing_of_one_that_exits_changes_nothing_either(exits):
+def test_a_receiver_that_exits_while_another_exit_is_reported_changes_nothing(exits):
     exits(task_finished, signals.loop_failed)
     assert type(prepared("succeeds").sync()) is Success
 
@@ -229,7 +229,7 @@ def test_an_exception_that_exits_when_it_is_described_is_a_failed_attempt():
 @pytest.mark.parametrize(
     ("attempts", "expected"), [(1, Rescheduled), (2, DeadLettered)], ids=["attempts left", "used up"]
 )
-def test_a_failure_that_cannot_be_told_is_a_plain_failed_attempt_and_asks_nobody_again(attempts, expected, announced):
+def test_a_failure_that_cannot_be_described_is_a_plain_failed_attempt(attempts, expected, announced):
     run = prepared("login", attempts, ["hunter2"])
     run.call.args = [Secret("hunter2")]
     outcome = run.sync()
@@ -244,7 +244,7 @@ def test_a_failure_that_cannot_be_told_is_a_plain_failed_attempt_and_asks_nobody
 @pytest.mark.parametrize(
     ("attempts", "expected"), [(1, Rescheduled), (2, DeadLettered)], ids=["attempts left", "used up"]
 )
-def test_a_run_that_ends_before_it_has_come_to_anything_is_a_failed_attempt(attempts, expected, announced, monkeypatch):
+def test_a_run_that_ends_without_an_outcome_is_a_failed_attempt(attempts, expected, announced, monkeypatch):
     run = prepared("unspeakable", attempts)
     assert isinstance(run, JobRun)
     monkeypatch.setattr(type(run.runnable), "enter", exit_now)

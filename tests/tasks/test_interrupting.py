@@ -70,7 +70,7 @@ def test_a_superseded_run_is_interrupted(delivery):
     assert thread.raised is TaskSuperseded
 
 
-def test_it_is_raised_once(delivery):
+def test_the_interruption_is_raised_once(delivery):
     watch = TimeoutWatch()
     watch.arm(delivery, timeout=1000)
     delivery.superseded = True
@@ -83,7 +83,7 @@ def test_it_is_raised_once(delivery):
     watch.disarm()
 
 
-def test_a_run_that_ignores_it_is_stuck_at_its_hard_limit(delivery):
+def test_a_run_that_ignores_the_interruption_is_stuck_at_its_hard_limit(delivery):
     watch = TimeoutWatch()
     watch.arm(delivery, timeout=0.0)
     began = time.monotonic()
@@ -95,7 +95,7 @@ def test_a_run_that_ignores_it_is_stuck_at_its_hard_limit(delivery):
     assert watch.interrupt(began + HARD_MARGIN_SECONDS + 1) == []
 
 
-def test_one_that_ended_in_time_is_left_alone(delivery):
+def test_a_run_that_ended_in_time_is_not_interrupted(delivery):
     watch = TimeoutWatch()
     watch.arm(delivery, timeout=0.0)
     watch.disarm()
@@ -103,7 +103,7 @@ def test_one_that_ended_in_time_is_left_alone(delivery):
     time.sleep(0.001)
 
 
-def test_one_raised_at_the_last_moment_comes_out_of_disarm_and_nothing_stays_armed(delivery):
+def test_a_last_moment_interruption_is_raised_by_disarm_and_nothing_stays_armed(delivery):
     """The job has returned; the interrupt hits `disarm` itself, before it has disarmed anything."""
     delivery.task = "tests.jobs.hurried"
     watch = TimeoutWatch()
@@ -119,7 +119,7 @@ def test_one_raised_at_the_last_moment_comes_out_of_disarm_and_nothing_stays_arm
     assert watch._armed == {}, "10 s later its process would be ended for nothing"
 
 
-def test_one_raised_while_the_timer_is_set_leaves_nothing_armed(delivery):
+def test_an_interruption_while_the_timer_is_being_set_leaves_nothing_armed(delivery):
     delivery.task = "tests.jobs.hurried"
     watch = TimeoutWatch()
 

@@ -98,21 +98,21 @@ def run():
     return prepared.sync()  # In a context of its own, so that later tests do not seem to run inside this job.
 
 
-def test_a_run_that_nobody_listens_to_makes_none(quiet, made):
+def test_a_run_without_receivers_builds_no_task_result(quiet, made):
     double.enqueue(21)
     outcome = run()
     assert isinstance(outcome, Success)
     assert (outcome.result, made) == ("42", [])
 
 
-def test_a_task_that_takes_its_context_has_one_and_only_one(quiet, made):
+def test_a_task_that_takes_its_context_gets_exactly_one_task_result(quiet, made):
     id = whoami.enqueue().id
     assert run().result == f'"{id}"'
     (result,) = made
     assert (result.status, result.return_value) == (TaskResultStatus.SUCCESSFUL, id)
 
 
-def test_a_receiver_of_the_start_gets_one_and_it_is_that_of_the_end(quiet, made, listen):
+def test_start_and_finish_receivers_get_the_same_task_result(quiet, made, listen):
     began, ended = listen(task_started), listen(task_finished)
     double.enqueue(21)
     run()
@@ -121,7 +121,7 @@ def test_a_receiver_of_the_start_gets_one_and_it_is_that_of_the_end(quiet, made,
     assert (made[0].return_value, made[0].worker_ids, made[0].args) == (42, ["w"], [21])
 
 
-def test_a_receiver_of_the_end_alone_learns_when_it_began(quiet, listen):
+def test_a_finish_receiver_alone_still_gets_the_start_time(quiet, listen):
     ended = listen(task_finished)
     double.enqueue(21)
     run()
@@ -131,14 +131,14 @@ def test_a_receiver_of_the_end_alone_learns_when_it_began(quiet, listen):
 
 
 @pytest.mark.parametrize(("level", "lines"), [(logging.INFO, 2), (logging.WARNING, 0)])
-def test_django_writes_its_lines_where_they_are_asked_for(caplog, level, lines):
+def test_djangos_task_log_lines_are_written_where_logging_is_enabled(caplog, level, lines):
     double.enqueue(21)
     with caplog.at_level(level, logger=task_signals.logger.name):
         run()
     assert len([record for record in caplog.records if "double" in record.getMessage()]) == lines
 
 
-def test_a_backoff_gets_one_that_knows_the_failure(quiet):
+def test_a_backoff_function_gets_a_task_result_with_the_failure(quiet):
     asked.clear()
     fail_and_ask.enqueue()
     outcome = run()
@@ -148,7 +148,7 @@ def test_a_backoff_gets_one_that_knows_the_failure(quiet):
     assert (status, errors) == (TaskResultStatus.RUNNING, ["builtins.ValueError"])
 
 
-def test_only_django_itself_is_not_heard(quiet, listen):
+def test_djangos_own_receivers_do_not_count_as_listeners(quiet, listen):
     assert not has_effect(task_finished, logging.INFO)
     assert has_effect(task_finished, logging.ERROR)
     listen(task_finished)
@@ -187,7 +187,7 @@ def test_a_line_that_djangos_default_logging_drops_is_not_written(as_by_default,
     assert has_effect(task_finished, logging.ERROR)  # mailed to the admins
 
 
-def test_whoever_might_read_a_line_hears_it(as_by_default, settings, monkeypatch):
+def test_any_handler_that_might_read_a_line_counts_as_a_listener(as_by_default, settings, monkeypatch):
     as_by_default()
     settings.DEBUG = False
     assert not has_effect(task_finished, logging.INFO)
@@ -204,7 +204,7 @@ def test_whoever_might_read_a_line_hears_it(as_by_default, settings, monkeypatch
     assert not has_effect(task_finished, logging.INFO)
 
 
-def test_without_any_handler_only_what_logging_writes_as_a_last_resort_is_heard(as_by_default, monkeypatch):
+def test_without_handlers_only_last_resort_log_levels_count(as_by_default, monkeypatch):
     as_by_default()
     monkeypatch.setattr(task_signals.logger, "propagate", False)
     assert not has_effect(task_finished, logging.INFO)

@@ -35,7 +35,7 @@ def test_sensitive_arguments_are_masked_by_position_and_by_name(task, args, kwar
     assert masked(task, args, kwargs) == shown
 
 
-def test_the_arguments_themselves_stay():
+def test_masking_leaves_the_arguments_unchanged():
     args = [1, "secret"]
     masked(import_order, args, {})
     assert args == [1, "secret"]
@@ -53,7 +53,7 @@ def test_a_task_whose_code_is_gone_shows_no_argument():
 
 
 @pytest.mark.django_db
-def test_a_result_s_repr_tells_what_is_not_sensitive():
+def test_the_repr_of_a_result_shows_only_non_sensitive_arguments():
     enqueued = import_order.enqueue(42, token="hunter2")
     for result in (enqueued, import_order.get_result(enqueued.id)):
         for text in (repr(result), str(result), f"{result}", repr([result])):
@@ -63,7 +63,7 @@ def test_a_result_s_repr_tells_what_is_not_sensitive():
             assert result.id in text
 
 
-def test_errors_lose_the_values_of_sensitive_arguments():
+def test_errors_mask_the_values_of_sensitive_arguments():
     secret = {"card": "4111-1111", "lines": ["it's\nlong", 12345, None, True, "ab"]}
     text = f"ValueError: refused {secret!r} of ann; 4111-1111; {secret['lines'][0]!r}; ab"
     shown = scrubbed(text, login, ["ann"], {"token": secret})
@@ -77,7 +77,7 @@ def test_errors_lose_the_values_of_sensitive_arguments():
 @pytest.mark.parametrize(
     "written", [str, str.strip, repr, json.dumps, lambda text: json.dumps(text, ensure_ascii=False)]
 )
-def test_errors_lose_them_however_they_are_written(written):
+def test_errors_mask_sensitive_values_in_any_spelling(written):
     secret = "'ключ\" of\nann\n"
     shown = scrubbed(f"refused {written(secret)}.", login, ["ann"], {"token": secret})
     assert MASK in shown
@@ -90,7 +90,7 @@ def test_a_secret_that_ends_in_a_line_break_is_masked_without_it():
 
 
 @pytest.mark.django_db
-def test_the_frames_of_what_is_logged_hold_nothing_sensitive():
+def test_logged_traceback_frames_hold_nothing_sensitive():
     """Error trackers send the local variables of a traceback that is logged, as their repr tells them."""
     variables: list[str] = []
 

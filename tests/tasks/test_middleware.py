@@ -417,7 +417,7 @@ def test_malformed_context_fails_the_attempt():
 
 
 @in_worker
-def test_language_and_time_zone(install, settings):
+def test_the_built_in_middleware_carries_language_and_time_zone(install, settings):
     settings.TIME_ZONE, settings.LANGUAGE_CODE = "UTC", "en"
     results = [localized.enqueue()]
     install(*LOCALE)

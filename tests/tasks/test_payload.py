@@ -110,7 +110,7 @@ Point = namedtuple("Point", "x y")
         ([[0]] * 500, [[0]] * 500),
     ],
 )
-def test_kin_of_json_becomes_plain(writer, given_, read):
+def test_json_like_types_become_plain_json(writer, given_, read):
     args, _ = decode(encode([given_], {}))
     assert args == [read]
     assert type(args[0]) is type(read)
@@ -158,7 +158,7 @@ def refusal(args=(), kwargs=None) -> InvalidPayload:
         (print, "is a builtin_function_or_method", "strings, numbers, lists and dicts"),
     ],
 )
-def test_what_json_has_no_type_for_is_named_with_what_to_write(writer, value, what, instead):
+def test_an_unsupported_type_is_named_with_advice(writer, value, what, instead):
     error = refusal([0], {"order": {"lines": [1, 2, 3, {"name": value}]}})
     assert error.path == "kwargs['order']['lines'][3]['name']"
     assert str(error).startswith(f"{error.path} {what}, which is not JSON serializable. ")
@@ -170,14 +170,14 @@ def test_what_json_has_no_type_for_is_named_with_what_to_write(writer, value, wh
 
 
 @pytest.mark.parametrize("value", [math.nan, math.inf, -math.inf, Share("nan")])
-def test_numbers_that_are_none_are_refused(writer, value):
+def test_non_finite_numbers_are_refused(writer, value):
     error = refusal([1, {"cents": [value]}])
     assert error.path == "args[1]['cents'][0]"
     assert not isinstance(error, TypeError)
 
 
 @pytest.mark.parametrize("name", ["NUL", "half a pair"])
-def test_texts_that_postgresql_cannot_store_are_refused(writer, name):
+def test_strings_that_postgresql_cannot_store_are_refused(writer, name):
     character, told = {"NUL": ("\x00", "NUL character (at 2)"), "half a pair": ("\udc80", "U+DC80 at 2")}[name]
     error = refusal(["fine \\u0000", f"ab{character}c"])
     assert error.path == "args[1]"
@@ -198,7 +198,7 @@ def test_keys_without_a_stored_form_are_refused(writer, key):
     assert isinstance(error, TypeError)
 
 
-def test_names_of_arguments_are_texts_too(writer):
+def test_argument_names_are_checked_like_strings(writer):
     assert refusal([], {1: 1}).path == "kwargs"
 
 
@@ -247,7 +247,7 @@ def test_size_is_bounded_and_the_largest_argument_named(writer, settings):
     assert "PGBUS['MAX_PAYLOAD_BYTES'] allows 200." in str(error)
 
 
-def test_messages_hold_no_value(writer):
+def test_error_messages_contain_no_value(writer):
     secret = "hunter2"
     for value in (
         {secret},
@@ -300,7 +300,7 @@ def test_a_result_that_looks_like_arguments_is_only_a_result(writer):
         "[" * 100_000,
     ],
 )
-def test_what_cannot_be_read_is_said_readably(writer, stored):
+def test_an_unreadable_payload_gives_a_clear_error(writer, stored):
     with pytest.raises(InvalidPayload, match=r"^The stored arguments ") as caught:
         decode(stored)
     assert "hunter2" not in str(caught.value)

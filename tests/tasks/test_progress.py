@@ -88,13 +88,13 @@ class TestReporting:
         run_enqueued()
         assert shown(result) == shown(result.id) == shown(int(result.id)) == (3, 3, "rows")
 
-    def test_async_twins(self):
+    def test_the_async_functions_report_and_read_progress(self):
         result = counts_async.enqueue()
         run_enqueued()
         progress = async_to_sync(aget_progress)(result)
         assert (progress.percent, progress.message) == (25, "rows")
 
-    def test_does_nothing_outside_a_job(self, django_assert_num_queries):
+    def test_reporting_does_nothing_outside_a_job(self, django_assert_num_queries):
         with django_assert_num_queries(0):
             report_progress(1, 2)
 
@@ -121,12 +121,12 @@ class TestReporting:
             ((1, 2**63), ValueError),
         ],
     )
-    def test_invalid_arguments(self, arguments, error):
+    def test_invalid_arguments_are_refused(self, arguments, error):
         with pytest.raises(error):
             report_progress(*arguments)
 
     @pytest.mark.parametrize("id", ["", "x", "999999999", 0, 2**70])
-    def test_unknown_job(self, id):
+    def test_an_unknown_job_has_no_progress(self, id):
         assert get_progress(id) is None
 
     @pytest.mark.parametrize("padding", [0, MAX_MESSAGE_LENGTH - 8])
@@ -143,7 +143,7 @@ class TestReporting:
         assert len(message) == MAX_MESSAGE_LENGTH
 
     @pytest.mark.parametrize(("done", "total", "percent"), [(0, 0, 100), (999, 1000, 99), (5, 4, 100), (0, 4, 0)])
-    def test_percent(self, done, total, percent):
+    def test_percent_is_computed_from_current_and_total(self, done, total, percent):
         assert store.JobProgress(done=done, total=total, message="", updated_at=None).percent == percent
 
 

@@ -17,7 +17,7 @@ def run(code: str) -> str:
 
 
 @pytest.mark.parametrize("name", django_pgbus.__all__)
-def test_every_public_name_is_there(name):
+def test_every_public_name_can_be_imported(name):
     assert getattr(django_pgbus, name).__name__ == name
     assert name in dir(django_pgbus)
 
@@ -27,7 +27,7 @@ def test_the_workflows_module_is_an_attribute_before_it_is_imported():
     assert run(code) == "True django_pgbus.workflows"
 
 
-def test_other_names_are_not():
+def test_other_names_raise_attribute_error():
     with pytest.raises(AttributeError, match="has no attribute 'ensures'"):
         _ = django_pgbus.ensures
     with pytest.raises(ImportError):

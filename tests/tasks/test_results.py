@@ -55,7 +55,7 @@ def result_of(stored):
 # --- states -------------------------------------------------------------------------------------------
 
 
-def test_ready():
+def test_a_ready_job_has_a_result():
     result = result_of(Message.objects.create(**row(priority=3, queue="mail")))
     assert result.status == TaskResultStatus.READY
     assert not result.is_finished
@@ -67,13 +67,13 @@ def test_ready():
         _ = result.return_value
 
 
-def test_scheduled():
+def test_a_scheduled_job_has_a_result():
     result = result_of(Delayed.objects.create(**row(due_at=THIRD)))
     assert result.status == TaskResultStatus.READY
     assert result.attempts == 0
 
 
-def test_waiting_for_its_next_attempt():
+def test_a_job_waiting_for_its_next_attempt_has_a_result():
     result = result_of(
         Delayed.objects.create(
             **row(due_at=THIRD, reason="retry", attempts=2, errors=[failure(1), failure(2, SECOND, WORKER)])
@@ -86,7 +86,7 @@ def test_waiting_for_its_next_attempt():
     assert result.errors[0].exception_class is ValueError
 
 
-def test_running():
+def test_a_running_job_has_a_result():
     result = result_of(
         Message.objects.create(
             **row(attempts=2, errors=[failure(1)], leased_until=THIRD, claimed_at=SECOND, worker=WORKER, started=True)
@@ -97,7 +97,7 @@ def test_running():
     assert (result.started_at, result.last_attempted_at, result.finished_at) == (FIRST, SECOND, None)
 
 
-def test_succeeded():
+def test_a_successful_job_has_a_result():
     result = result_of(
         Archived.objects.create(
             **row(
@@ -118,7 +118,7 @@ def test_succeeded():
     assert (result.started_at, result.last_attempted_at, result.finished_at) == (FIRST, SECOND, THIRD)
 
 
-def test_dead():
+def test_a_dead_letter_has_a_result():
     result = result_of(
         DeadLetter.objects.create(
             **row(
@@ -140,7 +140,7 @@ def test_dead():
 
 
 @pytest.mark.parametrize("attempts", [0, 1])
-def test_discarded(attempts):
+def test_a_discarded_job_has_a_result(attempts):
     result = result_of(
         Archived.objects.create(
             **row(outcome="discarded", attempts=attempts, worker=WORKER if attempts else None, finished_at=THIRD)
@@ -150,7 +150,7 @@ def test_discarded(attempts):
     assert result.worker_ids == [str(WORKER)] * attempts
 
 
-def test_gone_after_retention():
+def test_a_result_is_gone_after_retention():
     stored = Archived.objects.create(**row(outcome="succeeded", result="null"))
     result = result_of(stored)
     stored.delete()
@@ -174,7 +174,7 @@ def test_refresh_follows_the_task():
 
 
 @pytest.mark.parametrize("attempts", [1, 10, 12])
-def test_there_is_a_worker_for_each_attempt_even_if_it_is_forgotten(attempts):
+def test_worker_ids_has_an_entry_for_each_attempt_even_if_its_error_is_dropped(attempts):
     errors = [failure(n) for n in range(1, attempts + 1)][-10:]
     result = result_of(DeadLetter.objects.create(**row(reason="exhausted", attempts=attempts, errors=errors)))
     assert result.attempts == attempts
@@ -216,7 +216,7 @@ def test_a_task_whose_code_is_gone_can_still_be_read(path):
         add.get_result(result.id)
 
 
-def test_the_stand_in_can_neither_be_called_nor_enqueued():
+def test_the_placeholder_of_a_missing_task_can_be_neither_called_nor_enqueued():
     stand_in = result_of(Message.objects.create(**row(task="nowhere.tasks.gone"))).task
     with pytest.raises(ImportError, match=r"nowhere.tasks.gone cannot be imported"):
         stand_in.call(1)
@@ -237,7 +237,7 @@ def test_arguments_that_cannot_be_read_give_none():
     assert result.status == TaskResultStatus.READY
 
 
-def test_what_the_settings_no_longer_allow_can_still_be_read(settings):
+def test_a_result_can_be_read_although_the_settings_no_longer_allow_its_task(settings):
     stored = Message.objects.create(**row(queue="closed", backend="former"))
     settings.TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": ["default"]}}
     result = result_of(stored)

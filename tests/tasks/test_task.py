@@ -56,7 +56,7 @@ def test_every_option_arrives():
     assert add.module_path not in transactional_paths
 
 
-def test_the_setting_s_attempts_apply_when_the_task_runs(settings):
+def test_the_max_attempts_setting_applies_when_the_task_runs(settings):
     settings.PGBUS = {"MAX_ATTEMPTS": 2}
     assert policy_of(add).max_attempts == 2
     assert policy_of(import_order).max_attempts == 8
@@ -104,7 +104,7 @@ def test_the_options_are_kept_under_another_backend(settings, backend):
 
 
 @pytest.mark.parametrize("run_after", [timedelta(hours=1), datetime(2030, 1, 1, tzinfo=UTC)])
-def test_using_changes_what_django_says_and_keeps_the_rest(run_after):
+def test_using_changes_the_given_options_and_keeps_the_rest(run_after):
     later = import_order.using(run_after=run_after, priority=-5, queue_name="slow")
     assert (later.run_after, later.priority, later.queue_name) == (run_after, -5, "slow")
     assert policy_of(later) == policy_of(import_order)
@@ -202,7 +202,7 @@ def test_a_function_inside_a_function_is_refused():
         task(inner)
 
 
-def test_a_task_is_no_function():
+def test_a_task_cannot_be_declared_as_a_task_again():
     with pytest.raises(InvalidTask, match="module level"):
         task(add)
 
@@ -224,7 +224,7 @@ def test_a_task_is_no_function():
         ("tests.tasks.examples.not_a_task", "expected a task at that path, got function"),
     ],
 )
-def test_a_path_that_leads_nowhere_says_what_is_there(path, message):
+def test_an_invalid_path_error_lists_what_exists(path, message):
     with pytest.raises(ImportError) as caught:
         find_task(path)
     assert message in str(caught.value)

@@ -50,7 +50,7 @@ def hook(name: str) -> tracing.Hook:
 
 
 @pytest.mark.django_db
-def test_hooks_stand_around_one_another():
+def test_hooks_are_nested_in_order():
     outer, inner = hook("outer"), hook("inner")
     tracing.register(outer)
     tracing.register(inner)
@@ -88,7 +88,7 @@ def test_a_hook_sees_no_exception_pass_by_and_cannot_swallow_one():
 
 
 @pytest.mark.django_db
-def test_one_that_breaks_is_announced_once_and_harms_no_other():
+def test_a_broken_hook_is_reported_once_and_affects_no_other():
     heard = []
     signals.loop_failed.connect(hear := lambda part, exception, **kwargs: heard.append((part, str(exception))))
 
@@ -175,12 +175,12 @@ def test_headers_are_found_where_they_were_put_and_nowhere_else(args, kwargs):
         '{"a":1,"trace":7}',
     ],
 )
-def test_what_cannot_be_read_carries_no_headers(text):
+def test_an_unreadable_payload_has_no_headers(text):
     assert headers_in(text) == {}
 
 
 @pytest.mark.parametrize("value", ["\x00", "\ud800", "é", "a\nb", 7, None, "x" * 9000])
-def test_a_header_that_cannot_travel_is_left_out(value):
+def test_an_unstorable_header_is_left_out(value):
     document = Document(trace={"bad": value, "good": "1"}).around('{"args":[],"kwargs":{}}')
     assert headers_in(document) == {"good": "1"}
 

@@ -293,7 +293,7 @@ def test_a_job_with_types_from_a_newer_release_fails_its_attempt_without_running
 
 
 @pytest.mark.django_db(transaction=True)
-def test_batch_members_and_callbacks():
+def test_batch_members_and_callbacks_keep_typed_values():
     batch = Batch(on_finish=finished, properties={"types": 7})
     with batch:
         member = echo.enqueue(ID)
@@ -303,7 +303,7 @@ def test_batch_members_and_callbacks():
 
 
 @pytest.mark.django_db
-def test_events():
+def test_events_keep_typed_values():
     with subscribed("typed.#"):
         publish("typed.bare", ID, headers={"types": 1})
         publish_many([("typed.all", VALUES)])

@@ -52,20 +52,20 @@ def test_the_same_task_is_validated_once_by_each_backend(ours, checked):
     assert checked == [0, 0]
 
 
-def test_another_one_made_of_it_is_validated_too(ours, checked):
+def test_a_task_derived_by_using_is_validated_too(ours, checked):
     ours.enqueue(nothing, [], {})
     ours.enqueue(nothing.using(priority=7), [], {})
     assert checked[-1] == 7
 
 
-def test_one_that_failed_fails_again():
+def test_an_invalid_task_fails_validation_each_time():
     narrow = PgbusBackend("default", {"QUEUES": ["other"]})
     for _ in range(2):
         with pytest.raises(InvalidTask):
             narrow.enqueue(nothing, [], {})
 
 
-def test_one_with_a_time_is_validated_each_time(ours, checked):
+def test_a_task_with_run_after_is_validated_each_time(ours, checked):
     later = nothing.using(run_after=timedelta(hours=1))
     before = len(checked)
     for _ in range(2):
@@ -73,14 +73,14 @@ def test_one_with_a_time_is_validated_each_time(ours, checked):
     assert len(checked) == before + 2
 
 
-def test_what_a_subclass_asks_it_asks_each_time():
+def test_the_checks_of_a_backend_subclass_run_each_time():
     choosy = Choosy("default", {"QUEUES": []})
     for _ in range(2):
         choosy.enqueue(nothing, [], {})
     assert choosy.asked == 2
 
 
-def test_what_is_remembered_is_bounded(ours, monkeypatch):
+def test_the_validation_cache_is_bounded(ours, monkeypatch):
     monkeypatch.setattr(backend, "MAX_CACHED_TASKS", 2)
     for priority in range(5):
         ours.enqueue(nothing.using(priority=priority), [], {})

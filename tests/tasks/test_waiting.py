@@ -71,7 +71,7 @@ class TestOutsideATransaction:
         assert sum(pauses) == pytest.approx(3)
 
     @both
-    def test_refused_inside_atomic(self, wait):
+    def test_waiting_is_refused_inside_atomic(self, wait):
         with transaction.atomic(), pytest.raises(TransactionManagementError, match="atomic"):
             wait(double.enqueue(1), timeout=0)
 
@@ -87,7 +87,7 @@ class TestInATestCase:
         assert wait(result, timeout=0).return_value == 2
 
     @pytest.mark.parametrize("id", ["", "x", "999999999", 0])
-    def test_unknown_job(self, id):
+    def test_waiting_for_an_unknown_job_is_an_error(self, id):
         with pytest.raises(TaskResultDoesNotExist):
             wait_for_result(id, timeout=1)
 
@@ -95,11 +95,11 @@ class TestInATestCase:
         ("job", "timeout", "error"),
         [(None, 1, TypeError), ("1", None, TypeError), ("1", -1, ValueError), ("1", float("nan"), ValueError)],
     )
-    def test_invalid_arguments(self, job, timeout, error, django_assert_num_queries):
+    def test_invalid_arguments_are_refused(self, job, timeout, error, django_assert_num_queries):
         with django_assert_num_queries(0), pytest.raises(error):
             wait_for_result(job, timeout=timeout)
 
-    def test_results_of_other_backends(self, settings):
+    def test_a_finished_result_of_another_backend_is_returned_and_a_pending_one_refused(self, settings):
         package = TaskResultDoesNotExist.__module__.rpartition(".")[0]
         settings.TASKS = {
             **settings.TASKS,

@@ -22,7 +22,7 @@ from tests.testing import tasks
 pytestmark = pytest.mark.django_db
 
 
-def test_what_waits_is_found_by_task_arguments_and_queue():
+def test_enqueued_jobs_are_found_by_task_arguments_and_queue():
     first = tasks.note.enqueue((1, 2))
     tasks.note.using(queue_name="slow", run_after=timedelta(days=1)).enqueue(3, loud=True)
     assert [result.id for result in assert_enqueued(tasks.note, args=[(1, 2)])] == [first.id]
@@ -36,7 +36,7 @@ def test_what_waits_is_found_by_task_arguments_and_queue():
     assert len(enqueued()) == 2
 
 
-def test_a_failed_assertion_tells_what_waits():
+def test_a_failed_assertion_lists_the_enqueued_jobs():
     tasks.note.enqueue(1)
     tasks.login.enqueue("ann", token="s3cr3t-token")
     with pytest.raises(AssertionError) as caught:
@@ -53,20 +53,20 @@ def test_a_failed_assertion_tells_what_waits():
         assert_not_enqueued(tasks.note)
 
 
-def test_a_long_line_is_cut():
+def test_a_long_list_of_jobs_is_cut():
     for n in range(12):
         tasks.note.enqueue(n)
     with pytest.raises(AssertionError, match="and 2 more"):
         assert_not_enqueued(tasks.note)
 
 
-def test_nothing_waits():
+def test_a_failed_assertion_says_when_no_job_is_enqueued():
     with pytest.raises(AssertionError, match=r"not at all\. No jobs are waiting\."):
         assert_enqueued(tasks.note)
     assert enqueued() == []
 
 
-def test_what_ran_no_longer_waits_and_what_is_tried_again_does():
+def test_a_finished_job_is_not_listed_but_a_retry_is():
     tasks.note.enqueue(1)
     tasks.fails_always.enqueue()
     run_enqueued(raise_failures=False)
@@ -84,14 +84,14 @@ def test_only_results_of_waiting_tasks_whose_code_is_gone_are_shown_as_stored():
 
 
 class Mixed(PgbusTestMixin, TestCase):
-    def test_the_mixin_has_them_as_methods(self) -> None:
+    def test_the_mixin_has_the_assertions_as_methods(self) -> None:
         tasks.note.enqueue(1)
         self.assertEnqueued(tasks.note, args=[1])
         assert len(self.enqueued(tasks.note)) == 1
         self.run_enqueued()
         self.assertNotEnqueued(tasks.note)
 
-    async def test_async_twins(self) -> None:
+    async def test_the_async_assertions_work(self) -> None:
         await tasks.note.aenqueue(1)
         await aassert_enqueued(tasks.note, args=[1])
         await aassert_not_enqueued(tasks.mail)

@@ -18,13 +18,13 @@ class Batches(TestCase):
         assert [result.task.name for result in run_enqueued()] == ["noop", "noop", "finish", "success"]
         assert batch.progress().finished_at is not None
 
-    def test_one_that_fails_for_good_calls_on_failure(self) -> None:
+    def test_a_member_that_fails_for_good_calls_on_failure(self) -> None:
         with Batch(**tasks.CALLBACKS):
             fails.enqueue()
         run_enqueued(raise_failures=False, include_delayed=True)
         assert (tasks.called(), enqueued()) == ({"finish": 1, "failure": 1}, [])
 
-    def test_an_empty_one_ends_when_the_tasks_are_run(self) -> None:
+    def test_an_empty_batch_ends_when_the_tasks_are_run(self) -> None:
         with Batch(on_finish=tasks.finish):
             pass
         assert [result.task.name for result in run_enqueued()] == ["finish"]

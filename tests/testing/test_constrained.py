@@ -41,7 +41,7 @@ class Constrained(TestCase):
         assert_not_enqueued(one)
         assert nothing_held()
 
-    def test_what_a_refused_enqueue_needs_is_free_once_the_first_has_run(self) -> None:
+    def test_a_refused_enqueue_succeeds_once_the_first_job_has_run(self) -> None:
         for constrained, refusal in ((unique, JobNotUnique), (one_or_error, ConcurrencyLimitExceeded)):
             constrained.enqueue("a")
             with pytest.raises(refusal):
@@ -56,7 +56,7 @@ class Constrained(TestCase):
         assert len(run_enqueued()) == 2
         assert nothing_held()
 
-    def test_a_key_that_somebody_holds_is_respected(self) -> None:
+    def test_a_held_key_is_respected(self) -> None:
         first = alone_or_none.enqueue("a")
         (held,) = lifecycle.claim(Claimer(), [Level("default", 0)], 1, uuid.uuid4(), 30)
         assert lifecycle.pick_up([held]).taken

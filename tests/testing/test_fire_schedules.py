@@ -113,7 +113,7 @@ def test_a_date_is_refused():
 
 
 @pytest.mark.django_db(transaction=True)
-def test_outside_a_transaction(pgbus_fire_schedules):
+def test_firing_works_outside_a_transaction(pgbus_fire_schedules):
     recurring(**DAILY)(report_slot)
     assert pgbus_fire_schedules(at=SLOT - MINUTE) == []
     assert fired_slots(SLOT + MINUTE) == [SLOT]
@@ -126,8 +126,8 @@ class TestSharedSchedule(PgbusTestMixin, TestCase):
     def setUpTestData(cls):
         schedule("daily", report_slot, **DAILY)
 
-    def test_method(self):
+    def test_the_mixin_method_fires_schedules(self):
         assert len(self.fire_schedules(at=SLOT)) == 1
 
-    async def test_async(self):
+    async def test_the_async_function_fires_schedules(self):
         assert len(await afire_schedules(at=SLOT)) == 1

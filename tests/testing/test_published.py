@@ -34,7 +34,7 @@ class _Clean(PgbusTestMixin):
 
 
 class InATestCase(_Clean, TestCase):
-    def test_delivers_to_each_handler_and_what_they_publish_in_turn(self) -> None:
+    def test_events_are_delivered_to_each_handler_including_those_that_handlers_publish(self) -> None:
         assert publish("helped.first", {"n": 1}) == 2
         delivered = deliver_published()
         assert sorted(handlers.seen) == [
@@ -89,7 +89,7 @@ class InATestCase(_Clean, TestCase):
         assert [handler for handler, *_ in handlers.seen] == ["step"]
         assert Archived.objects.filter(outcome="skipped").count() == 1
 
-    def test_what_was_published_is_told_before_and_after_it_was_delivered(self) -> None:
+    def test_published_events_are_listed_before_and_after_delivery(self) -> None:
         publish("helped.other", {"at": (1, 2)}, headers={"tenant": "a"})
         (event,) = assert_published("helped.*", {"at": (1, 2)}, count=1)
         assert (event.payload, event.headers["tenant"], event.attempt) == ({"at": [1, 2]}, "a", 0)
@@ -105,7 +105,7 @@ class InATestCase(_Clean, TestCase):
         with pytest.raises(AssertionError, match="once, not twice"):
             assert_published("helped.other", count=2)
 
-    def test_an_event_for_nobody_counts_but_its_payload_is_not_kept(self) -> None:
+    def test_an_event_without_handlers_counts_but_its_payload_is_not_kept(self) -> None:
         with pytest.raises(AssertionError, match="Nothing was published"):
             assert_published("nobody.hears")
         assert publish("nobody.hears", 1) == 0
@@ -121,7 +121,7 @@ class InATestCase(_Clean, TestCase):
         assert Subscription.objects.count() == before
         deliver_published()
 
-    async def test_the_async_twins(self) -> None:
+    async def test_the_async_helpers_work(self) -> None:
         await apublish("helped.other", 1)
         await aassert_published("helped.other", 1)
         assert len(await adeliver_published()) == 1
@@ -130,7 +130,7 @@ class InATestCase(_Clean, TestCase):
 class InATransactionTestCase(_Clean, TransactionTestCase):
     available_apps = ["django_pgbus"]
 
-    def test_delivers_too(self) -> None:
+    def test_the_mixin_delivers_events(self) -> None:
         publish("helped.other", 1)
         deliver_published()
         assert handlers.seen == [("audit", "helped.other", 1)]

@@ -31,7 +31,7 @@ def test_they_work_where_tests_commit(pgbus_run_enqueued):
     assert len(pgbus_run_enqueued()) == 2
 
 
-def test_hooks_after_commit(pgbus_run_enqueued, django_capture_on_commit_callbacks):
+def test_hooks_run_after_the_commit(pgbus_run_enqueued, django_capture_on_commit_callbacks):
     tasks.log.clear()
     tasks.on_commit_enqueues.enqueue(7)
     with django_capture_on_commit_callbacks(execute=True):

@@ -142,14 +142,14 @@ def test_an_unknown_inbox_is_reported_before_anything_is_sent():
 
 
 class InTestCase(testing.PgbusTestMixin, TestCase):
-    def test_the_mixin(self):
+    def test_the_mixin_offers_the_helpers(self):
         remote(ship, to="east").enqueue(1)
         self.assertEnqueuedRemotely(ship)
         self.deliver_relayed()
         self.assertNotEnqueuedRemotely(ship)
         self.assertEnqueued(ship, args=[1], count=1)
 
-    async def test_the_async_helpers(self):
+    async def test_the_async_helpers_work(self):
         await remote(ship, to="east").aenqueue(1)
         assert await testing.aassert_enqueued_remotely(ship) == await testing.aenqueued_remotely()
         assert await testing.adeliver_relayed() == 1

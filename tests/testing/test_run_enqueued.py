@@ -27,7 +27,7 @@ class _Clean:
 class InATestCase(_Clean, TestCase):
     databases = {"default", "other"}
 
-    def test_runs_what_was_enqueued_in_the_order_of_the_line(self) -> None:
+    def test_enqueued_jobs_run_in_queue_order(self) -> None:
         first = tasks.note.enqueue(1)
         second = tasks.note.using(priority=5).enqueue(2)
         results = run_enqueued()
@@ -61,7 +61,7 @@ class InATestCase(_Clean, TestCase):
         run_enqueued()
         assert tasks.log == [1]
 
-    def test_without_raising_everything_runs_and_the_results_tell(self) -> None:
+    def test_without_raising_all_jobs_run_and_the_results_show_failures(self) -> None:
         tasks.fails_after_writing.enqueue("a")
         tasks.note.enqueue(1)
         failed, succeeded = run_enqueued(raise_failures=False)
@@ -108,7 +108,7 @@ class InATestCase(_Clean, TestCase):
         run_enqueued(raise_failures=False)
         assert Group.objects.get().name == "audit FAILED"
 
-    def test_transactional_tasks(self) -> None:
+    def test_transactional_tasks_work(self) -> None:
         tasks.transactional.enqueue("a")
         tasks.transactional.enqueue("b", fail=True)
         results = run_enqueued(raise_failures=False)
@@ -175,7 +175,7 @@ class InATestCase(_Clean, TestCase):
         lifecycle.resume_queue("mail")
         assert len(run_enqueued()) == 1
 
-    def test_what_is_not_due_waits_unless_asked_for(self) -> None:
+    def test_a_job_that_is_not_due_waits_unless_asked_for(self) -> None:
         tasks.note.using(run_after=timedelta(days=2)).enqueue("later")
         tasks.note.using(run_after=timedelta(days=1)).enqueue("soon")
         tasks.note.using(run_after=timezone.now() - timedelta(days=1)).enqueue("now")
@@ -198,7 +198,7 @@ class InATestCase(_Clean, TestCase):
         (result,) = run_enqueued(include_delayed=True)
         assert (result.status, result.attempts) == (TaskResultStatus.SUCCESSFUL, 1)
 
-    def test_context_and_bulk(self) -> None:
+    def test_context_and_bulk_enqueue_work(self) -> None:
         enqueue_many(tasks.tells_attempt, [([], {})] * 3)
         assert [result.return_value for result in run_enqueued()] == [1, 1, 1]
 
@@ -224,7 +224,7 @@ class InATestCase(_Clean, TestCase):
         run_enqueued()
         assert tasks.log == [7]
 
-    def test_in_an_atomic_block_of_the_test(self) -> None:
+    def test_jobs_run_in_an_atomic_block_of_the_test(self) -> None:
         with transaction.atomic():
             tasks.fails_in_sql.enqueue()
             run_enqueued(raise_failures=False)
@@ -232,7 +232,7 @@ class InATestCase(_Clean, TestCase):
             run_enqueued()
         assert Group.objects.get().name == "a"
 
-    async def test_in_an_async_test(self) -> None:
+    async def test_jobs_run_in_an_async_test(self) -> None:
         await tasks.adds_group_async.aenqueue("a")
         await tasks.adds_group.aenqueue("b")
         results = await arun_enqueued()
@@ -263,7 +263,7 @@ class InATransactionTestCase(_Clean, TransactionTestCase):
         assert len(run_enqueued()) == 2
         assert tasks.log == [7]
 
-    def test_what_a_task_wrote_before_its_sql_failed_stays(self) -> None:
+    def test_writes_before_a_failed_statement_are_kept(self) -> None:
         tasks.fails_in_sql.enqueue()
         tasks.swallows_sql_failure.using(run_after=timedelta(hours=1)).enqueue()
         run_enqueued(raise_failures=False)
@@ -272,7 +272,7 @@ class InATransactionTestCase(_Clean, TransactionTestCase):
         run_enqueued(include_delayed=True)
         assert Group.objects.get().name == "lost"
 
-    def test_transactional_tasks(self) -> None:
+    def test_transactional_tasks_work(self) -> None:
         tasks.transactional.enqueue("a", fail=True)
         with pytest.raises(ValueError, match=r"^a$"):
             run_enqueued()

@@ -41,14 +41,14 @@ class _Declared:
 
 
 class Handling(_Declared, PgbusTestMixin, TestCase):
-    def test_one_by_one_and_in_order(self) -> None:
+    def test_entries_are_handled_one_by_one_and_in_order(self) -> None:
         self.append(1, 2, 3)
         assert self.consume_stream("helped", "single") == 3
         assert streams.seen == [("single", 1), ("single", 2), ("single", 3)]
         assert cursor("single") == (0, 0)
         assert not RangeLease.objects.exists()
 
-    def test_what_was_handled_is_not_handled_again(self) -> None:
+    def test_a_handled_entry_is_not_handled_again(self) -> None:
         self.append(1)
         consume_stream(self.helped, "single")
         assert consume_stream(self.helped, "single") == 0
@@ -56,7 +56,7 @@ class Handling(_Declared, PgbusTestMixin, TestCase):
         assert consume_stream(self.helped, "single") == 1
         assert streams.seen == [("single", 1), ("single", 2)]
 
-    def test_in_batches_of_the_size_that_is_declared(self) -> None:
+    def test_entries_are_handled_in_batches_of_the_declared_size(self) -> None:
         self.append(1, 2, 3, 4)
         assert consume_stream("helped", "batch") == 4
         assert streams.seen == [("batch", [1, 2, 3]), ("batch", [4])]
@@ -77,7 +77,7 @@ class Handling(_Declared, PgbusTestMixin, TestCase):
         assert consume_stream("helped", "keyed") == 2
         assert streams.seen == [("keyed", 1, 1), ("keyed", 2, 1)]
 
-    def test_all_groups_of_the_stream_that_this_code_has(self) -> None:
+    def test_all_declared_groups_of_the_stream_are_run(self) -> None:
         for name in ("echo", "spoils", "routed", "forgotten"):
             del consumers["helped", name]
         self.append(1)
@@ -89,7 +89,7 @@ class Handling(_Declared, PgbusTestMixin, TestCase):
         assert consume_stream("helped", "echo") == 3
         assert cursor("echo") == (0, 0)
 
-    def test_a_handler_that_feeds_itself_is_found_out(self) -> None:
+    def test_a_handler_that_feeds_itself_is_detected(self) -> None:
         self.append(99)
         with pytest.raises(
             AssertionError, match=r"21 entries to helped/echo, more than the limit of 20\. Does the handler"
@@ -129,19 +129,19 @@ class Handling(_Declared, PgbusTestMixin, TestCase):
         with pytest.raises(ValueError, match="No consumer is declared for any group of the stream 'helpt'"):
             consume_stream("helpt")
 
-    def test_a_group_that_would_refuse_to_work_says_so(self) -> None:
+    def test_a_halted_group_raises(self) -> None:
         consume_stream("helped", "single")
         Cursor.objects.update(epoch="of/another")
         with pytest.raises(ConsumeRefused, match="helped/single: the cursor does not match the stream"):
             consume_stream("helped", "single")
 
-    async def test_from_asynchronous_code(self) -> None:
+    async def test_entries_are_consumed_from_async_code(self) -> None:
         await self.helped.aappend({"n": 1})
         assert await aconsume_stream("helped", "single") == 1
 
 
 class Failing(_Declared, TestCase):
-    def test_what_fails_is_raised_and_the_rest_of_its_range_is_handled(self) -> None:
+    def test_a_failure_is_raised_and_the_rest_of_its_range_is_handled(self) -> None:
         self.append(1, 2, 3)
         streams.broken.add(2)
         with pytest.raises(ConnectionError, match="single 2, attempt 1"):
@@ -183,7 +183,7 @@ class Failing(_Declared, TestCase):
         assert consume_stream("helped", "batch", raise_failures=False) == 2
         assert streams.seen == [("batch", [1, 2, 3]), ("batch", [1]), ("batch", [2]), ("batch", [3])]
 
-    def test_a_transactional_batch_leaves_nothing_of_what_fails(self) -> None:
+    def test_a_transactional_batch_keeps_no_effect_of_a_failed_entry(self) -> None:
         self.append(1, 2, 3)
         streams.broken.add(2)
         with pytest.raises(ConnectionError, match="sums 2, attempt 1"):
@@ -207,7 +207,7 @@ class Failing(_Declared, TestCase):
             consume_stream("helped", "spoils")
         assert EntryException.objects.get().exception == "django.db.utils.DataError"
 
-    def test_an_entry_that_cannot_be_read_is_said(self) -> None:
+    def test_an_unreadable_entry_is_reported(self) -> None:
         with connection.cursor() as db:
             db.execute(f"INSERT INTO pgbus_stream_{self.helped.id()} (payload) VALUES (%s)", ["1" * 5000])
         with pytest.raises(AssertionError, match="helped/single could not handle the entry at"):
@@ -215,7 +215,7 @@ class Failing(_Declared, TestCase):
 
 
 class Routing(_Declared, TestCase):
-    def test_what_is_routed_is_a_message_and_runs_as_one(self) -> None:
+    def test_a_routed_entry_runs_as_a_job(self) -> None:
         self.append(1, 2, 3, 4)
         assert consume_stream("helped", "routed") == 2
         assert list(Message.objects.order_by("id").values_list("queue", "topic")) == [("@big", "helped/routed")] * 2
@@ -250,14 +250,14 @@ class Routing(_Declared, TestCase):
         deliver_published("big", raise_failures=False)
         assert not DeadLetter.objects.exists()
 
-    def test_where_the_function_fails_the_entry_is_routed_all_the_same(self) -> None:
+    def test_an_entry_is_routed_even_if_the_route_function_fails(self) -> None:
         self.helped.append({"m": 1})
         assert consume_stream("helped", "routed") == 1
         assert Message.objects.get().queue == "@unrouted"
 
 
 class Committing(_Declared, TransactionTestCase):
-    def test_in_a_transaction_of_its_own_a_claim_waits_for_who_is_still_writing(self) -> None:
+    def test_outside_atomic_a_claim_waits_for_open_producers(self) -> None:
         self.append(1)
         consume_stream("helped", "single")
         appended, go_on = threading.Event(), threading.Event()
@@ -283,7 +283,7 @@ class Committing(_Declared, TransactionTestCase):
         assert consume_stream("helped", "single") == 2
         assert streams.seen == [("single", 1), ("single", 2), ("single", 3)]
 
-    def test_what_was_rolled_back_is_passed_by_the_proof(self) -> None:
+    def test_rolled_back_positions_are_passed_by_the_proof(self) -> None:
         self.append(1)
         with transaction.atomic():
             self.append(2)
@@ -293,7 +293,7 @@ class Committing(_Declared, TransactionTestCase):
         assert consume_stream("helped", "single") == 2
         assert cursor("single") == (0, 0)
 
-    def test_each_kind_of_group(self) -> None:
+    def test_each_kind_of_group_is_consumed(self) -> None:
         self.append(1, 2, 3)
         for group, count in (("batch", 3), ("sums", 3), ("keyed", 3), ("routed", 1)):
             assert consume_stream("helped", group) == count
@@ -307,7 +307,7 @@ class Committing(_Declared, TransactionTestCase):
         assert cursor("single") == (0, 0)
 
 
-def test_the_fixture(pgbus_consume_stream: Any) -> None:
+def test_the_fixture_consumes_a_stream(pgbus_consume_stream: Any) -> None:
     with streams.declared() as helped:
         helped.append({"n": 7})
         assert pgbus_consume_stream("helped", "single") == 1

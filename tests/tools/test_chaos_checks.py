@@ -65,37 +65,37 @@ TWO_RUNS = [run(2, None, None), run(7, 8, delivery=3, pid=8, worker=TWO)]
 SECOND = {1: [Ending("archive", "succeeded", 2, 3, "t")]}
 
 
-def test_a_job_that_ran_once_is_green():
+def test_a_job_that_ran_once_passes():
     assert red(records()) == set()
 
 
-def test_what_did_not_end_is_lost():
+def test_a_job_that_did_not_end_is_reported_as_lost():
     assert red(records(endings={})) == {"lost"}
     assert "and is archive since" in next(CHECKS["lost"](records(endings={})))
 
 
-def test_what_ended_twice_is_told():
+def test_a_job_that_ended_twice_is_reported():
     both = {1: [Ending("archive", "succeeded", 1, 1, "t"), Ending("dead", "exhausted", 1, 1, "t")]}
     assert "lost" in red(records(endings=both))
 
 
-def test_what_was_rolled_back_is_nowhere():
+def test_a_rolled_back_job_must_not_exist():
     assert red(records(undone={2})) == set()
     assert red(records(sent={}, undone={1})) == {"rolled-back"}
 
 
 @pytest.mark.parametrize(("name", "where"), [("left", "stranded"), ("held", "held"), ("batches", "batches")])
 @pytest.mark.parametrize("text", ["#1"])
-def test_what_is_left_is_told(name, where, text):
+def test_leftover_rows_are_reported(name, where, text):
     assert red(records(**{name: [text]})) == {where}
 
 
 @pytest.mark.parametrize(("name", "where"), [("over_the_limit", "over-the-limit"), ("two_holders", "two-holders")])
-def test_what_the_books_of_the_storm_say_is_told(name, where):
+def test_violations_of_the_limit_invariants_are_reported(name, where):
     assert red(records(**{name: ["key: 2 at once"]})) == {where}
 
 
-def test_a_second_run_without_a_cause_is_told():
+def test_a_second_run_without_a_cause_is_reported():
     books = records(moves={1: TWICE}, runs=TWO_RUNS, endings=SECOND)
     assert red(books) == {"duplicated"}
     (said,) = CHECKS["duplicated"](books)
@@ -108,7 +108,7 @@ def test_a_second_run_without_a_cause_is_told():
     [fault("kill_child", 4, 4.5), fault("kill_worker", 4, 4.5), fault("deploy", 1, 4), fault("skew", 1, 4)],
     ids=lambda one: one.name,
 )
-def test_a_kill_or_a_deploy_explains_it(cause):
+def test_a_kill_or_a_deploy_explains_a_second_run(cause):
     assert red(records(moves={1: TWICE}, runs=TWO_RUNS, endings=SECOND, faults=[cause])) == set()
 
 
@@ -125,11 +125,11 @@ def test_a_kill_or_a_deploy_explains_it(cause):
     ],
     ids=lambda one: f"{one.name} {one.after:%S}",
 )
-def test_nothing_else_explains_it(cause):
+def test_nothing_else_explains_a_second_run(cause):
     assert "duplicated" in red(records(moves={1: TWICE}, runs=TWO_RUNS, endings=SECOND, faults=[cause]))
 
 
-def test_a_poison_job_in_the_same_process_explains_it():
+def test_a_poison_job_in_the_same_process_explains_a_second_run():
     poison = Run(2, "poison", ONE, 7, at(3), None, None, 1)
     assert "duplicated" not in red(records(moves={1: TWICE}, runs=[*TWO_RUNS, poison], endings=SECOND))
 
@@ -145,11 +145,11 @@ def test_a_failed_or_snoozed_run_is_followed_by_another(outcome):
     assert red(records(moves={1: moves}, runs=runs, endings=endings)) == set()
 
 
-def test_two_runs_of_one_delivery_are_told():
+def test_two_runs_of_one_delivery_are_reported():
     assert "duplicated" in red(records(runs=[run(), run(3.1, 3.5)]))
 
 
-def test_a_lapsed_lease_explains_a_second_run_and_wants_an_explanation_itself():
+def test_an_expired_lease_explains_a_second_run_and_needs_a_cause_itself():
     moves = [enters(), claims(1), returns(7, 1, lapsed=True), claims(8, 2, 2, TWO), ends(9, 2, 2)]
     runs = [run(2, None, None), run(8.1, 8.5, delivery=2, pid=8, worker=TWO)]
     books = {"moves": {1: moves}, "runs": runs, "endings": {1: [Ending("archive", "succeeded", 2, 2, "t")]}}
@@ -159,7 +159,7 @@ def test_a_lapsed_lease_explains_a_second_run_and_wants_an_explanation_itself():
     assert red(records(**books, faults=[fault("delay", 2, 9)])) == {"lapsed"}
 
 
-def test_two_jobs_of_a_key_are_there_one_after_the_other():
+def test_two_jobs_of_a_key_must_not_overlap():
     def books(second):
         return records(
             sent={1: Sent("unique", "k"), 2: Sent("unique", "k")},
@@ -175,7 +175,7 @@ def test_a_transactional_job_has_one_effect(effects, wrong):
     assert ("effects" in red(records("transactional", effects=Counter(effects)))) is wrong
 
 
-def test_who_should_not_die_is_told_and_who_should():
+def test_unexpected_and_missing_dead_letters_are_reported():
     dead = {1: [Ending("dead", "exhausted", 3, 1, "t")]}
     assert "endings" in red(records(endings=dead))
     assert "endings" not in red(records("always", endings=dead))
@@ -189,7 +189,7 @@ def test_a_success_was_run_to_its_end_under_its_delivery():
     assert red(records(runs=[run(2, 5)])) == {"unearned"}
 
 
-def test_a_job_ends_its_process_as_often_as_it_has_attempts_and_once_more():
+def test_a_job_may_crash_its_process_once_more_than_it_has_attempts():
     runs = [run(n, None, None, delivery=n, kind="poison", pid=n) for n in range(1, 6)]
     assert "poison" not in red(records("poison", runs=runs[:4]))
     assert "poison" in red(records("poison", runs=runs))
@@ -212,7 +212,7 @@ def test_a_job_ends_its_process_as_often_as_it_has_attempts_and_once_more():
         ([claims(1), enters(3, "parked", 3, 0, "key")], {"deliveries"}),
     ],
 )
-def test_each_step_counts_as_it_should(steps, wrong):
+def test_each_transition_changes_deliveries_and_attempts_as_expected(steps, wrong):
     books = records(moves={1: [enters(), *steps]}, runs=[run(2, 2.5, "failed")])
     assert red(books) & {"deliveries", "attempts"} == wrong
 
@@ -237,7 +237,7 @@ def test_a_failed_run_counts():
     assert "counted" not in red(killed)
 
 
-def test_nobody_claims_in_a_queue_that_was_paused_for_a_while():
+def test_a_claim_in_a_paused_queue_is_reported():
     def books(moment, queue="default", **more):
         return records(
             moves={1: [enters(), claims(moment)._replace(queue=queue)]}, pauses=[("default", at(10), at(15))], **more
@@ -278,7 +278,7 @@ def of_samples(samples: Samples) -> set[str]:
     return {name for name, lines in check(records(), samples, processes=6).items() if lines}
 
 
-def test_no_more_sessions_in_the_end_than_processes_want():
+def test_leaked_sessions_are_reported():
     assert of_samples(seen(QUIET)) == set()
     assert of_samples(seen({**QUIET, "pgbus heart": 7})) == {"connections"}
     assert of_samples(seen({**QUIET, JOBS: 1})) == {"connections"}
@@ -287,12 +287,12 @@ def test_no_more_sessions_in_the_end_than_processes_want():
     assert of_samples(seen()) == {"connections"}
 
 
-def test_memory_that_grows_is_told():
+def test_growing_memory_is_reported():
     flat = [80_000] * 90
     assert of_samples(seen(QUIET, memory=flat)) == set()
     assert of_samples(seen(QUIET, memory=[80_000 + 1500 * second for second in range(90)])) == {"memory"}
     assert of_samples(seen(QUIET, memory=[80_000 + 1500 * second for second in range(50)])) == set()
 
 
-def test_batches_that_do_not_add_up_at_a_look_are_told():
+def test_inconsistent_batch_counts_are_reported():
     assert of_samples(seen(QUIET, unbalanced=["batch 1"])) == {"batch-counts"}

@@ -43,5 +43,5 @@ def failed_checks(slots, skip=None, *, late=0.1, until=3.5, catches_up=1, skips_
         ([0, 1, 2], {"skip": (3, 3, "not_unique")}, "slots-skipped"),
     ],
 )
-def test_check(slots, options, expected):
+def test_each_kind_of_slot_violation_is_reported(slots, options, expected):
     assert failed_checks(slots, **options) == ({expected} if expected else set())

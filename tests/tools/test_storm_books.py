@@ -48,13 +48,13 @@ def claim(id, delivery, moment, worker=ONE):
 CLAIMS = [claim(1, 1, 0), claim(2, 1, 0, TWO)]
 
 
-def test_one_after_the_other_is_no_excess():
+def test_consecutive_runs_do_not_exceed_the_limit():
     seen = read([run(1, 1, 2), run(2, 2, 3, worker=TWO)], CLAIMS)
     assert seen.over_the_limit() == []
     assert seen.full() == 1
 
 
-def test_two_at_once_are_one_too_many():
+def test_two_concurrent_runs_exceed_a_limit_of_one():
     (said,) = read([run(1, 1, 3), run(2, 2, 4, worker=TWO)], CLAIMS).over_the_limit()
     assert said.startswith("a: 2 at 2026-01-01 00:00:02")
     assert "allowed 1, the last is #2" in said
@@ -72,13 +72,13 @@ def test_a_kill_ends_the_runs_that_its_process_had_begun():
     assert read(runs, CLAIMS, kills=[(7, at(0.5))]).over_the_limit()  # an earlier process of that number
 
 
-def test_a_raised_delivery_number_fences_out():
+def test_a_raised_delivery_number_supersedes_a_run():
     runs = [run(1, 1, 20), run(2, 6, 8, worker=TWO)]
     assert read(runs, [*CLAIMS, claim(1, 2, 5, None)]).over_the_limit() == []
     assert read(runs, [*CLAIMS, claim(1, 2, 7, None)]).over_the_limit()
 
 
-def test_a_run_that_began_after_it_was_fenced_out_does_not_count():
+def test_a_run_that_began_after_it_was_superseded_does_not_count():
     claims = [claim(1, 1, 0), claim(1, 2, 2, TWO)]
     assert read([run(1, 3, 9), run(1, 4, 8, worker=TWO)], claims).over_the_limit() == []
 
@@ -92,7 +92,7 @@ def test_a_uniqueness_key_has_one_run_and_one_job():
 
 @pytest.mark.django_db
 @pytest.mark.parametrize(("released", "together"), [(True, 0), (False, 1)])
-def test_a_run_is_fenced_out_when_its_lapsed_lease_is_released_and_not_before(released, together):
+def test_a_run_is_superseded_only_when_its_expired_lease_is_released(released, together):
     execute(tables.CREATE)
     first, second = queueing.put(2)
     queueing.claim(worker=ONE)

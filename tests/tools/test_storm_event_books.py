@@ -24,7 +24,7 @@ def kill(moment, pid=1):
     return pid, at(moment - 0.1), at(moment + 0.1)
 
 
-def test_a_run_each_needs_no_kill():
+def test_one_run_per_event_needs_no_explanation():
     runs = [run(1, 2), run(3, 4, publication=1), run(1, 2, event="f", publication=2)]
     assert repeats(runs, []) == ({"plain": 0}, 0, [])
 
@@ -44,17 +44,17 @@ def test_what_a_killed_process_had_sent_may_be_executed_a_moment_later():
     assert repeats([run(1, None), run(5, 6, pid=2)], [kill(0.8)])[2] == []
 
 
-def test_a_run_without_an_end_was_killed_or_is_told():
+def test_a_run_without_an_end_or_a_kill_is_reported():
     assert len(repeats([run(1, None)], [])[2]) == 1
     assert repeats([run(1, None)], [kill(3)])[2] == []
 
 
 @pytest.mark.parametrize("handler", [*IDEMPOTENT, "plain"])
-def test_the_copies_of_an_event_are_one_run_for_who_is_idempotent(handler):
+def test_copies_of_an_event_are_one_run_for_an_idempotent_handler(handler):
     runs = [run(1, 2, handler=handler), run(3, 4, handler=handler, publication=1)]
     assert len(repeats(runs, [])[2]) == (handler in IDEMPOTENT)
 
 
-def test_what_is_missing_and_what_is_too_much_is_told():
+def test_missing_and_surplus_runs_are_reported():
     found = differences("x", Counter(a=1, b=2, d=1), Counter(a=1, b=1, c=1, d=1))
     assert sorted(found) == ["x 0 times instead of 1: c", "x 2 times instead of 1: b"]

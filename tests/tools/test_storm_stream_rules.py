@@ -38,7 +38,7 @@ def kills(*moments, pid=7):
     return found
 
 
-def test_a_position_is_done_with_its_range_or_on_its_own():
+def test_a_position_is_done_with_its_range_or_as_a_retry_entry():
     done = done_at([(10, 0, at(5)), (30, 20, at(6))], [(3, False, at(4)), (4, False, at(4)), (4, True, at(8))])
     assert done(1) == done(10) == at(5)
     assert done(15) is None
@@ -47,7 +47,7 @@ def test_a_position_is_done_with_its_range_or_on_its_own():
     assert done(31) is None
 
 
-def test_what_begins_after_it_was_done_with_is_told():
+def test_a_run_of_a_finished_entry_is_reported():
     done = done_at([(10, 0, at(5))], [])
     assert again_after("g", [run(4, 4.5)], done, kills()) == []
     assert len(again_after("g", [run(6, 6.5)], done, kills())) == 1
@@ -56,7 +56,7 @@ def test_what_begins_after_it_was_done_with_is_told():
     assert len(again_after("g", [run(6, 6.5)], done, kills(5.7, pid=8))) == 1
 
 
-def test_a_repetition_wants_a_kill_or_a_failure():
+def test_a_repetition_needs_a_kill_or_a_failure():
     twice = [run(1, 2), run(3, 4)]
     assert repeats("g", twice, kills()) == (1, [f"g: {twice[0]} was not killed, and is followed by {twice[1]}"])
     assert repeats("g", twice, kills(2.5)) == (1, [])
@@ -79,7 +79,7 @@ def test_a_stall_explains_the_one_run_that_it_held_up():
 
 
 @pytest.mark.parametrize(("second", "wrong"), [(3, 0), (1.5, 1)])
-def test_an_entry_begins_once_the_one_before_it_of_its_key_is_through(second, wrong):
+def test_an_entry_begins_only_after_the_previous_one_of_its_key(second, wrong):
     assert len(out_of_order([run(1, 2, 1), run(second, 5, 2)], set())) == wrong
     assert out_of_order([run(1, 2, 1), run(second, 5, 2, key=2)], set()) == []
 
@@ -106,7 +106,7 @@ def test_two_entries_of_a_key_never_run_at_once():
     assert len(together([run(1, None, 1), run(3, 5, 2)], kills(3.5), ALWAYS)) == 1
 
 
-def test_a_run_is_fenced_out_when_its_process_loses_the_lease_and_not_before():
+def test_a_run_is_superseded_only_when_its_process_loses_the_lease():
     zombie, anew = run(1, 9, 1), run(4, 5, 1, pid=8)
     behind = run(6, 7, 2, pid=8)
     assert together([zombie, anew, behind], kills(), [held(0, 3.9), held(3.9, 8, pid=8)]) == []
@@ -121,22 +121,22 @@ def test_a_run_without_an_end_lasts_as_long_as_the_lease_of_its_process():
     assert len(together([stuck, run(2, 5, 2)], kills(), [held(0, 3)])) == 1
 
 
-def test_one_that_was_fenced_out_before_it_began_counts_for_nothing():
+def test_a_run_superseded_before_it_began_does_not_count():
     holds = [held(0, 2), held(2, None, pid=8)]
     assert together([run(3, 9, 1), run(4, 5, 1, pid=8)], kills(), holds) == []
 
 
-def test_two_processes_that_hold_one_range_are_told_though_the_second_began_the_entry_anew():
+def test_two_holders_of_one_range_are_reported_even_if_the_second_restarted_the_entry():
     assert len(together([run(1, 5, 1), run(2, 4, 1, pid=8)], kills(), [held(0, None), held(0, None, pid=8)])) == 1
 
 
-def test_a_run_of_a_process_that_never_held_its_entry_is_told():
+def test_a_run_of_a_process_that_never_held_its_entry_is_reported():
     for holds in ([], [held(0, None, pid=8)], [held(0, None, 1, 10)], [held(1.5, None)]):
         assert len(together([run(1, 2, 1)], kills(), holds)) == 1
     assert together([run(1, 2, 1)], kills(), [held(0, None, 0, 1, pid=None)]) == []
 
 
-def test_of_two_that_ran_an_entry_on_its_own_the_one_that_had_it_in_a_range_is_fenced_out():
+def test_a_range_run_is_superseded_by_the_retry_of_its_entry():
     lost, alone = held(0, 2), held(3, 9, 0, 1, pid=None)
     zombie, anew = run(4, 5, 1), run(4.5, 6, 1, pid=8)
     assert together([zombie, anew], kills(), [lost, alone]) == []
@@ -144,7 +144,7 @@ def test_of_two_that_ran_an_entry_on_its_own_the_one_that_had_it_in_a_range_is_f
     assert len(together([zombie, run(4.5, 6, 2, pid=8)], kills(), [lost, alone, held(3, 9, pid=8)])) == 1
 
 
-def test_a_tenure_ends_with_the_next_claim_of_its_lease():
+def test_holding_a_lease_ends_with_its_next_claim():
     first, other = Claimed(1, 0, 10, 7, True, at(0)), Claimed(2, 10, 20, 8, True, at(1))
     given_back, again = Claimed(1, 4, 10, 7, False, at(2)), Claimed(1, 4, 10, 8, True, at(3))
     assert tenures([first, other, given_back, again]) == [
@@ -154,7 +154,7 @@ def test_a_tenure_ends_with_the_next_claim_of_its_lease():
     ]
 
 
-def test_ranges_with_entries_in_common_are_told():
+def test_overlapping_ranges_are_reported():
     assert claimed_twice([("a", 0, 5), ("a", 5, 9), ("b", 0, 5)]) == []
     assert len(claimed_twice([("a", 3, 9), ("a", 0, 5)])) == 1
     assert len(claimed_twice([("a", 0, 5), ("a", 0, 5)])) == 1

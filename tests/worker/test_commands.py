@@ -123,7 +123,7 @@ def test_reloading_is_off_unless_given(planned):
         ("--database nowhere", "no database 'nowhere'"),
     ],
 )
-def test_nonsense_is_refused_with_a_sentence(planned, args, sentence):
+def test_invalid_options_are_refused_with_a_clear_error(planned, args, sentence):
     with pytest.raises(CommandError, match=sentence):
         planned(*args.split())
 
@@ -145,7 +145,7 @@ def test_the_exit_code_is_that_of_the_worker(monkeypatch, code, leaves):
         call_command("runworker", skip_checks=True)
 
 
-def test_lines_appear_on_a_terminal_unless_the_project_has_configured_them(capsys, monkeypatch):
+def test_logs_appear_on_a_terminal_unless_the_project_configures_logging(capsys, monkeypatch):
     logger = logging.getLogger("django_pgbus")
     monkeypatch.setattr(logger, "handlers", [])
     monkeypatch.setattr(logger, "propagate", False)
@@ -162,7 +162,7 @@ def test_lines_appear_on_a_terminal_unless_the_project_has_configured_them(capsy
 
 
 @pytest.mark.django_db(transaction=True)
-def test_a_port_that_is_taken_is_said_before_anything_starts(planned):
+def test_a_port_in_use_is_reported_before_anything_starts(planned):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         plan = planned("--health-port", f"127.0.0.1:{taken.getsockname()[1]}")
         with pytest.raises(run.CannotStart, match="cannot listen on port"):
@@ -212,7 +212,7 @@ def missing(monkeypatch, *answers):
     monkeypatch.setattr(migration_wait, "POLL_SECONDS", 0.01)
 
 
-def test_migrations_are_waited_for_and_said_once(monkeypatch, wishes, said):
+def test_missing_migrations_are_waited_for_and_logged_once(monkeypatch, wishes, said):
     missing(monkeypatch, ["pgbus.0001_initial", "shop.0002_x"], ["shop.0002_x"], [])
 
     assert migration_wait.wait_for_migrations(wishes) == []

@@ -21,7 +21,7 @@ def process_plan(**given):
     return ProcessPlan(**{"queue_groups": parse_queues("*", threads=10), **plan, **given})
 
 
-def test_capsules_are_declared_with_their_threads():
+def test_queue_groups_are_declared_with_their_threads():
     assert parse_queues(" default, mail : 10; critical: 5 ;", threads=3) == (
         QueueGroupSpec(queues=("default", "mail"), threads=10),
         QueueGroupSpec(queues=("critical",), threads=5),
@@ -29,7 +29,7 @@ def test_capsules_are_declared_with_their_threads():
     assert parse_queues("*", threads=3) == (QueueGroupSpec(queues=("*",), threads=3),)
 
 
-def test_a_capsule_serves_names_prefixes_and_all():
+def test_a_queue_group_serves_names_prefixes_and_all():
     (capsule,) = parse_queues("mail_*, default", threads=1)
 
     assert [q for q in ("mail_", "mail_in", "mail", "default", "defaults") if capsule.serves(q)] == [
@@ -53,7 +53,7 @@ def test_queues_are_chosen_in_declared_order_then_by_name():
     assert capsule.names == ["urgent"]
 
 
-def test_excluded_queues_are_left_alone_by_every_capsule():
+def test_excluded_queues_are_ignored_by_every_queue_group():
     first, second = parse_queues("*, !reports: 2; default, reports_*: 1", threads=9, excluded="reports_big, slow_*")
 
     assert first.choose(["reports", "reports_big", "reports_small", "slow_one", "x"]) == ["reports_small", "x"]
@@ -83,7 +83,7 @@ QUEUES = ["@events", "@mail", "@mail_in", "default", "mail", "mail_in"]
         ("@*, !mail", ["@events", "@mail", "@mail_in"]),
     ],
 )
-def test_queues_of_events_are_meant_where_an_at_is_written_only(text, served):
+def test_only_patterns_with_an_at_sign_match_event_queues(text, served):
     (capsule,) = parse_queues(text, threads=1)
 
     assert capsule.choose(QUEUES) == served
@@ -104,7 +104,7 @@ def test_queues_of_events_are_meant_where_an_at_is_written_only(text, served):
         ("*, @mail*", {"default": 0, "@mail": 1, "@events": None}),
     ],
 )
-def test_tasks_and_events_take_turns_where_both_stars_stand_side_by_side(text, ranks):
+def test_task_and_event_queues_alternate_when_both_wildcards_are_adjacent(text, ranks):
     (capsule,) = parse_queues(text, threads=1)
 
     assert {queue: capsule.rank(queue) for queue in ranks} == ranks
@@ -118,7 +118,7 @@ def test_events_get_a_group_of_their_own_beside_the_queues_that_are_named():
         assert make_plan(events=True, threads=1).process.queues_text == "@*: 1"
 
 
-def test_without_being_told_a_worker_does_both():
+def test_by_default_a_worker_serves_tasks_and_events():
     plan = make_plan(threads=1).process
 
     assert plan.queues_text == "*,@*: 1"
@@ -127,7 +127,7 @@ def test_without_being_told_a_worker_does_both():
 
 
 @pytest.mark.parametrize("name", ["@", "@events", "@@", "@ x"])
-def test_no_queue_of_tasks_begins_with_an_at(name):
+def test_a_task_queue_cannot_begin_with_an_at_sign(name):
     with pytest.raises(InvalidTask, match=r"begins with @, which is reserved for events"):
         task(queue_name=name)(noop.func)
     with pytest.raises(InvalidTask, match=r"begins with @, which is reserved for events"):
@@ -176,7 +176,7 @@ def test_a_plan_reads_back_what_it_prints(text):
         ("a\x00b", "control character"),
     ],
 )
-def test_what_cannot_be_meant_is_refused_with_a_sentence(text, sentence):
+def test_an_invalid_queue_specification_is_refused_with_a_clear_error(text, sentence):
     with pytest.raises(ValueError, match=sentence):
         parse_queues(text, threads=1)
 
@@ -206,7 +206,7 @@ def test_a_worker_reloads_in_one_process_only():
 
 
 @pytest.mark.parametrize("text", ["", " ", ","])
-def test_no_group_at_all_is_no_way_to_name_groups(text):
+def test_an_empty_list_of_groups_is_refused(text):
     with pytest.raises(ValueError, match=r"--streams must name at least one consumer group"):
         make_plan(streams=text)
 
@@ -217,7 +217,7 @@ def test_patterns_that_match_no_group_are_found():
     assert plan.unmatched([]) == ["ledger", "ledger/totals", "legder", "ledger/t*", "ledger/x"]
 
 
-def test_a_plan_crosses_a_pipe():
+def test_a_plan_can_be_pickled():
     plan = process_plan(queue_groups=parse_queues("a: 1; *, !b: 2", threads=1), max_memory=1 << 30)
 
     assert pickle.loads(pickle.dumps(plan)) == plan
@@ -226,7 +226,7 @@ def test_a_plan_crosses_a_pipe():
 
 
 @override_settings(PGBUS={"QUEUES": "a: 2; b", "THREADS": 4, "PROCESSES": 3, "HEALTH_PORT": 8001, "SHUTDOWN_GRACE": 7})
-def test_what_is_not_given_comes_from_the_settings():
+def test_omitted_options_come_from_the_settings():
     plan = make_plan()
 
     assert plan.process.queues_text == "a: 2; b: 4"
@@ -241,7 +241,7 @@ def test_what_is_not_given_comes_from_the_settings():
     ("text", "size"),
     [("512M", 512 << 20), ("512MB", 512 << 20), ("512MiB", 512 << 20), ("1.5g", 3 << 29), ("100", 100), ("2K", 2048)],
 )
-def test_sizes_are_read(text, size):
+def test_sizes_are_parsed(text, size):
     assert runworker.size(text) == size
 
 
@@ -268,12 +268,12 @@ def test_sizes_are_read(text, size):
         (runworker.name, "", "1 to 63"),
     ],
 )
-def test_options_refuse_nonsense_with_a_sentence(read, text, sentence):
+def test_invalid_options_are_refused_with_a_clear_error(read, text, sentence):
     with pytest.raises(ArgumentTypeError, match=sentence):
         read(text)
 
 
-def test_addresses_are_read():
+def test_addresses_are_parsed():
     assert runworker.address("8001") == ("", 8001)
     assert runworker.address("127.0.0.1:8001") == ("127.0.0.1", 8001)
     assert runworker.address("[::1]:8001") == ("::1", 8001)

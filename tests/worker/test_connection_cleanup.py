@@ -41,7 +41,7 @@ def test_a_transaction_that_is_left_open_is_closed(idle: bool) -> None:
     assert not after.in_atomic_block
 
 
-def test_one_that_took_the_place_of_another_is_looked_after() -> None:
+def test_a_replaced_connection_is_cleaned_up() -> None:
     def replace() -> Any:
         connections["default"] = connection.copy()
         return leave_a_transaction_open()
@@ -51,7 +51,7 @@ def test_one_that_took_the_place_of_another_is_looked_after() -> None:
     assert not after.in_atomic_block
 
 
-def test_one_that_could_not_be_made_ready_is_looked_after() -> None:
+def test_a_connection_whose_setup_failed_is_cleaned_up() -> None:
     """Django keeps it, and announces it to nobody."""
 
     def connect_by_half() -> Any:
@@ -65,7 +65,7 @@ def test_one_that_could_not_be_made_ready_is_looked_after() -> None:
     assert not after.in_atomic_block
 
 
-def test_one_that_stands_in_no_place_is_left_alone() -> None:
+def test_a_connection_outside_the_handler_is_left_alone() -> None:
     others = []
 
     def open_another() -> None:

@@ -107,7 +107,7 @@ def test_a_run_that_is_cancelled_before_its_first_step_is_handed_back(pool, outc
 @pytest.mark.parametrize(
     ("signal", "expected"), [(task_started, Requeued), (task_finished, Success)], ids=["started", "finished"]
 )
-def test_a_run_that_is_cancelled_while_receivers_hear_of_it(pool, outcomes, signal, expected):
+def test_a_run_cancelled_during_its_receivers_has_one_outcome(pool, outcomes, signal, expected):
     heard, go_on = threading.Event(), threading.Event()
 
     def receiver(**kwargs):
@@ -129,7 +129,7 @@ def test_a_run_that_is_cancelled_while_receivers_hear_of_it(pool, outcomes, sign
     assert [type(outcome) for outcome in outcomes] == [expected]
 
 
-def test_a_failure_that_is_told_while_the_run_is_cancelled_stays_a_failure(pool, outcomes, monkeypatch):
+def test_a_failure_reported_during_cancellation_stays_a_failure(pool, outcomes, monkeypatch):
     heard, go_on = threading.Event(), threading.Event()
     tell = Executor._outcome_of_exception
 
@@ -203,7 +203,7 @@ def runs_the_next(pool, outcomes):
 
 
 @pytest.mark.parametrize("kind", EXITS)
-def test_what_a_run_awaits_may_exit_which_is_a_failed_attempt_and_no_end_of_the_loop(pool, outcomes, announced, kind):
+def test_an_exit_in_awaited_code_fails_the_attempt_and_keeps_the_loop(pool, outcomes, announced, kind):
     put(pool, own("gathers", f'{{"args": ["{kind}"], "kwargs": {{}}}}'))
     until(lambda: not pool.pending)
     assert [type(outcome) for outcome in outcomes] == [DeadLettered]
@@ -226,7 +226,7 @@ def test_a_callback_that_exits_does_not_end_the_loop(pool, outcomes, announced):
     assert announced == [("event loop of the async jobs", SystemExit)]
 
 
-def test_a_receiver_that_exits_when_it_hears_that_the_loop_failed_does_not_end_the_loop(pool, outcomes):
+def test_a_loop_failed_receiver_that_exits_does_not_end_the_loop(pool, outcomes):
     signals.loop_failed.connect(exit_now)
     try:
         pool._ensure_loop().call_soon_threadsafe(exit_now)

@@ -43,7 +43,7 @@ def numbers(runs):
     return {name: number for name in NUMBERS if (number := getattr(runs, name))}
 
 
-def test_three_that_succeed_one_that_fails_and_one_that_snoozes():
+def test_successes_failures_and_snoozes_are_counted():
     for n in range(3):
         jobs.note.enqueue(n)
     jobs.fails.enqueue()  # three attempts
@@ -61,7 +61,7 @@ def test_three_that_succeed_one_that_fails_and_one_that_snoozes():
     assert [runs.queue for runs in by_queue(HOUR)] == ["default"]
 
 
-def test_async_and_transactional_runs_and_handlers_of_events_count_as_others():
+def test_async_transactional_and_event_runs_are_counted_too():
     jobs.anote.enqueue("a")
     jobs.noop.using(queue_name="default").enqueue()
     sample_handlers.publish_once()
@@ -75,7 +75,7 @@ def test_async_and_transactional_runs_and_handlers_of_events_count_as_others():
     assert sum(overall(HOUR).wait) == 3
 
 
-def test_a_wait_lasts_from_standing_in_the_line_to_the_start():
+def test_a_wait_lasts_from_becoming_ready_to_the_start():
     jobs.note.enqueue(1)
     execute("UPDATE pgbus_messages SET ready_at = statement_timestamp() - interval '100 seconds'")
     run_burst()
@@ -95,7 +95,7 @@ def test_time_in_the_buffer_is_waiting_too():
     assert 50 <= RunCount.objects.get().wait_seconds < 110
 
 
-def test_an_idle_worker_writes_nothing_and_one_that_runs_writes_soon():
+def test_an_idle_worker_writes_no_counts_and_a_busy_one_writes_soon():
     with a_worker(beat=0.05) as worker:
         until(lambda: worker.process._fetch_loop.idle)
         assert not RunCount.objects.exists()
@@ -104,7 +104,7 @@ def test_an_idle_worker_writes_nothing_and_one_that_runs_writes_soon():
         assert overall(HOUR).succeeded == 1
 
 
-def test_a_worker_that_stops_has_written_all():
+def test_a_stopping_worker_writes_all_counts():
     with a_worker(beat=10.0):
         for n in range(5):
             jobs.note.enqueue(n)
@@ -129,7 +129,7 @@ def test_a_job_whose_hard_timeout_ended_its_process_counts_too():
     assert (found.run_seconds, sum(found.wait)) == (12.5, 0)
 
 
-def test_one_without_an_attempt_left_is_dead_and_did_not_run():
+def test_a_job_without_attempts_left_counts_as_dead_without_a_run():
     jobs.exits.enqueue(1)
     execute("UPDATE pgbus_messages SET attempts = 1")
     run_burst()
@@ -157,7 +157,7 @@ ENDED = {"error": None, "ended": 0.0}
     ],
     ids=lambda value: value if isinstance(value, str) else type(value).__name__,
 )
-def test_what_an_outcome_counts_as(one, name):
+def test_each_outcome_is_counted_in_its_column(one, name):
     assert run_outcome_of(one).name == name
 
 
@@ -182,7 +182,7 @@ def count_one(counter):
     counter.count([outcome(Success, result="null", ended=0.0)], {})
 
 
-def test_it_writes_a_second_after_a_pause_and_then_once_a_beat(clock):
+def test_counts_are_written_a_second_after_a_pause_and_then_once_per_heartbeat(clock):
     counter = Counter(10.0)
     assert counter.write_if_due() == float("inf")
     count_one(counter)
@@ -200,7 +200,7 @@ def test_it_writes_a_second_after_a_pause_and_then_once_a_beat(clock):
     assert (RunCount.objects.count(), counter.has_unwritten) == (2, False)
 
 
-def test_in_a_hurry_it_writes_at_once_and_tries_once(clock, monkeypatch):
+def test_an_urgent_flush_writes_at_once_and_tries_once(clock, monkeypatch):
     counter = Counter(10.0)
     count_one(counter)
     counter.flush_requested = True
@@ -213,7 +213,7 @@ def test_in_a_hurry_it_writes_at_once_and_tries_once(clock, monkeypatch):
     assert (counter.has_unwritten, overall(HOUR).succeeded) == (False, 1)
 
 
-def test_an_error_is_said_keeps_what_was_counted_and_is_tried_again_after_a_minute(clock, monkeypatch):
+def test_a_write_error_is_reported_keeps_the_counts_and_is_retried_after_a_minute(clock, monkeypatch):
     said = []
 
     def note(part, exception, **kwargs):
@@ -235,7 +235,7 @@ def test_an_error_is_said_keeps_what_was_counted_and_is_tried_again_after_a_minu
     assert overall(HOUR).succeeded == 1
 
 
-def test_without_its_table_a_worker_works_on():
+def test_a_worker_continues_without_the_counts_table():
     """A release whose migration has not run yet."""
     execute("ALTER TABLE pgbus_run_counts RENAME TO pgbus_run_counts_later")
     try:
@@ -256,7 +256,7 @@ def settled(*deliveries):
         completer.work()
 
 
-def test_of_two_deliveries_of_a_message_that_end_together_one_has_succeeded():
+def test_two_deliveries_of_a_job_that_end_together_count_one_success():
     put()
     old = claim_one()
     requeue(old)

@@ -89,16 +89,16 @@ def test_delayed_jobs_need_no_sweep_until_one_is_due():
     assert "promote waiting jobs" in swept()
 
 
-def test_each_sweep_is_of_something_that_is_asked_for():
+def test_the_usage_query_covers_every_sweep():
     assert {sweep.needs for sweep in SWEEPS} == {None, *sql.IN_USE.row()._fields}
 
 
-def test_all_run_where_it_cannot_be_told_what_is_in_use(monkeypatch):
+def test_all_sweeps_run_if_the_usage_check_fails(monkeypatch):
     monkeypatch.setattr(sql, "IN_USE", Statement(sql="SELECT FROM no_such_table"))
     assert swept() == {sweep.name for sweep in SWEEPS}
 
 
-def test_an_idle_dispatcher_asks_little(monkeypatch, django_assert_max_num_queries):
+def test_an_idle_dispatcher_runs_few_queries(monkeypatch, django_assert_max_num_queries):
     """With a poll a second and a beat in ten, that is within the one and a half statements a second of P9."""
     now = 1000.0
     monkeypatch.setattr(dispatcher, "time", SimpleNamespace(monotonic=lambda: now))
@@ -108,7 +108,7 @@ def test_an_idle_dispatcher_asks_little(monkeypatch, django_assert_max_num_queri
             now += one.work() + 0.003
 
 
-def test_all_unused_semaphores_are_forgotten_without_waiting_for_the_next_time():
+def test_all_unused_semaphores_are_deleted_without_waiting_for_the_next_interval():
     execute("INSERT INTO pgbus_semaphores (key, capacity) SELECT 'order-' || n, 1 FROM generate_series(1, 2500) AS n")
     one = a_dispatcher([sweep for sweep in SWEEPS if sweep.name == "delete unused semaphores"])
     until(lambda: (one.work(), not execute("SELECT 1 FROM pgbus_semaphores LIMIT 1"))[1])

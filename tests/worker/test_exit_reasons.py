@@ -43,5 +43,5 @@ UNASKED = {"asked": ShutdownStage.RUN, "killed": False, "leaving": None, "holds"
         (3, {}, ExitReason.DIED),
     ],
 )
-def test_the_reason_of_an_end(code, known, why):
+def test_the_exit_reason_follows_from_code_and_reports(code, known, why):
     assert exit_reason(code, **{**UNASKED, **known}) is why

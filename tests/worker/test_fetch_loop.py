@@ -119,7 +119,7 @@ def worker():
             session.do(one.loop.disconnect)
 
 
-def test_it_finds_what_nobody_announced(worker):
+def test_the_loop_finds_jobs_without_a_notification(worker):
     ids = put(3)
     w = worker()
     w.settle()
@@ -127,7 +127,7 @@ def test_it_finds_what_nobody_announced(worker):
     assert len(w.held) == 3
 
 
-def test_it_looks_on_for_a_moment_after_a_wake_up_although_it_claimed_something(worker, monkeypatch):
+def test_the_loop_polls_fast_after_a_notification_even_if_it_claimed_a_job(worker, monkeypatch):
     """A commit that follows closely does not wake again: it would wait for the next poll."""
     monkeypatch.setattr(fetch_state, "POLL_SECONDS", 60.0)  # Otherwise that poll may shorten a pause.
     monkeypatch.setattr(fast_poll, "FAST_POLL_SECONDS", 60.0)
@@ -150,7 +150,7 @@ def test_it_looks_on_for_a_moment_after_a_wake_up_although_it_claimed_something(
     assert w.step() == FAST_POLL_PAUSE_SECONDS, "a long job does not slow those that follow one another beside it"
 
 
-def test_a_backlog_of_what_is_due_is_moved_without_a_pause(worker, monkeypatch):
+def test_a_backlog_of_due_jobs_is_moved_without_a_pause(worker, monkeypatch):
     monkeypatch.setattr(fetch_module, "POLL_AFTER_MOVE_SECONDS", 60.0)
     execute(
         "INSERT INTO pgbus_delayed (id, queue, task, payload, due_at) "
@@ -176,7 +176,7 @@ def test_the_fast_poll_window_ends_with_a_claim_even_if_the_loop_is_late(worker,
     assert w.shelf.buffered == 2
 
 
-def test_a_note_about_a_queue_unknown_so_far_does_not_overrule_its_pause(worker):
+def test_a_notification_for_a_new_queue_does_not_overrule_its_pause(worker):
     w = worker("*")
     queue.pause("fresh")
     w.settle()
@@ -202,7 +202,7 @@ def test_after_a_lost_connection_nothing_is_claimed_of_a_queue_that_was_paused_m
     assert w.shelf.buffered == 3
 
 
-def test_a_pause_is_heard_of_while_claims_find_more_and_more(worker, monkeypatch):
+def test_a_pause_is_noticed_while_claims_keep_finding_jobs(worker, monkeypatch):
     """As in a full queue of short jobs, where room and messages never end."""
     monkeypatch.setattr(fetch_module, "MAX_JOBS_PER_CLAIM", 1)
     put(9)
@@ -217,7 +217,7 @@ def test_a_pause_is_heard_of_while_claims_find_more_and_more(worker, monkeypatch
     assert claimed < 9
 
 
-def test_what_is_buffered_of_a_paused_queue_goes_back_and_costs_nothing(worker):
+def test_buffered_jobs_of_a_paused_queue_are_requeued_without_an_attempt(worker):
     put(2)
     other = put(queue="other")
     w = worker("*")
@@ -312,7 +312,7 @@ def test_the_suspects_of_one_queue_group_do_not_wait_for_those_of_another(worker
     assert [d.level for d in w.shelves[1].buffer] == [Level("second", 0, True)]
 
 
-def test_it_is_idle_only_if_nothing_it_holds_can_enqueue_more(worker):
+def test_the_loop_is_idle_only_if_no_held_job_can_enqueue_more(worker):
     """A job that runs while the line is empty may enqueue another before it ends."""
     put()
     w = worker(burst=True)
@@ -327,7 +327,7 @@ def test_it_is_idle_only_if_nothing_it_holds_can_enqueue_more(worker):
     assert w.loop.idle
 
 
-def test_a_burst_is_not_over_by_a_poll_that_did_not_look(worker):
+def test_a_poll_without_a_rescan_does_not_end_a_burst(worker):
     w = worker(burst=True)
     w.settle()
     assert w.loop.idle
@@ -357,7 +357,7 @@ def test_a_burst_is_not_over_while_a_claim_has_no_answer(worker, monkeypatch):
     assert not w.loop.idle
 
 
-def test_where_polls_fail_claims_go_on(worker, monkeypatch):
+def test_claims_continue_when_polls_fail(worker, monkeypatch):
     """Somebody holds a table that a poll reads and a claim does not."""
     put()
     w = worker()
@@ -376,7 +376,7 @@ def test_where_polls_fail_claims_go_on(worker, monkeypatch):
     assert w.shelf.buffered == 2
 
 
-def test_what_is_not_paused_stays_buffered_though_the_rest_cannot_be_handed_back(worker, monkeypatch):
+def test_jobs_of_other_queues_stay_buffered_if_a_requeue_fails(worker, monkeypatch):
     put()
     other = put(queue="other")
     w = worker("*")
@@ -395,7 +395,7 @@ def test_what_is_not_paused_stays_buffered_though_the_rest_cannot_be_handed_back
     assert [d.id for d in w.shelf.buffer] == other
 
 
-def test_after_a_loss_it_beats_before_it_claims_and_stops_what_was_superseded(worker):
+def test_after_a_lost_connection_the_loop_renews_before_it_claims_and_stops_superseded_runs(worker):
     put(3)
     w = worker()
     w.settle()
@@ -422,7 +422,7 @@ def test_a_reconnect_starts_again_from_floor_zero(worker):
     assert {floor.base for floor in w.loop._claimer.floors.values()} <= {0}
 
 
-def test_it_releases_lapsed_leases_of_others_and_takes_them_as_suspects(worker):
+def test_the_loop_releases_expired_leases_of_others_and_claims_them_as_suspects(worker):
     (id,) = put()
     claim()
     expire_leases(id)
@@ -432,7 +432,7 @@ def test_it_releases_lapsed_leases_of_others_and_takes_them_as_suspects(worker):
     assert [(d.id, d.level, d.delivery) for d in w.shelf.buffer] == [(id, SUSPECTS, 2)]
 
 
-def test_a_marked_message_never_returns_to_the_line(worker):
+def test_a_job_marked_for_discard_never_returns_to_the_queue(worker):
     """Its worker fell silent after its discard was requested: the look settles it."""
     (id,) = put()
     claim()
@@ -454,7 +454,7 @@ def test_a_burst_is_over_when_dead_letters_are_the_only_thing_left(worker):
     assert w.loop.idle
 
 
-def test_a_run_whose_job_is_claimed_again_by_its_own_process_is_told_to_stop(worker):
+def test_a_run_whose_job_is_claimed_again_by_its_own_process_is_stopped(worker):
     """It stood still, or a person released its slot: the process that lost the job may be the one that gets it again."""
     put()
     w = worker()
@@ -471,7 +471,7 @@ def test_a_run_whose_job_is_claimed_again_by_its_own_process_is_told_to_stop(wor
 
 
 @pytest.mark.parametrize("why", ["it follows streams only", "it drains"])
-def test_one_that_claims_nothing_keeps_no_notes(why, worker):
+def test_a_loop_that_may_not_claim_does_not_accumulate_notifications(why, worker):
     w = worker()
     w.loop.drain() if why == "it drains" else w.shelves.clear()
     w.loop.on_notifications([["ready", "default", 0, False, position] for position in range(10)])

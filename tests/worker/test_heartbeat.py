@@ -52,7 +52,7 @@ def hearts():
             session.do(heart.disconnect)
 
 
-def test_a_beat_renews_and_writes_its_own_row(hearts):
+def test_a_heartbeat_renews_leases_and_writes_the_worker_row(hearts):
     put()
     one = hearts()
     (delivery,) = claim()
@@ -66,7 +66,7 @@ def test_a_beat_renews_and_writes_its_own_row(hearts):
 
 
 @pytest.mark.needs_session("each statement brings its settings along")
-def test_an_idle_beat_writes_its_own_row_and_nothing_else(hearts):
+def test_an_idle_heartbeat_writes_only_the_worker_row(hearts):
     one = hearts()
     one.beat()
     sent = []
@@ -80,7 +80,7 @@ def test_an_idle_beat_writes_its_own_row_and_nothing_else(hearts):
     assert sent == [sql.HEARTBEAT.sql]
 
 
-def test_it_tells_of_what_was_superseded_and_of_what_is_to_be_discarded_once(hearts):
+def test_superseded_and_discarded_jobs_are_reported_once(hearts):
     put(3)
     one = hearts()
     gone, doomed, fine = claim()
@@ -93,7 +93,7 @@ def test_it_tells_of_what_was_superseded_and_of_what_is_to_be_discarded_once(hea
     assert not fine.superseded
 
 
-def test_what_was_not_confirmed_for_a_lease_is_treated_as_superseded(hearts):
+def test_a_job_unconfirmed_for_a_whole_lease_is_treated_as_superseded(hearts):
     """Counted by its own clock from before the last confirmed beat was sent; whoever hears nothing cannot know."""
     put(2)
     one = hearts()
@@ -106,7 +106,7 @@ def test_what_was_not_confirmed_for_a_lease_is_treated_as_superseded(hearts):
     assert not one.heart.alive
 
 
-def test_a_single_run_whose_message_is_never_renewed_is_given_up_too(hearts, monkeypatch):
+def test_a_single_run_that_is_never_renewed_is_treated_as_superseded_too(hearts, monkeypatch):
     """The beat itself goes well; somebody keeps this one row locked."""
     put()
     one = hearts()
@@ -122,7 +122,7 @@ def test_a_single_run_whose_message_is_never_renewed_is_given_up_too(hearts, mon
     assert one.told.beaten == [True]
 
 
-def test_no_statement_of_it_takes_longer_than_half_a_beat(hearts):
+def test_no_heartbeat_statement_takes_longer_than_half_the_interval(hearts):
     one = hearts(beat=8.0, lease=24.0)
     one.beat()
     limits = []
@@ -139,7 +139,7 @@ def test_no_statement_of_it_takes_longer_than_half_a_beat(hearts):
     assert limits == ["4s"]
 
 
-def test_one_is_elected_and_the_next_when_its_term_is_over(hearts):
+def test_one_dispatcher_is_elected_and_the_next_when_its_term_is_over(hearts):
     first, second = hearts(), hearts()
     first.beat()
     second.beat()
@@ -150,7 +150,7 @@ def test_one_is_elected_and_the_next_when_its_term_is_over(hearts):
     assert (first.heart.is_dispatcher, second.heart.is_dispatcher) == (False, True)
 
 
-def test_two_that_run_at_the_same_time_and_one_is_elected(hearts):
+def test_only_one_of_two_concurrent_candidates_is_elected(hearts):
     term = {"office": "dispatcher", "term": "10 s"}
     with sessions(2) as (one, two):
         one.open()
@@ -161,7 +161,7 @@ def test_two_that_run_at_the_same_time_and_one_is_elected(hearts):
         assert late.result(20) == []
 
 
-def test_the_dispatcher_renews_its_term_with_its_beat(hearts):
+def test_the_dispatcher_renews_its_term_with_its_heartbeat(hearts):
     one = hearts()
     one.beat()
     execute("UPDATE pgbus_election SET until = statement_timestamp() - interval '1 second'")
@@ -170,7 +170,7 @@ def test_the_dispatcher_renews_its_term_with_its_beat(hearts):
     assert execute("SELECT until > statement_timestamp() FROM pgbus_election") == [(True,)]
 
 
-def test_a_late_beat_does_not_take_back_the_term_that_another_is_taking():
+def test_a_late_heartbeat_does_not_take_back_the_term_that_another_is_taking():
     old, new = uuid.uuid4(), uuid.uuid4()
     sql.ACQUIRE_LEADERSHIP.rows(office="dispatcher", worker=old, term="-1 s")
     told = dict.fromkeys(("name", "host", "version", "queues", "streams", "features"), "") | {
@@ -188,7 +188,7 @@ def test_a_late_beat_does_not_take_back_the_term_that_another_is_taking():
     assert execute("SELECT worker FROM pgbus_election") == [(new,)]
 
 
-def test_a_row_that_somebody_deleted_comes_back(hearts):
+def test_a_deleted_worker_row_is_recreated(hearts):
     one = hearts()
     one.beat()
     Worker.objects.all().delete()

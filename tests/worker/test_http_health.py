@@ -106,7 +106,7 @@ def test_a_supervisor_that_hangs_is_not_live(serve):
     assert ask(server, "/ready")[0] == 503
 
 
-def test_other_paths_and_methods(serve):
+def test_other_paths_and_methods_are_refused(serve):
     server = serve(lambda: FINE)
 
     assert ask(server, "/")[0] == 404
@@ -115,7 +115,7 @@ def test_other_paths_and_methods(serve):
     assert ask(server, "/live", "POST")[0] == 501
 
 
-def test_a_client_that_says_nothing_holds_up_nobody(serve):
+def test_an_idle_client_blocks_no_other(serve):
     server = serve(lambda: FINE)
 
     with socket.create_connection(("127.0.0.1", server.port)):

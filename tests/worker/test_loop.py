@@ -62,7 +62,7 @@ def run(loop):
     assert not thread.is_alive()
 
 
-def test_news_that_comes_during_a_step_is_not_lost():
+def test_a_wake_up_during_a_step_is_not_lost():
     loop = WakesItself(3000.0, math.inf, 0.0)
     run(loop)
     assert loop.times == 3
@@ -77,7 +77,7 @@ def test_stop_ends_the_longest_wait():
     assert not thread.is_alive()
 
 
-def test_an_error_never_ends_a_loop_and_is_announced():
+def test_an_error_never_ends_a_loop_and_is_reported():
     got, receiver = heard(signals.loop_failed)
     try:
         loop = Steps(ValueError("a"), ValueError("b"), -1.0)
@@ -90,7 +90,7 @@ def test_an_error_never_ends_a_loop_and_is_announced():
     assert {said["part"] for said in got} == {"tester"}
 
 
-def test_a_lost_database_is_said_once_and_its_return_too():
+def test_a_database_outage_and_its_end_are_each_reported_once():
     lost, receiver = heard(signals.database_lost)
     back, receiver_of_return = heard(signals.database_back)
     try:
@@ -103,7 +103,7 @@ def test_a_lost_database_is_said_once_and_its_return_too():
     assert [said["part"] for said in back] == ["tester"]
 
 
-def test_the_parts_of_a_process_say_it_once_together():
+def test_the_loops_of_a_process_report_an_outage_once_together():
     lost, receiver = heard(signals.database_lost)
     back, receiver_of_return = heard(signals.database_back)
     ann, bob = Steps(), Steps()
@@ -121,7 +121,7 @@ def test_the_parts_of_a_process_say_it_once_together():
     assert (len(lost), len(back)) == (1, 1)
 
 
-def test_a_connection_that_was_lost_in_an_outage_that_is_over_is_no_second_one():
+def test_a_connection_lost_in_a_past_outage_is_not_a_new_outage():
     lost, receiver = heard(signals.database_lost)
     ann, bob = Steps(), Steps()
     bob.outage = ann.outage

@@ -38,7 +38,7 @@ def refused(name):
         yield
 
 
-def test_a_sync_job_stays_in_the_buffer_and_it_is_said_once(monkeypatch):
+def test_a_sync_job_stays_in_the_buffer_with_one_report(monkeypatch):
     ran, said = threading.Event(), []
     monkeypatch.setattr(threads, "report_error", lambda part, error: said.append(error))
     pool = threads.ThreadPool(1, lambda delivery: ran.set(), "scarce")
@@ -51,7 +51,7 @@ def test_a_sync_job_stays_in_the_buffer_and_it_is_said_once(monkeypatch):
 
 
 @pytest.mark.extended
-def test_an_async_job_is_put_off_and_the_rest_of_its_claim_runs():
+def test_an_async_job_is_rescheduled_and_the_rest_of_its_claim_runs():
     first, second = int(jobs.anote.enqueue(1).id), int(jobs.noop.enqueue().id)
     with contextlib.ExitStack() as scarcity:
         scarcity.enter_context(refused("-async"))
@@ -63,7 +63,7 @@ def test_an_async_job_is_put_off_and_the_rest_of_its_claim_runs():
     assert lifecycle.find(first).attempts == 1
 
 
-def test_a_capsule_without_its_loop_leaves_the_line_to_others():
+def test_a_queue_group_without_its_event_loop_leaves_the_jobs_to_others():
     jobs.anote.enqueue(1)
     executor = Executor(worker="w", watch=TimeoutWatch())
     group = QueueGroup(SimpleNamespace(threads=2), executor, [].append, [].append, lambda: None, "scarce")
@@ -73,7 +73,7 @@ def test_a_capsule_without_its_loop_leaves_the_line_to_others():
     assert not group.capacity()
 
 
-def test_a_range_is_not_held_so_its_lease_lapses(monkeypatch):
+def test_a_range_without_a_thread_is_not_held_so_its_lease_expires(monkeypatch):
     ended = threading.Event()
     runner = GroupRunner(SimpleNamespace(name="scarce"), TimeoutWatch(), lambda: None, ended.set)
     monkeypatch.setattr(runner, "_handle", lambda job: None)

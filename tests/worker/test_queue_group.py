@@ -67,7 +67,7 @@ def fill(group: Any) -> int:
     return len(deliveries)
 
 
-def test_what_nobody_starts_goes_back_and_is_hardly_fetched_again(group: Any, clock: Clock) -> None:
+def test_buffered_jobs_that_do_not_start_are_requeued_and_rarely_fetched_again(group: Any, clock: Clock) -> None:
     """Looked at every 2 ms for ten seconds, as the consumer does: it used to fetch it with every look for a while."""
     fetched = []
     for _ in range(5000):
@@ -79,7 +79,7 @@ def test_what_nobody_starts_goes_back_and_is_hardly_fetched_again(group: Any, cl
     assert min(after - before for before, after in itertools.pairwise(fetched)) >= BUFFER_STALE_SECONDS
 
 
-def test_what_was_just_put_there_has_its_time(group: Any, clock: Clock) -> None:
+def test_a_newly_buffered_job_is_not_requeued_early(group: Any, clock: Clock) -> None:
     assert fill(group)
     clock.now += BUFFER_STALE_SECONDS
     assert group.take_stale()

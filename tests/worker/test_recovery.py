@@ -74,7 +74,7 @@ def test_jobs_of_a_dead_process_are_suspects_and_only_the_started_keep_their_att
     }
 
 
-def test_jobs_of_a_stopped_process_go_back_without_an_attempt(repairs):
+def test_jobs_of_a_stopped_process_are_requeued_without_an_attempt(repairs):
     job = leased()
 
     make(repairs, ExitReason.STOPPED, [HeldJob(job.id, 1, True, False)])
@@ -84,7 +84,7 @@ def test_jobs_of_a_stopped_process_go_back_without_an_attempt(repairs):
 
 
 @pytest.mark.parametrize("ending", [ExitReason.DIED, ExitReason.TIMED_OUT])
-def test_what_a_process_had_claimed_and_told_nobody_of_goes_back_too(repairs, ending):
+def test_unreported_claims_of_a_dead_process_are_requeued_too(repairs, ending):
     worker = uuid.uuid4()
     unreported, of_another = leased(worker=worker), leased()
     sweeps.find_levels()
@@ -140,7 +140,7 @@ def test_a_connection_that_was_cut_is_opened_anew(repairs):
     assert job.leased_until is None
 
 
-def test_who_waits_for_what_a_dead_process_freed_is_let_in_at_once(repairs, monkeypatch):
+def test_a_job_waiting_for_the_slot_of_a_dead_process_is_promoted_at_once(repairs, monkeypatch):
     """It died between its commit and its look; with a kill a second no dispatcher lives long enough to sweep."""
     patch_lifecycle(monkeypatch, "let_in", lambda *args: 0)
     id = enqueue(one, "a")
@@ -150,7 +150,7 @@ def test_who_waits_for_what_a_dead_process_freed_is_let_in_at_once(repairs, monk
     assert parked() == []
 
 
-def test_a_dead_dispatcher_makes_way_at_once(repairs):
+def test_a_dead_dispatcher_is_replaced_at_once(repairs):
     dead, other = uuid.uuid4(), uuid.uuid4()
     worker_sql.ACQUIRE_LEADERSHIP.rows(office="dispatcher", worker=dead, term="1 hour")
     make(repairs, ExitReason.DIED, [], worker=dead)

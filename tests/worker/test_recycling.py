@@ -32,7 +32,7 @@ def test_processes_that_start_together_do_not_all_end_together():
     assert reason_to_recycle(plan, jobs=0, memory=0, age=91.0, spread=0.5) is None
 
 
-def test_memory_in_use_is_seen():
+def test_memory_in_use_is_measured():
     before = resident_memory()
     # Map new pages, because malloc could reuse resident memory that an earlier test has freed.
     with mmap.mmap(-1, 64 << 20, flags=mmap.MAP_PRIVATE) as ballast:
@@ -40,7 +40,7 @@ def test_memory_in_use_is_seen():
         assert resident_memory() > before + (48 << 20)
 
 
-def test_memory_is_told_where_there_is_no_proc(monkeypatch):
+def test_memory_is_measured_without_proc(monkeypatch):
     def no_proc(self, **kwargs):
         raise FileNotFoundError
 

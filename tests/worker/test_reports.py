@@ -39,7 +39,7 @@ def test_messages_arrive_in_order(pipe):
     assert not reader.ended
 
 
-def test_half_a_message_is_waited_for_without_waiting(pipe):
+def test_a_partial_message_does_not_block_the_reader(pipe):
     reports, reader, writer = pipe
     reports.send(("ended", [1]))
     whole = os.read(reader.fileno(), 1000)
@@ -80,7 +80,7 @@ def test_a_supervisor_that_is_gone_does_not_disturb_the_child(pipe):
     reports.send(("ended", [1]))
 
 
-def test_the_books_say_what_is_held():
+def test_the_child_state_lists_the_held_jobs():
     ledger = entered(
         ("claimed", {None: [(1, 5, False, None), (2, 1, True, None), (3, 1, False, None)]}),
         ("started", [1, 2]),
@@ -93,7 +93,7 @@ def test_the_books_say_what_is_held():
     assert (ledger.done, ledger.phase, len(ledger)) == (1, "running", 2)
 
 
-def test_a_start_told_after_the_end_is_none():
+def test_a_start_reported_after_the_end_is_ignored():
     ledger = entered(
         ("claimed", {None: [(1, 1, False, None)]}),
         ("ended", [1]),
@@ -110,7 +110,7 @@ def test_a_job_claimed_again_has_not_started_yet():
     assert ledger.held() == [HeldJob(1, 2, False, True)]
 
 
-def test_a_hard_timeout_is_told_with_or_without_its_limit():
+def test_a_hard_timeout_is_reported_with_or_without_its_limit():
     assert entered(("timed_out", (7, 3, 1.5))).timed_out == TimedOut(7, 3, 1.5)
 
 

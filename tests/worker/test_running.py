@@ -109,7 +109,7 @@ def test_a_secret_quoted_by_an_exception_is_masked():
     assert "bad token" in json.dumps(letter.errors)
 
 
-def test_a_thread_that_has_gone_idle_says_so_when_it_counts_as_busy_no_more():
+def test_an_idle_thread_reports_it_only_after_it_stops_counting_as_busy():
     """Whoever is told of an end while the thread still counts finds no room, and would not be told again."""
     told = []
     pool = ThreadPool(1, lambda delivery: None, "rests", on_idle=lambda: told.append(pool.busy))
@@ -118,7 +118,7 @@ def test_a_thread_that_has_gone_idle_says_so_when_it_counts_as_busy_no_more():
     assert told == [0]
 
 
-def test_a_thread_outlives_a_run_that_raises_and_says_so():
+def test_a_thread_outlives_a_run_that_raises_and_reports_the_error():
     ran, told, board = [], [], []
 
     def run(delivery):
@@ -168,7 +168,7 @@ async def gathers_what_exits():
 
 
 @pytest.mark.parametrize("job", [exiting_backoff, async_exiting_backoff, gathers_what_exits], ids=lambda job: job.name)
-def test_a_run_after_which_something_exits_is_tried_again_and_others_run_on(job, settings):
+def test_an_exit_after_a_run_retries_the_job_and_others_continue(job, settings):
     settings.PGBUS = {"BACKOFF_BASE": 600}  # The retry must not come due during the test.
     job.enqueue()
     with a_worker("*", threads=1):

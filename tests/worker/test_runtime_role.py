@@ -172,7 +172,7 @@ def test_usage_is_enough_to_advance_a_sequence():
         ("SELECT ON pg_locks", "pg_locks"),
     ],
 )
-def test_the_doctor_names_what_was_revoked_from_everybody(revoked, where):
+def test_the_doctor_names_privileges_revoked_from_public(revoked, where):
     follow_the_doctor()
     with transaction.atomic():
         execute(f"REVOKE {revoked} FROM PUBLIC")

@@ -26,7 +26,7 @@ def refuse(monkeypatch, id, code):
 
 
 @pytest.mark.parametrize("code", ["53200", "53100", "57014", "58030"])
-def test_the_job_is_put_off_and_the_others_run(code, monkeypatch):
+def test_a_server_error_reschedules_the_job_and_the_others_run(code, monkeypatch):
     refused, behind, beside = enqueue(one, "a"), enqueue(one, "a"), enqueue(one, "b")
     refuse(monkeypatch, refused, code)
     run_burst()
@@ -35,7 +35,7 @@ def test_the_job_is_put_off_and_the_others_run(code, monkeypatch):
 
 
 @pytest.mark.parametrize("code", ["22003", "54000", "XX000", "XX001"])
-def test_what_is_wrong_with_its_own_rows_is_a_failed_attempt(code, monkeypatch):
+def test_an_error_in_the_rows_of_a_job_is_a_failed_attempt(code, monkeypatch):
     refused, beside = enqueue(one, "a"), enqueue(one, "b")
     refuse(monkeypatch, refused, code)
     run_burst()

@@ -35,7 +35,7 @@ def loop() -> Iterator[Settings]:
 
 
 @pytest.mark.needs_session("it sets up a session of its own")
-def test_settings_of_the_database_that_would_harm_it_do_not_hold(loop):
+def test_harmful_database_settings_are_overridden(loop):
     name = connections["default"].settings_dict["NAME"]
     execute(f'ALTER DATABASE "{name}" SET idle_session_timeout = 700')
     execute(f'ALTER DATABASE "{name}" SET default_transaction_isolation = serializable')
@@ -47,7 +47,7 @@ def test_settings_of_the_database_that_would_harm_it_do_not_hold(loop):
     assert loop.seen == {"idle_session_timeout": "0", "default_transaction_isolation": "read committed", "jit": "off"}
 
 
-def test_a_session_that_a_hook_lost_and_django_opened_anew_is_made_ours_again(loop):
+def test_a_session_that_django_reopened_after_a_hook_is_configured_again(loop):
     """A hook's error is logged and nothing else: nobody tells the loop."""
     loop.step()
     ours = loop._connection

@@ -36,7 +36,7 @@ def test_what_a_killed_process_wrote_can_still_be_read():
     assert board.running() == {42, 43}
 
 
-def test_capsules_have_places_of_their_own():
+def test_each_queue_group_has_its_own_cells():
     board = Scoreboard.private([2, 3])
     board.open()
     board.writer(0, cells_for(2))(cells_for(2) - 1, 7)
@@ -46,14 +46,14 @@ def test_capsules_have_places_of_their_own():
         board.writer(1, cells_for(2) + cells_for(3))
 
 
-def test_a_board_that_is_not_complete_says_nothing():
+def test_an_incomplete_table_of_running_jobs_is_not_trusted():
     board = Scoreboard.private([1])
     board.open()
     board.disable()
     assert board.running() is None
 
 
-def test_a_start_whose_report_was_not_sent_is_known_from_the_board():
+def test_a_start_whose_report_was_not_sent_is_known_from_shared_memory():
     ledger = ChildState()
     ledger.enter(("claimed", {None: [(1, 1, False, None), (2, 1, False, None), (3, 1, False, None)]}))
     ledger.enter(("started", [1]))
@@ -66,7 +66,7 @@ def test_a_start_whose_report_was_not_sent_is_known_from_the_board():
 
 
 @pytest.mark.django_db(transaction=True)
-def test_only_what_was_running_is_a_suspect():
+def test_only_running_jobs_become_suspects():
     ids = [int(jobs.noop.enqueue().id) for _ in range(4)]
     deliveries = {d.id: d for d in Claimer().claim([Level("default", 0)], 4, uuid.uuid4(), 30.0)}
     known = [(True, True), (True, False), (False, False), (False, None)]  # started, running

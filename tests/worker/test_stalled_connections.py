@@ -108,7 +108,7 @@ def test_time_in_which_the_process_was_paused_does_not_count(proxy, own, monkeyp
     assert len(proxy.links) == 1
 
 
-def test_every_loop_replaces_a_silent_connection_and_no_job_runs_twice(proxy, monkeypatch):
+def test_every_loop_replaces_an_unresponsive_connection_and_no_job_runs_twice(proxy, monkeypatch):
     monkeypatch.setattr(listener, "SELF_TEST_INTERVAL_SECONDS", 0.2)
     ran.clear()
     with a_worker(beat=0.5) as worker:
@@ -150,7 +150,7 @@ def test_the_supervisor_repairs_on_a_new_connection(proxy):
     assert repair.tries == 2
 
 
-def test_a_loop_that_is_blocked_or_keeps_failing_says_so(proxy, monkeypatch):
+def test_a_loop_that_is_blocked_or_keeps_failing_reports_it(proxy, monkeypatch):
     monkeypatch.setattr(base, "BLOCKED_AFTER_SECONDS", 0.2)
     with a_worker(beat=0.5) as worker, sessions() as holder:
         consumer = worker.process._fetch_loop

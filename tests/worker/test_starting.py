@@ -123,7 +123,7 @@ def ends_until_given_up(*ledgers, code=1):
     return None
 
 
-def test_when_failed_starts_end_the_worker():
+def test_repeated_failed_starts_end_the_worker():
     most, broken, healthy = exit_codes.MAX_FAILED_STARTS, ledger(error="ImportError"), ledger(started=True)
     assert ends_until_given_up(broken) == 1
     assert ends_until_given_up(*[ledger()] * most) == most
@@ -138,7 +138,7 @@ def test_when_failed_starts_end_the_worker():
     ("number", "one_runs", "gives_up"),
     [(errno.ENOENT, False, True), (errno.ENOENT, True, True), (errno.EAGAIN, False, True), (errno.EAGAIN, True, False)],
 )
-def test_when_processes_that_cannot_be_created_end_the_worker(number, one_runs, gives_up):
+def test_repeated_failures_to_create_a_process_end_the_worker(number, one_runs, gives_up):
     watch = exit_codes.StartFailures(lambda: None)
     for _ in range(exit_codes.MAX_FAILED_STARTS):
         assert watch.failure is None

@@ -27,13 +27,13 @@ pytestmark = pytest.mark.django_db
         ({"lease": timedelta(seconds=-1), "state": "draining"}, Health.SILENT, False),
     ],
 )
-def test_health_is_the_worst_that_is_true(fields: dict[str, Any], health: Health, takes_jobs: bool) -> None:
+def test_health_is_the_worst_condition_that_applies(fields: dict[str, Any], health: Health, takes_jobs: bool) -> None:
     rows.a_worker(**fields)
     (worker,) = stats.workers()
     assert (worker.health, worker.takes_jobs) == (health, takes_jobs)
 
 
-def test_silence_is_measured_by_the_clock_that_wrote_the_beat() -> None:
+def test_heartbeat_age_is_measured_by_the_database_clock() -> None:
     rows.a_worker()
     Worker.objects.update(beat_at=rows.now() - timedelta(minutes=10))
     (worker,) = stats.workers()
@@ -52,7 +52,7 @@ def test_silence_is_measured_by_the_clock_that_wrote_the_beat() -> None:
         ("of: another: version", "any", True),
     ],
 )
-def test_who_serves_a_queue(queues: str, queue: str, serves: bool) -> None:
+def test_the_workers_of_a_queue_are_listed(queues: str, queue: str, serves: bool) -> None:
     rows.a_worker(queues=queues)
     rows.a_worker(name="stopping", state="draining")
     found = stats.serving(queue, stats.workers())

@@ -214,7 +214,7 @@ def outcome_of_stopped(worker):
     "what",
     ["program", "orphan", "system", "programs_in_an_executor", "query", "query_in_a_transaction", "query_in_a_thread"],
 )
-def test_a_sync_run_that_lost_its_lease(worker, what):
+def test_programs_and_statement_end_for_a_sync_run_that_lost_its_lease(worker, what):
     job = worker.start(starts, what, "stopped")
     worker.start(starts, what, "other")
     until(lambda: running("stopped") and running("other"))
@@ -226,7 +226,7 @@ def test_a_sync_run_that_lost_its_lease(worker, what):
 
 
 @pytest.mark.parametrize("what", ["program", "system", "query_in_a_transaction", "query_in_a_thread"])
-def test_a_sync_run_that_is_cancelled_by_force(worker, what):
+def test_programs_and_statement_end_for_a_sync_run_cancelled_by_force(worker, what):
     job = worker.start(starts_without_a_timeout, what, "stopped")
     worker.start(starts_without_a_timeout, what, "other")
     until(lambda: running("stopped") and running("other"))
@@ -246,7 +246,7 @@ def test_the_clean_up_of_a_run_that_timed_out_is_left_to_finish(worker):
 
 
 @pytest.mark.parametrize("what", ["async_program", "async_programs_in_a_thread", "aquery", "aquery_in_a_thread"])
-def test_an_async_run_that_is_cancelled(worker, what):
+def test_programs_and_statement_end_for_a_cancelled_async_run(worker, what):
     job = worker.start(astarts, what, "stopped")
     worker.start(astarts, "async_program", "other")
     until(lambda: running("stopped") and running("other"))
@@ -256,7 +256,7 @@ def test_an_async_run_that_is_cancelled(worker, what):
     assert running("other")
 
 
-def test_an_async_run_that_times_out(worker):
+def test_programs_and_statement_end_for_an_async_run_that_times_out(worker):
     worker.start(astarts_briefly, "aquery", "stopped")
     assert "TaskTimeout" in outcome_of_stopped(worker).error
 
@@ -281,7 +281,7 @@ async def handles_async(entry):
 
 
 @pytest.mark.parametrize("handler", [handles, handles_async])
-def test_a_stream_handler_that_times_out(handler):
+def test_programs_and_statement_end_for_a_stream_handler_that_times_out(handler):
     with empty_registries():
         logs.forget()
         a_stream(entries=1)

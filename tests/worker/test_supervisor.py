@@ -181,7 +181,7 @@ def test_a_stop_drains_every_process_and_starts_none():
     assert run.recorder.calls == []
 
 
-def test_what_was_left_after_the_grace_is_handed_back_once_the_process_is_gone():
+def test_jobs_left_after_the_grace_period_are_requeued_once_the_process_is_gone():
     with running("busy_for_its_grace", grace=0.3) as run:
         pid = run.child().pid
         eventually(lambda: run.child().reported.running == [1])
@@ -191,7 +191,7 @@ def test_what_was_left_after_the_grace_is_handed_back_once_the_process_is_gone()
     assert run.recorder.calls == [("hand_back", HELD)]
 
 
-def test_the_second_demand_stops_at_once():
+def test_the_second_shutdown_request_stops_at_once():
     with running("busy", grace=600.0) as run:
         eventually(lambda: run.child().reported.running == [1])
         run.wishes.ask(ShutdownStage.DRAIN)
@@ -202,7 +202,7 @@ def test_the_second_demand_stops_at_once():
     assert run.recorder.calls == [("hand_back", HELD)]
 
 
-def test_a_process_that_obeys_nothing_is_killed_but_not_before_its_grace_and_a_margin(monkeypatch, tmp_path):
+def test_an_unresponsive_process_is_killed_only_after_its_grace_period_and_a_margin(monkeypatch, tmp_path):
     monkeypatch.setattr(supervisor_module, "SHUTDOWN_MARGIN_SECONDS", 0.3)
     with running("deaf", argument=str(tmp_path / "deaf"), grace=0.7) as run:
         run.child()
@@ -215,7 +215,7 @@ def test_a_process_that_obeys_nothing_is_killed_but_not_before_its_grace_and_a_m
     assert run.recorder.calls == [("hand_back", HELD)]
 
 
-def test_the_third_demand_kills(tmp_path):
+def test_the_third_shutdown_request_kills(tmp_path):
     with running("deaf", argument=str(tmp_path / "deaf"), grace=600.0) as run:
         run.child()
         assert run.stop(ShutdownStage.KILL) == 0
@@ -305,7 +305,7 @@ def test_a_process_that_cannot_start_is_tried_again_ever_more_slowly():
 
 
 @pytest.mark.slow
-def test_demands_are_obeyed_while_a_restart_is_waited_for():
+def test_shutdown_requests_are_obeyed_during_the_restart_delay():
     with running("cannot_start") as run:
         eventually(lambda: len(run.ends) >= 3)
         began = time.monotonic()
@@ -410,7 +410,7 @@ def test_a_c_call_that_keeps_the_gil_is_named_with_what_ran(tmp_path):
     assert run.ends[0]["ending"] == "done"
 
 
-def test_a_silent_process_is_named_with_what_runs_in_it_and_lives(monkeypatch):
+def test_an_unresponsive_process_is_named_with_its_running_jobs_and_not_killed(monkeypatch):
     """Its threads run while their stacks are told: by a thread that holds the GIL, not by a signal."""
     monkeypatch.setattr(watchdog, "STACK_DUMP_SECONDS", 600.0)  # The busy process may answer late.
     with running("silent", lease=1.0, beat=0.3) as run:
@@ -452,7 +452,7 @@ def test_a_suspended_process_is_named_and_lives_on():
     assert run.ends[0]["ending"] == "done"
 
 
-def test_a_process_that_ends_before_it_reads_that_it_was_asked_ends_alone():
+def test_a_process_that_ends_before_reading_a_stop_request_does_not_affect_the_others():
     """What nobody has read makes its end a reset of the connection, and not an end of the file."""
     with running("idle") as run:
         child = run.child()
@@ -547,7 +547,7 @@ def test_signals_are_counted_first_drain_then_stop_then_kill(tmp_path, number):
         assert process.wait(20) == 0
 
 
-def test_a_signal_to_the_whole_group_is_one_wish(tmp_path):
+def test_a_signal_to_the_whole_group_is_one_shutdown_request(tmp_path):
     """Ctrl-C, and systemd."""
     with a_process(tmp_path, "idle", "x") as process:
         pid = int(process.stdout.readline().split()[1])

@@ -100,7 +100,7 @@ async def meets_an_error():
 
 @pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"])
 @pytest.mark.parametrize("queues", ["*", "default: 2; mail: 2"])
-def test_the_end_of_one_leaves_the_connection_to_those_that_still_run(queues, monkeypatch):
+def test_the_end_of_one_run_leaves_the_connection_to_those_that_still_run(queues, monkeypatch):
     monkeypatch.setattr("django_pgbus.worker.pools.coroutines.CLEANUP_INTERVAL_SECONDS", 0.0)
     Group.objects.bulk_create(Group(name=str(number)) for number in range(3))
     id = int(iterates.enqueue().id)

@@ -26,7 +26,7 @@ def goes_on():
         raise
 
 
-def test_runs_are_told_and_nothing_is_claimed_while_the_heart_waits(monkeypatch):
+def test_runs_are_stopped_and_nothing_is_claimed_while_the_heartbeat_hangs(monkeypatch):
     real = heartbeat.renew
     goes_on.enqueue()
     with a_worker(lease=1.0, beat=0.2) as worker:

@@ -140,7 +140,7 @@ async def gathers_twice():
     return [one.result() for one in both]
 
 
-def test_async_gathers():
+def test_gather_works_in_async_workflows():
     assert finished(gathers_twice.enqueue()) == [["a"], ["b"]]
 
 

@@ -25,17 +25,17 @@ def test_times_are_utc_whatever_they_were(settings: Any) -> None:
     ("seconds", "text"),
     [(-3, "0 s"), (0.4, "0 s"), (59, "59 s"), (61, "1 min 1 s"), (3600, "1 h 0 min"), (90_000, "1 d 1 h")],
 )
-def test_ages(seconds: float, text: str) -> None:
+def test_ages_are_formatted(seconds: float, text: str) -> None:
     assert formatting.age(seconds) == text
 
 
-def test_numbers_with_their_noun() -> None:
+def test_counts_are_formatted_with_their_noun() -> None:
     assert formatting.count_with_noun(1, "job") == "1 job"
     assert formatting.count_with_noun(0, "job") == "0 jobs"
     assert formatting.count_with_noun(Count(10_000, more=True), "job") == "10,000+ jobs"
     assert formatting.count_with_noun(Count(1, more=True), "job") == "1+ jobs"
 
 
-def test_a_text_can_be_sent_and_has_an_end() -> None:
+def test_text_is_made_encodable_and_truncated() -> None:
     assert formatting.safe_text("a\ud800b").encode() == b"a\\ud800b"
     assert formatting.safe_text("x" * 5_000, 10) == f"{'x' * 10}… (truncated; 5,000 characters in total)"

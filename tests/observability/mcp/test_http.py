@@ -124,7 +124,7 @@ def test_a_real_server_serves_it_beside_django(places: Places, served: str) -> N
 # --- who is let in -------------------------------------------------------------------------------------
 
 
-def test_it_is_off_until_a_token_is_set(application: Any, settings: Any) -> None:
+def test_the_server_is_off_until_a_token_is_set(application: Any, settings: Any) -> None:
     assert post(application, KNOWN).status_code == 200
     settings.PGBUS = {}
     for headers in ({}, KNOWN, {"Authorization": "Bearer None"}, {"Authorization": "Bearer "}):
@@ -147,7 +147,7 @@ def test_it_is_off_until_a_token_is_set(application: Any, settings: Any) -> None
         f"Bearer {TOKEN} {TOKEN}",
     ],
 )
-def test_without_the_token_nobody_is_let_in(application: Any, header: str | None) -> None:
+def test_a_request_without_the_token_is_refused(application: Any, header: str | None) -> None:
     rows.a_message(queue="hidden")
     given = {} if header is None else {"Authorization": header.encode("latin-1")}
     answered = post(application, given)  # type: ignore[arg-type]
@@ -169,7 +169,7 @@ def test_with_the_token_the_answer_is_one_json_document(application: Any) -> Non
     assert queue["name"] == "reports"
 
 
-def test_only_our_own_hosts_are_answered(application: Any) -> None:
+def test_only_allowed_hosts_are_answered(application: Any) -> None:
     assert post(application, KNOWN, host="attacker.example").status_code == 400
 
 
@@ -192,7 +192,7 @@ def test_only_our_own_hosts_are_answered(application: Any) -> None:
         ("https://[", 403),
     ],
 )
-def test_a_browser_asks_from_our_own_site_only(application: Any, settings: Any, origin: str, status: int) -> None:
+def test_cross_origin_browser_requests_are_refused(application: Any, settings: Any, origin: str, status: int) -> None:
     settings.CSRF_TRUSTED_ORIGINS = ["https://tools.example", "https://*.office.example"]
     assert post(application, {**KNOWN, "Origin": origin}).status_code == status
 
@@ -209,14 +209,14 @@ def test_the_token_is_compared_in_constant_time(application: Any, monkeypatch: p
 # --- where it stands -----------------------------------------------------------------------------------
 
 
-def test_all_else_is_djangos(application: Any) -> None:
+def test_other_paths_go_to_django(application: Any) -> None:
     assert post(application, KNOWN, path="/pgbus/mcp/other").status_code == 404
     assert post(application, KNOWN, path="/pgbus/mcp/").status_code == 200
     assert post(with_mcp(get_asgi_application(), path="tools/"), KNOWN, path="/tools").status_code == 200
 
 
 @pytest.mark.parametrize("method", ["GET", "HEAD", "DELETE", "PUT", "OPTIONS"])
-def test_questions_are_posted_and_no_stream_is_opened(application: Any, method: str) -> None:
+def test_only_post_is_accepted_and_no_stream_is_opened(application: Any, method: str) -> None:
     async def ask() -> httpx2.Response:
         transport = httpx2.ASGITransport(application)
         async with httpx2.AsyncClient(transport=transport, base_url="http://shop.example") as client:
@@ -227,7 +227,7 @@ def test_questions_are_posted_and_no_stream_is_opened(application: Any, method: 
     assert (answered.status_code, answered.headers["Allow"]) == (405, "POST")
 
 
-def test_what_is_too_large_is_refused(application: Any) -> None:
+def test_an_oversized_request_is_refused(application: Any) -> None:
     async def ask() -> int:
         transport = httpx2.ASGITransport(application)
         async with httpx2.AsyncClient(transport=transport, base_url="http://shop.example") as client:

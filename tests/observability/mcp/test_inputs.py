@@ -45,7 +45,7 @@ def nothing_is_asked(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.parametrize("id", IDS, ids=repr)
 @pytest.mark.django_db
 @pytest.mark.usefixtures("mcp_on_test_connection")
-def test_no_id_of_a_job(id: Any) -> None:
+def test_an_invalid_job_id_is_refused(id: Any) -> None:
     for tool in ("pgbus_job", "pgbus_why"):
         text = refusal(tool, id=id)
         assert "id" in text
@@ -71,26 +71,26 @@ def test_no_id_of_a_job(id: Any) -> None:
     ],
 )
 @pytest.mark.usefixtures("nothing_is_asked")
-def test_no_text_that_is_stored_anywhere(tool: str, name: str, text: Any) -> None:
+def test_an_unstorable_string_is_refused(tool: str, name: str, text: Any) -> None:
     assert refusal(tool, **{name: text}).startswith(f"{name}: ")
 
 
 @pytest.mark.parametrize("limit", LIMITS, ids=repr)
 @pytest.mark.parametrize("tool", ["pgbus_jobs", "pgbus_locks", "pgbus_concurrency", "pgbus_workers", "pgbus_streams"])
 @pytest.mark.usefixtures("nothing_is_asked")
-def test_no_limit(tool: str, limit: Any) -> None:
+def test_an_invalid_limit_is_refused(tool: str, limit: Any) -> None:
     assert refusal(tool, limit=limit).startswith("limit: ")
 
 
 @pytest.mark.django_db
 @pytest.mark.usefixtures("mcp_on_test_connection")
 @pytest.mark.parametrize("before", [0, -1, "x", "\x00", 2**63, 1.5, [], True], ids=repr)
-def test_no_page(before: Any) -> None:
+def test_an_invalid_page_is_refused(before: Any) -> None:
     assert "Invalid `before`" in (text := refusal("pgbus_jobs", before=before)) or text.startswith("before: ")
 
 
 @pytest.mark.usefixtures("nothing_is_asked")
-def test_what_a_tool_does_not_take() -> None:
+def test_unknown_arguments_are_refused() -> None:
     assert refusal("pgbus_jobs", state="lost").startswith("state: ")
     assert refusal("pgbus_job", id=1, include_payload="yes").startswith("include_payload: ")
     assert refusal("pgbus_job") == "id: field required."
@@ -103,14 +103,14 @@ def test_what_a_tool_does_not_take() -> None:
 @pytest.mark.django_db
 @pytest.mark.usefixtures("mcp_on_test_connection")
 @pytest.mark.parametrize("id", ["not an id", "0192b3f4", "{}", "'; DROP TABLE pgbus_messages; --"])
-def test_no_id_of_an_event(id: str) -> None:
+def test_an_invalid_event_id_is_refused(id: str) -> None:
     assert refusal("pgbus_event", id=id).startswith("Invalid event id")
 
 
 @pytest.mark.django_db
 @pytest.mark.usefixtures("mcp_on_test_connection")
 @pytest.mark.parametrize("text", ["%", "_", "\\", "'", "%s", "{}", "💥", "İ"])
-def test_a_text_is_only_a_text(text: str) -> None:
+def test_special_characters_in_a_string_are_treated_as_text(text: str) -> None:
     rows.a_message(queue="default")
     for tool in ("pgbus_queues", "pgbus_jobs", "pgbus_events", "pgbus_streams"):
         ask(tool, text=text)

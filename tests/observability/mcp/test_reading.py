@@ -49,7 +49,7 @@ def turns_it_off_and_writes() -> None:
 @pytest.mark.parametrize(
     "attempt", [writes_by_the_orm, writes_by_a_verb, locks_a_row, takes_an_id, turns_it_off_and_writes]
 )
-def test_postgres_refuses_what_would_write(attempt: Callable[[], None]) -> None:
+def test_postgresql_refuses_writes(attempt: Callable[[], None]) -> None:
     rows.a_message()
     with pytest.raises(DatabaseError) as refused, reading():
         attempt()
@@ -58,7 +58,7 @@ def test_postgres_refuses_what_would_write(attempt: Callable[[], None]) -> None:
     assert Message.objects.count() == 1
 
 
-def test_a_tool_that_would_write_is_refused_in_words(monkeypatch: pytest.MonkeyPatch, caplog: Any) -> None:
+def test_a_tool_that_writes_gets_a_clear_error(monkeypatch: pytest.MonkeyPatch, caplog: Any) -> None:
     def pgbus_writes() -> int:
         """Write."""
         return int(rows.a_message().pk)
@@ -69,7 +69,7 @@ def test_a_tool_that_would_write_is_refused_in_words(monkeypatch: pytest.MonkeyP
     assert "MCP tool pgbus_writes failed." in caplog.text
 
 
-def test_a_statement_that_takes_long_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_slow_statement_is_cancelled(monkeypatch: pytest.MonkeyPatch) -> None:
     def pgbus_sleeps() -> int:
         """Sleep."""
         return len(execute("SELECT pg_sleep(60)"))
@@ -83,7 +83,7 @@ def sessions() -> int:
     return int(execute("SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pgbus mcp'")[0][0])
 
 
-def test_the_connection_is_its_own_and_closed_afterwards() -> None:
+def test_a_tool_uses_a_dedicated_connection_and_closes_it() -> None:
     until(lambda: sessions() == 0)  # The backend of an earlier test's connection may still be exiting.
     mine = connections["default"]
     with reading():
@@ -98,7 +98,7 @@ def test_the_connection_is_its_own_and_closed_afterwards() -> None:
     until(lambda: sessions() == 0)
 
 
-def test_it_stands_beside_a_transaction_of_the_caller() -> None:
+def test_a_tool_does_not_affect_the_callers_transaction() -> None:
     with transaction.atomic():
         rows.a_message()
         assert ask("pgbus_jobs")["jobs"] == []  # not committed
@@ -106,7 +106,7 @@ def test_it_stands_beside_a_transaction_of_the_caller() -> None:
     assert len(ask("pgbus_jobs")["jobs"]) == 2
 
 
-def test_only_a_few_are_answered_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_concurrent_calls_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(server, "call_slots", threading.BoundedSemaphore(1))
     monkeypatch.setattr(server, "CALL_WAIT_SECONDS", 0.0)
     assert server.call_slots.acquire()
@@ -128,7 +128,7 @@ def test_missing_tables_are_named() -> None:
     assert "could not be read" in str(ask("pgbus_health")["reasons"])
 
 
-def test_a_database_that_is_away_is_said(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unreachable_database_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     def away(*args: Any, **options: Any) -> Any:
         raise OperationalError("connection to server at 10.0.0.7 failed: password=hunter2")
 
@@ -136,7 +136,7 @@ def test_a_database_that_is_away_is_said(monkeypatch: pytest.MonkeyPatch) -> Non
     assert refusal("pgbus_queues") == "The database cannot be reached."
 
 
-def test_what_nobody_foresaw_is_not_told(monkeypatch: pytest.MonkeyPatch, caplog: Any) -> None:
+def test_details_of_unexpected_errors_are_hidden(monkeypatch: pytest.MonkeyPatch, caplog: Any) -> None:
     def pgbus_fails() -> int:
         """Fail."""
         raise ValueError("hunter2")
@@ -146,7 +146,7 @@ def test_what_nobody_foresaw_is_not_told(monkeypatch: pytest.MonkeyPatch, caplog
     assert "hunter2" in caplog.text
 
 
-def test_the_guard_is_what_refuses() -> None:
+def test_writes_succeed_without_the_read_only_guard() -> None:
     """Without it the same write goes through: these tests can fail."""
     writes_by_the_orm()
     assert Message.objects.count() == 1

@@ -106,7 +106,7 @@ def planted() -> Planted:
 
 @pytest.mark.parametrize("allowed", [False, True])
 @pytest.mark.parametrize("asked", [False, True])
-def test_nothing_is_told_unless_it_is_allowed_and_asked(
+def test_payloads_are_hidden_unless_allowed_and_requested(
     planted: Planted, settings: Any, allowed: bool, asked: bool
 ) -> None:
     settings.PGBUS = {"MCP_PAYLOADS": allowed}
@@ -116,7 +116,7 @@ def test_nothing_is_told_unless_it_is_allowed_and_asked(
         assert secret not in told
 
 
-def test_what_is_told_is_all_but_what_is_sensitive(settings: Any) -> None:
+def test_revealed_payloads_still_mask_sensitive_values(settings: Any) -> None:
     settings.PGBUS = {"MCP_PAYLOADS": True}
     job = ask(
         "pgbus_job",
@@ -135,13 +135,13 @@ def test_what_is_told_is_all_but_what_is_sensitive(settings: Any) -> None:
     assert f"ValueError: {OPEN} '********' ********" in job["failed_attempts"][0]["traceback"]
 
 
-def test_it_says_why_it_says_nothing() -> None:
+def test_a_hidden_payload_comes_with_the_reason() -> None:
     id = rows.a_message().pk
     assert "include_payload=true" in ask("pgbus_job", id=id)["redaction"]
     assert 'PGBUS["MCP_PAYLOADS"] is False' in ask("pgbus_job", id=id, include_payload=True)["redaction"]
 
 
-def test_an_event_is_masked_as_the_strictest_of_its_handlers_wants(settings: Any) -> None:
+def test_an_event_is_masked_for_all_its_handlers_sensitive_keys(settings: Any) -> None:
     settings.PGBUS = {"MCP_PAYLOADS": True}
     body = {"name": OPEN, "token": NEVER}
     for path in ("overheard", "heard"):
@@ -150,7 +150,7 @@ def test_an_event_is_masked_as_the_strictest_of_its_handlers_wants(settings: Any
     assert told["payload"] == {"name": OPEN, "token": "********"}
 
 
-def test_names_and_keys_are_told() -> None:
+def test_names_and_keys_are_shown() -> None:
     """They are what explains; a secret has no place in them, and the guide says so."""
     rows.a_worker(name="worker-of-anna")
     rows.a_parked(key="customer-17")
@@ -158,7 +158,7 @@ def test_names_and_keys_are_told() -> None:
     assert "customer-17" in json.dumps(ask("pgbus_concurrency"))
 
 
-def test_what_stands_for_a_class_of_errors_is_told_only_if_it_can_be_one() -> None:
+def test_an_error_class_is_shown_only_if_it_is_a_valid_class_name() -> None:
     letter = rows.a_dead_letter(errors=[rows.error(exception=f"it said {OPEN}")])
     assert OPEN not in json.dumps(
         [ask("pgbus_job", id=letter.pk), ask("pgbus_dead_letters"), ask("pgbus_why", id=letter.pk)]
@@ -176,7 +176,7 @@ def test_a_long_payload_is_cut(settings: Any) -> None:
     "payload", ['{"args": ["\\ud800"], "kwargs": {}}', "[1]", "null", '"' + "[" * 50 + '"', "[" * 3000 + "]" * 3000]
 )
 @pytest.mark.parametrize("path", [f"{HERE}.plain", f"{HERE}.guarded", "gone.for.good"])
-def test_whatever_is_stored_can_be_asked_for(settings: Any, payload: str, path: str) -> None:
+def test_any_stored_payload_can_be_requested(settings: Any, payload: str, path: str) -> None:
     settings.PGBUS = {"MCP_PAYLOADS": True}
     broken: list[Any] = [7, None, {}, {"traceback": 7, "attempt": "x", "failed_at": "never"}]
     job = rows.an_archived(task=path, payload=payload, result=payload, errors=broken)

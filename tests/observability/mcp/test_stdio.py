@@ -112,7 +112,7 @@ def test_only_the_protocol_goes_to_stdout_whatever_is_printed(tmp_path: Path) ->
 
 
 @pytest.mark.slow
-def test_what_is_no_question_ends_nothing() -> None:
+def test_invalid_input_does_not_end_the_server() -> None:
     lines = [
         "no json",
         "[]",
@@ -156,7 +156,7 @@ def test_the_missing_extra_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
             importlib.reload(asgi)
 
 
-def test_nothing_else_of_pgbus_imports_it() -> None:
+def test_no_other_pgbus_module_imports_the_mcp_package() -> None:
     code = """
 import django, sys
 django.setup()

@@ -68,7 +68,7 @@ def test_the_text_is_the_structured_answer(places: Places) -> None:
 # --- the numbers are those of everybody else -----------------------------------------------------------
 
 
-def test_concurrency_says_what_the_stats_say(places: Places, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_concurrency_matches_the_stats(places: Places, monkeypatch: pytest.MonkeyPatch) -> None:
     for nth in range(4):
         rows.a_parked("printer", priority=nth)
     rows.a_limit("scanner", capacity=3)
@@ -100,7 +100,7 @@ def test_concurrency_says_what_the_stats_say(places: Places, monkeypatch: pytest
         assert [holder["job"] for holder in shown["holders"]] == [holder.message for holder in key.holders]
 
 
-def test_one_key_is_found_as_it_was_chosen_and_as_it_is_stored(places: Places) -> None:
+def test_a_key_is_found_by_its_original_text_and_by_its_hash(places: Places) -> None:
     assert ask("pgbus_concurrency", key="printer")["keys"][0]["holders"] == [
         {"job": places.ready.pk, "lease": "waiting"}
     ]
@@ -110,7 +110,7 @@ def test_one_key_is_found_as_it_was_chosen_and_as_it_is_stored(places: Places) -
     assert ask("pgbus_locks", key="nobody")["locks"] == []
 
 
-def test_locks_say_who_waits(places: Places) -> None:
+def test_locks_list_their_waiting_jobs(places: Places) -> None:
     rows.a_parked("order-17", waits_for="key", semaphore=None)
     (lock,) = ask("pgbus_locks")["locks"]
     assert lock["waiting"] == {"number": 1, "more": False}
@@ -136,12 +136,12 @@ def test_queues_say_who_serves_them_and_who_paused_them(places: Places) -> None:
     assert "no queue" in refusal("pgbus_queue", name="nowhere")
 
 
-def test_workers_say_how_they_are(places: Places) -> None:
+def test_workers_report_their_health(places: Places) -> None:
     (worker,) = ask("pgbus_workers")["workers"]
     assert (worker["name"], worker["health"], worker["running"], worker["threads"]) == ("shop-1", "beating", 3, 10)
 
 
-def test_batches_say_how_far_they_are(places: Places) -> None:
+def test_batches_report_their_progress(places: Places) -> None:
     batch = rows.a_batch(4, 2, 1, description="nightly", key="nightly")
     rows.a_message(batch_id=batch.pk)
     told = ask("pgbus_batches", id=batch.pk)["batches"][0]
@@ -152,7 +152,7 @@ def test_batches_say_how_far_they_are(places: Places) -> None:
     assert "no batch" in refusal("pgbus_batches", id=batch.pk + 1)
 
 
-def test_events_say_what_became_of_each_copy(places: Places) -> None:
+def test_events_report_the_state_of_each_copy(places: Places) -> None:
     ready = rows.a_message(**rows.event(event_id=EVENT))
     done = rows.an_archived(
         **rows.event(event_id=EVENT, task="tests.admin.handlers.receipt"), outcome="skipped", note="completed"
@@ -170,7 +170,7 @@ def test_events_say_what_became_of_each_copy(places: Places) -> None:
     assert "no jobs for this event" in refusal("pgbus_event", id=str(uuid.uuid4()))
 
 
-def test_streams_say_what_holds_their_groups(places: Places) -> None:
+def test_streams_report_what_blocks_their_groups(places: Places) -> None:
     told = ask("pgbus_stream", name="ledger")
     (group,) = told["stream"]["groups"]
     assert (told["stream"]["head"], group["lag"], group["committed"]) == (9, 2, 7)
@@ -200,7 +200,7 @@ def test_jobs_are_listed_in_any_state(places: Places) -> None:
     assert ask("pgbus_jobs", state="skipped")["jobs"] == []
 
 
-def test_jobs_are_paged_and_none_is_left_out_or_told_twice(places: Places) -> None:
+def test_paging_returns_each_job_exactly_once(places: Places) -> None:
     for _ in range(5):
         rows.a_message()
         rows.a_dead_letter()
@@ -293,7 +293,7 @@ def test_answers_are_english_whatever_the_language(places: Places) -> None:
     assert answered[0] == "The job is scheduled for a later time."
 
 
-def test_throughput_says_what_insights_say(places: Places) -> None:
+def test_throughput_matches_the_insights(places: Places) -> None:
     a_row(task="shop.tasks.slow", number=4, run=7.0, succeeded=3, failed=1)
     told = ask("pgbus_throughput")
     overall = insights.overall(insights.Window.HOUR)

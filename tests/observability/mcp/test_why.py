@@ -28,7 +28,7 @@ def why(job: Any) -> Any:
 # --- in line -------------------------------------------------------------------------------------------
 
 
-def test_ready_and_the_next() -> None:
+def test_explains_a_ready_job_that_is_next() -> None:
     rows.a_worker()
     told = why(rows.a_message())
     assert "The job is waiting for the next free worker." in told["answer"]
@@ -42,7 +42,7 @@ def test_ready_and_the_next() -> None:
     assert told["may_press"] == ["Discard"]
 
 
-def test_ready_behind_others() -> None:
+def test_explains_a_ready_job_behind_others() -> None:
     rows.a_worker()
     for _ in range(3):
         rows.a_message()
@@ -51,7 +51,7 @@ def test_ready_behind_others() -> None:
     assert "Its queue has 1 job ahead of it." in why(rows.a_message(queue="other"))["answer"]
 
 
-def test_a_paused_queue() -> None:
+def test_explains_a_paused_queue() -> None:
     rows.a_worker()
     lifecycle.pause_queue("default", by="anna")
     told = why(rows.a_message())
@@ -61,7 +61,7 @@ def test_a_paused_queue() -> None:
     assert told["may_press"] == ["Resume", "Discard"]
 
 
-def test_no_worker() -> None:
+def test_explains_a_queue_without_a_worker() -> None:
     assert "No worker is running." in why(rows.a_message())["answer"]
     rows.a_worker(queues="mail: 4")
     told = why(rows.a_message())
@@ -69,14 +69,14 @@ def test_no_worker() -> None:
     assert "Start a worker: manage.py runworker --queues default" in told["answer"]
 
 
-def test_a_suspect_and_a_retry_in_line() -> None:
+def test_explains_a_queued_suspect_and_a_queued_retry() -> None:
     rows.a_worker()
     told = why(rows.a_message(suspect=True, attempts=2))
     assert "exited or stopped responding. The job will be rerun in isolation" in told["answer"]
     assert "The next run is attempt 3 of 5." in told["answer"]
 
 
-def test_running() -> None:
+def test_explains_a_running_job() -> None:
     worker = rows.a_worker()
     told = why(rows.a_running(worker.id))
     assert "The job is running on worker shop-1." in told["answer"]
@@ -90,7 +90,7 @@ def test_running() -> None:
     assert why(rows.a_running(worker.id, discard_requested=True))["may_press"] == ["Discard"]
 
 
-def test_a_worker_that_fell_silent() -> None:
+def test_explains_an_unresponsive_worker() -> None:
     rows.a_worker()
     told = why(rows.a_running(leased_until=rows.now() - timedelta(minutes=2)))
     assert told["standing"] == "worker unresponsive"
@@ -98,13 +98,13 @@ def test_a_worker_that_fell_silent() -> None:
     assert "Its lease expired" in told["answer"]
 
 
-def test_a_worker_that_fell_silent_and_nobody_else_who_would_run_it() -> None:
+def test_explains_an_unresponsive_worker_without_a_replacement() -> None:
     told = why(rows.a_running(leased_until=rows.now() - timedelta(minutes=2)))
     assert "no other worker serves queue default. The job will run again as soon as one does." in told["answer"]
     assert "Start a worker: manage.py runworker" in told["answer"]
 
 
-def test_what_is_to_be_discarded_does_not_run_again_when_its_worker_fell_silent() -> None:
+def test_a_job_marked_for_discard_does_not_rerun_after_its_worker_is_unresponsive() -> None:
     rows.a_worker()
     told = why(rows.a_running(leased_until=rows.now() - timedelta(minutes=2), discard_requested=True))
     assert "The job will be discarded and will not run again." in told["answer"]
@@ -113,7 +113,7 @@ def test_what_is_to_be_discarded_does_not_run_again_when_its_worker_fell_silent(
 # --- later ---------------------------------------------------------------------------------------------
 
 
-def test_a_time_that_has_not_come() -> None:
+def test_explains_a_job_that_is_not_due() -> None:
     rows.a_worker()
     told = why(rows.a_delayed())
     assert "The job is scheduled for a later time." in told["answer"]
@@ -122,7 +122,7 @@ def test_a_time_that_has_not_come() -> None:
     assert told["may_press"] == ["Run now", "Discard"]
 
 
-def test_a_retry() -> None:
+def test_explains_a_retry() -> None:
     rows.a_worker()
     told = why(rows.a_delayed(reason="retry", attempts=2, due_at=rows.now() + timedelta(seconds=50)))
     assert "The last attempt failed. The job will be retried when it is due." in told["answer"]
@@ -130,7 +130,7 @@ def test_a_retry() -> None:
     assert told["next_attempt"] == 3
 
 
-def test_snoozed_and_overdue() -> None:
+def test_explains_snoozed_and_overdue_jobs() -> None:
     past = rows.now() - timedelta(minutes=3)
     assert "no worker is running to move it to its queue" in why(rows.a_delayed(due_at=past))["answer"]
     rows.a_worker()
@@ -141,7 +141,7 @@ def test_snoozed_and_overdue() -> None:
 # --- parked --------------------------------------------------------------------------------------------
 
 
-def test_behind_a_limit_and_its_holders() -> None:
+def test_explains_a_job_parked_behind_the_holders_of_a_limit() -> None:
     rows.a_worker()
     rows.a_limit("printer", capacity=2)
     running, ready = rows.a_running(), rows.a_message()
@@ -166,7 +166,7 @@ def test_behind_a_limit_and_its_holders() -> None:
 
 
 @pytest.mark.usefixtures("long_up")
-def test_behind_a_holder_that_fell_silent() -> None:
+def test_explains_a_job_parked_behind_an_unresponsive_holder() -> None:
     rows.a_worker()
     rows.a_limit("printer")
     holder = rows.a_running(leased_until=rows.now() - timedelta(minutes=20))
@@ -177,7 +177,7 @@ def test_behind_a_holder_that_fell_silent() -> None:
 
 
 @COMMITTED
-def test_behind_a_transaction_that_holds_the_semaphore() -> None:
+def test_explains_a_job_parked_behind_a_locked_semaphore() -> None:
     rows.a_limit("printer")
     job = rows.a_parked("printer")
     with sessions(1) as other:
@@ -187,12 +187,12 @@ def test_behind_a_transaction_that_holds_the_semaphore() -> None:
         other.roll_back()
 
 
-def test_a_free_slot() -> None:
+def test_explains_a_job_parked_beside_a_free_slot() -> None:
     rows.a_limit("printer")
     assert "All slots of the key printer are free" in why(rows.a_parked("printer"))["answer"]
 
 
-def test_behind_a_uniqueness_key() -> None:
+def test_explains_a_job_parked_behind_a_uniqueness_key() -> None:
     rows.a_worker()
     holder = rows.a_running(constraints=rows.constraints(unique="order-17"))
     rows.a_lock(holder.pk)
@@ -209,14 +209,14 @@ def test_behind_a_uniqueness_key() -> None:
     assert told["may_press"] == ["Discard"]
 
 
-def test_behind_a_batch() -> None:
+def test_explains_a_job_parked_behind_a_batch() -> None:
     batch = rows.a_batch(1)
     rows.a_lock(batch.pk, "nightly", strategy="until_finished")
     job = rows.a_parked("nightly", waits_for="key", semaphore=None)
     assert f"is held by batch {batch.pk} (a batch that is not finished)" in why(job)["answer"]
 
 
-def test_parked_until_it_is_due() -> None:
+def test_explains_a_job_parked_until_it_is_due() -> None:
     rows.a_worker()
     told = why(rows.a_parked(due_at=rows.now() + timedelta(hours=1)))
     assert "The job is parked until it is due" in told["answer"]
@@ -224,7 +224,7 @@ def test_parked_until_it_is_due() -> None:
     assert told["may_press"] == ["Run now", "Discard"]
 
 
-def test_parked_and_paused() -> None:
+def test_explains_a_parked_job_in_a_paused_queue() -> None:
     lifecycle.pause_queue("default")
     told = why(rows.a_parked())
     assert "The job stays parked until the queue is resumed" in told["answer"]
@@ -235,19 +235,19 @@ def test_parked_and_paused() -> None:
 
 
 @pytest.mark.parametrize("make", [rows.a_message, rows.a_delayed, rows.a_parked])
-def test_code_that_is_not_there(make: Any) -> None:
+def test_explains_a_missing_task(make: Any) -> None:
     told = why(make(task=rows.GONE))
     assert f"This process cannot import the task {rows.GONE}." in told["answer"]
     assert told["max_attempts"] is None
 
 
-def test_code_of_events_that_is_not_there() -> None:
+def test_explains_a_missing_event_handler() -> None:
     told = why(rows.a_message(**rows.event(task=rows.GONE_HANDLER)))
     assert f"cannot import the event handler {rows.GONE_HANDLER}" in told["answer"]
     assert why(rows.a_message(**rows.event()))["max_attempts"] == 4
 
 
-def test_dead() -> None:
+def test_explains_a_dead_letter() -> None:
     told = why(rows.a_dead_letter())
     assert "The job failed its last attempt. It runs again only if an operator redrives it." in told["answer"]
     assert "after 5 attempts." in told["answer"]
@@ -255,7 +255,7 @@ def test_dead() -> None:
     assert (told["waits"], told["may_press"]) == (False, ["Redrive", "Discard"])
 
 
-def test_dead_and_its_key_is_held() -> None:
+def test_explains_a_dead_letter_whose_key_is_held() -> None:
     holder = rows.a_message()
     rows.a_lock(holder.pk)
     told = why(rows.a_dead_letter(constraints=rows.constraints(unique="order-17")))
@@ -276,7 +276,7 @@ def test_dead_and_its_key_is_held() -> None:
         ({"outcome": "skipped", "note": "completed"}, "its handler had already handled this event"),
     ],
 )
-def test_ended(fields: dict[str, Any], text: str) -> None:
+def test_explains_a_finished_job(fields: dict[str, Any], text: str) -> None:
     told = why(rows.an_archived(**fields))
     assert text in told["answer"]
     assert "The job ended" in told["answer"]
@@ -285,11 +285,11 @@ def test_ended(fields: dict[str, Any], text: str) -> None:
 
 @pytest.mark.parametrize("broken", ["[]", '{"unique": 7}', '{"limit": {}}', '"x"', "7"])
 @pytest.mark.parametrize("make", [rows.a_message, rows.a_delayed, rows.a_parked, rows.an_archived, rows.a_dead_letter])
-def test_constraints_that_a_hand_has_damaged(make: Any, broken: str) -> None:
+def test_explains_malformed_constraints(make: Any, broken: str) -> None:
     assert why(make(constraints=broken))["answer"]
 
 
-def test_it_takes_a_fixed_number_of_rows() -> None:
+def test_an_explanation_reads_a_bounded_number_of_rows() -> None:
     rows.a_limit("printer", capacity=500)
     Message.objects.bulk_create([Message(queue="default", task=rows.TASK, payload="{}") for _ in range(100)])
     for nth, id in enumerate(Message.objects.values_list("id", flat=True), 1):
@@ -300,7 +300,7 @@ def test_it_takes_a_fixed_number_of_rows() -> None:
     assert not DeadLetter.objects.exists()
 
 
-def test_what_may_be_pressed_is_a_permission_that_there_is() -> None:
+def test_every_suggested_action_is_an_existing_permission() -> None:
     known = {
         f"pgbus.{codename}"
         for model in apps.get_app_config("pgbus").get_models()
