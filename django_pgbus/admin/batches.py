@@ -19,11 +19,10 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
-from django_pgbus.admin.common.formatting import dead_letter_summary, path_html, status_html
+from django_pgbus.admin.common.formatting import MAX_CHARACTERS, dead_letter_summary, path_html, status_html
 from django_pgbus.admin.common.lists import ChoiceFilter
-from django_pgbus.admin.common.payloads import MAX_CHARACTERS
 from django_pgbus.admin.jobs.base import MAX_DESCRIPTION_CHARACTERS
-from django_pgbus.admin.jobs.dead_letters import last_errors
+from django_pgbus.admin.jobs.labels import last_error
 from django_pgbus.batches import stats
 from django_pgbus.batches.stats import MAX_MEMBERS, BatchStats, Member, Places
 from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
@@ -31,6 +30,7 @@ from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
+from django_pgbus.reporting.masking import listed_contents
 from django_pgbus.tasks.results import parsed_id
 
 TABLES: Final[dict[str, type[Model]]] = {"line": Message, "delayed": Delayed, "parked": BlockedExecution}
@@ -261,14 +261,14 @@ class BatchAdmin(PgbusAdmin):
     def _failed(self, request: HttpRequest, batch: Any) -> dict[str, Any]:
         members = stats.dead(batch.pk, MAX_MEMBERS + 1)
         # Load the failed jobs' last errors only for users who may view dead letters.
-        errors = last_errors([member.id for member in members]) if self.link(request, DeadLetter) else {}
+        contents = listed_contents(members) if self.link(request, DeadLetter) else {}
         rows = [
             {
                 "job": str(member.id),
                 "url": self.link(request, DeadLetter, "change", quote(member.id)),
                 "path": path_html(member.task),
                 "queue": formatting.printable(member.queue),
-                "error": errors.get(member.id, ""),
+                "error": last_error(contents[member.id]) if contents else "",
                 "end": dead_letter_summary(member.reason, member.attempts),
                 "died": formatting.timestamp(member.died_at),
             }

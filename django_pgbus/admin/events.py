@@ -22,12 +22,11 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import with_statement_timeout
-from django_pgbus.admin.common.event_copies import parse_event_id, why_skipped
 from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.common.objects import AdminLog, ObjectAction, ObjectActionAdmin, UserMessage
 from django_pgbus.admin.common.params import clean_parameter
-from django_pgbus.admin.jobs.dead_letters import last_errors
-from django_pgbus.admin.jobs.event_copies import copy_rows, visible
+from django_pgbus.admin.jobs.event_copies import copy_rows, parse_event_id, visible
+from django_pgbus.admin.jobs.labels import last_error, why_skipped
 from django_pgbus.conf import database
 from django_pgbus.events import stats, subscriptions
 from django_pgbus.events.handlers import handler_at
@@ -37,6 +36,7 @@ from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job_status import SystemSnapshot, Text
+from django_pgbus.reporting.masking import listed_contents
 from django_pgbus.worker import stats as worker_stats
 
 # --- The admin action that unsubscribes a handler from one topic pattern ------------------------------------
@@ -202,9 +202,9 @@ class EventsAdmin(ObjectActionAdmin):
 
     def _rows(self, request: HttpRequest, copies: list[Copy], now: SystemSnapshot) -> list[dict[str, Any]]:
         rows = copy_rows(self, request, copies, now)
-        errors = last_errors([copy.id for copy in copies if copy.place == "dead"])
+        dead = listed_contents(copy for copy in copies if copy.place == "dead")
         for row, copy in zip(rows, copies, strict=True):
-            row["error"] = errors.get(copy.id, "")
+            row["error"] = last_error(dead[copy.id]) if copy.id in dead else ""
         return rows
 
     def _cards(self, request: HttpRequest, counts: Counts, skipped: Sequence[Skipped]) -> Iterator[dict[str, Any]]:

@@ -15,7 +15,7 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus import concurrency
-from django_pgbus.admin.common import formatting, payloads
+from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.objects import AdminLog, ObjectAction, ObjectActionAdmin, UserMessage
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.batches.models import Batch
@@ -57,7 +57,7 @@ def section(search: str, parked_url: Callable[[str], str], max_key_characters: i
         rows.append(
             {
                 "key": formatting.shortened(name or key.key, max_key_characters),
-                "limit": payloads.rate_in_words(key.rate) if key.rate else "",
+                "limit": formatting.rate_in_words(key.rate) if key.rate else "",
                 "next": _next_start(key.next_in),
                 "waiting": formatting.count(key.waiting),
                 "waiting_url": parked_url(secret_keys.reference(key.key, name)) if key.waiting else "",

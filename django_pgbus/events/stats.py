@@ -42,11 +42,13 @@ class Copy:
 
     task: the handler's dotted path.
     place: "line" (ready or running), "delayed", "dead" or "done". Fields that do not apply to that state are empty.
-    reason: why the job is delayed, why it became a dead letter, or the outcome of a finished job.
+    state: "ready", "running", "delayed" or "dead" or, for a finished job, its outcome (such as "succeeded").
+    reason: why the job is delayed, why it became a dead letter, or the note of a finished job.
     ended_at: when the job finished or became a dead letter.
     """
 
     place: str
+    state: str
     id: int
     event_id: UUID
     # The event's topic. It is None only if the job's row was written by something other than `publish()`.
@@ -60,20 +62,9 @@ class Copy:
     worker: UUID | None
     due_at: datetime | None
     reason: str
-    note: str
     enqueued_at: datetime
     started_at: datetime | None
     ended_at: datetime | None
-
-    @property
-    def state(self) -> str:
-        """Return "ready", "running", "delayed" or "dead" or, for a finished job, its outcome (such as "succeeded")."""
-        match self.place:
-            case "line":
-                return "ready" if self.leased_until is None else "running"
-            case "done":
-                return self.reason
-        return self.place
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -105,26 +96,22 @@ def counts() -> Counts:
 
 def pending(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
     """Return the unfinished handler jobs whose topic or handler path contains `text`, oldest event first."""
-    return [
-        Copy(**row._asdict()) for row in stats_sql.PENDING.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most)
-    ]
+    return [_copy(row) for row in stats_sql.PENDING.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most)]
 
 
 def dead(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
     """Return the dead-lettered handler jobs whose topic or handler path contains `text`, newest event first."""
-    return [Copy(**row._asdict()) for row in stats_sql.DEAD.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most)]
+    return [_copy(row) for row in stats_sql.DEAD.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most)]
 
 
 def processed(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
     """Return the archived handler jobs whose topic or handler path contains `text`, newest event first."""
-    return [
-        Copy(**row._asdict()) for row in stats_sql.PROCESSED.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most)
-    ]
+    return [_copy(row) for row in stats_sql.PROCESSED.rows(text=text.lower(), reach=MAX_SEARCHED_ROWS, most=most)]
 
 
 def copies(event: UUID, most: int = MAX_COPIES) -> list[Copy]:
     """Return the handler jobs of one event in any state, ordered by job id."""
-    return [Copy(**row._asdict()) for row in stats_sql.COPIES.rows(event=event, most=most)]
+    return [_copy(row) for row in stats_sql.COPIES.rows(event=event, most=most)]
 
 
 def subscriptions(text: str = "", most: int = MAX_SUBSCRIPTIONS) -> list[SubscriptionStats]:
@@ -258,3 +245,11 @@ def _claims(rows: list[Any]) -> list[ClaimStats]:
 
 def _lease() -> str:
     return f"{get_settings().VISIBILITY_TIMEOUT} seconds"
+
+
+def _copy(row: Any) -> Copy:
+    fields = row._asdict()
+    note = fields.pop("note")
+    if row.place == "done":
+        return Copy(**fields | {"reason": note}, state=row.reason)
+    return Copy(**fields, state=row.place if row.place != "line" else "running" if row.leased_until else "ready")

@@ -1,8 +1,8 @@
 """
 Describe the status of a job and explain why it is waiting.
 
-The admin and the MCP server both use these descriptions. They are computed from the job's row, the paused queues and
-the registered workers.
+The admin, the command line and the MCP tools use these descriptions. They are computed from the job's row, the
+paused queues and the registered workers. A job is any object with the fields of `ListedJob` that its state uses.
 """
 
 from __future__ import annotations
@@ -12,13 +12,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
-from typing import Any, Final, Protocol
+from typing import Any, Final
 from uuid import UUID
 
 from django.utils.functional import Promise
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.conf import get_settings
+from django_pgbus.jobs.stats import discard_reason
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Pauses
 from django_pgbus.worker import stats
@@ -86,6 +87,10 @@ class SystemSnapshot:
         known = self.worker(worker)
         return known.name if known else str(worker or "")
 
+    def worker_of(self, job: Any) -> str:
+        """Return the name of the worker that runs or ran a job, or "" if there is none."""
+        return "" if job.state == "ready" else self.name_of(job.worker)
+
     def worker(self, id: UUID | str | None) -> WorkerStats | None:
         """Return the worker with this id, or None if it is not registered."""
         return next((known for known in self.workers if str(known.id) == str(id)), None)
@@ -93,55 +98,6 @@ class SystemSnapshot:
     def unserved(self, queues: Iterable[str]) -> list[str]:
         """Return those of the queues that no running worker serves."""
         return [queue for queue in queues if not stats.serving(queue, self.workers)]
-
-
-class LeasedJobRow(Protocol):
-    """The fields needed from a running job."""
-
-    @property
-    def queue(self) -> str:
-        """Return the name of the job's queue."""
-
-    @property
-    def discard_requested(self) -> bool:
-        """Return whether the job was cancelled or discarded while it was running."""
-
-    @property
-    def leased_until(self) -> datetime | None:
-        """Return when the job's lease expires."""
-
-    @property
-    def worker(self) -> UUID | None:
-        """Return the id of the worker that claimed the job."""
-
-
-class QueuedJobRow(Protocol):
-    """The fields needed from a ready or running job."""
-
-    queue: str
-    suspect: bool
-    discard_requested: bool
-    leased_until: datetime | None
-    worker: UUID | None
-
-
-class DelayedJobRow(Protocol):
-    """The fields needed from a delayed job."""
-
-    id: int
-    queue: str
-    due_at: datetime
-    reason: str
-    attempts: int
-
-
-class ParkedJobRow(Protocol):
-    """The fields needed from a job that waits for a concurrency slot or a uniqueness key."""
-
-    id: int
-    queue: str
-    waits_for: str
-    due_at: datetime | None
 
 
 def read_snapshot() -> SystemSnapshot:
@@ -249,10 +205,25 @@ FINISHED_LABELS: Final[dict[str, tuple[StatusKind, Text]]] = {
     "discarded": (StatusKind.WAITING, _("discarded")),
     "dead": (StatusKind.LOST, _("dead")),
 }
+# The admin has translated sentences of its own for jobs that have ended.
+FINISHED_REASONS: Final = {
+    "succeeded": "The job succeeded.",
+    "discarded": "The job was discarded by an operator or by its task's policy, and will not run again.",
+    "skipped": "The job was skipped because its handler had already handled this event.",
+}
+
+DEAD_LETTER_REASONS: Final = {
+    "exhausted": "The job failed its last attempt. It runs again only if an operator redrives it.",
+    "gave_up": "The job failed without using its remaining attempts. It runs again only if an operator redrives it.",
+}
+DISCARD_REASONS: Final = {
+    "cancelled": "The job was cancelled by cancel() or discarded by an operator, and will not run again.",
+    "expired": "The job expired before it could run, or run again.",
+}
 
 
 def describe_job(job: Any, now: SystemSnapshot) -> DisplayStatus:
-    """Return the status of a job in any state. For a finished job, the caller must supply the reason."""
+    """Return the status of a job in any state."""
     match job.state:
         case "ready" | "running":
             return describe_queued(job, now)
@@ -260,7 +231,12 @@ def describe_job(job: Any, now: SystemSnapshot) -> DisplayStatus:
             return describe_delayed(job, now)
         case "parked":
             return describe_parked(job, now)
-    return describe_finished(job.state)
+        case "dead":
+            return describe_finished(job.state, DEAD_LETTER_REASONS.get(job.reason, job.reason))
+        case "discarded":
+            other = f"{FINISHED_REASONS[job.state]} {job.reason}"
+            return describe_finished(job.state, DISCARD_REASONS.get(discard_reason(job.state, job.reason) or "", other))
+    return describe_finished(job.state, FINISHED_REASONS.get(job.state, ""))
 
 
 def describe_finished(state: str, reason: Text = "") -> DisplayStatus:
@@ -269,7 +245,7 @@ def describe_finished(state: str, reason: Text = "") -> DisplayStatus:
     return DisplayStatus(kind=kind, state=label, reason=reason)
 
 
-def describe_queued(job: QueuedJobRow, now: SystemSnapshot) -> DisplayStatus:
+def describe_queued(job: Any, now: SystemSnapshot) -> DisplayStatus:
     """Return the status of a ready or running job."""
     if job.leased_until is not None:
         return describe_running(job, now)
@@ -284,7 +260,7 @@ def describe_queued(job: QueuedJobRow, now: SystemSnapshot) -> DisplayStatus:
     )
 
 
-def describe_running(job: LeasedJobRow, now: SystemSnapshot) -> DisplayStatus:
+def describe_running(job: Any, now: SystemSnapshot) -> DisplayStatus:
     """Return the status of a job that a worker has claimed."""
     names = {"worker": now.name_of(job.worker), "queue": job.queue}
     if is_abandoned(job, now):
@@ -294,7 +270,7 @@ def describe_running(job: LeasedJobRow, now: SystemSnapshot) -> DisplayStatus:
     return DisplayStatus(kind=StatusKind.RUNNING, state=_("running"), reason=RUNNING_ON_WORKER % names)
 
 
-def is_abandoned(job: LeasedJobRow, now: SystemSnapshot) -> bool:
+def is_abandoned(job: Any, now: SystemSnapshot) -> bool:
     """Return whether a claimed job's lease has expired or its worker is unresponsive, whichever happens first."""
     if job.leased_until is None:
         return False
@@ -302,13 +278,17 @@ def is_abandoned(job: LeasedJobRow, now: SystemSnapshot) -> bool:
     return job.leased_until < now.pauses.now or (worker is not None and worker.health is Health.SILENT)
 
 
-def describe_delayed(job: DelayedJobRow, now: SystemSnapshot) -> DisplayStatus:
+def describe_delayed(job: Any, now: SystemSnapshot) -> DisplayStatus:
     """Return the status of a delayed job."""
     if job.due_at > now.pauses.now:
         if suspended := _describe_suspended(job.id, now):
             return suspended
         state = DELAY_LABELS.get(job.reason, job.reason)
         return DisplayStatus(kind=StatusKind.WAITING, state=state, reason=DELAY_REASONS.get(job.reason, ""))
+    return _describe_due(job, now)
+
+
+def _describe_due(job: Any, now: SystemSnapshot) -> DisplayStatus:
     if not any(worker.takes_jobs for worker in now.workers):
         return DisplayStatus(
             kind=StatusKind.LOST, state=_("overdue"), reason=OVERDUE, command=runworker_command(job.queue, now)
@@ -316,18 +296,13 @@ def describe_delayed(job: DelayedJobRow, now: SystemSnapshot) -> DisplayStatus:
     return DisplayStatus(kind=StatusKind.READY, state=_("due"), reason=DUE)
 
 
-def describe_parked(job: ParkedJobRow, now: SystemSnapshot) -> DisplayStatus:
+def describe_parked(job: Any, now: SystemSnapshot) -> DisplayStatus:
     """Return the status of a job that waits for a concurrency slot or a uniqueness key."""
+    if job.due_at is not None and job.due_at > now.pauses.now:
+        not_due = DisplayStatus(kind=StatusKind.WAITING, state=_("not due yet"), reason=PARKED_UNTIL_DUE)
+        return _describe_suspended(job.id, now) or not_due
     if job.due_at is not None:
-        if job.due_at > now.pauses.now:
-            if suspended := _describe_suspended(job.id, now):
-                return suspended
-            return DisplayStatus(kind=StatusKind.WAITING, state=_("not due yet"), reason=PARKED_UNTIL_DUE)
-        if not any(worker.takes_jobs for worker in now.workers):
-            return DisplayStatus(
-                kind=StatusKind.LOST, state=_("overdue"), reason=OVERDUE, command=runworker_command(job.queue, now)
-            )
-        return DisplayStatus(kind=StatusKind.READY, state=_("due"), reason=DUE)
+        return _describe_due(job, now)
     if job.queue in now.pauses.queues:
         return DisplayStatus(
             kind=StatusKind.WAITING, state=_("queue paused"), reason=PARKED_IN_PAUSED_QUEUE % {"queue": job.queue}
@@ -369,7 +344,7 @@ def _describe_suspended(id: int, now: SystemSnapshot) -> DisplayStatus | None:
     return DisplayStatus(kind=StatusKind.WAITING, state=texts[0], reason=texts[1])
 
 
-def _abandoned_status(job: LeasedJobRow, names: dict[str, str], now: SystemSnapshot) -> DisplayStatus:
+def _abandoned_status(job: Any, names: dict[str, str], now: SystemSnapshot) -> DisplayStatus:
     """Return the status of a claimed job whose worker stopped responding."""
     state = _("worker unresponsive")
     if job.discard_requested:

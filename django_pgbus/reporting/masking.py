@@ -1,17 +1,24 @@
 """
-Mask the sensitive values in a stored payload, for a job that runs a task, an event handler or a stream consumer.
+Mask what is stored with a job, a schedule or a stream entry: its payload, and the text that may quote the payload.
 
-Only the job's code knows which values are sensitive. If this process cannot import it, the whole payload is hidden.
+Only the code that receives a payload knows which of its values are sensitive. If this process cannot import that code,
+or the payload is malformed, the whole payload is hidden. So is the text, unless the code declares nothing sensitive.
+Stored data is untrusted and may have any structure.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from functools import cached_property
 from typing import Any, Final, Literal
 from uuid import UUID
 
+from django.utils.timezone import is_aware, make_aware
+
+from django_pgbus.conf import get_settings
 from django_pgbus.events import running
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.exceptions import InvalidPayload
@@ -23,8 +30,12 @@ from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK, masked, secrets_of
 from django_pgbus.tasks.payload import decode, decode_leniently
 from django_pgbus.tasks.policy import policy_of
+from django_pgbus.tasks.scrubbing import Scrubber
 
 UNREADABLE: Final = (InvalidPayload, TypeError, ValueError, RecursionError)
+MAX_PREVIEW_CHARACTERS: Final = 200
+MAX_PREVIEWED_BYTES: Final = 256 * 1024  # Larger payloads are not loaded for a list.
+ELLIPSIS: Final = "…"
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,9 +56,24 @@ class Code:
         return names
 
     @property
+    def importable(self) -> bool:
+        """Return whether this process can import the code."""
+        return self.found is not None
+
+    @property
     def plain(self) -> bool:
         """Return whether the code is known to declare nothing sensitive."""
         return self.found is not None and not self.sensitive
+
+    @property
+    def max_attempts(self) -> int | None:
+        """Return the attempt limit that the code declares, or None if it cannot be imported."""
+        if self.found is None:
+            return None
+        if self.kind == "task":
+            return policy_of(self.found).max_attempts
+        declared: int = self.found.policy.max_attempts if self.kind == "handler" else self.found.attempts
+        return declared or get_settings().MAX_ATTEMPTS
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,40 +148,114 @@ def arguments_of(code: Code, shown: MaskedPayload) -> tuple[list[Any], dict[str,
     return ([], body) if isinstance(body, dict) else ([] if body is None else [body], {})
 
 
-# --- Summarize the arguments of listed jobs in one masked line each -----------------------------------------
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AttemptInfo:
+    """One recorded failed attempt. `exception` is the dotted path of the exception class."""
 
-MAX_PREVIEW_CHARACTERS: Final = 200
-MAX_PREVIEWED_BYTES: Final = 256 * 1024  # Larger payloads are not loaded for a list.
-ELLIPSIS: Final = "…"
+    number: int | None
+    exception: str
+    traceback: str
+    worker: str
+    started_at: datetime | None
+    failed_at: datetime | None
 
 
-def argument_previews(jobs: Iterable[Any]) -> dict[int, str]:
+class Contents:
     """
-    Return {id: line} for these jobs (any objects with an `id`), such as `42, user="ann", token=********`. One query.
+    A stored payload and error history, masked. This class runs no query. Pass None for a payload that was not loaded.
 
-    The line is the mask if the job's code cannot be imported or its payload is malformed, and an ellipsis if the
-    payload is very large. Unprintable characters are escaped. Jobs that no longer exist are omitted.
+    document: as in `MaskedPayload`, or the mask if `hidden` is true.
+    secrets: the values to remove from other text, or None if they are unknown.
+    """
+
+    def __init__(self, code: Code, payload: str | None, errors: Any = None) -> None:
+        self.code, self._payload, self._errors = code, payload, errors
+        self._shown = shown = None if payload is None else masked_payload(code, payload)
+        self.hidden = shown is None
+        self.document = shown.document if shown else MASK
+        self.secrets: list[Any] | None = shown.secrets if shown else [] if code.plain else None
+
+    @cached_property
+    def _scrubber(self) -> Scrubber:
+        return Scrubber(self.secrets or ())
+
+    def text(self, text: str) -> str:
+        """Return a traceback or a message without the secrets. Call this before shortening the text."""
+        return MASK if text and self.secrets is None else self._scrubber(text)
+
+    @cached_property
+    def attempts(self) -> list[AttemptInfo]:
+        """Return the recorded failed attempts, latest first. Fields that are missing or invalid are empty."""
+        try:
+            entries = json.loads(self._errors) if isinstance(self._errors, str) else self._errors
+        except UNREADABLE:
+            return []
+        return [
+            AttemptInfo(
+                number=entry["attempt"] if type(entry.get("attempt")) is int else None,
+                exception=exception_class(entry.get("exception")),
+                traceback=self.text(str(entry.get("traceback") or "")),
+                worker=str(entry.get("worker") or ""),
+                started_at=_utc(entry.get("started_at")),
+                failed_at=_utc(entry.get("failed_at")),
+            )
+            for entry in reversed(entries if isinstance(entries, list) else [])
+            if isinstance(entry, dict)
+        ]
+
+    @property
+    def preview(self) -> str:
+        """Return the arguments as one line. It is the mask if they are hidden, or an ellipsis if they were not loaded."""
+        if self._shown is None:
+            return ELLIPSIS if self._payload is None else MASK
+        return one_line(*arguments_of(self.code, self._shown))
+
+
+def listed_contents(jobs: Iterable[Any]) -> dict[int, Contents]:
+    """
+    Return the contents of the jobs of a list (any objects with an `id`) by id, using one query.
+
+    Very large payloads are not loaded. `attempts` holds only a dead letter's last error, and is never empty. The
+    contents of a job that no longer exists are hidden.
     """
     ids = [job.id for job in jobs]
     rows = sql.PAYLOADS.rows(ids=ids, max_bytes=MAX_PREVIEWED_BYTES) if ids else []
     codes = Codes()
-    return {row.id: _preview(codes.of(row.task, row.topic, row.event_id), row.payload) for row in rows}
+    return dict.fromkeys(ids, Contents(Code("task", None), None, [{}])) | {
+        row.id: Contents(codes.of(row.task, row.topic, row.event_id), row.payload, [row._asdict()]) for row in rows
+    }
 
 
-def _preview(code: Code, payload: str | None) -> str:
-    if payload is None:
-        return ELLIPSIS
-    if (shown := masked_payload(code, payload)) is None:
-        return MASK
-    args, kwargs = arguments_of(code, shown)
+def argument_previews(jobs: Iterable[Any]) -> dict[int, str]:
+    """Return the masked arguments of each job as one line, by id, using one query."""
+    return {id: contents.preview for id, contents in listed_contents(jobs).items()}
+
+
+def one_line(args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
+    """Return masked arguments as a short line such as `42, user="ann", token=********`, escaping unprintable characters."""
     most = MAX_PREVIEW_CHARACTERS
-    try:
-        parts = [*map(_value, args[:most]), *(f"{name}={_value(kwargs[name])}" for name in list(kwargs)[:most])]
-    except RecursionError:
-        return ELLIPSIS
+    parts = [*map(as_json, args[:most]), *(f"{name}={as_json(kwargs[name])}" for name in list(kwargs)[:most])]
     line = "".join(one if one.isprintable() else ascii(one)[1:-1] for one in ", ".join(parts)[: most + 1])
     return line if len(line) <= most else line[: most - 1] + ELLIPSIS
 
 
-def _value(value: Any) -> str:
-    return MASK if value is MASK else json.dumps(value, ensure_ascii=False)
+def as_json(value: Any, indent: int | None = None) -> str:
+    """Return a masked value as JSON. The mask is not quoted, and also replaces a value that is nested too deeply."""
+    try:
+        return MASK if value is MASK else json.dumps(value, ensure_ascii=False, indent=indent)
+    except (ValueError, RecursionError):
+        return MASK
+
+
+def exception_class(recorded: Any) -> str:
+    """Return the stored dotted path of an exception class, or "" for any other text, which could contain a secret."""
+    text = str(recorded or "")
+    return text if all(part.isidentifier() or part == "<locals>" for part in text.split(".")) else ""
+
+
+def _utc(stored: Any) -> datetime | None:
+    try:
+        at = datetime.fromisoformat(str(stored))
+        return (at if is_aware(at) else make_aware(at)).astimezone(UTC)
+    except (ValueError, OverflowError):
+        return None

@@ -203,20 +203,22 @@ CANDIDATES = Statement(
 )
 
 # The payloads of these jobs. Those over `max_bytes` are NULL, because a part of a payload cannot be masked.
+# A dead letter also has the class of its last error and the end of that traceback.
 PAYLOADS = Statement(
     sql="""
     SELECT id, task, topic, event_id,
-           CASE WHEN octet_length(payload::text) <= %(max_bytes)s::int THEN payload::text END AS payload
+           CASE WHEN octet_length(payload::text) <= %(max_bytes)s::int THEN payload::text END AS payload,
+           errors -> -1 ->> 'exception' AS exception, right(errors -> -1 ->> 'traceback', 2000) AS traceback
     FROM (
-        SELECT id, task, topic, event_id, payload FROM pgbus_messages
+        SELECT id, task, topic, event_id, payload, NULL::jsonb AS errors FROM pgbus_messages
         UNION ALL
-        SELECT id, task, topic, event_id, payload FROM pgbus_delayed
+        SELECT id, task, topic, event_id, payload, NULL::jsonb FROM pgbus_delayed
         UNION ALL
-        SELECT id, task, topic, event_id, payload FROM pgbus_blocked_executions
+        SELECT id, task, topic, event_id, payload, NULL::jsonb FROM pgbus_blocked_executions
         UNION ALL
-        SELECT id, task, topic, event_id, payload FROM pgbus_archive
+        SELECT id, task, topic, event_id, payload, NULL::jsonb FROM pgbus_archive
         UNION ALL
-        SELECT id, task, topic, event_id, payload FROM pgbus_dead_letters
+        SELECT id, task, topic, event_id, payload, errors FROM pgbus_dead_letters
     ) AS job
     WHERE id = ANY (%(ids)s::bigint[])
     """

@@ -8,7 +8,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from django_pgbus.admin.jobs.workflows import MAX_NEIGHBOURS
+from django_pgbus.reporting.job import MAX_NEIGHBOURS
 from django_pgbus.reporting.search import JobFilter, find
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import chain, ignore_previous

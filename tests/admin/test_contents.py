@@ -10,10 +10,11 @@ from django.db import connection
 from django.test import Client
 from django.urls import reverse
 
-from django_pgbus.admin.common import payloads
+from django_pgbus.admin.common import formatting
 from django_pgbus.models import Message
+from django_pgbus.reporting.job import read_job
 from django_pgbus.tasks.masking import MASK
-from tests.admin import rows, tasks
+from tests.admin import rows
 
 pytestmark = pytest.mark.django_db
 
@@ -50,7 +51,8 @@ def test_sensitive_arguments_are_masked_wherever_the_job_is(make: Any, admin_cli
 def test_a_result_is_masked_where_json_escapes_the_secret(secret: Any) -> None:
     """Also where the page cuts it: half of a secret is one too."""
     said = {"used": secret, "list": ["x" * 19_950, secret], f"of {secret}": 1}
-    text = payloads.result(json.dumps(said), rows.payload(1, token=secret), tasks.charge)
+    job = rows.an_archived(task=CHARGE, payload=rows.payload(1, token=secret), result=json.dumps(said))
+    text = formatting.pretty(read_job(job.pk).result)
     for half in (str(secret)[:6], json.dumps(secret)[1:6]):
         assert half not in text
 
@@ -131,7 +133,7 @@ def test_any_error_history_can_be_displayed(errors: Any, admin_client: Client) -
 
 def test_attempts_are_listed_newest_first() -> None:
     errors = [rows.error(attempt=number, traceback=f"ValueError: {number}") for number in (1, 2, 3)]
-    found = payloads.attempts(errors, rows.payload(1), tasks.import_order)
+    found = read_job(rows.a_message(errors=errors).pk).attempts
     assert [attempt.number for attempt in found] == [3, 2, 1]
     assert found[0].failed_at is not None
 
@@ -148,5 +150,5 @@ def test_attempts_are_listed_newest_first() -> None:
         (None, None, ""),
     ],
 )
-def test_the_error_summary_line_is_taken_from_the_traceback(exception: Any, traceback: Any, line: str) -> None:
-    assert payloads.error_summary(exception, traceback) == line
+def test_the_line_that_says_what_went_wrong(exception: Any, traceback: Any, line: str) -> None:
+    assert formatting.error_summary(exception, traceback) == line

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import uuid
 from datetime import timedelta
 from html import unescape
@@ -446,9 +445,8 @@ def test_every_value_is_masked_for_a_missing_handler(make: Any, task: str, admin
     said = page(admin_client, job)
     assert "cannot be imported here" in said
     assert "its values are hidden" in said
-    assert json.dumps({"token": MASK, "lines": [MASK, {"cents": MASK}]}, indent=2) in said
-    assert "abc-1" in said
-    for text in (SECRET, "1999"):
+    assert f"<pre>{MASK}</pre>" in said
+    for text in (SECRET, "1999", "cents", "abc-1"):
         assert text not in said
 
 

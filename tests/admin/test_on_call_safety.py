@@ -13,7 +13,7 @@ from django.core.management import call_command
 from django.urls import reverse
 
 from django_pgbus import Limit, Rate, Unique, task
-from django_pgbus.admin.common import formatting, payloads
+from django_pgbus.admin.common import formatting
 from django_pgbus.admin.errors import actions as error_actions
 from django_pgbus.admin.jobs import actions as job_actions
 from django_pgbus.limits import secret_keys
@@ -205,8 +205,9 @@ def test_a_large_purge_says_once_that_later_jobs_stay(admin_client, monkeypatch)
     assert text_of(admin_client.get(f"{BASE}queuestate/mail/purge/")).count("from now on") == 1
 
 
-def test_a_limit_of_one_is_described_in_the_singular():
-    assert "1 job " in payloads.limited_to(rows.constraints(limit="k", to=1))
+def test_a_limit_of_one_is_described_in_the_singular(admin_client):
+    job = rows.a_message(constraints=rows.constraints(limit="k", to=1))
+    assert "most 1 job " in text_of(admin_client.get(f"{BASE}message/{job.pk}/change/"))
 
 
 def test_a_sum_with_a_capped_count_is_shown_as_a_round_number():

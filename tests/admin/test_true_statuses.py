@@ -9,9 +9,8 @@ from django.contrib.messages import get_messages
 from django.urls import reverse
 
 from django_pgbus.admin.jobs import actions
-from django_pgbus.jobs import stats
-from django_pgbus.observability.mcp.job_status import describe_status
 from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job import read_job
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 
@@ -30,7 +29,7 @@ def page_of(job):
 def reason_of(client, job):
     """Return the reason on the job's page, after checking that MCP gives the same status."""
     shown = client.get(page_of(job)).context["pgbus_standing"]
-    assert describe_status(stats.job(job.pk), job_status.read_snapshot()) == (shown.state, shown.reason, shown.command)
+    assert read_job(job.pk).status == shown
     return shown.reason
 
 

@@ -32,14 +32,13 @@ from django_pgbus import (
     subscribe,
     task,
 )
-from django_pgbus.admin.common import event_copies, payloads
 from django_pgbus.checks import check_project
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
 from django_pgbus.jobs.document import context_in, headers_in
 from django_pgbus.middleware import Middleware
 from django_pgbus.models import Archived, DeadLetter, Message
-from django_pgbus.observability.mcp import payloads as mcp_payloads
+from django_pgbus.reporting.masking import Code, Contents
 from django_pgbus.tasks import lifecycle, middleware, payload, tracing
 from django_pgbus.tasks.execution import runnable
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
@@ -447,15 +446,8 @@ def test_check_reports_a_bad_entry(names, install):
 @pytest.mark.parametrize("start", ['{"args":[],"kwargs":{},"payload":1,"headers":{}', '{"malformed":1'])
 def test_admin_and_mcp_never_show_context(start):
     stored, found = start + ',"context":{"tenant":"s3cret"}}', handlers[f"{__name__}.handler"]
-    shown = [
-        payloads.arguments(stored, plain),
-        event_copies.payload(stored, found),
-        event_copies.headers(stored, found),
-        mcp_payloads.of_task(stored, None, "[]", task=plain).payload,
-        mcp_payloads.of_event(stored, "[]", handler=found).payload,
-        mcp_payloads.published(stored, ()),
-    ]
-    assert not [text for text in shown if "s3cret" in text]
+    for code in (Code("task", plain), Code("handler", found)):
+        assert "s3cret" not in str(Contents(code, stored).document)
 
 
 @task

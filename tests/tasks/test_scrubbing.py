@@ -10,7 +10,7 @@ from urllib.parse import quote, quote_plus, urlencode
 
 import pytest
 
-from django_pgbus.admin.common import payloads
+from django_pgbus.reporting.masking import Code, Contents
 from django_pgbus.tasks.masking import MASK, without
 from django_pgbus.tasks.payload import encode
 from tests.tasks.examples import import_order
@@ -77,5 +77,5 @@ def test_many_secrets_and_repetitive_ones_are_masked():
 
 
 def test_the_admin_masks_a_traceback_before_it_shortens_it():
-    (attempt,) = payloads.attempts([{"traceback": f"<{LONG}>"}], encode([1, LONG], {}), import_order)
+    (attempt,) = Contents(Code("task", import_order), encode([1, LONG], {}), [{"traceback": f"<{LONG}>"}]).attempts
     assert attempt.traceback == f"<{MASK}>"

@@ -14,14 +14,13 @@ import pytest
 from django.urls import reverse
 
 from django_pgbus import Batch, enqueue_many, ensures_uniqueness, publish, publish_many, run_schedule, schedule, task
-from django_pgbus.admin.common import event_copies, payloads
 from django_pgbus.admin.schedules.forms import ScheduleForm
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.events.publishing import encode_payload
 from django_pgbus.events.running import decode_event
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType, JobNotUnique
 from django_pgbus.models import Archived, DeadLetter, Message, Schedule
-from django_pgbus.observability.mcp import payloads as mcp
+from django_pgbus.reporting.masking import Code, Contents
 from django_pgbus.tasks import lifecycle, payload
 from django_pgbus.tasks.masking import MASK, without
 from django_pgbus.tasks.payload import decode, decode_leniently, decode_result, encode, encode_result, encode_value
@@ -219,16 +218,13 @@ def test_every_usual_spelling_of_a_secret_is_masked():
 @pytest.mark.parametrize("kind", ["date", "newer"])
 def test_admin_and_mcp_show_the_text_and_mask_secrets(kind):
     stored = encode([BORN, {ID: Decimal("1.10")}], {}).replace('"date"', f'"{kind}"')
-    content = mcp.of_task(stored, f'"{BORN}"', [], task=leaks)
-    for shown in (payloads.arguments(stored, leaks), content.payload):
-        assert json.loads(shown)["args"] == [MASK, {str(ID): "1.10"}]
-    assert payloads.result(f'"{BORN}"', stored, leaks) == content.result == f'"{MASK}"'
+    contents = Contents(Code("task", leaks), stored)
+    assert contents.document["args"] == [MASK, {str(ID): "1.10"}]
+    assert contents.text(str(BORN)) == MASK
 
     event = f'{{"payload":{encode_payload({ID: BORN})},"headers":{{}}}}'.replace('"date"', f'"{kind}"')
     handler = handler_at("django_pgbus.testing.events.nobody")
-    assert json.loads(event_copies.payload(event, handler)) == {str(ID): str(BORN)}
-    for shown in (mcp.of_event(event, [], handler=handler).payload, mcp.published(event, ())):
-        assert json.loads(shown)["payload"] == {str(ID): str(BORN)}
+    assert Contents(Code("handler", handler), event).document["payload"] == {str(ID): str(BORN)}
 
 
 # --- jobs ---------------------------------------------------------------------------------------------

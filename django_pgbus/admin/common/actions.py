@@ -38,7 +38,7 @@ from django_pgbus.postgres import retrying
 from django_pgbus.queues import stats
 from django_pgbus.queues.stats import MAX_COUNT
 from django_pgbus.reporting.job_status import Text
-from django_pgbus.reporting.search import argument_previews
+from django_pgbus.reporting.masking import listed_contents
 
 JOBS_PER_TRANSACTION: Final = 1_000  # The number of jobs that an action changes in one transaction.
 MAX_LISTED_JOBS: Final = 20  # The number of jobs that a confirmation page lists by name.
@@ -248,10 +248,6 @@ class JobActionAdmin(PgbusAdmin):
         `rows` are the jobs to list, and `number` counts all selected jobs (an estimate if `about` is true). `hidden`
         holds the hidden form fields, and `back` is the URL to return to on cancelling.
         """
-        self.attach_display_data(rows)
-        previews = argument_previews(rows)
-        for row in rows:
-            row.preview = previews.get(row.pk, "")
         context = {
             "title": action.question(number),
             "crumb": action.label,
@@ -259,7 +255,7 @@ class JobActionAdmin(PgbusAdmin):
             "button": action.button(number),
             "destroys": action.destroys,
             "criteria": criteria(request.GET) if hidden else [],
-            "rows": rows,
+            "rows": selected_jobs(rows),
             "not_listed": formatting.number(number - len(rows)) if number > len(rows) else "",
             "part": formatting.number(MAX_COUNT) if number > MAX_COUNT else "",
             "about": about,
@@ -312,6 +308,26 @@ class JobActionAdmin(PgbusAdmin):
                 elif logged:
                     LogEntry.objects.log_actions(request.user.pk, logged, CHANGE, done.log)  # type: ignore[arg-type]
             return outcomes
+
+
+@dataclass(frozen=True, slots=True)
+class SelectedJob:
+    """A job as a confirmation page lists it. `preview` holds its masked arguments."""
+
+    text: str
+    found_task: Any
+    preview: str
+
+    def __str__(self) -> str:
+        return self.text
+
+
+def selected_jobs(jobs: Sequence[Any]) -> list[SelectedJob]:
+    """Return the jobs as a confirmation page lists them."""
+    found = listed_contents(jobs)
+    return [
+        SelectedJob(formatting.printable(str(job)), found[job.id].code.found, found[job.id].preview) for job in jobs
+    ]
 
 
 def count_changed(counts: OutcomeCounts) -> int:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from datetime import datetime
-from typing import Final
+from typing import Any, Final
 
 from django.utils.formats import date_format, number_format
 from django.utils.html import format_html, format_html_join
@@ -12,9 +12,11 @@ from django.utils.safestring import SafeString, mark_safe
 from django.utils.timezone import is_aware, localtime
 from django.utils.translation import gettext, ngettext, pgettext_lazy
 
+from django_pgbus.limits.rate.policy import Rate
 from django_pgbus.queues.models import DeadLetter
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.job_status import DisplayStatus
+from django_pgbus.reporting.masking import as_json
 from django_pgbus.reprs import escaped
 
 MINUTE, HOUR, DAY = 60, 3600, 86400
@@ -23,6 +25,8 @@ MINUTE, HOUR, DAY = 60, 3600, 86400
 TABLE_DATE_FORMAT: Final = pgettext_lazy("a date format of Django that fits tables", "DATE_FORMAT")
 EMPTY_VALUE: Final = "–"  # noqa: RUF001  (a dash, not a minus)
 MIN_SHOWN_FRACTION: Final = 0.0005
+MAX_CHARACTERS: Final = 20_000  # of a payload or a traceback
+MAX_SUMMARY_CHARACTERS: Final = 300
 LAYOUT: Final = re.compile(r"(\r?\n|\t)")  # The control characters that tracebacks and JSON need.
 
 
@@ -166,3 +170,27 @@ def dead_letter_summary(reason: str, attempts: int) -> str:
     text = ngettext("%(reason)s, after %(number)s attempt", "%(reason)s, after %(number)s attempts", attempts)
     label = dict(DeadLetter.Reason.choices).get(reason, reason)
     return text % {"reason": label, "number": number(attempts)}
+
+
+def pretty(value: Any) -> str:
+    """Return a masked value as indented JSON, truncated if it is long."""
+    return printable(as_json(value, indent=2), MAX_CHARACTERS)
+
+
+def error_summary(exception: Any, traceback: Any) -> str:
+    """Return a one-line summary of an error, such as "ValueError: bad date", from its class name and traceback."""
+    name = str(exception or "").rpartition(".")[2]
+    lines = [line for line in str(traceback or "").splitlines() if line.strip()]
+    # Find the line that starts with the exception's name. It is not the last line if the message has several lines.
+    named = next((line for line in reversed(lines) if name and line.lstrip().split(":")[0].endswith(name)), "")
+    summary = named.lstrip().partition(":")[2].strip() if named else lines[-1].strip() if lines else ""
+    text = f"{name}: {summary}" if name and summary else name or summary
+    return shortened(text, MAX_SUMMARY_CHARACTERS)
+
+
+def rate_in_words(rate: Rate) -> str:
+    """Return a rate limit as text, such as "100 per 1 min"."""
+    values = {"number": number(rate.to), "period": period(rate.seconds), "burst": number(rate.burst)}
+    if rate.burst > 1:
+        return gettext("%(number)s per %(period)s, in bursts of up to %(burst)s") % values
+    return gettext("%(number)s per %(period)s") % values

@@ -33,6 +33,7 @@ from django_pgbus.admin.common.actions import (
     OutcomeCounts,
     count_changed,
     criteria,
+    selected_jobs,
 )
 from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
 from django_pgbus.admin.common.formatting import path_html
@@ -41,7 +42,6 @@ from django_pgbus.admin.common.progress import ActionProgress
 from django_pgbus.admin.jobs import actions as job_actions
 from django_pgbus.admin.jobs import dead_letters
 from django_pgbus.admin.jobs.matching import MATCHING_LABELS
-from django_pgbus.admin.jobs.selection import selected_jobs
 from django_pgbus.jobs import stats as job_stats
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import DeadLetter, Delayed

@@ -19,13 +19,13 @@ from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common import formatting, payloads
+from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import with_statement_timeout
-from django_pgbus.admin.common.event_copies import parse_event_id
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.cells import arguments_html, progress_bar
+from django_pgbus.admin.jobs.event_copies import parse_event_id
 from django_pgbus.admin.jobs.list_base import MODELS
 from django_pgbus.admin.jobs.matching import MATCHING_LABELS, MatchingAdmin, count_matches
 from django_pgbus.admin.jobs.search_form import InvalidSearchError, JobSearch, is_for_combined_list, task_hint
@@ -43,7 +43,8 @@ from django_pgbus.progress import store as progress
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status, keys
 from django_pgbus.reporting.job_status import SystemSnapshot, Text
-from django_pgbus.reporting.search import Found, JobFilter, argument_previews, find
+from django_pgbus.reporting.masking import listed_contents
+from django_pgbus.reporting.search import Found, JobFilter, find
 from django_pgbus.tasks.results import parsed_id
 
 TABLE_LABELS: Final[dict[str, Text]] = {
@@ -254,13 +255,11 @@ class AllJobsAdmin(MatchingAdmin):
         jobs = found.jobs
         now = now.with_waits(jobs)
         cells = self.cells(request, search)
-        previews = argument_previews(jobs)
+        listed = listed_contents(jobs)
         reported = progress.read(job.id for job in jobs)
-        paths = {(job.task, job_labels.is_event_copy(job)) for job in jobs}
-        codes = {(path, of_event): job_labels.code_at(path, of_event=of_event) for path, of_event in paths}
         for job in jobs:
-            code = codes[job.task, job_labels.is_event_copy(job)]
-            status = job_labels.standing(job, now, has_code=code is not None)
+            contents, code = listed[job.id], listed[job.id].code
+            status = job_labels.standing(job, now, has_code=code.importable)
             when, moment = (
                 (gettext("no timeout"), "") if now.waits_without_timeout(job) else job_labels.when(job, now.pauses.now)
             )
@@ -269,20 +268,18 @@ class AllJobsAdmin(MatchingAdmin):
                 "text": formatting.shortened(str(job), 200),
                 "url": self.link(request, MODELS[job.place], "change", quote(job.id)),
                 "path": cells.task(job.task),
-                "arguments": arguments_html(previews.get(job.id, "")),
-                "found": code is not None,
+                "arguments": arguments_html(contents.preview),
+                "found": code.importable,
                 "topic": _topic(job),
                 "queue": cells.queue(job.queue),
                 "worker": cells.worker(None if job.state == "ready" else job.worker, now),
                 "standing": status,
-                "progress": progress_bar(job.id, reported.get(job.id), status, in_list=True),
+                "progress": progress_bar(job.id, reported.get(job.id), status, contents, in_list=True),
                 "why": job_labels.why(job, status, code),
                 "key": job_labels.key(job),
-                "key_url": self.link(request, Semaphore, q=payloads.key_reference(job.key, job.constraints))
-                if job.key
-                else "",
+                "key_url": self.link(request, Semaphore, q=job_labels.key_reference(job.key, job)) if job.key else "",
                 "holds": _holds(job, found.key),
-                "error": (error := job_labels.error(job)),
+                "error": (error := job_labels.error(job, contents)),
                 "error_html": cells.error(job.exception, error),
                 "attempts": formatting.number(job.attempts),
                 "when": when,

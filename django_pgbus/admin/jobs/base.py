@@ -17,19 +17,20 @@ from django.db.models.functions import Left
 from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
-from django.utils.translation import gettext
+from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common import event_copies, formatting, payloads
+from django_pgbus.admin.common import formatting
 from django_pgbus.admin.jobs.cells import progress_bar
-from django_pgbus.admin.jobs.event_copies import is_copy
 from django_pgbus.admin.jobs.holds import lock_rows
+from django_pgbus.admin.jobs.labels import is_event_copy
 from django_pgbus.admin.jobs.list_base import JobListAdmin
 from django_pgbus.admin.jobs.timeline import timeline
-from django_pgbus.admin.jobs.workflows import chain_context, steps_context, steps_of
+from django_pgbus.admin.jobs.workflows import chain_context, first_step, steps_context
 from django_pgbus.batches.models import Batch
 from django_pgbus.conf import database
 from django_pgbus.limits.concurrency.models import BlockedExecution
+from django_pgbus.reporting.job import JobView
 from django_pgbus.worker.models import Worker
 from django_pgbus.workflows import stats as step_stats
 from django_pgbus.workflows.models import StoredStep
@@ -50,7 +51,7 @@ class BaseJobAdmin(JobListAdmin):
             self.attach_display_data([obj])
             obj.batch_shown, obj.parent_id = self._batch(request, obj.batch_id)
             obj.parent_url = self.current_url(request, obj.parent_id) if obj.parent_id else ""
-            obj.steps = steps_of(request, obj)
+            obj.view = JobView(obj, first_step(request))
             obj.workers_url = self.link(request, Worker)
             obj.event_shown = self.event_link(request, obj.event_id)
         return obj
@@ -64,11 +65,11 @@ class BaseJobAdmin(JobListAdmin):
             "subtitle": formatting.printable(job.task if job.topic is None else f"{job.topic} → {job.task}"),
             "pgbus_is_job": True,
             "pgbus_standing": job.standing,
-            "pgbus_progress": progress_bar(job.pk, job.progress, job.standing),
+            "pgbus_progress": progress_bar(job.pk, job.progress, job.standing, job.view),
             "pgbus_buttons": self.buttons(request, job.pk, job),
             "pgbus_attempts": self._attempts(job),
             "pgbus_steps": steps_context(self, request, job),
-            "pgbus_timeline": timeline(job, _failed_attempts(job)),
+            "pgbus_timeline": timeline(job),
             "pgbus_held": lock_rows(self, request, job) if self.may_hold_locks else [],
             "pgbus_waits": isinstance(job, BlockedExecution),
             "pgbus_chain": chain_context(self, request, job),
@@ -77,28 +78,29 @@ class BaseJobAdmin(JobListAdmin):
     def _attempts(self, job: Any) -> list[dict[str, Any]]:
         return [
             {
-                "title": payloads.error_summary(attempt.exception, attempt.traceback),
+                "title": formatting.error_summary(attempt.exception, attempt.traceback),
                 "exception": attempt.exception,
                 "number": attempt.number,
-                "traceback": attempt.traceback,
+                "traceback": formatting.printable(attempt.traceback, formatting.MAX_CHARACTERS),
                 "worker": _worker_link(job, attempt.worker),
                 "failed_at": formatting.timestamp(attempt.failed_at),
                 "ran_for": formatting.between(attempt.started_at, attempt.failed_at),
             }
-            for attempt in _failed_attempts(job)
+            for attempt in job.view.attempts
         ]
 
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
         """Return the fieldsets. The batch and constraint fields are included only if the job has them."""
         found = super().get_fieldsets(request, obj)
-        if obj is not None and is_copy(obj):
+        if obj is not None and is_event_copy(obj):
             return self.event_fieldsets(found, obj)
         if obj is not None and obj.batch_id is not None:
             (name, task), *others = found
             parent = ("child_of",) if obj.parent_id else ()
             found = [(name, {**task, "fields": (*task["fields"], *parent, "member_of")}), *others]
-        bound = {"unique_by": payloads.unique_by, "limited_to": payloads.limited_to, "rate": payloads.rate_limited_to}
-        fields = tuple(name for name, describe in bound.items() if obj is not None and describe(obj.constraints))
+        keys = obj.view.keys if obj is not None else None
+        bound = {"unique_by": keys.unique, "limited_to": keys.limit, "rate": keys.rate} if keys else {}
+        fields = tuple(name for name, part in bound.items() if part)
         return [*found, (_("Constraints"), {"fields": fields})] if fields else found
 
     @admin.display(description=_("parent job"))
@@ -115,23 +117,34 @@ class BaseJobAdmin(JobListAdmin):
     @admin.display(description=_("uniqueness key"))
     def unique_by(self, obj: Any) -> SafeString | str:
         """Return the job's uniqueness key and how long the job holds it."""
-        return payloads.unique_by(obj.constraints)
+        unique = obj.view.keys.unique
+        if unique.strategy == "while_executing":
+            return _key_html(unique, gettext("at most one job with this key runs at a time"))
+        return _key_html(unique, gettext("at most one job with this key, from enqueueing until it has run"))
 
     @admin.display(description=_("concurrency key"))
     def limited_to(self, obj: Any) -> SafeString | str:
         """Return the job's concurrency limit, as declared when the job was enqueued."""
-        return payloads.limited_to(obj.constraints)
+        limit = obj.view.keys.limit
+        text = ngettext(
+            "at most %(number)s job with this key runs at once; a running job is presumed dead after %(age)s "
+            "without a heartbeat",
+            "at most %(number)s jobs with this key run at once; a running job is presumed dead after %(age)s "
+            "without a heartbeat",
+            limit.to,
+        )
+        return _key_html(limit, text % {"number": formatting.number(limit.to), "age": formatting.age(limit.duration)})
 
     @admin.display(description=_("Rate limit"))
     def rate(self, obj: Any) -> SafeString | str:
         """Return the job's rate limit, as declared when the job was enqueued."""
-        return payloads.rate_limited_to(obj.constraints)
+        return _key_html(obj.view.keys.rate, formatting.rate_in_words(obj.view.keys.rate.declared))
 
     @admin.display(description=_("arguments"))
     def arguments(self, obj: Any) -> SafeString:
         """Return the arguments, sensitive ones masked."""
-        text = payloads.arguments(obj.payload, obj.found_task)
-        if obj.found_task is None:
+        text = formatting.pretty(obj.view.document)
+        if not obj.code.importable:
             return format_html(
                 '<code>{}</code> <span class="pgbus-quiet">{}</span>',
                 text,
@@ -173,6 +186,6 @@ def _worker_link(job: Any, worker: UUID | str) -> str:
     return format_html('<a href="{}#worker-{}">{}</a>', job.workers_url, known.id, name)
 
 
-def _failed_attempts(job: Any) -> list[payloads.FailedAttempt]:
-    found = event_copies.attempts if is_copy(job) else payloads.attempts
-    return found(job.errors, job.payload, job.found_task)
+def _key_html(key: Any, description: str) -> SafeString:
+    name = formatting.printable(key.name or key.key)
+    return format_html('<code class="pgbus-key">{}</code> <span class="pgbus-quiet">{}</span>', name, description)

@@ -15,6 +15,7 @@ from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.jobs.search_form import JobSearch
 from django_pgbus.progress.store import JobProgress
 from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot
+from django_pgbus.reporting.masking import Contents
 
 SHORT_ID_CHARACTERS: Final = 8
 
@@ -71,7 +72,7 @@ MAX_LISTED_CHARACTERS: Final = 80  # A list of jobs truncates longer progress me
 
 
 def progress_bar(
-    id: int, progress: JobProgress | None, status: DisplayStatus | None, *, in_list: bool = False
+    id: int, progress: JobProgress | None, status: DisplayStatus, contents: Contents, *, in_list: bool = False
 ) -> SafeString | str:
     """Return the bar with its counts and message, in the colour of the job's status. Return "" if none was reported."""
     if progress is None:
@@ -80,11 +81,12 @@ def progress_bar(
         "done": formatting.number(progress.done),
         "total": formatting.number(progress.total),
     }
-    message = formatting.shortened(progress.message, MAX_LISTED_CHARACTERS) if in_list else progress.message
+    message = contents.text(progress.message)
+    message = formatting.shortened(message, MAX_LISTED_CHARACTERS) if in_list else message
     return format_html(
         '<span class="pgbus-progress pgbus-job-progress pgbus-{}"><progress max="100" value="{}" aria-label="{}">'
         '</progress> <span>{}</span> <span class="pgbus-quiet">{}</span>{}</span>',
-        status.kind.value if status else "running",
+        status.kind.value,
         progress.percent,
         gettext("Progress of job %(id)s") % {"id": id},
         gettext("%(percent)d%%") % {"percent": progress.percent},

@@ -8,22 +8,20 @@ from datetime import datetime
 from typing import Any, Final
 
 from django.contrib import admin, messages
-from django.db.models.fields.json import KeyTextTransform, KeyTransform
-from django.db.models.functions import Right
 from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.translation import gettext, ngettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common import formatting, payloads
+from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.actions import ActionOutcome, JobAction
-from django_pgbus.admin.common.event_copies import EventFilter, EventsFilter
 from django_pgbus.admin.common.formatting import dead_letter_summary
 from django_pgbus.admin.common.lists import QueueFilter, field_filter
+from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.base import BaseJobAdmin
+from django_pgbus.admin.jobs.event_copies import EventFilter, EventsFilter
 from django_pgbus.admin.jobs.list_base import BatchFilter
-from django_pgbus.conf import database
 from django_pgbus.jobs.outcomes import AdmissionResult, KeyConflict, LimitReached
 from django_pgbus.postgres.keys import stored
 from django_pgbus.queues.models import DeadLetter
@@ -204,13 +202,6 @@ class DeadLetterAdmin(BaseJobAdmin):
         """Return whether the user may discard dead letters."""
         return self.may(request, DISCARD)
 
-    def attach_display_data(self, rows: Sequence[Any]) -> None:
-        """Also attach a summary of each row's last error, without loading its whole error history."""
-        super().attach_display_data(rows)
-        errors = _last_errors([row.pk for row in rows])
-        for row in rows:
-            row.exception, row.last_error = errors.get(row.pk, (None, ""))
-
     def standing(self, row: Any) -> DisplayStatus:
         """Return the dead letter's status, with the reason why it is not retried."""
         return job_status.describe_finished("dead", _reason(row))
@@ -220,7 +211,7 @@ class DeadLetterAdmin(BaseJobAdmin):
         """Return the job's last error and the reason why it became a dead letter."""
         return format_html(
             '<span class="pgbus-error">{}</span><br><span class="pgbus-quiet">{}</span>',
-            obj.cells.error(obj.exception, obj.last_error),
+            obj.cells.error(obj.exception, job_labels.last_error(obj.contents)),
             dead_letter_summary(obj.reason, obj.attempts),
         )
 
@@ -243,23 +234,3 @@ class DeadLetterAdmin(BaseJobAdmin):
 def _reason(letter: DeadLetter) -> str:
     summary = {"reason": letter.get_reason_display()}
     return gettext("This job will not be retried automatically: %(reason)s.") % summary
-
-
-def last_errors(ids: Sequence[int]) -> dict[int, str]:
-    """Return a one-line summary of each dead letter's last error, using one query."""
-    return {pk: summary for pk, (_exception, summary) in _last_errors(ids).items()}
-
-
-def _last_errors(ids: Sequence[int]) -> dict[int, tuple[str | None, str]]:
-    """Return the exception's class path and the summary of each dead letter's last error."""
-    last = KeyTransform("-1", "errors")
-    rows = (
-        DeadLetter.objects.using(database())
-        .filter(pk__in=ids)
-        .annotate(
-            last_exception=KeyTextTransform("exception", last),
-            last_traceback=Right(KeyTextTransform("traceback", last), 2000),
-        )
-    )
-    found = rows.values_list("pk", "last_exception", "last_traceback")
-    return {pk: (name, payloads.error_summary(name, text)) for pk, name, text in found}

@@ -1,5 +1,5 @@
 """
-Display event copies in the job pages.
+Show and filter event copies in the job pages.
 
 Publishing an event creates one job per subscribed handler, called a copy. Copies appear in the same lists as other
 jobs. A copy's page shows the published event and links to the other handlers' copies.
@@ -9,45 +9,93 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import Any, Final
+from uuid import UUID
 
 from django.contrib import admin
 from django.contrib.admin.exceptions import NotRegistered
 from django.contrib.admin.utils import quote
-from django.db.models import Model
+from django.db.models import Model, QuerySet
 from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
-from django.utils.translation import gettext
+from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common import event_copies, formatting
+from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.actions import JobActionAdmin
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.common.formatting import path_html, topic_html
+from django_pgbus.admin.common.lists import ChoiceFilter, LinkedValueFilter
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.events import stats
-from django_pgbus.events.handlers import handler_at
 from django_pgbus.events.models import Subscription
 from django_pgbus.events.stats import MAX_COPIES, Copy
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot
+from django_pgbus.reporting.masking import Code, Codes
 
 TABLES: Final[dict[str, type[Model]]] = {"line": Message, "delayed": Delayed, "dead": DeadLetter, "done": Archived}
 # Maps a field of the detail page to the fields shown instead if the job delivers an event. The result has no
 # replacement, because a handler's return value is not stored.
 EVENT_FIELD_REPLACEMENTS: Final[dict[str, tuple[str, ...]]] = {"enqueued": ("published",), "result_text": ()}
+EVENT_ORDERING = ("-event_id", "-id")
 
 
-def is_copy(row: Any) -> bool:
-    """Return whether the job delivers an event. A row inserted without `publish` may lack its event id or its topic."""
-    return row.event_id is not None or row.topic is not None
+class EventsFilter(ChoiceFilter):
+    """Show only the jobs that deliver an event to a handler. The events page links to this filter."""
+
+    title = _("kind")
+    parameter_name = "kind"
+
+    def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, Any]]:
+        """Return the only choice, "Events". There is no choice for all other jobs, because no index would support it."""
+        return [("events", _("Events"))]
+
+    def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
+        """Return the jobs that deliver an event to a handler."""
+        return queryset.filter(event_id__isnull=False) if value == "events" else queryset.none()
+
+
+class EventFilter(LinkedValueFilter):
+    """Show only the jobs that deliver one event, one per handler. The events page links to this filter."""
+
+    title = _("event")
+    parameter_name = "event"
+
+    def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
+        """Return the jobs that deliver the event."""
+        id = parse_event_id(value)
+        return queryset.none() if id is None else filter_by_event(queryset, id)
+
+
+def parse_event_id(text: str) -> UUID | None:
+    """Return the string as an event id, or None if it is not a UUID."""
+    try:
+        return UUID(text.strip())
+    except ValueError:
+        return None
+
+
+def filter_by_event(queryset: QuerySet[Any], id: UUID) -> QuerySet[Any]:
+    """
+    Return the jobs that deliver one event to its handlers.
+
+    The filter compares the event id with a range instead of using equality, so that only the index on event ids can provide
+    the sort order, which makes PostgreSQL choose that index (see `events/stats_sql.py`).
+    """
+    return queryset.filter(event_id__range=(id, id))
+
+
+def selects_event_copies(request: HttpRequest) -> bool:
+    """Return whether the request's filters or search term select only jobs that deliver events."""
+    return bool({"kind", "event"} & request.GET.keys()) or parse_event_id(request.GET.get("q", "")) is not None
 
 
 def standing(copy: Copy, situation: SystemSnapshot) -> DisplayStatus:
     """Return the status of a job that delivers an event, whichever table it is in."""
     if copy.place in {"dead", "done"}:
-        return job_labels.ended(copy.state, copy.note if copy.place == "done" else copy.reason, copy.attempts)
+        return job_labels.ended(copy.state, copy.reason, copy.attempts)
     return job_status.describe_job(copy, situation)
 
 
@@ -60,10 +108,10 @@ def copy_rows(
     page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy], situation: SystemSnapshot
 ) -> list[dict[str, Any]]:
     """Return template rows for jobs that deliver events. Links and buttons are included only if the user has permission."""
-    handlers = {path: handler_at(path) for path in {copy.task for copy in copies}}
+    codes = Codes()
     rows = []
     for copy in copies:
-        found = handlers[copy.task]
+        code = codes.of(copy.task, copy.topic, copy.event_id)
         status = standing(copy, situation)
         rows.append(
             {
@@ -72,12 +120,12 @@ def copy_rows(
                 "topic": topic_html(copy.topic),
                 "path": path_html(copy.task),
                 "name": formatting.printable(copy.task),
-                "importable": found is not None,
+                "importable": code.importable,
                 "queue": formatting.printable(copy.queue),
                 "event": str(copy.event_id),
                 "event_url": page.link(request, Subscription, q=copy.event_id),
                 "standing": status,
-                "due": _due(copy, found),
+                "due": _due(copy, code),
                 "error": "",
                 "published": gettext("%(age)s ago")
                 % {"age": formatting.between(copy.enqueued_at, situation.pauses.now)},
@@ -89,15 +137,18 @@ def copy_rows(
     return rows
 
 
-def _due(copy: Copy, handler: Any) -> str:
+def _due(copy: Copy, code: Code) -> str:
     """Return when an event's delayed job is due and, for a retry, the number of the next attempt."""
     if copy.due_at is None:
         return ""
     due = gettext("due %(time)s") % {"time": formatting.clock(copy.due_at)}
     if copy.reason != Delayed.Reason.RETRY:
         return due
-    text_values = {"attempt": event_copies.next_attempt_label(copy.attempts, handler), "due": due}
-    return gettext("%(attempt)s, %(due)s") % text_values
+    numbers = {"number": formatting.number(copy.attempts + 1), "most": formatting.number(code.max_attempts or 0)}
+    attempt = gettext("attempt %(number)s")
+    if code.max_attempts:
+        attempt = ngettext("attempt %(number)s of %(most)s", "attempt %(number)s of %(most)s", code.max_attempts)
+    return gettext("%(attempt)s, %(due)s") % {"attempt": attempt % numbers, "due": due}
 
 
 def _action_buttons(page: PgbusAdmin, request: HttpRequest, copy: Copy) -> list[dict[str, Any]]:
@@ -108,13 +159,19 @@ def _action_buttons(page: PgbusAdmin, request: HttpRequest, copy: Copy) -> list[
     return other.buttons(request, copy.id, copy) if isinstance(other, JobActionAdmin) else []
 
 
+def _part(job: Any, name: str) -> Any:
+    """Return the masked payload or headers of an event or a stream entry, or the mask if they are hidden."""
+    document = job.view.document
+    return document.get(name) if isinstance(document, dict) else document
+
+
 class EventCopiesAdmin(JobActionAdmin):
     """Add the event's fields to the detail page of a job that delivers an event to a handler."""
 
     def event_fieldsets(self, found: Sequence[Any], obj: Any) -> list[Any]:
         """Adapt the fieldsets to a job that delivers an event: replace task fields by event fields, and drop the result."""
         once = ("counts_once",) if obj.constraints is not None else ()
-        headers = ("headers_text",) if event_copies.headers(obj.payload, obj.found_task) else ()
+        headers = ("headers_text",) if _part(obj, "headers") and not obj.view.hidden else ()
         event = {"fields": ("topic_text", *once, "event_text", "handler_path", "payload_text", *headers)}
         others = [
             (
@@ -161,7 +218,7 @@ class EventCopiesAdmin(JobActionAdmin):
     def handler_path(self, obj: Any) -> SafeString:
         """Return the handler's path, with a warning if it cannot be imported."""
         shown = path_html(obj.task)
-        if obj.found_task is not None:
+        if obj.code.importable:
             return shown
         return format_html('{} <span class="pgbus-mark">{}</span>', shown, _("cannot be imported here"))
 
@@ -177,8 +234,8 @@ class EventCopiesAdmin(JobActionAdmin):
     @admin.display(description=_("payload"))
     def payload_text(self, obj: Any) -> SafeString:
         """Return the event's payload with sensitive values masked."""
-        shown = format_html("<pre>{}</pre>", event_copies.payload(obj.payload, obj.found_task))
-        if obj.found_task is not None:
+        shown = format_html("<pre>{}</pre>", formatting.pretty(_part(obj, "payload")))
+        if obj.code.importable:
             return shown
         hidden = _("its values are hidden: the handler cannot be imported here")
         return format_html('{}<span class="pgbus-quiet">{}</span>', shown, hidden)
@@ -186,7 +243,7 @@ class EventCopiesAdmin(JobActionAdmin):
     @admin.display(description=_("headers"))
     def headers_text(self, obj: Any) -> SafeString:
         """Return the event's headers with sensitive values masked."""
-        return format_html("<pre>{}</pre>", event_copies.headers(obj.payload, obj.found_task))
+        return format_html("<pre>{}</pre>", formatting.pretty(_part(obj, "headers")))
 
     def event_link(self, request: HttpRequest, event: Any) -> SafeString | str:
         """Return the event id, as a link if the user may view the events page. Return "" for None."""

@@ -12,8 +12,9 @@ from django.http import HttpRequest
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common import formatting, payloads
+from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
+from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.conf import database
 from django_pgbus.limits import secret_keys
 from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore, Slot
@@ -52,8 +53,8 @@ def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[st
         text = gettext("Concurrency slot %(number)s") % {"number": formatting.number(slot.ordinal)}
         yield {
             "what": text,
-            "key": formatting.printable(payloads.key_display_name(slot.key, job.constraints)),
-            "key_url": page.link(request, Semaphore, q=payloads.key_reference(slot.key, job.constraints)),
+            "key": job_labels.key_name(slot.key, job),
+            "key_url": page.link(request, Semaphore, q=job_labels.key_reference(slot.key, job)),
             "holder": str(slot.message_id) if waits else "",
             "holder_url": page.link(request, Message, "change", quote(slot.message_id)) if waits else "",
             "since": formatting.timestamp(slot.taken_at),
@@ -62,8 +63,8 @@ def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[st
     if len(found) > MAX_LISTED_LOCKS:
         yield {
             "what": _("and more"),
-            "key_url": page.link(request, Semaphore, q=payloads.key_reference(job.key, job.constraints)),
-            "key": payloads.key_display_name(job.key, job.constraints),
+            "key_url": page.link(request, Semaphore, q=job_labels.key_reference(job.key, job)),
+            "key": job_labels.key_name(job.key, job),
         }
 
 
@@ -83,7 +84,7 @@ def _keys(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str
     keys = UniquenessKey.objects.using(database())
     mine = keys.filter(key=job.key) if waits else keys.filter(message_id=job.pk).exclude(strategy=UNTIL_FINISHED)
     for lock in mine.order_by("key")[:MAX_LISTED_LOCKS]:
-        name = payloads.key_display_name(lock.key, job.constraints)
+        name = job_labels.key_name(lock.key, job)
         if name == lock.key:
             name = formatting.printable(lock.name or lock.key)
         other = waits and lock.strategy != UNTIL_FINISHED

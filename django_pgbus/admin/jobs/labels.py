@@ -6,26 +6,29 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
-from django.utils.translation import gettext, gettext_lazy
+from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common import event_copies, formatting, payloads
+from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.formatting import dead_letter_summary
 from django_pgbus.conf import get_settings
-from django_pgbus.events.handlers import handler_at
 from django_pgbus.jobs import stats
 from django_pgbus.jobs.outcomes import EXPIRED
 from django_pgbus.jobs.stats import ListedJob
+from django_pgbus.limits import constraints, secret_keys
 from django_pgbus.queues.models import Archived, Delayed
 from django_pgbus.reporting import job_status
-from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot
-from django_pgbus.tasks.lookup import task_at
-from django_pgbus.tasks.policy import policy_of
+from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
+from django_pgbus.reporting.masking import Code, Contents, exception_class
 
 MAX_KEY_CHARACTERS: Final = 60
-JOB_CANCELLED: Final = gettext_lazy(
-    "The job was cancelled by code or discarded by an operator, and will not run again."
-)
-JOB_EXPIRED: Final = gettext_lazy("The job expired before it could run, or run again.")
+JOB_CANCELLED: Final = _("The job was cancelled by code or discarded by an operator, and will not run again.")
+JOB_EXPIRED: Final = _("The job expired before it could run, or run again.")
+SKIP_REASONS: Final[dict[str, Text]] = {
+    "completed": _("The handler had already handled this event in another job."),
+    "cached": _("The handler had already handled this event in another job, according to the worker's cache."),
+    "owned": _("The handler was handling this event in another job."),
+}
 
 
 def standing(job: ListedJob, now: SystemSnapshot, *, has_code: bool) -> DisplayStatus:
@@ -41,7 +44,7 @@ def ended(state: str, reason: str, attempts: int) -> DisplayStatus:
         case "dead":
             return job_status.describe_finished(state, dead_letter_summary(reason, attempts))
         case Archived.Outcome.SKIPPED:
-            return job_status.describe_finished(state, event_copies.why_skipped(reason))
+            return job_status.describe_finished(state, why_skipped(reason))
         case Archived.Outcome.DISCARDED:
             return discarded(reason)
     return job_status.describe_finished(state)
@@ -63,7 +66,7 @@ def note(stored: str) -> str:
     return str(JOB_EXPIRED) if stored == EXPIRED else formatting.printable(stored)
 
 
-def why(job: ListedJob, status: DisplayStatus, code: Any) -> str:
+def why(job: ListedJob, status: DisplayStatus, code: Code) -> str:
     """Return a sentence that explains the job's current state."""
     waits = job.place == stats.DELAYED and status.kind is StatusKind.WAITING
     if waits and job.reason == Delayed.Reason.RETRY:
@@ -88,7 +91,7 @@ def why(job: ListedJob, status: DisplayStatus, code: Any) -> str:
     return str(status.reason)
 
 
-def next_attempt(job: Any, code: Any) -> str:
+def next_attempt(job: Any, code: Code) -> str:
     """Return the number and time of a retrying job's next attempt, with the maximum number of attempts."""
     text_values = {
         "attempt": formatting.number(job.attempts + 1),
@@ -100,14 +103,19 @@ def next_attempt(job: Any, code: Any) -> str:
 
 def key(job: ListedJob) -> str:
     """Return the shortened name of the concurrency or uniqueness key that the job is waiting for."""
-    return (
-        formatting.shortened(payloads.key_display_name(job.key, job.constraints), MAX_KEY_CHARACTERS) if job.key else ""
-    )
+    return formatting.shortened(key_name(job.key, job), MAX_KEY_CHARACTERS) if job.key else ""
 
 
-def error(job: ListedJob) -> str:
-    """Return a summary of the job's last error, or "" if the job has not failed or is finished."""
-    return "" if job.place == stats.DONE or not job.exception else payloads.error_summary(job.exception, job.traceback)
+def error(job: ListedJob, contents: Contents) -> str:
+    """Return a masked summary of the job's last error, or "" if the job has not failed or is finished."""
+    if job.place == stats.DONE or not job.exception:
+        return ""
+    return formatting.error_summary(exception_class(job.exception), contents.text(job.traceback or ""))
+
+
+def last_error(contents: Contents) -> str:
+    """Return a masked summary of the last error of a dead letter in a list."""
+    return formatting.error_summary(contents.attempts[0].exception, contents.attempts[0].traceback)
 
 
 def when(job: ListedJob, now: datetime) -> tuple[str, str]:
@@ -128,14 +136,21 @@ def is_event_copy(job: Any) -> bool:
     return job.event_id is not None or job.topic is not None
 
 
-def code_at(path: str, *, of_event: bool) -> Any:
-    """Import and return the event handler or task at `path`, or return None if that fails."""
-    return handler_at(path) if of_event else task_at(path)
-
-
-def attempt_limit(job: Any, code: Any) -> int:
+def attempt_limit(job: Any, code: Code) -> int:
     """Return the attempt limit of a delayed job: its own, or that of its task or handler `code`, or `MAX_ATTEMPTS`."""
-    declared = job.own_max_attempts
-    if declared is None and code is not None:
-        declared = code.policy.max_attempts if is_event_copy(job) else policy_of(code).max_attempts
-    return int(declared or get_settings().MAX_ATTEMPTS)
+    return int(job.own_max_attempts or code.max_attempts or get_settings().MAX_ATTEMPTS)
+
+
+def why_skipped(note: str) -> Text:
+    """Return a sentence that explains why the handler was not called for this event."""
+    return SKIP_REASONS.get(note) or formatting.printable(note)
+
+
+def key_name(key: str, job: Any) -> str:
+    """Return the text to show for one of a job's keys, which differs from a key that is hashed or contains a secret."""
+    return formatting.printable(constraints.readable(job.constraints).name_of(key))
+
+
+def key_reference(key: str, job: Any) -> str:
+    """Return the string that identifies one of a job's keys in a URL without exposing a secret."""
+    return secret_keys.reference(key, constraints.readable(job.constraints).name_of(key))

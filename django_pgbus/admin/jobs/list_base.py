@@ -14,13 +14,18 @@ from django.utils.safestring import SafeString
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.event_copies import EVENT_ORDERING, filter_by_event, parse_event_id, selects_event_copies
 from django_pgbus.admin.common.formatting import path_html, status_html
 from django_pgbus.admin.common.lists import LinkedValueFilter
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.jobs.cells import Cells, arguments_html, progress_bar
-from django_pgbus.admin.jobs.event_copies import EventCopiesAdmin, is_copy
-from django_pgbus.admin.jobs.labels import code_at
+from django_pgbus.admin.jobs.event_copies import (
+    EVENT_ORDERING,
+    EventCopiesAdmin,
+    filter_by_event,
+    parse_event_id,
+    selects_event_copies,
+)
+from django_pgbus.admin.jobs.labels import is_event_copy
 from django_pgbus.admin.jobs.search_form import STATE_GROUPS, JobSearch
 from django_pgbus.admin.jobs.tabs import tab_of, tabs
 from django_pgbus.jobs import stats
@@ -30,7 +35,7 @@ from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.reporting import job_status, keys
 from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot, Text
-from django_pgbus.reporting.search import argument_previews
+from django_pgbus.reporting.masking import Codes, listed_contents
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.worker.models import Worker
@@ -122,9 +127,9 @@ class JobListAdmin(EventCopiesAdmin):
         snapshot = rows[0].situation if rows else job_status.read_snapshot()
         search = self._equivalent_search(request)
         cells = self.cells(request, search)
-        previews = argument_previews(rows) if rows else {}
+        contents = listed_contents(rows)
         for row in rows:
-            row.cells, row.preview = cells, previews.get(row.pk, "")
+            row.cells, row.contents, row.exception = cells, contents[row.pk], contents[row.pk].attempts[0].exception
         if cells.jobs_url:  # Without access to the combined list, the page keeps Django's search box.
             context["pgbus_search"] = self.search_form(request, search, rows, snapshot)
         if not self.searches_text(listed.query):
@@ -163,7 +168,7 @@ class JobListAdmin(EventCopiesAdmin):
     @admin.display(description=_("task"))
     def task_and_arguments(self, obj: Any) -> SafeString:
         """Return the task's path as a link that filters by it, and the masked arguments."""
-        return format_html("{}{}", _with_notes(obj.cells.task(obj.task), obj), arguments_html(obj.preview))
+        return format_html("{}{}", _with_notes(obj.cells.task(obj.task), obj), arguments_html(obj.contents.preview))
 
     @admin.display(description=_("queue"))
     def queue_link(self, obj: Any) -> Any:
@@ -190,7 +195,7 @@ class JobListAdmin(EventCopiesAdmin):
         """Return the job's status label, and its progress if it is running and has reported any."""
         if obj.progress is None or self.model is not Message:
             return status_html(obj.standing)
-        bar = progress_bar(obj.pk, obj.progress, obj.standing, in_list=True)
+        bar = progress_bar(obj.pk, obj.progress, obj.standing, obj.contents, in_list=True)
         return format_html("{} {}", status_html(obj.standing), bar)
 
     @admin.display(description=_("enqueued at"))
@@ -200,8 +205,7 @@ class JobListAdmin(EventCopiesAdmin):
 
     def attach_display_data(self, rows: Sequence[Any]) -> None:
         """Attach to each row its status and its task or handler (None if the import fails), and mask secret keys."""
-        paths = {_import_key(row) for row in rows}
-        found = {(path, of_event): code_at(path, of_event=of_event) for path, of_event in paths}
+        codes = Codes()
         situation = job_status.read_snapshot().with_waits(rows)
         loaded = [row for row in rows if "constraints" not in row.get_deferred_fields()]
         masked = keys.masked_constraints((row.pk, row.task, row.constraints) for row in loaded)
@@ -210,7 +214,7 @@ class JobListAdmin(EventCopiesAdmin):
             row.progress = reported.get(row.pk)
             if row.pk in masked:
                 row.constraints = masked[row.pk]
-            row.found_task = found[_import_key(row)]
+            row.code = codes.of(row.task, row.topic, row.event_id)
             row.situation = situation
             row.standing = self.standing(row)
 
@@ -244,14 +248,10 @@ class JobListAdmin(EventCopiesAdmin):
         return {"url": url, "text": MOVED_MESSAGES[TABLES[found.state]] % {"id": pk}} if url else {}
 
 
-def _import_key(row: Any) -> tuple[str, bool]:
-    return row.task, is_copy(row)
-
-
 def _with_notes(shown: SafeString, obj: Any) -> SafeString:
-    if obj.found_task is None:
+    if not obj.code.importable:
         shown = format_html('{} <span class="pgbus-mark">{}</span>', shown, _("cannot be imported here"))
-    if not is_copy(obj):
+    if not is_event_copy(obj):
         return shown
     topic = _("without a topic") if obj.topic is None else formatting.printable(obj.topic)
     return format_html('{}<br><span class="pgbus-quiet">{}</span>', shown, topic)

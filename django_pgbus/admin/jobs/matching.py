@@ -31,12 +31,13 @@ from django_pgbus.admin.common.actions import (
     OutcomeCounts,
     count_changed,
     criteria,
+    selected_jobs,
 )
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
 from django_pgbus.admin.common.params import clean_parameter, parse_timestamp
 from django_pgbus.admin.common.progress import ActionProgress
 from django_pgbus.admin.jobs.search_form import STATE_LABELS, InvalidSearchError, JobSearch
-from django_pgbus.admin.jobs.selection import SelectionAdmin, selected_jobs
+from django_pgbus.admin.jobs.selection import SelectionAdmin
 from django_pgbus.jobs import stats
 from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.queues.stats import MAX_COUNT, Count

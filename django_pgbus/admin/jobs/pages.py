@@ -16,8 +16,7 @@ from django.utils.text import capfirst
 from django.utils.translation import gettext, ngettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common import event_copies, formatting, payloads
-from django_pgbus.admin.common.event_copies import EventFilter, EventsFilter
+from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.limits import BoundedPaginator
 from django_pgbus.admin.common.lists import (
     FieldChoiceFilter,
@@ -31,6 +30,7 @@ from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.actions import DISCARD, HAND_BACK, RUN_NOW
 from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
 from django_pgbus.admin.jobs.base import BaseJobAdmin
+from django_pgbus.admin.jobs.event_copies import EventFilter, EventsFilter
 from django_pgbus.admin.jobs.list_base import BatchFilter
 from django_pgbus.admin.jobs.search_form import FINISHED
 from django_pgbus.jobs.outcomes import EXPIRED
@@ -73,7 +73,7 @@ class MessageAdmin(AllJobsAdmin):
     def standing(self, row: Any) -> DisplayStatus:
         """Return the status of a ready or running job."""
         return job_status.flag_missing_task(
-            job_status.describe_queued(row, row.situation), has_code=row.found_task is not None
+            job_status.describe_queued(row, row.situation), has_code=row.code.importable
         )
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
@@ -200,10 +200,10 @@ class DelayedAdmin(BaseJobAdmin):
     def standing(self, row: Any) -> DisplayStatus:
         """Return the status of a delayed job. For a retry, include the next attempt."""
         status = job_status.flag_missing_task(
-            job_status.describe_delayed(row, row.situation), has_code=row.found_task is not None
+            job_status.describe_delayed(row, row.situation), has_code=row.code.importable
         )
         if status.kind is StatusKind.WAITING and row.reason == Delayed.Reason.RETRY:
-            return replace(status, reason=f"{status.reason} {job_labels.next_attempt(row, row.found_task)}")
+            return replace(status, reason=f"{status.reason} {job_labels.next_attempt(row, row.code)}")
         return status
 
     @admin.display(description=_("due at"), ordering="due_at")
@@ -263,7 +263,7 @@ class ArchivedAdmin(BaseJobAdmin):
         if row.outcome == Archived.Outcome.DISCARDED:
             return job_status.describe_finished(row.outcome, _("The job was discarded and will not run again."))
         if row.outcome == Archived.Outcome.SKIPPED:
-            return job_status.describe_finished(row.outcome, event_copies.why_skipped(row.note))
+            return job_status.describe_finished(row.outcome, job_labels.why_skipped(row.note))
         took = formatting.between(row.started_at, row.finished_at)
         reason = gettext("Its last run took %(age)s.") % {"age": took} if took else ""
         return job_status.describe_finished(row.outcome, reason)
@@ -287,7 +287,7 @@ class ArchivedAdmin(BaseJobAdmin):
     def note_text(self, obj: Any) -> str:
         """Return the note stored with the finished job. For a skipped job, explain why it was skipped."""
         noted = (
-            event_copies.why_skipped(obj.note) if obj.outcome == Archived.Outcome.SKIPPED else job_labels.note(obj.note)
+            job_labels.why_skipped(obj.note) if obj.outcome == Archived.Outcome.SKIPPED else job_labels.note(obj.note)
         )
         return str(noted) or self.get_empty_value_display()
 
@@ -296,9 +296,7 @@ class ArchivedAdmin(BaseJobAdmin):
         """Return the task's return value, with the values of sensitive arguments removed."""
         if obj.outcome != Archived.Outcome.SUCCEEDED:
             return self.get_empty_value_display()
-        return format_html(
-            "<pre>{}</pre>", payloads.result(obj.steps.masked_result(obj.result), obj.payload, obj.found_task)
-        )
+        return format_html("<pre>{}</pre>", "" if obj.result is None else formatting.pretty(obj.view.result))
 
 
 def _since(at: Any, obj: Any) -> str:

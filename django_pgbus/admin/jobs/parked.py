@@ -13,12 +13,13 @@ from django.utils.text import capfirst
 from django.utils.translation import gettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common import formatting, payloads
-from django_pgbus.admin.common.event_copies import parse_event_id
+from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.limits import MAX_SCANNED_ROWS
 from django_pgbus.admin.common.lists import ChoiceFilter, LinkedValueFilter, UnindexedQueueFilter
+from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.actions import DISCARD, RUN_NOW
 from django_pgbus.admin.jobs.base import BaseJobAdmin
+from django_pgbus.admin.jobs.event_copies import parse_event_id
 from django_pgbus.admin.jobs.list_base import BatchFilter
 from django_pgbus.admin.jobs.pages import TASK_FIELDSET
 from django_pgbus.limits import secret_keys
@@ -134,13 +135,13 @@ class ParkedAdmin(BaseJobAdmin):
     def standing(self, row: Any) -> DisplayStatus:
         """Return the status of a job that waits for a concurrency slot or a uniqueness key."""
         return job_status.flag_missing_task(
-            job_status.describe_parked(row, row.situation), has_code=row.found_task is not None
+            job_status.describe_parked(row, row.situation), has_code=row.code.importable
         )
 
     def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
         """Add a button that opens the locks page for the job's key."""
         super().extend_detail_context(request, context)
-        key = payloads.key_reference(context["original"].key, context["original"].constraints)
+        key = job_labels.key_reference(context["original"].key, context["original"])
         if url := self.link(request, Semaphore, q=key):
             context["pgbus_buttons"] = [{"label": _("Locks"), "url": url}, *context["pgbus_buttons"]]
 
@@ -152,21 +153,17 @@ class ParkedAdmin(BaseJobAdmin):
     @admin.display(description=_("key"))
     def key_start(self, obj: Any) -> SafeString:
         """Return the key, shortened to fit the list."""
-        return _code(formatting.shortened(payloads.key_display_name(obj.key, obj.constraints), MAX_KEY_CHARACTERS))
+        return _code(formatting.shortened(job_labels.key_name(obj.key, obj), MAX_KEY_CHARACTERS))
 
     @admin.display(description=_("key"))
     def key_text(self, obj: Any) -> SafeString:
         """Return the full key that the job waits for."""
-        return _code(payloads.key_display_name(obj.key, obj.constraints))
+        return _code(job_labels.key_name(obj.key, obj))
 
     @admin.display(description=_("semaphore"))
     def limited_by(self, obj: Any) -> SafeString | str:
         """Return the concurrency key for which the job needs a slot."""
-        return (
-            _code(payloads.key_display_name(obj.semaphore, obj.constraints))
-            if obj.semaphore
-            else self.get_empty_value_display()
-        )
+        return _code(job_labels.key_name(obj.semaphore, obj)) if obj.semaphore else self.get_empty_value_display()
 
     @admin.display(description=_("parked for"), ordering="parked_at")
     def waited(self, obj: Any) -> SafeString:

@@ -20,16 +20,21 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.actions import MAX_LISTED_JOBS, SEEN_AT_FIELD, JobAction, JobActionAdmin, criteria
+from django_pgbus.admin.common.actions import (
+    MAX_LISTED_JOBS,
+    SEEN_AT_FIELD,
+    JobAction,
+    JobActionAdmin,
+    criteria,
+    selected_jobs,
+)
 from django_pgbus.admin.common.params import parse_timestamp
-from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.base import BaseJobAdmin
 from django_pgbus.admin.jobs.list_base import MODELS
 from django_pgbus.jobs import stats
 from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.queues.stats import MAX_COUNT, pauses
 from django_pgbus.reporting.job_status import Text
-from django_pgbus.reporting.search import argument_previews
 from django_pgbus.tasks.results import parsed_id
 
 ACTION_ORDER: Final = ("run_now", "hand_back", "redrive", "discard")
@@ -48,31 +53,6 @@ class TableSelection:
     admin: JobActionAdmin
     action: JobAction
     jobs: Sequence[ListedJob]
-
-
-@dataclass(frozen=True, slots=True)
-class SelectedJob:
-    """A selected job as listed on the confirmation page."""
-
-    text: str
-    found_task: Any
-    preview: str
-
-    def __str__(self) -> str:
-        return self.text
-
-
-def selected_jobs(jobs: Sequence[ListedJob]) -> list[SelectedJob]:
-    """Return the jobs as a confirmation page lists them, with their masked arguments."""
-    previews = argument_previews(jobs)
-    return [
-        SelectedJob(
-            formatting.printable(str(job)),
-            job_labels.code_at(job.task, of_event=job_labels.is_event_copy(job)),
-            previews.get(job.id, ""),
-        )
-        for job in jobs
-    ]
 
 
 class SelectionAdmin(BaseJobAdmin):

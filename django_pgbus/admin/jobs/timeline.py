@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
@@ -11,8 +11,7 @@ from django.utils.timezone import is_aware, make_naive
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common import event_copies, formatting, payloads
-from django_pgbus.admin.common.payloads import FailedAttempt
+from django_pgbus.admin.common import formatting
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.jobs.document import options_in
 from django_pgbus.jobs.outcomes import EXPIRED
@@ -31,10 +30,10 @@ class TimelineStep:
     kind: str = "quiet"
 
 
-def timeline(job: Any, attempts: Sequence[FailedAttempt]) -> list[dict[str, Any]]:
+def timeline(job: Any) -> list[dict[str, Any]]:
     """Return template rows for the job's steps in order, each with the time since the previous step."""
     now: datetime = job.situation.pauses.now
-    known = sorted([*_past(job, attempts), *_present(job), *_deadline(job)], key=lambda step: step.at)
+    known = sorted([*_past(job), *_present(job), *_deadline(job)], key=lambda step: step.at)
     shown = []
     for step, before in zip(known, [None, *known], strict=False):
         shown.append(
@@ -50,17 +49,17 @@ def timeline(job: Any, attempts: Sequence[FailedAttempt]) -> list[dict[str, Any]
     return shown
 
 
-def _past(job: Any, attempts: Sequence[FailedAttempt]) -> Iterator[TimelineStep]:
+def _past(job: Any) -> Iterator[TimelineStep]:
     options = ", ".join(f"{name}={value:.10g}" for name, value in options_in(job.payload).overrides().items())
     began = _("Published") if job_labels.is_event_copy(job) else _("Enqueued")
     yield TimelineStep(at=job.enqueued_at, text=began, detail=options)
-    for attempt in attempts:
+    for attempt in job.view.attempts:
         if (failed_at := _match_awareness(attempt.failed_at, job.enqueued_at)) is None:
             continue
         number = "" if attempt.number is None else formatting.number(attempt.number)
         text = gettext("Attempt %(number)s failed") % {"number": number} if number else gettext("An attempt failed")
         took = formatting.between(attempt.started_at, attempt.failed_at)
-        summary = payloads.error_summary(attempt.exception, attempt.traceback)
+        summary = formatting.error_summary(attempt.exception, attempt.traceback)
         worker = job.situation.name_of(attempt.worker) if attempt.worker else ""
         after = gettext("after %(age)s") % {"age": took} if took else ""
         on = gettext("on %(worker)s") % {"worker": formatting.printable(worker)} if worker else ""
@@ -117,14 +116,14 @@ def _delayed(job: Any) -> Iterator[TimelineStep]:
         return
     detail = ""
     if job.reason == Delayed.Reason.RETRY:
-        most = job_labels.attempt_limit(job, job.found_task)
+        most = job_labels.attempt_limit(job, job.code)
         text_values = {"attempt": formatting.number(job.attempts + 1), "most": formatting.number(most)}
         detail = gettext("for attempt %(attempt)s of %(most)s") % text_values
     yield TimelineStep(at=job.due_at, text=_("Due"), detail=detail, kind="waiting")
 
 
 def _parked(job: Any) -> Iterator[TimelineStep]:
-    key = formatting.shortened(payloads.key_display_name(job.key, job.constraints), job_labels.MAX_KEY_CHARACTERS)
+    key = job_labels.key(job)
     yield TimelineStep(
         at=job.parked_at, text=_("Parked"), detail=gettext("waiting for key %(key)s") % {"key": key}, kind="waiting"
     )
@@ -140,7 +139,7 @@ def _parked(job: Any) -> Iterator[TimelineStep]:
 def _finished(job: Any) -> Iterator[TimelineStep]:
     yield from _run(job)
     skipped = job.outcome == Archived.Outcome.SKIPPED
-    note = str(event_copies.why_skipped(job.note)) if skipped else job_labels.note(job.note)
+    note = str(job_labels.why_skipped(job.note)) if skipped else job_labels.note(job.note)
     if job.outcome == Archived.Outcome.DISCARDED:
         yield TimelineStep(at=job.finished_at, text=job_labels.discarded(job.note).state, detail=note, kind="waiting")
     else:

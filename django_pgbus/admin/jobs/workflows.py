@@ -13,21 +13,15 @@ from django.utils.safestring import SafeString
 from django.utils.translation import gettext, ngettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common import formatting, payloads
+from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
-from django_pgbus.admin.jobs.event_copies import is_copy
 from django_pgbus.admin.jobs.list_base import TABLES, JobListAdmin
 from django_pgbus.batches.models import Batch
 from django_pgbus.batches.stats import BatchStats
-from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.queues.models import Archived, DeadLetter
+from django_pgbus.reporting.job import PAGE_SIZE, JobSteps, ShownStep
 from django_pgbus.reporting.job_status import StatusKind, Text
-from django_pgbus.reporting.masking import Code
-from django_pgbus.reporting.steps import PAGE_SIZE, JobSteps, ShownStep, read_steps
-from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.results import parsed_id
-from django_pgbus.workflows import links
-from django_pgbus.workflows.sql import STORED_LINKS
 
 # --- The workflow parts of a job's page: its steps and what it is waiting for -------------------------------
 
@@ -42,15 +36,9 @@ STATES: Final[dict[str, tuple[StatusKind, Text]]] = {
 }
 
 
-def steps_of(request: HttpRequest, job: Any) -> JobSteps:
-    """Return the page of the job's steps that the request asks for."""
-    code = Code("handler" if is_copy(job) else "task", job.found_task)
-    return read_steps(job.pk, code, job.payload, start=_start(request))
-
-
 def steps_context(page: PgbusAdmin, request: HttpRequest, job: Any) -> dict[str, Any]:
     """Return the template context for the job's steps, which is empty if it has none."""
-    found: JobSteps = job.steps
+    found: JobSteps = job.view.steps
     if not found.steps:
         return {}
     first, last = found.steps[0].number, found.steps[-1].number
@@ -69,7 +57,8 @@ def steps_context(page: PgbusAdmin, request: HttpRequest, job: Any) -> dict[str,
     }
 
 
-def _start(request: HttpRequest) -> int | None:
+def first_step(request: HttpRequest) -> int | None:
+    """Return the number of the first step that the request asks for, if any."""
     return parsed_id(request.GET.get(PARAMETER, ""))
 
 
@@ -98,8 +87,8 @@ def _row(page: PgbusAdmin, request: HttpRequest, job: Any, step: ShownStep) -> d
     return {
         **row,
         "value": formatting.shortened(line, MAX_INLINE_CHARACTERS),
-        "whole": payloads.pretty(step.value) if len(line) > MAX_INLINE_CHARACTERS else "",
-        "open": step.number == _start(request),
+        "whole": formatting.pretty(step.value) if len(line) > MAX_INLINE_CHARACTERS else "",
+        "open": step.number == job.view.step,
     }
 
 
@@ -134,9 +123,7 @@ def _waiting(page: PgbusAdmin, request: HttpRequest, step: ShownStep) -> dict[st
 
 # --- The "Chain" section of a job's page: the links before and after the job --------------------------------
 
-MAX_NEIGHBOURS: Final = 20  # on each side of the job
 MAX_ARGUMENT_CHARACTERS: Final = 300
-PREVIOUS_RESULT: Final = "…"
 LINK_STATES: Final = {
     "ready": _("ready"),
     "running": _("running"),
@@ -145,41 +132,30 @@ LINK_STATES: Final = {
     "succeeded": _("succeeded"),
     "discarded": _("discarded"),
     "dead": _("dead letter"),
+    "pending": _("not enqueued"),
+    "deleted": _("finished and since deleted"),
 }
 
 
 def chain_context(admin: JobListAdmin, request: HttpRequest, job: Any) -> dict[str, Any] | None:
     """Return the section's heading and rows, or None if the job is not a link or its chain is malformed."""
-    try:
-        chain = None if is_copy(job) else links.chain_in(job.payload)
-    except InvalidPayload:
+    links, total = job.view.chain()
+    if not links:
         return None
-    if chain is None:
-        return None
-    here = chain.position
-    stored = {row.id: row for row in STORED_LINKS.rows(ids=list(chain.ids))}
-    furthest = max((index for index, id in enumerate(chain.ids) if id in stored), default=here)
-    rows = []
-    for index in range(max(0, here - MAX_NEIGHBOURS), min(len(chain.ids), here + MAX_NEIGHBOURS + 1)):
-        id, link = chain.ids[index], chain.remaining[index - here - 1] if index > here else None
-        row = {"number": index + 1, "is_current": index == here, "arguments": _arguments(link) if link else ""}
-        if (found := stored.get(id)) is not None and found.state in LINK_STATES:
-            url = "" if index == here else admin.link(request, TABLES[found.state], "change", quote(id))
-            row |= {"id": str(id), "url": url, "state": LINK_STATES[found.state]}
-        else:
-            row["state"] = gettext("not enqueued") if index > furthest else gettext("finished and since deleted")
-        task = found.task if found else link.task if link else ""
-        rows.append(row | {"task": formatting.printable(task, MAX_ARGUMENT_CHARACTERS)})
-    numbers = {"number": formatting.number(here + 1), "total": formatting.number(len(chain.ids))}
+    here = next((link for link in links if link.id == job.pk), links[0])
+    rows = [
+        {
+            "number": link.number,
+            "is_current": link is here,
+            "id": str(link.id) if link.state in TABLES else None,
+            "url": admin.link(request, TABLES[link.state], "change", quote(link.id))
+            if link.state in TABLES and link is not here
+            else "",
+            "state": LINK_STATES.get(link.state, link.state),
+            "task": formatting.printable(link.task, MAX_ARGUMENT_CHARACTERS),
+            "arguments": formatting.shortened(link.arguments, MAX_ARGUMENT_CHARACTERS),
+        }
+        for link in links
+    ]
+    numbers = {"number": formatting.number(here.number), "total": formatting.number(total)}
     return {"title": gettext("Chain: link %(number)s of %(total)s") % numbers, "rows": rows}
-
-
-def _arguments(link: links.Link) -> str:
-    """Return a later link's arguments on one line, with the sensitive ones masked."""
-    if (shown := links.masked_arguments(link, None)) is None:
-        return MASK
-    args = [json.dumps(value, ensure_ascii=False) for value in shown[0]]
-    if link.takes_result:
-        args[0] = PREVIOUS_RESULT
-    kwargs = [f"{name}={json.dumps(value, ensure_ascii=False)}" for name, value in shown[1].items()]
-    return formatting.printable(formatting.shortened(f"({', '.join(args + kwargs)})", MAX_ARGUMENT_CHARACTERS))

@@ -20,7 +20,7 @@ from django.utils.translation import gettext, override
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.debug import sensitive_post_parameters, sensitive_variables
 
-from django_pgbus.admin.common import formatting, payloads
+from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin, viewing
 from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.schedules.actions import ACTIONS, action_view, has_permission
@@ -39,6 +39,7 @@ from django_pgbus.admin.schedules.timing_words import shown_timing
 from django_pgbus.admin.schedules.upcoming import shown_slots, timing_of, upcoming_context
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidSchedule
+from django_pgbus.reporting.masking import Code, Contents
 from django_pgbus.schedules import operations, store
 from django_pgbus.schedules.missed import read_skips
 from django_pgbus.schedules.models import Schedule
@@ -189,8 +190,9 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
     """Return the template context for a schedule's page. The schedule must be annotated with its `state`."""
     task, skips = task_at(schedule.task), read_skips(schedule.skips)
     jobs = JobLinks(admin, request, [schedule.last_job_id, *(skip.job_id for skip in skips)])
+    contents = Contents(Code("task", task), schedule.payload)
     # Mask secrets in the stored error again: the task may have declared an argument sensitive since the error was recorded.
-    schedule.error = payloads.attempts([{"traceback": schedule.error}], schedule.payload, task)[0].traceback
+    schedule.error = formatting.printable(contents.text(schedule.error), formatting.MAX_CHARACTERS)
     is_enabled = schedule.state not in {"paused", "removed"}
     facts = [
         (gettext("timing"), shown_timing(timing_of(schedule))),
@@ -216,7 +218,7 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
         "facts": [(label, value) for label, value in facts if value is not None],
         "task": path_html(schedule.task),
         "is_task_missing": task is None,
-        "arguments": payloads.arguments(schedule.payload, task),
+        "arguments": formatting.pretty(contents.document),
         "slots": shown_slots(timing_of(schedule)) if is_enabled else [],
         "skips": [
             {

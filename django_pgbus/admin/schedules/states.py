@@ -17,7 +17,7 @@ from django.utils.text import capfirst
 from django.utils.translation import gettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common import formatting, payloads
+from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.common.lists import ChoiceFilter
 from django_pgbus.admin.jobs.list_base import TABLES
@@ -137,7 +137,7 @@ def last_outcome(schedule: Schedule, jobs: JobLinks) -> SafeString | str:
     """Return the schedule's error, or why its last run was skipped, or its last job."""
     template = '<span class="pgbus-state pgbus-{}">{}</span> <span class="pgbus-quiet pgbus-error">{}</span>'
     if schedule.error:
-        return format_html(template, "lost", gettext("error"), payloads.error_summary("", schedule.error))
+        return format_html(template, "lost", gettext("error"), formatting.error_summary("", schedule.error))
     skips = read_skips(schedule.skips)
     if skips and skips[0].after_job_id == schedule.last_job_id:
         return format_html(template, "waiting", gettext("skipped"), skip_reason(skips[0]))

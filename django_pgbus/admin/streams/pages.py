@@ -20,11 +20,9 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import viewing
-from django_pgbus.admin.common.event_copies import mask_all_values
-from django_pgbus.admin.common.formatting import path_html
+from django_pgbus.admin.common.formatting import MAX_CHARACTERS, error_summary, path_html, pretty
 from django_pgbus.admin.common.objects import ObjectAction, ObjectActionAdmin
 from django_pgbus.admin.common.params import clean_parameter
-from django_pgbus.admin.common.payloads import MAX_CHARACTERS, error_summary, pretty
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.admin.streams.entry_actions import DISCARD, DISCARD_DEAD, REDRIVE, REDRIVE_DEAD
 from django_pgbus.admin.streams.group_actions import OVERRIDE, PAUSE, RESUME, REWIND
@@ -435,3 +433,13 @@ def shown_traceback(text: str, stored: str | None, consumer: Consumer | None) ->
         return formatting.printable(without(text, secrets_in(json.loads(stored), consumer.sensitive)), MAX_CHARACTERS)
     except (ValueError, RecursionError):
         return MASK
+
+
+def mask_all_values(value: Any) -> Any:
+    """Return a copy of the value with its keys and structure kept and every other value masked."""
+    match value:
+        case dict():
+            return {key: mask_all_values(inner) for key, inner in value.items()}
+        case list():
+            return [mask_all_values(inner) for inner in value]
+    return MASK

@@ -15,7 +15,6 @@ from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
-from django_pgbus.observability.mcp.job_status import describe_status
 from django_pgbus.reporting import job_status, search
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.tasks.lookup import autodiscover
@@ -81,20 +80,20 @@ def _described(jobs: Sequence[ListedJob], snapshot: SystemSnapshot) -> Iterator[
 
 def summary(job: ListedJob | JobDetails, snapshot: SystemSnapshot) -> Document:
     """Return the fields that `jobs` and `show` have in common."""
-    status = describe_status(job, snapshot)
+    status = job_status.describe_job(job, snapshot)
     return {
         "id": job.id,
         "task": job.task,
         "queue": job.queue,
         "state": job.state,
-        "status": status.state,
-        "reason": status.reason,
+        "status": str(status.state),
+        "reason": str(status.reason),
         "priority": job.priority,
         "attempts": job.attempts,
         "enqueued_at": job.enqueued_at,
         "since": job.since,
         "due_at": snapshot.due_at(job),
-        "worker": snapshot.name_of(job.worker) if job.worker and job.state != "ready" else None,
+        "worker": snapshot.worker_of(job) or None,
         "batch": job.batch_id,
         "topic": job.topic,
         "event_id": job.event_id,

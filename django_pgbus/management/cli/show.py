@@ -4,17 +4,12 @@ from __future__ import annotations
 
 import json
 from argparse import ArgumentParser
-from collections.abc import Callable
-from dataclasses import replace
-from datetime import datetime
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from django.core.management.base import CommandError
 
-from django_pgbus.jobs import stats
 from django_pgbus.jobs.stats import JobDetails
-from django_pgbus.limits import constraints
 from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.management.cli import console
@@ -22,17 +17,11 @@ from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.management.cli.jobs import summary
-from django_pgbus.observability.mcp.payloads import code_of
-from django_pgbus.progress import store as progress
-from django_pgbus.reporting import job_status
-from django_pgbus.reporting import keys as key_names
-from django_pgbus.reporting.masking import UNREADABLE, code_at, masked_payload
-from django_pgbus.reporting.steps import JobSteps, ShownStep, read_steps
+from django_pgbus.reporting.job import JobView, ShownStep, read_job
+from django_pgbus.reporting.masking import as_json
 from django_pgbus.tasks.lookup import autodiscover
-from django_pgbus.tasks.masking import MASK, value_without
-from django_pgbus.tasks.scrubbing import Scrubber
-from django_pgbus.workflows import stats as step_stats
-from django_pgbus.workflows.links import hides_result
+
+MAX_CELL_COLUMNS: Final = 100
 
 
 def _declare(parser: ArgumentParser) -> None:
@@ -47,33 +36,34 @@ def _run(terminal: Terminal, options: Options) -> None:
     id = shared.job_id(options["id"])
     if (start := options["step"]) is not None and start < 1:
         raise UsageError(f"--step must be at least 1, got {start}.")
-    if (stored := stats.job(id)) is None:
+    if (view := read_job(id, start)) is None:
         raise CommandError(f"There is no job {id}. It was never committed, or was deleted after its retention period.")
-    if stored.of_event:
+    if view.code.kind == "entry" and not view.code.importable:
         autodiscover(send_signal=False)  # A consumer's sensitive keys are known only once its module is imported.
-    (job,) = key_names.masked_jobs([stored])
-    code = code_of(job)
-    found = read_steps(id, code_at(job.task, job.topic, job.event_id), job.payload, start=start)
-    content, scrub = read(replace(job, result=found.masked_result(job.result)))
-    keys = constraints.readable(job.constraints)
+        view = JobView(view.job, start)
+    job, keys, steps, reported = view.job, view.keys, view.steps, view.progress
     document = {
-        **summary(job, job_status.read_snapshot().with_waits([job])),
-        "importable": not code.missing,
-        "max_attempts": code.max_attempts,
+        **summary(job, view.snapshot),
+        "importable": view.code.importable,
+        "max_attempts": view.max_attempts,
         "started_at": None if job.state == "ready" else job.started_at,
         "ended_at": job.ended_at,
         "unique_key": keys.unique and (keys.unique.name or keys.unique.key),
         "concurrency_key": keys.limit and (keys.limit.name or keys.limit.key),
         "rate_key": keys.rate and (keys.rate.name or keys.rate.key),
         "blocked_by": _blockers(job),
-        "progress": None,
-        "parent": None if job.batch_id is None else step_stats.parent_of(job.batch_id),
-        **steps_document(found),
-        **content,
+        "progress": reported and {"done": reported.done, "total": reported.total, "message": reported.message},
+        "parent": view.parent,
+        "step_count": steps.total,
+        "steps": [_step(step) for step in steps.steps],
+        "waiting_in": steps.waiting and _step(steps.waiting),
+        "arguments": view.document,
+        "result": view.result,
+        "errors": [
+            {"attempt": one.number, "exception": one.exception, "failed_at": one.failed_at, "traceback": one.traceback}
+            for one in view.attempts
+        ],
     }
-    if reported := progress.read([id]).get(id):
-        message = MASK if code.missing and reported.message else scrub(reported.message)
-        document["progress"] = {"done": reported.done, "total": reported.total, "message": message}
     terminal.result(document, partial(_render, all_errors=options["all_errors"], start=start))
 
 
@@ -91,11 +81,11 @@ def _render(terminal: Terminal, job: Document, *, all_errors: bool, start: int |
     if not job["importable"]:
         terminal.line("This process cannot import the job's code, so its arguments and result are masked.")
     terminal.line()
-    reported = job["progress"]
+    reported, step = job["progress"], job["waiting_in"]
     facts = {
-        "Arguments": _json(job["arguments"]),
-        "Result": "" if job["result"] is None else _json(job["result"]),
-        "Waiting in": waiting_line(job["waiting_in"]),
+        "Arguments": as_json(job["arguments"]),
+        "Result": "" if job["result"] is None else as_json(job["result"]),
+        "Waiting in": step and f"step {step['number']}, {step['name']}: {_detail(step)}",
         "Blocked by job": ", ".join(map(str, job["blocked_by"])),
         "Unique key": job["unique_key"],
         "Concurrency key": job["concurrency_key"],
@@ -114,7 +104,7 @@ def _render(terminal: Terminal, job: Document, *, all_errors: bool, start: int |
     size = max(map(len, facts))
     for name, value in facts.items():
         terminal.line(f"{name:<{size}}  {value}")
-    render(terminal, job, start)
+    _render_steps(terminal, job, start)
     for error in job["errors"] if all_errors else job["errors"][:1]:
         terminal.line()
         attempt = "An attempt" if error["attempt"] is None else f"Attempt {error['attempt']}"
@@ -123,82 +113,6 @@ def _render(terminal: Terminal, job: Document, *, all_errors: bool, start: int |
         terminal.block(error["traceback"])
     if not all_errors and (earlier := len(job["errors"][1:])):
         terminal.note(f"Pass --all-errors to see {console.counted(earlier, 'earlier error')}.")
-
-
-def _json(value: Any) -> str:
-    return MASK if value == MASK else json.dumps(value, ensure_ascii=False)
-
-
-SHOW: Final = Subcommand(
-    name="show", help="Show one job: why it waits, its arguments, result and traceback.", declare=_declare, run=_run
-)
-
-
-# ------------------------------------------------------------------------------------------------------------
-# Decode a job's arguments, result and errors in full, with sensitive values masked by the same rules as in the admin.
-
-Scrub = Callable[[str], str]
-
-
-def read(job: JobDetails) -> tuple[Document, Scrub]:
-    """Return the `arguments`, `result` and `errors` fields, and a function that masks the job's secrets in other text."""
-    arguments, scrub = _arguments(job)
-    result = None
-    if job.result is not None:
-        try:
-            result = (
-                MASK if arguments == MASK or hides_result(job.payload) else value_without(json.loads(job.result), scrub)
-            )
-        except UNREADABLE:
-            result = MASK
-    return {"arguments": arguments, "result": result, "errors": _errors(job.errors, scrub)}, scrub
-
-
-def _arguments(job: JobDetails) -> tuple[Any, Scrub]:
-    code = code_at(job.task, job.topic, job.event_id)
-    if (payload := masked_payload(code, job.payload)) is not None:
-        return payload.document, Scrubber(payload.secrets)
-    # The payload is malformed or the code is missing. Without the code, the tracebacks are shown as stored, as in the
-    # admin: the worker masked them when it stored them.
-    return MASK, (lambda text: MASK) if code.sensitive else str
-
-
-def _errors(stored: str | None, scrub: Scrub) -> list[Document]:
-    try:
-        entries = json.loads(stored or "[]")
-    except UNREADABLE:
-        return []
-    return [
-        {
-            "attempt": entry["attempt"] if isinstance(entry.get("attempt"), int) else None,
-            "exception": str(entry.get("exception") or ""),
-            "failed_at": _time(entry.get("failed_at")),
-            "traceback": scrub(str(entry.get("traceback") or "")),
-        }
-        for entry in reversed(entries if isinstance(entries, list) else [])
-        if isinstance(entry, dict)
-    ]
-
-
-def _time(stored: Any) -> datetime | None:
-    try:
-        return datetime.fromisoformat(str(stored))
-    except ValueError:
-        return None
-
-
-# --- The workflow steps in the output of `pgbus show` -------------------------------------------------------
-
-MAX_CELL_COLUMNS: Final = 100
-
-
-def steps_document(found: JobSteps) -> Document:
-    """Return the `step_count`, `steps` and `waiting_in` fields of a job."""
-    return {
-        "step_count": found.total,
-        "steps": [_step(step) for step in found.steps],
-        "waiting_in": found.waiting and _step(found.waiting),
-    }
 
 
 def _step(step: ShownStep) -> Document:
@@ -212,12 +126,7 @@ def _step(step: ShownStep) -> Document:
     }
 
 
-def waiting_line(step: Document | None) -> str:
-    """Return the step that a job is suspended in and what it waits for, or "" for None."""
-    return "" if step is None else f"step {step['number']}, {step['name']}: {_detail(step)}"
-
-
-def render(terminal: Terminal, job: Document, start: int | None) -> None:
+def _render_steps(terminal: Terminal, job: Document, start: int | None) -> None:
     """Print the table of steps, and the whole value of step `start`."""
     if not (steps := job["steps"]):
         return
@@ -261,3 +170,8 @@ def _detail(step: Document) -> str:
         failed = f", {batch['failed']:,} failed" if batch["failed"] else ""
         return f"{batch['ended']:,} of {batch['total']:,} children ended{failed} (batch {batch['batch']})"
     return f"until {due}" if due else ""
+
+
+SHOW: Final = Subcommand(
+    name="show", help="Show one job: why it waits, its arguments, result and traceback.", declare=_declare, run=_run
+)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Annotated, Final, Literal
@@ -11,16 +11,14 @@ from uuid import UUID
 from pydantic import Field
 
 from django_pgbus.events import stats
-from django_pgbus.events.handlers import handler_at
 from django_pgbus.events.stats import Copy, Counts
-from django_pgbus.jobs import stats as job_stats
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
-from django_pgbus.observability.mcp.job_status import describe_status
-from django_pgbus.observability.mcp.tools.jobs import worker_name
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job import published_event
 from django_pgbus.reporting.job_status import SystemSnapshot
+from django_pgbus.reporting.masking import as_json
 from django_pgbus.worker import stats as worker_stats
 
 Where = Literal["pending", "dead", "processed"]
@@ -127,7 +125,7 @@ def pgbus_events(
     unrouted = stats.unrouted(text, MAX_TOPICS)
     return Events(
         counts=stats.counts(),
-        copies=_copies(LISTS[where](text, limit), situation),
+        copies=[_copy(copy, situation) for copy in LISTS[where](text, limit)],
         subscriptions=[
             SubscriptionInfo(
                 pattern=formatting.name(one.pattern),
@@ -160,11 +158,13 @@ def pgbus_event(
             "There are no jobs for this event id. Either no handler was subscribed to the event's topic, or "
             "its jobs have finished and were deleted."
         )
+    situation = job_status.read_snapshot()
+    show = payloads.may_show(include_payload)
     return EventInfo(
         event_id=event,
         topic=formatting.name(copies[0].topic or ""),
         published_at=formatting.known_utc(copies[0].enqueued_at),
-        copies=_copies(copies, job_status.read_snapshot()),
+        copies=[_copy(copy, situation) for copy in copies],
         claims=[
             ClaimInfo(
                 handler=formatting.name(one.handler),
@@ -174,75 +174,25 @@ def pgbus_event(
             )
             for one in stats.claims_of(event)
         ],
-        payload=_payload(copies, show_payload=payloads.may_show(include_payload)),
+        payload=formatting.safe_text(as_json(published_event(copies))) if show else payloads.REDACTED,
         redaction=payloads.why_redacted(include_payload),
     )
 
 
-def _payload(copies: Sequence[Copy], *, show_payload: bool) -> str:
-    """
-    Return an event's payload, masking every key that any of its handlers declares as sensitive.
-
-    Otherwise a value that one handler hides could be read through another handler's job for the same event.
-    """
-    if not show_payload:
-        return payloads.REDACTED
-    hidden: set[str] = set()
-    for path in {copy.task for copy in copies}:
-        handler = handler_at(path)
-        if handler is None:
-            return payloads.MASK
-        hidden |= {*handler.policy.sensitive}
-    job = job_stats.job(copies[0].id)
-    return payloads.MASK if job is None else payloads.published(job.payload, tuple(sorted(hidden)))
-
-
-def _copies(copies: Sequence[Copy], situation: SystemSnapshot) -> list[EventCopy]:
-    return [_copy(copy, situation) for copy in copies]
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class _Row:
-    """Adapts an event job to the attributes that `describe_status()` reads from a job."""
-
-    id: int
-    state: str
-    queue: str
-    suspect: bool
-    discard_requested: bool
-    leased_until: datetime | None
-    worker: UUID | None
-    due_at: datetime | None
-    reason: str
-    attempts: int
-
-
 def _copy(copy: Copy, situation: SystemSnapshot) -> EventCopy:
     """Convert the job that delivers an event to one handler to its MCP response."""
-    row = _Row(
-        id=copy.id,
-        state=copy.state,
-        queue=copy.queue,
-        suspect=copy.suspect,
-        discard_requested=copy.discard_requested,
-        leased_until=copy.leased_until,
-        worker=copy.worker,
-        due_at=copy.due_at,
-        reason=copy.note if copy.place == "done" else copy.reason,
-        attempts=copy.attempts,
-    )
-    status = describe_status(row, situation)
+    status = job_status.describe_job(copy, situation)
     return EventCopy(
         job=copy.id,
         event_id=copy.event_id,
         topic=formatting.name(copy.topic or ""),
         handler=formatting.name(copy.task),
         queue=formatting.name(copy.queue),
-        state=row.state,
-        standing=status.state,
-        reason=status.reason,
+        state=copy.state,
+        standing=str(status.state),
+        reason=formatting.safe_text(str(status.reason)),
         attempts=copy.attempts,
-        worker=worker_name(row, situation),
+        worker=formatting.name(situation.worker_of(copy)),
         published_at=formatting.known_utc(copy.enqueued_at),
         due_at=formatting.utc(copy.due_at),
         ended_at=formatting.utc(copy.ended_at),

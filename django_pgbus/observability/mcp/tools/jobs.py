@@ -16,16 +16,14 @@ from django_pgbus.jobs.stats import DiscardReason
 from django_pgbus.limits import constraints
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
-from django_pgbus.observability.mcp.job_status import describe_status
-from django_pgbus.observability.mcp.payloads import REDACTED, AttemptInfo
+from django_pgbus.observability.mcp.payloads import REDACTED
 from django_pgbus.progress import store as progress
 from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job import JobView, ShownStep, read_job
 from django_pgbus.reporting.job_status import SystemSnapshot
-from django_pgbus.reporting.keys import masked_jobs
-from django_pgbus.reporting.masking import code_at
+from django_pgbus.reporting.masking import AttemptInfo
 from django_pgbus.reporting.search import JobFilter, find, parse_time
-from django_pgbus.reporting.steps import ShownStep, read_steps
-from django_pgbus.workflows import stats as step_stats
+from django_pgbus.tasks.masking import MASK
 
 State = Literal["any", "ready", "running", "delayed", "parked", "succeeded", "discarded", "skipped", "dead"]
 Queue = Annotated[inputs.Text, Field(description="Only jobs in this queue. Empty for all.")]
@@ -60,6 +58,8 @@ Step = Annotated[
 ]
 
 SEARCH_SECONDS: Final = 0.7
+MAX_ATTEMPTS_SHOWN: Final = 10
+KINDS: Final = {"task": "task", "handler": "event", "entry": "entry of a stream"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -264,71 +264,77 @@ def pgbus_dead_letters(
 
 def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False, step: Step = None) -> JobInfo:
     """Describe one job in any state: status, times, attempts, errors, workflow steps and payload (redacted by default)."""
-    job = found(id)
-    code = payloads.code_of(job)
-    situation = job_status.read_snapshot().with_waits([job])
-    status = describe_status(job, situation)
+    view = found(id, step)
+    job, steps, bound = view.job, view.steps, view.keys
     show = payloads.may_show(include_payload)
-    steps = read_steps(job.id, code_at(job.task, job.topic, job.event_id), job.payload, start=step)
-    carried = payloads.of_job(replace(job, result=steps.masked_result(job.result)), code, show_payload=show)
-    bound = constraints.readable(job.constraints)
     unique, limit = bound.unique, bound.limit
+    result = MASK if view.hidden else json.dumps(view.result, ensure_ascii=False)
     return JobInfo(
-        id=job.id,
-        task=formatting.name(job.task),
-        code=f"{code.kind}; {'cannot be imported here' if code.missing else 'can be imported here'}",
-        queue=formatting.name(job.queue),
-        state=job.state,
-        standing=status.state,
-        reason=status.reason,
-        discard_reason=stats.discard_reason(job.state, job.reason),
-        cancel_requested=job.discard_requested,
-        priority=job.priority,
-        attempts=job.attempts,
-        max_attempts=code.max_attempts,
+        **_common_fields(job, view.snapshot),
+        code=f"{KINDS[view.code.kind]}; {'cannot' if view.code.found is None else 'can'} be imported here",
+        max_attempts=view.max_attempts,
         delivery=job.delivery,
-        enqueued_at=formatting.known_utc(job.enqueued_at),
         in_line_since=formatting.utc(job.since) if job.place == "line" else None,
-        due_at=formatting.utc(situation.due_at(job)),
         expires_at=options_in(job.payload).expires_at(job.enqueued_at),
         started_at=formatting.utc(job.started_at) if job.state != "ready" else None,
         ended_at=formatting.utc(job.ended_at),
         leased_until=formatting.utc(job.leased_until),
-        worker=worker_name(job, situation),
         uniqueness_key=formatting.name(unique.name or unique.key) if unique else "",
         uniqueness_strategy=unique.strategy if unique else "",
         limited_key=formatting.name(limit.name or limit.key) if limit else "",
         limit=limit.to if limit else None,
         rate_key=formatting.name(bound.rate.name or bound.rate.key) if bound.rate else "",
-        event_id=job.event_id,
-        topic=None if job.topic is None else formatting.name(job.topic),
-        batch=job.batch_id,
-        payload=carried.payload,
-        result=carried.result,
-        failed_attempts=carried.attempts,
+        payload=payloads.document(view, job.payload, show=show),
+        result=None if job.result is None else payloads.text(result, show=show),
+        failed_attempts=[
+            replace(
+                one,
+                exception=formatting.name(one.exception),
+                traceback=payloads.text(one.traceback, show=show),
+                worker=formatting.name(one.worker),
+            )
+            for one in view.attempts[:MAX_ATTEMPTS_SHOWN]
+        ],
         redaction=payloads.why_redacted(include_payload),
-        progress=_progress(progress.read([job.id]).get(job.id), show_message=show),
-        parent=None if job.batch_id is None else step_stats.parent_of(job.batch_id),
+        progress=_progress(view.progress, show_message=show),
+        parent=view.parent,
         step_count=steps.total,
         steps=[step_info(one, show_payload=show) for one in steps.steps],
         waiting_in=None if steps.waiting is None else step_info(steps.waiting, show_payload=show),
     )
 
 
-def found(given: Any) -> stats.JobDetails:
-    """Return the job with this id, with masked key names. Raise `Refused` if there is no such job."""
-    job = stats.job(inputs.known_id(given))
-    if job is None:
+def found(given: Any, step: int | None = None) -> JobView:
+    """Return the view of the job with this id. Raise `Refused` if there is no such job."""
+    if (view := read_job(inputs.known_id(given), step)) is None:
         raise Refused(
             "There is no job with this id. Either it was never committed, or it has finished and was deleted "
             "(ARCHIVE_RETENTION, DEAD_LETTER_RETENTION)."
         )
-    return masked_jobs([job])[0]
+    return view
 
 
-def worker_name(job: Any, situation: SystemSnapshot) -> str:
-    """Return the name of the worker that runs or ran a job, or the worker's id if its row has been deleted."""
-    return formatting.name(situation.name_of(job.worker)) if job.worker and job.state != "ready" else ""
+def _common_fields(job: Any, situation: SystemSnapshot) -> dict[str, Any]:
+    """Return the fields that `JobSummary` and `JobInfo` have in common."""
+    status = job_status.describe_job(job, situation)
+    return {
+        "id": job.id,
+        "task": formatting.name(job.task),
+        "queue": formatting.name(job.queue),
+        "state": job.state,
+        "standing": str(status.state),
+        "reason": formatting.safe_text(str(status.reason)),
+        "discard_reason": stats.discard_reason(job.state, job.reason),
+        "cancel_requested": job.discard_requested,
+        "priority": job.priority,
+        "attempts": job.attempts,
+        "enqueued_at": formatting.known_utc(job.enqueued_at),
+        "due_at": formatting.utc(situation.due_at(job)),
+        "worker": formatting.name(situation.worker_of(job)),
+        "event_id": job.event_id,
+        "topic": job.topic and formatting.name(job.topic),
+        "batch": job.batch_id,
+    }
 
 
 def _time(name: str, given: str) -> datetime | None:
@@ -351,39 +357,19 @@ def _progress(reported: progress.JobProgress | None, *, show_message: bool) -> P
     return ProgressInfo(
         done=reported.done,
         total=reported.total,
-        message=formatting.safe_text(reported.message) if show_message or not reported.message else payloads.REDACTED,
+        message=payloads.text(reported.message, show=show_message),
         updated_at=formatting.known_utc(reported.updated_at),
     )
 
 
-def _masked_or_stored(job: stats.ListedJob) -> str:
-    name = constraints.readable(job.constraints).name_of(job.key)
-    return name if payloads.MASK in name else job.key
-
-
 def _one(job: stats.ListedJob, situation: SystemSnapshot, reported: progress.JobProgress | None) -> JobSummary:
     """Convert a job to its entry in the job list of an MCP response."""
-    status = describe_status(job, situation)
+    name = constraints.readable(job.constraints).name_of(job.key)
     return JobSummary(
-        id=job.id,
-        task=formatting.name(job.task),
-        queue=formatting.name(job.queue),
-        state=job.state,
-        standing=status.state,
-        reason=status.reason,
-        discard_reason=stats.discard_reason(job.state, job.reason),
-        cancel_requested=job.discard_requested,
-        priority=job.priority,
-        attempts=job.attempts,
-        enqueued_at=formatting.known_utc(job.enqueued_at),
+        **_common_fields(job, situation),
         since=formatting.utc(job.since),
-        due_at=formatting.utc(situation.due_at(job)),
-        worker=worker_name(job, situation),
-        key=formatting.name(_masked_or_stored(job)),
+        key=formatting.name(name if MASK in name else job.key),
         exception=payloads.exception_class(job.exception),
-        event_id=job.event_id,
-        topic=None if job.topic is None else formatting.name(job.topic),
-        batch=job.batch_id,
         progress=_progress(reported, show_message=False),
     )
 

@@ -9,6 +9,7 @@ from typing import Annotated
 from pydantic import Field
 
 from django_pgbus.observability.mcp import formatting, inputs, payloads
+from django_pgbus.reporting.masking import Code, Contents
 from django_pgbus.schedules import stats
 from django_pgbus.schedules.missed import Skip
 from django_pgbus.schedules.stats import ScheduleStats, State
@@ -93,18 +94,14 @@ def _schedule(stored: ScheduleStats, *, show_payload: bool) -> ScheduleInfo:
     """Convert a schedule to its MCP response. Its arguments and traceback are redacted unless `show_payload` is true."""
     definition = stored.definition
     target, timing = definition.target, definition.timing
-    errors = [{"traceback": stored.error}]
-    if show_payload:
-        shown = payloads.of_task(definition.payload, None, errors, task=task_at(target.path))
-    else:
-        shown = payloads.redacted(definition.payload, None, errors)
+    contents = Contents(Code("task", task_at(target.path)), definition.payload)
     return ScheduleInfo(
         id=stored.id,
         name=formatting.name(definition.name),
         state=stored.state,
         in_code=stored.in_code,
         task=formatting.name(target.path),
-        payload=shown.payload,
+        payload=payloads.document(contents, definition.payload, show=show_payload),
         queue=target.queue,
         priority=target.priority,
         cron=timing.cron,
@@ -119,7 +116,7 @@ def _schedule(stored: ScheduleStats, *, show_payload: bool) -> ScheduleInfo:
         last_slot=stored.last_slot,
         last_job_id=stored.last_job_id,
         skips=[_skipped(skip) for skip in stored.skips],
-        error=shown.attempts[0].traceback,
+        error=payloads.text(contents.text(stored.error), show=show_payload),
         error_at=stored.error_at,
     )
 

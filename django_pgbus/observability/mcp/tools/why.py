@@ -8,23 +8,21 @@ from datetime import datetime
 from typing import Final
 
 from django_pgbus.jobs.stats import JobDetails
-from django_pgbus.limits import constraints
 from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.limits.constraints import Constraints
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
-from django_pgbus.observability.mcp import formatting, inputs, payloads
-from django_pgbus.observability.mcp.job_status import describe_status
-from django_pgbus.observability.mcp.payloads import JobCode
-from django_pgbus.observability.mcp.tools.jobs import found, worker_name
+from django_pgbus.observability.mcp import formatting, inputs
+from django_pgbus.observability.mcp.tools.jobs import found
 from django_pgbus.observability.mcp.tools.locks import LimitedKey, Lock, limited_key, lock_of, locked_by
 from django_pgbus.queues import requirements
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job import JobView
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.tasks.masking import MASK
 
 WAITING_STATES: Final = {"ready", "delayed", "parked"}
+KINDS: Final = {"task": "task", "handler": "event handler", "entry": "stream consumer"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,7 +60,7 @@ class JobFacts:
     """A job and the related data that `pgbus_why` needs, each queried only once."""
 
     job: JobDetails
-    code: JobCode
+    view: JobView
     now: SystemSnapshot
     bound: Constraints
     ahead: Count | None
@@ -94,15 +92,15 @@ def pgbus_why(id: inputs.Id) -> WhyAnswer:
         task=formatting.name(job.task),
         queue=formatting.name(job.queue),
         state=job.state,
-        standing=describe_status(job, context.now).state,
+        standing=str(context.view.status.state),
         waits=job.state in WAITING_STATES,
         answer=[formatting.safe_text(text) for text in _answer(context) if text],
         ahead=context.ahead,
         due_at=formatting.utc(due_at),
         due_in_seconds=formatting.rounded(due_in),
         next_attempt=_next_attempt(job),
-        max_attempts=context.code.max_attempts,
-        worker=worker_name(job, context.now),
+        max_attempts=context.view.max_attempts,
+        worker=formatting.name(context.now.worker_of(job)),
         waits_for_key=context.lock if job.waits_for == "key" else None,
         waits_for_limit=context.limit if job.waits_for == "semaphore" else None,
         holds=context.holds,
@@ -110,9 +108,9 @@ def pgbus_why(id: inputs.Id) -> WhyAnswer:
     )
 
 
-def _load_context(job: JobDetails) -> JobFacts:
+def _load_context(view: JobView) -> JobFacts:
     """Query the facts that explain a job's state: the jobs ahead of it, and the keys and slots that it holds or awaits."""
-    bound = constraints.readable(job.constraints)
+    job, bound = view.job, view.keys
     ahead = None
     if job.state == "ready":
         ahead = queue_stats.ahead(job.queue, job.priority, job.suspect, job.position)
@@ -135,8 +133,8 @@ def _load_context(job: JobDetails) -> JobFacts:
     waiting_for = concurrency_stats.waiting_for([lock.key]) if lock else {}
     return JobFacts(
         job=job,
-        code=payloads.code_of(job),
-        now=job_status.read_snapshot().with_waits([job]),
+        view=view,
+        now=view.snapshot,
         bound=bound,
         ahead=ahead,
         lock=None if lock is None else lock_of(lock, waiting_for.get(lock.key, Count(0))),
@@ -151,8 +149,8 @@ def _load_context(job: JobDetails) -> JobFacts:
 
 def _answer(context: JobFacts) -> Iterator[str]:
     """Yield the sentences that explain a job's state, starting with the reason for its status."""
-    status = describe_status(context.job, context.now)
-    yield status.reason
+    status = context.view.status
+    yield str(status.reason)
     if status.command:
         yield f"Start a worker: {status.command}"
     match context.job.state:
@@ -170,10 +168,10 @@ def _answer(context: JobFacts) -> Iterator[str]:
             yield from _ended(context)
     if context.holds and context.job.state in {*WAITING_STATES, "running"}:
         yield f"The job holds {' and '.join(context.holds)}."
-    if context.code.missing and context.job.state in {*WAITING_STATES, "running"}:
+    if not context.view.code.importable and context.job.state in {*WAITING_STATES, "running"}:
         yield (
-            f"This process cannot import the {_what(context.code)} {formatting.name(context.job.task)}. It may have "
-            "been renamed or removed, or is not deployed yet. If the worker cannot import it either, each "
+            f"This process cannot import the {KINDS[context.view.code.kind]} {formatting.name(context.job.task)}. "
+            "It may have been renamed or removed, or is not deployed yet. If the worker cannot import it either, each "
             "attempt fails with ImportError."
         )
 
@@ -276,9 +274,9 @@ def _dead(context: JobFacts) -> Iterator[str]:
             f"The job became a dead letter {_elapsed(job.ended_at, job)} ago, "
             f"at {formatting.format_timestamp(job.ended_at)}, after {after}."
         )
-    errors = payloads.of_job(job, context.code, show_payload=False).attempts
+    errors = context.view.attempts
     if errors and errors[0].exception:
-        yield f"Its last error was {errors[0].exception}."
+        yield f"Its last error was {formatting.name(errors[0].exception)}."
     lock = context.lock
     if lock is not None and (lock.holder != job.id or lock.holder_kind == "batch"):
         yield (
@@ -304,7 +302,7 @@ def _due(job: JobDetails) -> str:
 def _attempt(context: JobFacts) -> str:
     job = context.job
     nth = _next_attempt(job)
-    most = "" if context.code.max_attempts is None else f" of {context.code.max_attempts}"
+    most = "" if context.view.max_attempts is None else f" of {context.view.max_attempts}"
     if job.state == "running":
         return f"This is attempt {nth}{most}."
     return f"The next run is attempt {nth}{most}." if job.attempts else ""
@@ -334,10 +332,6 @@ def _key(context: JobFacts) -> str:
 
 def _elapsed(since: datetime, job: JobDetails) -> str:
     return formatting.age((job.now - since).total_seconds())
-
-
-def _what(code: JobCode) -> str:
-    return {"event": "event handler", "entry of a stream": "stream consumer"}.get(code.kind, code.kind)
 
 
 # --- suggested admin actions ------------------------------------------

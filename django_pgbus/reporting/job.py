@@ -1,0 +1,282 @@
+"""
+The masked view of one job, which the admin, the command line and the MCP tools only render.
+
+A job's secrets are its sensitive arguments and the values of the workflow steps that `sensitive` lists as "step:NAME".
+They are removed from its result and from every name, key and value of a step. If the secrets cannot be determined, all
+of these are hidden. `masking.py` has the rules for the payload and the errors.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from functools import cached_property
+from typing import Any, Final
+
+from django_pgbus.batches import stats as batch_stats
+from django_pgbus.batches.stats import BatchStats
+from django_pgbus.events.stats import Copy
+from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.jobs import stats as job_stats
+from django_pgbus.jobs.document import options_in
+from django_pgbus.limits import constraints
+from django_pgbus.limits.constraints import Constraints
+from django_pgbus.limits.secret_keys import key_masker
+from django_pgbus.progress import store
+from django_pgbus.progress.store import JobProgress
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot
+from django_pgbus.reporting.keys import masked_jobs
+from django_pgbus.reporting.masking import (
+    ELLIPSIS,
+    UNREADABLE,
+    Contents,
+    code_at,
+    masked_event,
+)
+from django_pgbus.tasks.masking import MASK, value_without
+from django_pgbus.tasks.payload import RESULT_SEPARATOR, decode_result
+from django_pgbus.tasks.policy import SensitiveSteps
+from django_pgbus.tasks.scrubbing import Scrubber
+from django_pgbus.workflows import links, stats
+from django_pgbus.workflows.sql import STORED_LINKS
+
+PAGE_SIZE: Final = 50
+# A page leaves out larger values instead of cutting them, because a secret that is cut in two might not be recognized.
+MAX_LISTED_BYTES: Final = 2_000
+MAX_SECRET_BYTES: Final = 256 * 1024  # the most bytes of sensitive step values that are searched for in other values
+EVERY_STEP: Final = SensitiveSteps.of(["step:*"])
+MAX_NEIGHBOURS: Final = 20  # the links of a chain that are listed on each side of the job
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ShownStep:
+    """
+    One step, masked. `number` counts from 1 in the order in which the steps first started.
+
+    value: a JSON value. It is meaningful only if `size` is not None and `too_large` is false.
+    size: the bytes of the stored value, or None if there is none. A hidden value has size 0. A gather
+        shows none, because each child's page masks that child's result.
+    due_at: the end of a sleep, or the timeout of a receive.
+    children: the progress of a gather's batch, unless the batch has been deleted.
+    """
+
+    number: int
+    name: str
+    kind: str
+    state: str
+    atomic: bool
+    key: str
+    value: Any = field(repr=False)
+    size: int | None
+    too_large: bool
+    started_at: datetime
+    finished_at: datetime | None
+    due_at: datetime | None
+    children: BatchStats | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobSteps:
+    """
+    A page of a job's steps, and the step that the job is suspended in, which may be on another page.
+
+    `secrets` are the values of the sensitive steps, or None if they are too large to search for.
+    """
+
+    total: int = 0
+    steps: Sequence[ShownStep] = ()
+    waiting: ShownStep | None = None
+    secrets: Sequence[Any] | None = field(default=(), repr=False)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ShownLink:
+    """
+    One link of a chain. `number` counts from 1. Only links after the job have `arguments`.
+
+    `state` is the state of the link's job, or "pending" if it was not enqueued, or "deleted".
+    """
+
+    number: int
+    id: int
+    task: str
+    state: str
+    arguments: str
+
+
+class JobView(Contents):
+    """
+    One job, masked. Each part is read when it is first used.
+
+    `job` is a `JobDetails` or a row of a job table, whose key names were masked by `keys.py`. `step` is the number of
+    the first step to list, whose value is then shown at any size. By default, the last steps are listed.
+    """
+
+    def __init__(self, job: Any, step: int | None = None) -> None:
+        super().__init__(code_at(job.task, job.topic, job.event_id), job.payload, job.errors)
+        self.job, self.step = job, step
+        self.keys: Constraints = constraints.readable(job.constraints)
+
+    @cached_property
+    def snapshot(self) -> SystemSnapshot:
+        """Return the pauses and workers that the job's status depends on."""
+        return job_status.read_snapshot().with_waits([self.job])
+
+    @property
+    def status(self) -> DisplayStatus:
+        """Return the job's status and the reason for it."""
+        return job_status.describe_job(self.job, self.snapshot)
+
+    @property
+    def max_attempts(self) -> int | None:
+        """Return the job's own attempt limit or that of its code, or None if neither is known."""
+        return (self.code.kind == "task" and options_in(self.job.payload).max_attempts) or self.code.max_attempts
+
+    @property
+    def parent(self) -> int | None:
+        """Return the id of the workflow that gathers this job, if any."""
+        return None if self.job.batch_id is None else stats.parent_of(self.job.batch_id)
+
+    @property
+    def progress(self) -> JobProgress | None:
+        """Return the progress that the job last reported, if any."""
+        reported = store.read([self.job.id]).get(self.job.id)
+        return reported and replace(reported, message=self.text(reported.message))
+
+    @property
+    def result(self) -> Any:
+        """Return the job's return value as a JSON value, or None if none is stored."""
+        if self.job.result is None:
+            return None
+        if self.hidden or self.steps.secrets is None or links.hides_result(self.job.payload):
+            return MASK
+        return _masked_value(self.job.result, Scrubber([*(self.secrets or ()), *self.steps.secrets]))
+
+    @cached_property
+    def steps(self) -> JobSteps:
+        """Return `PAGE_SIZE` steps. This takes one query for a job without steps, and at most three otherwise."""
+        rows = stats.page(self.job.id, start=self.step, limit=PAGE_SIZE, max_bytes=MAX_LISTED_BYTES)
+        if not rows:
+            return JobSteps()
+        hidden = SensitiveSteps.of(self.code.sensitive)
+        of_steps = _step_secrets(self.job.id, hidden) if hidden else ()
+        secrets = None if of_steps is None or self.secrets is None else [*self.secrets, *of_steps]
+        batches = {row.batch_id for row in rows if row.batch_id is not None}
+        children = batch_stats.progress_by_id(batches) if batches else {}
+        # If the next link of a chain declares the job's result sensitive, any step may hold that result.
+        masker = _StepMasker(secrets, EVERY_STEP if links.hides_result(self.job.payload) else hidden)
+        shown = [(row, masker.shown(row, children.get(row.batch_id or 0))) for row in rows]
+        return JobSteps(
+            total=rows[0].total,
+            steps=[step for row, step in shown if row.listed],
+            waiting=next((step for row, step in shown if row.awaited), None),
+            secrets=of_steps,
+        )
+
+    def chain(self) -> tuple[list[ShownLink], int]:
+        """Return the links around the job and the length of its chain. There are none if the chain is malformed."""
+        try:
+            chain = links.chain_in(self.job.payload) if self.code.kind == "task" else None
+        except InvalidPayload:
+            chain = None
+        if chain is None:
+            return [], 0
+        here = chain.position
+        stored = {row.id: row for row in STORED_LINKS.rows(ids=list(chain.ids))}
+        furthest = max((index for index, id in enumerate(chain.ids) if id in stored), default=here)
+        shown = []
+        for index in range(max(0, here - MAX_NEIGHBOURS), min(len(chain.ids), here + MAX_NEIGHBOURS + 1)):
+            found, link = stored.get(chain.ids[index]), chain.remaining[index - here - 1] if index > here else None
+            shown.append(
+                ShownLink(
+                    number=index + 1,
+                    id=chain.ids[index],
+                    task=found.task if found else link.task if link else "",
+                    state=found.state if found else "pending" if index > furthest else "deleted",
+                    arguments=_link_arguments(link) if link else "",
+                )
+            )
+        return shown, len(chain.ids)
+
+
+def read_job(id: int, step: int | None = None) -> JobView | None:
+    """Return the view of the job with this id, or None if there is no such job."""
+    job = job_stats.job(id)
+    return None if job is None else JobView(masked_jobs([job])[0], step)
+
+
+def published_event(copies: Sequence[Copy]) -> Any:
+    """
+    Return an event's payload and headers, masking every key that any of the handlers of these jobs declares sensitive.
+
+    Otherwise a value that one handler hides could be read through another handler's job for the same event.
+    """
+    codes = [code_at(path, None, copies[0].event_id) for path in {copy.task for copy in copies}]
+    if any(code.found is None for code in codes) or (job := job_stats.job(copies[0].id)) is None:
+        return MASK
+    try:
+        return masked_event(job.payload, tuple(name for code in codes for name in code.sensitive)).document
+    except UNREADABLE:
+        return MASK
+
+
+def _link_arguments(link: links.Link) -> str:
+    """Return a later link's masked arguments on one line. An ellipsis stands for the previous link's result."""
+    if (shown := links.masked_arguments(link, None)) is None:
+        return MASK
+    args = [ELLIPSIS] * link.takes_result + [
+        json.dumps(one, ensure_ascii=False) for one in shown[0][link.takes_result :]
+    ]
+    kwargs = [f"{name}={json.dumps(value, ensure_ascii=False)}" for name, value in shown[1].items()]
+    return f"({', '.join(args + kwargs)})"
+
+
+def _step_secrets(id: int, hidden: SensitiveSteps) -> tuple[Any, ...] | None:
+    stored = stats.values(id, names=hidden.names, prefixes=hidden.prefixes, max_bytes=MAX_SECRET_BYTES)
+    return None if stored is None else tuple(map(decode_result, stored))
+
+
+class _StepMasker:
+    """Masks the steps of one job. `secrets` is None if they are unknown."""
+
+    def __init__(self, secrets: list[Any] | None, hidden: SensitiveSteps) -> None:
+        self._secrets, self._hidden, self._scrub = secrets, hidden, Scrubber(secrets or ())
+        self._mask_key = key_masker(secrets or ())
+
+    def shown(self, row: stats.ListedStep, children: BatchStats | None) -> ShownStep:
+        value, size = None, row.size
+        if size is not None and (self._secrets is None or row.name in self._hidden):
+            value, size = MASK, 0
+        elif row.value is not None:
+            value = _masked_value(row.value, self._scrub)
+        return ShownStep(
+            number=row.position,
+            name=self._text(row.name),
+            kind=row.kind,
+            state=row.state,
+            atomic=row.atomic,
+            key=self._text(row.key) if row.kind == "receive" and row.key else "",
+            value=value,
+            size=size,
+            too_large=bool(size) and row.value is None,
+            started_at=row.started_at,
+            finished_at=row.finished_at,
+            due_at=row.due_at if row.kind in {"sleep", "receive"} else None,
+            children=children,
+        )
+
+    def _text(self, text: str) -> str:
+        return MASK if self._secrets is None else self._mask_key(text)
+
+
+def _masked_value(stored: str, scrub: Scrubber) -> Any:
+    """Return a stored value as masked JSON. Typed values such as dates stay the strings that they are stored as."""
+    for text in (stored, stored.rpartition(RESULT_SEPARATOR)[0]):
+        try:
+            return value_without(json.loads(text), scrub)
+        except UNREADABLE:
+            continue
+    return MASK
