@@ -43,8 +43,8 @@ if TYPE_CHECKING:
     )
     from django_pgbus.limits.concurrency.policy import Limit
     from django_pgbus.limits.debounce.policy import Debounce
-    from django_pgbus.limits.decorators import debounce, ensures_uniqueness, limits_concurrency, limits_rate
     from django_pgbus.limits.rate.policy import Rate
+    from django_pgbus.limits.rules import debounce, ensures_uniqueness, limits_concurrency, limits_rate
     from django_pgbus.limits.uniqueness.policy import Unique
     from django_pgbus.middleware import Middleware
     from django_pgbus.progress.reporting import (
@@ -205,13 +205,13 @@ _MODULE_BY_NAME = {
     "cancel": "tasks.control",
     "is_cancelled": "tasks.control",
     "Debounce": "limits.debounce.policy",
-    "debounce": "limits.decorators",
+    "debounce": "limits.rules",
     "Limit": "limits.concurrency.policy",
     "Middleware": "middleware",
     "Unique": "limits.uniqueness.policy",
-    "ensures_uniqueness": "limits.decorators",
-    "limits_concurrency": "limits.decorators",
-    "limits_rate": "limits.decorators",
+    "ensures_uniqueness": "limits.rules",
+    "limits_concurrency": "limits.rules",
+    "limits_rate": "limits.rules",
     "Rate": "limits.rate.policy",
     "InvalidPayload": "exceptions",
     "InvalidQueue": "exceptions",

@@ -5,7 +5,6 @@ from __future__ import annotations
 import inspect
 import re
 from datetime import timedelta
-from importlib import import_module
 from importlib.util import find_spec as real_find_spec
 from types import SimpleNamespace
 
@@ -20,6 +19,7 @@ from django_pgbus import Limit, Rate, checks, limits_rate, task, workflows
 from django_pgbus.brokers import checks as broker_checks
 from django_pgbus.schedules import checks as schedule_checks
 from django_pgbus.tasks import checks as task_checks
+from django_pgbus.tasks import rules
 from django_pgbus.tasks.compat import task_backends
 from django_pgbus.workflows import step
 
@@ -317,7 +317,7 @@ def test_tasks_that_share_a_rate_key_need_the_same_limit(other, warns):
 
 
 def test_declared_rate_limits_are_checked(monkeypatch):
-    monkeypatch.setattr(import_module("django_pgbus.tasks.task"), "rates", task_checks.rates)
+    monkeypatch.setitem(rules.declared, "rate", task_checks.rates)
     task(limits_rate(to=1, per=1, key=lambda order_id: "gateway")(_pay))
     assert found() == {}
     limits_rate(to=2, per=1, key=lambda order_id: "gateway")(task(_refund))

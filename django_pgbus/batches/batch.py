@@ -31,11 +31,10 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import BatchDoesNotExist, BatchError, BatchFinished, InvalidKey, JobNotUnique
 from django_pgbus.jobs import outcomes
 from django_pgbus.jobs.document import to_store
-from django_pgbus.limits import admission
 from django_pgbus.limits.uniqueness.policy import ON_CONFLICT
 from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import lifecycle, middleware, results
+from django_pgbus.tasks import lifecycle, middleware, results, rules
 from django_pgbus.tasks.batching import hooks
 from django_pgbus.tasks.calls import call_error
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task, TaskResult, task_enqueued
@@ -229,10 +228,10 @@ class Batch:
             self._committed, self._in_doubt, self._opened_in = False, False, block.outermost
             transaction.on_commit(self._on_commit, using=database(), robust=True)
             return
-        self.refused = block.refused = admission.not_unique("The batch was not created", opened)
+        self.refused = block.refused = opened.error("The batch", "created")
         if self._on_conflict == "reject":
             raise self.refused
-        admission.report_dropped(f"The batch {self.description[:100]!r}", opened, self._on_conflict)
+        replace(opened, on_conflict=self._on_conflict).report(f"The batch {self.description[:100]!r}")
 
     def _reopen(self, id: int, block: Block) -> bool:
         """
@@ -408,12 +407,11 @@ async def acurrent_batch() -> Batch | None:
     return await sync_to_async(current_batch, thread_sensitive=True)()
 
 
-def _reject_or_drop(one: BufferedJob, outcome: outcomes.AdmissionResult) -> None:
-    error = admission.enqueue_error(one.work, outcome)
-    policy = admission.policy_of(one.work.constraints, outcome)
-    if policy in {"reject", "raise"}:
+def _reject_or_drop(one: BufferedJob, refusal: outcomes.Refusal) -> None:
+    error = refusal.error(one.work.task)
+    if refusal.raises:
         raise error
-    admission.report_dropped(one.work.task, outcome, policy)
+    refusal.report(one.work.task)
     results.drop(one.result, error)
 
 
@@ -438,15 +436,10 @@ def checked_callback(event: str, task: Any) -> Callback:
             "Set the task's `backend` option to an alias of PgbusBackend, in tests too."
         )
     _check_signature(event, task)
-    if task.unique is not None or task.limit is not None:
-        raise InvalidTask(
-            f"{event}: {task.module_path} is unique or limited, so it could be rejected when the batch ends. "
-            "Use a plain task that enqueues it."
-        )
-    if task.rate is not None:
-        raise InvalidTask(
-            f"{event}: {task.module_path} has a rate limit, which a callback cannot have. Use a plain task that enqueues it."
-        )
+    for rule in rules.rules_of(task):
+        if not rule.merges_calls:
+            why = "so it could be rejected when the batch ends" if rule.may_reject else "which a callback cannot have"
+            raise InvalidTask(f"{event}: {task.module_path} {rule.phrase}, {why}. Use a plain task that enqueues it.")
     run_after: Any = task.run_after  # Django annotates it as a datetime, but a timedelta is allowed too.
     if not (run_after is None or isinstance(run_after, timedelta)):
         raise InvalidTask(f"{event}: run_after must be a timedelta, counted from the end of the batch, got a datetime.")

@@ -141,10 +141,10 @@ class Block:
     def check(self, works: Sequence[outcomes.NewJob]) -> None:
         """Raise BatchError if a job needs the uniqueness key that its own batch holds, since it could never run."""
         for work in works:
-            key = work.constraints.unique
+            key = work.constraints.exclusive
             if key is not None and key.key == self.key:
                 raise BatchError(
-                    f"{work.task} needs the key {(key.name or key.key)[:200]!r}, which its own batch holds until all "
+                    f"{work.task} needs the key {key.label[:200]!r}, which its own batch holds until all "
                     "members have ended: the job would never run. Use a different key for the job or the batch."
                 )
 

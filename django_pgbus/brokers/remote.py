@@ -35,13 +35,12 @@ from django_pgbus.brokers.config import RemoteConfig, get_broker, get_config
 from django_pgbus.brokers.transports.base import Outgoing
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import BatchError, InvalidKey, InvalidPayload, StreamDoesNotExist
-from django_pgbus.limits.constraints import _compute_key
 from django_pgbus.postgres.keys import key_problem
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams import appending
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import Stream
-from django_pgbus.tasks import enqueueing, middleware, payload, policy, tracing
+from django_pgbus.tasks import enqueueing, middleware, payload, policy, rules, tracing
 from django_pgbus.tasks.backend import Rows, _check_run_after
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task
@@ -173,7 +172,7 @@ class RemoteTask:
 
     def _checked_run_after(self, run_after: datetime | timedelta) -> datetime | timedelta | None:
         _check_run_after(run_after)
-        if getattr(self.task, "debounce", None) is not None:
+        if rules.merging_rule(self.task):
             raise InvalidTask(
                 f"{self.path} is debounced, so its due time comes from debounce(wait=...). Remove run_after."
             )
@@ -305,14 +304,6 @@ def _checked_size(entry: str) -> str:
 
 ShardKey = str | int | UUID | Callable[..., str | int | UUID]
 
-# The task options that have a key, each with its decorator.
-_KEYED_OPTIONS: Final[dict[str, Any]] = {
-    "limit": "limits_concurrency",
-    "unique": "ensures_uniqueness",
-    "rate": "limits_rate",
-    "debounce": "debounce",
-}
-
 
 def shard_of(key: str | int | UUID, shards: int) -> int:
     """
@@ -337,7 +328,7 @@ def choose(config: RemoteConfig, path: str, task: AnyTask | None, key: ShardKey 
     """Return the shard of one job. A job that has no key gets a random shard. Raises InvalidKey."""
     if key is not None:
         return shard_of(_called(key, path, call) if callable(key) else key, config.shards)
-    keys = {} if task is None else _own_keys(task, call)
+    keys = {} if task is None else {r.decorator: r.key_of(task, call.args, call.kwargs) for r in rules.rules_of(task)}
     distinct = set(keys.values())
     if (task is None or len(distinct) > 1) and len(config.databases) > 1:
         problem = (
@@ -352,14 +343,6 @@ def choose(config: RemoteConfig, path: str, task: AnyTask | None, key: ShardKey 
     if len(distinct) == 1:
         return shard_of(distinct.pop(), config.shards)
     return random.randrange(config.shards)  # noqa: S311
-
-
-def _own_keys(task: AnyTask, call: Payload) -> dict[str, str]:
-    return {
-        decorator: _compute_key(task, decorator, rule.key, call.args, call.kwargs)
-        for option, decorator in _KEYED_OPTIONS.items()
-        if (rule := getattr(task, option, None)) is not None
-    }
 
 
 def _called(key: Callable[..., Any], path: str, call: Payload) -> Any:

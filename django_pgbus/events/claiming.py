@@ -27,9 +27,9 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.events import claims as claim_table
 from django_pgbus.events.claims import EventClaim, Key, completed, key_of
+from django_pgbus.jobs import constraints
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob, PickedUp
-from django_pgbus.limits import constraints
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, token_arrays
 

@@ -12,17 +12,20 @@ from django.db import transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.events import claiming
+from django_pgbus.jobs import constraints
+from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob, PickedUp, ReadyRow
 from django_pgbus.jobs.recover import requeue_holders
-from django_pgbus.limits import constraints, parked
+from django_pgbus.limits import parked
 from django_pgbus.limits.concurrency import slots
-from django_pgbus.limits.constraints import Constraints
+from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.parked import ParkRequest
 from django_pgbus.limits.promoting import _free_expired_keys, let_in_after_commit
 from django_pgbus.limits.rate import pacing
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.limits.uniqueness.keys import KeyRequest
+from django_pgbus.limits.uniqueness.policy import while_executing
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
 from django_pgbus.queues import requirements, sql, wake
@@ -103,10 +106,10 @@ def pick_up(deliveries: Sequence[Delivery]) -> PickedUp:
 
 def _acquire_slots_and_keys(deliveries: Sequence[Delivery]) -> PickedUp:
     bound = {delivery: constraints.readable(delivery.constraints) for delivery in deliveries}
-    needed = {d: key for d in deliveries if (key := bound[d].while_executing)}
+    needed = {d: key for d in deliveries if (key := while_executing(bound[d]))}
     if needed:
         _free_expired_keys(sorted({key.key for key in needed.values()}))
-    if not any(one.limit or one.rate or one.while_executing for one in bound.values()):
+    if not any(one.limit or one.rate or while_executing(one) for one in bound.values()):
         return PickedUp(taken=list(deliveries))  # An `until_executed` key was already acquired by the enqueue.
     picked = PickedUp()
     for subset, acquired in all_or_each(deliveries, lambda some, timeout: _acquire_slot_and_key(some, bound, timeout)):
@@ -187,14 +190,14 @@ def _acquire_slot_and_key(
     wanted = [
         KeyRequest(key.key, key.name, d.id, d.delivery, d.queue)
         for d in deliveries
-        if d in leased and (key := bound[d].while_executing) and (d.id not in limited or d.id in has_slot)
+        if d in leased and (key := while_executing(bound[d])) and (d.id not in limited or d.id in has_slot)
     ]
     has_key = keys.take(wanted)
     waits_for_key = {want.message: want.key for want in wanted if want.message not in has_key}
     semaphores = set(slots.free(sorted(waits_for_key.keys() & has_slot)))
     parks = []
     for delivery in deliveries:
-        limit, key = bound[delivery].limit, bound[delivery].while_executing
+        limit, key = bound[delivery].limit, while_executing(bound[delivery])
         if delivery not in leased:
             picked.lost.append(delivery)
         elif delivery.id in waits_for_key and key is not None:
@@ -229,7 +232,7 @@ def _park_request(
     delivery: Delivery,
     waits_for: Literal["semaphore", "key", "rate"],
     key: str,
-    limit: constraints.BoundLimit | None,
+    limit: BoundLimit | None,
     *,
     dropped: str = "",
     due_in: float | None = None,

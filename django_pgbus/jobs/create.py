@@ -3,23 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from functools import partial
 from typing import Final
 
 from django.db import transaction
 
 from django_pgbus.batches import counts
 from django_pgbus.conf import database
-from django_pgbus.jobs import document
+from django_pgbus.jobs import constraints, document, hooks
+from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, NewJob, ReadyRow, Redriven, StoredJobRow, notify_ready
-from django_pgbus.limits import constraints
-from django_pgbus.limits.admission import Admission, Candidate
-from django_pgbus.limits.constraints import Constraints
-from django_pgbus.limits.promoting import let_in_after_commit
-from django_pgbus.limits.rate.pacing import release_after_commit
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.values import from_microseconds, texts
 from django_pgbus.queues import delayed, queue, sql, wake
 from django_pgbus.queues.message import Level
+from django_pgbus.tasks import rules
 
 MAX_ROWS_PER_INSERT: Final = 1000
 
@@ -74,20 +72,13 @@ def _enqueue_later(work: NewJob, payloads: Sequence[str]) -> list[Enqueued]:
 
 def enter(works: Sequence[NewJob]) -> list[AdmissionResult]:
     """
-    Enqueue unique or limited jobs in the caller's transaction, and return an outcome for each.
-
-    Each job is accepted or rejected individually. An accepted job gets everything that it needs at enqueue: its
-    `until_executed` key and, with `on_conflict` set to `discard` or `raise`, its slot. With `block`, a limited job is
-    stored as waiting for a slot, and moves to its queue after the commit if a slot is free. All jobs of one call must
-    have the same due time.
-
-    If another open transaction has taken a key, this call waits for that transaction. All jobs are inserted by one
-    statement, however many there are. With several statements, two callers could take the same keys in opposite order
-    and deadlock.
+    Enqueue jobs that have rules in the caller's transaction, and return an outcome for each. See the `admit` hook.
 
     Locks: semaphores (under `discard` and `raise`).
     """
-    return _admit([Candidate(work, id=work.id) for work in works])
+    [outcomes] = hooks.admit(works)
+    counts.added(work.batch for work, outcome in zip(works, outcomes, strict=True) if isinstance(outcome, Enqueued))
+    return outcomes
 
 
 def redrive(ids: Iterable[int]) -> Redriven:
@@ -106,11 +97,7 @@ def redrive(ids: Iterable[int]) -> Redriven:
             letters: list[StoredJobRow] = sql.LOCK_DEAD.rows(ids=wanted)
             # The jobs whose uniqueness key or concurrency limit must be checked at enqueue. A job whose stored
             # constraints are invalid is enqueued unchecked. It then fails and is dead-lettered with that error.
-            bound = {
-                letter.id: one
-                for letter in letters
-                if (one := constraints.readable(letter.constraints)).needs_admission
-            }
+            bound = {letter.id: one for letter in letters if (one := constraints.readable(letter.constraints)).rules}
             outcomes = _admit_dead_letters([letter for letter in letters if letter.id in bound], bound)
             admitted = [id for id, outcome in outcomes.items() if isinstance(outcome, Enqueued)]
             if admitted:
@@ -138,16 +125,14 @@ def _drop_deadlines(letters: Sequence[StoredJobRow]) -> None:
 
 
 def _admit_dead_letters(letters: Sequence[StoredJobRow], bound: dict[int, Constraints]) -> dict[int, AdmissionResult]:
-    candidates = [
-        Candidate(
-            NewJob(
-                task=letter.task,
-                payload=document.without_expiry(letter.payload),
-                queue=letter.queue,
-                priority=letter.priority,
-                backend=letter.backend,
-                constraints=constraints.as_declared_now(letter.task, bound[letter.id]),
-            ),
+    jobs = [
+        NewJob(
+            task=letter.task,
+            payload=document.without_expiry(letter.payload),
+            queue=letter.queue,
+            priority=letter.priority,
+            backend=letter.backend,
+            constraints=bound[letter.id].changed(partial(rules.as_declared_now, letter.task)),
             id=letter.id,
             delivery=letter.delivery + 1,
             errors=letter.errors,
@@ -155,13 +140,4 @@ def _admit_dead_letters(letters: Sequence[StoredJobRow], bound: dict[int, Constr
         )
         for letter in letters
     ]
-    return dict(zip((letter.id for letter in letters), _admit(candidates), strict=True)) if candidates else {}
-
-
-def _admit(candidates: Sequence[Candidate]) -> list[AdmissionResult]:
-    admission = Admission(candidates)
-    outcomes = admission.decide()
-    counts.added(candidate.work.batch for candidate in candidates if isinstance(candidate.outcome, Enqueued))
-    let_in_after_commit(admission.semaphores)
-    release_after_commit(admission.rates)
-    return outcomes
+    return dict(zip((letter.id for letter in letters), enter(jobs), strict=True)) if jobs else {}

@@ -15,7 +15,7 @@ from collections.abc import Callable, Collection, Sequence
 from typing import Generic, ParamSpec, TypeVar
 
 from django_pgbus import features
-from django_pgbus.jobs.outcomes import EndedJob, Rescheduled
+from django_pgbus.jobs.outcomes import AdmissionResult, EndedJob, NewJob, Rescheduled
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -35,6 +35,14 @@ class Hook(Generic[P, R]):
     def __call__(self, *args: P.args, **kwargs: P.kwargs) -> list[R]:
         """Call each feature's function, and return the results."""
         return [function(*args, **kwargs) for function in self.functions()]
+
+
+# --- Creating jobs ------------------------------------------------------------------------------------------
+
+
+@Hook
+def admit(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
+    """Insert the new jobs that their rules accept, and return an outcome for each. Only one feature defines this hook."""
 
 
 # --- Ending jobs --------------------------------------------------------------------------------------------

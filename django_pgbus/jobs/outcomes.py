@@ -8,7 +8,9 @@ from datetime import datetime, timedelta
 from typing import Final, Literal, Protocol
 from uuid import UUID
 
-from django_pgbus.limits.constraints import NO_CONSTRAINTS, Constraints
+from django_pgbus import signals
+from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique
+from django_pgbus.jobs.constraints import NO_CONSTRAINTS, Constraints
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery
 
@@ -31,6 +33,10 @@ class NewJob:
     constraints: Constraints = NO_CONSTRAINTS
     batch: int | None = None  # id of the batch that the job is a member of
     id: int | None = None  # set if the job's id was allocated in advance
+    # What a dead letter keeps when it is enqueued again. Only the `admit` hook stores these.
+    delivery: int = 0
+    errors: str | None = field(default=None, repr=False)
+    enqueued_at: datetime | None = None
 
 
 # Not frozen, for speed: one instance is created per job.
@@ -157,26 +163,71 @@ class HeldMessage:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class KeyConflict:
+class Refusal:
+    """A rule rejected a new job. `key` is masked, so `secret_key` has the stored key if that contains a secret."""
+
+    key: str
+    secret_key: str = field(default="", repr=False, compare=False)
+    on_conflict: str = field(default="reject", compare=False)
+
+    @property
+    def raises(self) -> bool:
+        """Return whether the task asks for an error. Otherwise it asks to drop the job and `report()` that."""
+        return self.on_conflict in {"reject", "raise"}
+
+    def error(self, what: str) -> JobNotUnique | ConcurrencyLimitExceeded:
+        """Return the error for the caller. `what` is the task's path, or other words for what was rejected."""
+        raise NotImplementedError
+
+    def report(self, task: str) -> None:
+        """Send the signal for a job that was dropped."""
+        raise NotImplementedError
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class KeyConflict(Refusal):
     """
     A job was rejected because its uniqueness key is held.
 
     `holder` is the id of the job or batch that holds the key, or None if the holder finished before it could be read.
     """
 
-    key: str
     holder: int | None
+
+    def error(self, what: str, verb: str = "enqueued") -> JobNotUnique:
+        """Return the error, which names the job or batch that holds the key."""
+        holder = "" if self.holder is None else str(self.holder)
+        by = f"job or batch {holder} holds" if holder else "a series of short-lived jobs held"
+        message = f"{what} was not {verb}: {by} the key {self.key[:200]!r}."
+        return JobNotUnique(message, key=self.secret_key or self.key, holder=holder)
+
+    def report(self, task: str) -> None:
+        """Send `job_not_unique`."""
+        signals.job_not_unique.send_robust(
+            sender=None, task=task, key=self.key, holder=self.holder, policy=self.on_conflict
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class LimitReached:
+class LimitReached(Refusal):
     """A job was rejected because `to` jobs, the limit, already hold or wait for a slot of its concurrency key."""
 
-    key: str
     to: int
 
+    def error(self, what: str) -> ConcurrencyLimitExceeded:
+        """Return the error, which names the limit."""
+        return ConcurrencyLimitExceeded(
+            f"{what} was not enqueued: the key {self.key[:200]!r} is at its limit of {self.to} running or waiting jobs.",
+            key=self.secret_key or self.key,
+            limit=self.to,
+        )
 
-AdmissionResult = Enqueued | KeyConflict | LimitReached
+    def report(self, task: str) -> None:
+        """Send `limit_reached`."""
+        signals.limit_reached.send_robust(sender=None, task=task, key=self.key, limit=self.to)
+
+
+AdmissionResult = Enqueued | Refusal
 
 
 @dataclass(slots=True, kw_only=True)
@@ -224,7 +275,7 @@ class Redriven:
     """
 
     ids: list[int]
-    refused: dict[int, AdmissionResult]
+    refused: dict[int, Refusal]
     members: dict[int, int] = field(default_factory=dict)
 
 

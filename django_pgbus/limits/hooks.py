@@ -7,13 +7,17 @@ from collections.abc import Sequence
 from django.db import transaction
 
 from django_pgbus.conf import database
+from django_pgbus.jobs import constraints
 from django_pgbus.jobs.claim import _lock_leased, _park_request
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob, Rescheduled
-from django_pgbus.limits import constraints, parked
+from django_pgbus.limits import parked
+from django_pgbus.limits.admission import admit as admit
 from django_pgbus.limits.concurrency import slots
+from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.promoting import let_in_after_commit
 from django_pgbus.limits.uniqueness import keys
+from django_pgbus.limits.uniqueness.policy import BoundKey
 from django_pgbus.postgres import retrying
 
 
@@ -26,21 +30,23 @@ def on_end(jobs: Sequence[EndedJob]) -> None:
     if not (jobs := [job for job in jobs if job.constrained and job.event is None]):
         return
     bound = [constraints.readable(job.outcome.delivery.constraints) for job in jobs if job.outcome]
-    may_hold_anything = len(bound) < len(jobs) or not all(one.needs_admission for one in bound)
+    may_hold_anything = len(bound) < len(jobs) or not all(one.rules for one in bound)
     ended = [job.id for job in jobs if job.state != "waiting"]
     waiting = [job.id for job in jobs if job.state == "waiting"]
     semaphores: list[str] = []
-    if may_hold_anything or any(one.limit for one in bound):
+    if may_hold_anything or any(one.get(BoundLimit) for one in bound):
         snoozed = {job.id for job in jobs if isinstance(job.outcome, Rescheduled) and job.outcome.reason == "snoozed"}
         semaphores = slots.free(sorted({*ended, *snoozed}))
         slots.stop_leases([id for id in waiting if id not in snoozed])
-    has_keys = may_hold_anything or any(one.unique for one in bound)
+    has_keys = may_hold_anything or any(one.get(BoundKey) for one in bound)
     let_in_after_commit(semaphores, keys.free(ended, waiting) if has_keys else ())
 
 
 def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:
     """Park the snoozed jobs that have a concurrency limit, to wait for a new slot once they are due."""
-    limited = [(one, limit) for one in outcomes if (limit := constraints.readable(one.delivery.constraints).limit)]
+    limited = [
+        (one, limit) for one in outcomes if (limit := constraints.readable(one.delivery.constraints).get(BoundLimit))
+    ]
 
     def transition() -> list[EndedJob]:
         with transaction.atomic(using=database()):

@@ -13,7 +13,7 @@ from django_pgbus.jobs import operations
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import LeaseStateRow, ReadyRow, notify_ready
 from django_pgbus.jobs.recover import RequeueRequest, requeue_holders, requeue_runs
-from django_pgbus.limits import constraints, parked
+from django_pgbus.limits import parked
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.slots import SlotSnapshot
 from django_pgbus.limits.uniqueness import keys
@@ -61,7 +61,7 @@ def let_in(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> int:
 
     Locks: semaphores (skipping), blocked_executions (skipping).
     """
-    rows: list[ReadyRow] = slots.promote_until_full(list(semaphores)[:MAX_KEYS_PER_CALL], constraints.limit_for_parked)
+    rows: list[ReadyRow] = slots.promote_until_full(list(semaphores)[:MAX_KEYS_PER_CALL])
     rows += _promote_key_waiters(set(list(unique_keys)[:MAX_KEYS_PER_CALL]))
     if rows:
         notify_ready(rows)
@@ -83,9 +83,7 @@ def _promote_key_waiters(wanted: set[str]) -> list[ReadyRow]:
             break
         moved, needs_slot = _promote_for_free_keys(sorted(free))
         rows += moved
-        got_slot: list[ReadyRow] = slots.promote_until_full(
-            {semaphore for _, semaphore in needs_slot.values()}, constraints.limit_for_parked
-        )
+        got_slot: list[ReadyRow] = slots.promote_until_full({semaphore for _, semaphore in needs_slot.values()})
         rows += got_slot
         got_slot_ids = {row.id for row in got_slot}
         # A job that found no free slot keeps waiting for one, so offer its uniqueness key to the next waiting job.

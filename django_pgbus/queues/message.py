@@ -77,7 +77,7 @@ class Delivery:
     confirmed_at: float  # monotonic time just before the last successful claim or lease renewal was sent
     claimed_at: int = 0  # by the database's clock, in microseconds since 1970
     lease: float = float("inf")  # the lease's length in seconds, counted from `confirmed_at`
-    constraints: str | None = None  # JSON with the job's uniqueness key and limit; see limits/constraints.py
+    constraints: str | None = None  # JSON with the job's uniqueness key and limit; see jobs/constraints.py
     batch: int | None = None  # id of the batch that the job belongs to, if any
     event: UUID | None = None  # the event's id if this job runs an event handler; None for a task, as is `topic`
     topic: str | None = None

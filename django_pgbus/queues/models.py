@@ -88,7 +88,7 @@ class Work(models.Model):
     delivery = models.IntegerField(_("delivery"), db_default=0)
     attempts = models.IntegerField(_("attempts"), db_default=0)
     errors = models.JSONField(_("errors"), null=True, blank=True)
-    # The job's uniqueness key and concurrency limit (see limits/constraints.py), or NULL if it has no constraints.
+    # The job's uniqueness key and concurrency limit (see jobs/constraints.py), or NULL if it has no constraints.
     constraints = JsonDocument(_("constraints"), null=True)
     batch_id = models.BigIntegerField(_("batch"), null=True)  # the batch that the job belongs to, if any
     # `event_id` and `topic` are set only if the job runs an event handler. `task` is then the handler's path.

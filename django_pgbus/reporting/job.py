@@ -19,11 +19,10 @@ from django_pgbus.batches import stats as batch_stats
 from django_pgbus.batches.stats import BatchStats
 from django_pgbus.events.stats import Copy
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.jobs import constraints
 from django_pgbus.jobs import stats as job_stats
+from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.document import options_in
-from django_pgbus.limits import constraints
-from django_pgbus.limits.constraints import Constraints
-from django_pgbus.limits.secret_keys import key_masker
 from django_pgbus.progress import store
 from django_pgbus.progress.store import JobProgress
 from django_pgbus.reporting import job_status
@@ -39,7 +38,7 @@ from django_pgbus.reporting.masking import (
 from django_pgbus.tasks.masking import MASK, value_without
 from django_pgbus.tasks.payload import RESULT_SEPARATOR, decode_result
 from django_pgbus.tasks.policy import SensitiveSteps
-from django_pgbus.tasks.scrubbing import Scrubber
+from django_pgbus.tasks.scrubbing import Scrubber, key_masker
 from django_pgbus.workflows import links, stats
 from django_pgbus.workflows.sql import STORED_LINKS
 

@@ -9,21 +9,23 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from django.apps import apps
 
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.limits import constraints, secret_keys
+from django_pgbus.jobs import constraints
+from django_pgbus.limits import secret_keys
 from django_pgbus.limits.concurrency.stats import KeyStats
-from django_pgbus.limits.secret_keys import masked_key
 from django_pgbus.limits.uniqueness.stats import LockStats
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK, secrets_of
 from django_pgbus.tasks.payload import decode_leniently
 from django_pgbus.tasks.policy import policy_of
+from django_pgbus.tasks.scrubbing import masked_key
 
 if TYPE_CHECKING:
     from django_pgbus.jobs.stats import JobDetails, ListedJob
@@ -45,19 +47,14 @@ def masked_constraints(jobs: Iterable[tuple[int, str, str | None]]) -> dict[int,
     Return {id: masked constraints} for the jobs that changed. Makes one query if any task has sensitive arguments.
     """
     bound = [(id, path, constraints.readable(text)) for id, path, text in jobs if text is not None]
-    tasks = {path: task_at(path) for path in {path for _, path, carried in bound if carried.needs_admission}}
+    tasks = {path: task_at(path) for path in {path for _, path, carried in bound if carried.rules}}
     sensitive = {path: task for path, task in tasks.items() if task is not None and policy_of(task).sensitive}
     payloads = dict(_columns([id for id, path, _ in bound if path in sensitive], "id", "payload"))
     changed = {}
     for id, path, carried in bound:
         if path in sensitive:
             secrets = _secrets(sensitive[path], payloads.get(id, ""))
-            masked = replace(
-                carried,
-                unique=_masked(carried.unique, secrets),
-                limit=_masked(carried.limit, secrets),
-                rate=_masked(carried.rate, secrets),
-            )
+            masked = carried.changed(partial(_masked, secrets=secrets))
             if masked != carried:
                 changed[id] = masked.text()
     return changed
@@ -103,8 +100,6 @@ def _masked(part: Any, secrets: list[Any] | None) -> Any:
 
     `secrets` is None if the job's arguments could not be decoded. The whole name is then masked.
     """
-    if part is None:
-        return None
     name = part.name or part.key
     masked = MASK if secrets is None else masked_key(name, secrets)
     return part if masked == name else replace(part, name=masked)

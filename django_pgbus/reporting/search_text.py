@@ -14,14 +14,13 @@ from collections.abc import Iterator
 from typing import Any, Final
 from uuid import UUID
 
-from django_pgbus.limits import constraints
-from django_pgbus.limits.secret_keys import masked_key
+from django_pgbus.jobs import constraints
 from django_pgbus.postgres.keys import key_problem
 from django_pgbus.postgres.values import first_missing
 from django_pgbus.reporting.masking import Codes, arguments_of, masked_payload
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.results import parsed_id
-from django_pgbus.tasks.scrubbing import Scrubber
+from django_pgbus.tasks.scrubbing import Scrubber, masked_key
 
 MIN_EVENT_ID_PART: Final = 8  # A shorter text, such as "42", would match many event ids by chance.
 MAX_PRESELECTED_CHARACTERS: Final = 64  # keeps the regular expression that PostgreSQL compiles small

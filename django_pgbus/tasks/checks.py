@@ -22,9 +22,13 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.limits.concurrency.policy import Limit
 from django_pgbus.limits.rate.policy import Rate
+from django_pgbus.tasks import rules
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.policy import checked_queue
-from django_pgbus.tasks.task import limits, rates, transactional_paths
+from django_pgbus.tasks.task import transactional_paths
+
+limits: dict[str, Limit] = rules.declared["limit"]
+rates: dict[str, Rate] = rules.declared["rate"]
 
 # Opcodes that read variables, import or define functions. A key function without them always returns the same key. They
 # are matched as substrings, since new Python versions add variants.

@@ -19,13 +19,13 @@ from django.utils import timezone
 from django_pgbus.batches.context import Block, joined
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique
 from django_pgbus.jobs import document, outcomes
-from django_pgbus.limits import admission
-from django_pgbus.limits.constraints import NO_CONSTRAINTS, Constraints, bind, declares_any
+from django_pgbus.jobs.constraints import NO_CONSTRAINTS, Constraints
 from django_pgbus.limits.debounce import storing
 from django_pgbus.tasks import lifecycle, results
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, BaseTaskBackend, task_enqueued
 from django_pgbus.tasks.listeners import has_effect
 from django_pgbus.tasks.payload import Payload
+from django_pgbus.tasks.rules import bind, rules_of
 
 ResultOrError = AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded
 
@@ -44,7 +44,7 @@ def with_job_options(task: AnyTask, payload: Payload, around: document.Document 
 def store_one(backend: BaseTaskBackend, task: AnyTask, path: str, payload: Payload) -> AnyTaskResult:
     """Store one job and return its result. Raises JobNotUnique or ConcurrencyLimitExceeded if the job is rejected."""
     # The common case: no batch, no uniqueness key, no limit and no debounce.
-    if joined() is None and not declares_any(task) and getattr(task, "debounce", None) is None:
+    if joined() is None and not rules_of(task):
         enqueued = lifecycle.enqueue(_new_job(backend, task, path, payload.text))
         result = results.fresh(task, enqueued, payload, backend.alias)
         if has_effect(task_enqueued, logging.DEBUG):
@@ -98,7 +98,7 @@ def insert(
     """
     batch = None if block is None else block.id
     buffering = block is not None and block.buffers and not block.ended
-    if not declares_any(task) and not buffering and id is None:
+    if all(rule.merges_calls for rule in rules_of(task)) and not buffering and id is None:
         return _insert_plain(backend, task, path, payloads, batch)
     works = [_new_job(backend, task, path, one.text, bind(task, one.args, one.kwargs), batch) for one in payloads]
     if id is not None:
@@ -112,7 +112,7 @@ def insert(
         ):
             return list(buffered)
     return [
-        admission.enqueue_error(work, outcome)
+        outcome.error(work.task)
         if ignore_on_conflict and not isinstance(outcome, outcomes.Enqueued)
         else _result_of_admission(backend, task, work, outcome, payload)
         for work, outcome, payload in zip(works, lifecycle.enter(works), payloads, strict=True)
@@ -144,11 +144,10 @@ def _result_of_admission(
         result = results.fresh(task, outcome, payload, backend.alias)
         task_enqueued.send(type(backend), task_result=result)
         return result
-    error = admission.enqueue_error(work, outcome)
-    policy = admission.policy_of(work.constraints, outcome)
-    if policy in {"reject", "raise"}:
+    error = outcome.error(work.task)
+    if outcome.raises:
         return error
-    admission.report_dropped(work.task, outcome, policy)
+    outcome.report(work.task)
     if isinstance(error, JobNotUnique) and (found := lifecycle.find(int(error.holder or 0))):
         return results.stored(found, backend.alias)
     return results.dropped(task, payload, backend.alias, error)

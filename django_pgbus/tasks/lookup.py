@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import lru_cache
 from importlib import import_module
 from typing import Any, Final
 
@@ -103,3 +104,21 @@ def autodiscover(modules: Sequence[str] = MODULES, *, send_signal: bool = True) 
                         sender=None, app=app.name, module=module, exception=failed[name]
                     )
     return failed
+
+
+def is_missing(task: AnyTask) -> bool:
+    """Return whether `task` is a placeholder for a task that cannot be imported."""
+    return hasattr(task.func, "pgbus_missing")
+
+
+@lru_cache(maxsize=256)  # Reuse the function, so that two results of the same task compare equal.
+def missing_function(path: str) -> Callable[..., Any]:
+    """Return a function that has the path of a task that cannot be imported, and raises ImportError."""
+
+    def missing(*args: Any, **kwargs: Any) -> Any:
+        raise ImportError(f"The task {path} cannot be imported.")
+
+    missing.__module__, _, missing.__name__ = path.rpartition(".")
+    missing.__qualname__ = missing.__name__
+    missing.pgbus_missing = True  # type: ignore[attr-defined]
+    return missing

@@ -14,13 +14,12 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from django_pgbus.limits.secret_keys import masked_key
 from django_pgbus.tasks.calls import RESULT_ATTRIBUTES
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
-from django_pgbus.tasks.missing import is_missing
+from django_pgbus.tasks.lookup import is_missing
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.scrubbing import MASK as MASK
-from django_pgbus.tasks.scrubbing import Scrubber
+from django_pgbus.tasks.scrubbing import Scrubber, masked_key
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)

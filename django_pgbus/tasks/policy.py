@@ -12,13 +12,6 @@ from typing import Any, Final
 from django_pgbus.conf import EVENT_QUEUE, get_settings
 from django_pgbus.durations import as_seconds
 from django_pgbus.exceptions import ChildFailed, GiveUp, InvalidHandler, InvalidQueue, ReceiveTimeout, WorkflowError
-from django_pgbus.limits.concurrency import policy as concurrency
-from django_pgbus.limits.concurrency.policy import Limit
-from django_pgbus.limits.debounce.policy import Debounce, validation_error
-from django_pgbus.limits.rate import policy as rates
-from django_pgbus.limits.rate.policy import Rate
-from django_pgbus.limits.uniqueness import policy as uniqueness
-from django_pgbus.limits.uniqueness.policy import Unique
 from django_pgbus.queues.queue import check_name
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import TASK_MAX_PRIORITY, TASK_MIN_PRIORITY, AnyTask, InvalidTask, Task
@@ -205,92 +198,6 @@ def checked_payload_keys(value: object) -> tuple[str, ...]:
         if not isinstance(name, str):
             raise InvalidHandler(f"sensitive must contain payload keys as strings, got {short_repr(name)}.")
     return names
-
-
-def checked_unique(
-    value: object, func: Callable[..., Any] | None = None, *, takes_context: bool = False
-) -> Unique | None:
-    """Validate `unique`. If the task's function is given, also require a key when the function takes arguments."""
-    if value is None:
-        return None
-    if not isinstance(value, Unique):
-        raise InvalidTask(
-            f'unique must be a Unique, such as Unique(key=lambda id: f"order-{{id}}"), got {short_repr(value)}.'
-        )
-    if problem := uniqueness.validation_error(value):
-        raise InvalidTask(f"ensures_uniqueness: {problem}.")
-    if value.key is None and func is not None and (arguments := _arguments(func, takes_context=takes_context)):
-        raise InvalidTask(
-            f"ensures_uniqueness on {func.__name__}() has no key, but the task takes arguments: jobs with different "
-            f"arguments would lock each other out. Pass a key that identifies duplicates, such as "
-            f'key=lambda {", ".join(arguments)}: f"{func.__name__}-{{{arguments[0].lstrip("*")}}}".'
-        )
-    return value
-
-
-def checked_limit(value: object) -> Limit | None:
-    """Validate `limit`, which must be a `Limit` or None."""
-    if value is None:
-        return None
-    if not isinstance(value, Limit):
-        raise InvalidTask(f"limit must be a Limit, such as Limit(to=4), got {short_repr(value)}.")
-    if problem := concurrency.validation_error(value):
-        raise InvalidTask(f"limits_concurrency: {problem}.")
-    return value
-
-
-def checked_rate(value: object) -> Rate | None:
-    """Validate `rate`, which must be a `Rate` or None."""
-    if value is None:
-        return None
-    if not isinstance(value, Rate):
-        raise InvalidTask(f"rate must be a Rate, such as Rate(to=100, per=60), got {short_repr(value)}.")
-    if problem := rates.validation_error(value):
-        raise InvalidTask(f"limits_rate: {problem}.")
-    return value
-
-
-def _arguments(func: Callable[..., Any], *, takes_context: bool) -> list[str]:
-    parameters = list(inspect.signature(func).parameters.values())[1 if takes_context else 0 :]
-    stars: dict[Any, str] = {inspect.Parameter.VAR_POSITIONAL: "*", inspect.Parameter.VAR_KEYWORD: "**"}
-    return [stars.get(parameter.kind, "") + parameter.name for parameter in parameters]
-
-
-# --- Validate a task's `debounce` option, alone and together with its uniqueness key and concurrency limit --
-
-
-def checked_debounce(value: object, task: AnyTask | None = None) -> Debounce | None:
-    """Validate `debounce`. If the task is given, also reject other options that could make a debounced call get lost."""
-    if value is None:
-        return None
-    if not isinstance(value, Debounce):
-        raise InvalidTask(f"debounce must be a Debounce, such as Debounce(wait=5), got {short_repr(value)}.")
-    if problem := validation_error(value):
-        raise InvalidTask(f"debounce: {problem}.")
-    if task is not None and (problem := _conflict(value, task)):
-        raise InvalidTask(f"debounce on {task.func.__name__}() {problem}.")
-    return value
-
-
-def _conflict(rule: Debounce, task: AnyTask) -> str | None:
-    if rule.key is None and (arguments := _arguments(task.func, takes_context=task.takes_context)):
-        return (
-            "has no key, but the task takes arguments: unrelated calls would replace each other. Pass a key, such as "
-            f"key=lambda {', '.join(arguments)}: str({arguments[0].lstrip('*')})"
-        )
-    unique, limit = getattr(task, "unique", None), getattr(task, "limit", None)
-    if unique is not None and (unique.strategy, unique.on_conflict) != ("while_executing", "reject"):
-        return (
-            f"cannot be combined with ensures_uniqueness(strategy={unique.strategy!r}, "
-            f"on_conflict={unique.on_conflict!r}): a call during a run would be lost. To keep runs from overlapping, "
-            "use limits_concurrency(to=1, key=...)"
-        )
-    if limit is not None and limit.on_conflict != "block":
-        return (
-            f"cannot be combined with limits_concurrency(on_conflict={limit.on_conflict!r}): a call during a run would "
-            'be lost. Use on_conflict="block"'
-        )
-    return None
 
 
 # ------------------------------------------------------------------------------------------------------------

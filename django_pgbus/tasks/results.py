@@ -3,7 +3,7 @@ Build Django's `TaskResult` for a job.
 
 READY covers jobs that are queued, delayed, or waiting for a retry, a concurrency slot or a uniqueness key. FAILED covers
 dead letters and discarded jobs. `worker_ids` has one entry per attempt, which is empty if that attempt is no longer
-stored. A result can always be built: a task that cannot be imported gets a placeholder (`missing.py`), and unreadable
+stored. A result can always be built: a task that cannot be imported gets a placeholder, and unreadable
 arguments are shown as empty.
 """
 
@@ -23,9 +23,8 @@ from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, TaskError, TaskRes
 from django_pgbus.tasks.execution.running_result import History, history
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import MaskedTaskResult
-from django_pgbus.tasks.missing import missing_task
 from django_pgbus.tasks.payload import Payload, decode_leniently, decode_result
-from django_pgbus.tasks.task import changed, with_options
+from django_pgbus.tasks.task import changed, missing_task, with_options
 
 STATUS: Final = {
     "ready": TaskResultStatus.READY,

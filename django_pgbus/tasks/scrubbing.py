@@ -12,8 +12,9 @@ import html
 import json
 import re
 import string
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from datetime import date, time, timedelta
+from functools import partial
 from typing import Any, Final
 from urllib.parse import quote, unquote, unquote_plus
 from uuid import UUID
@@ -180,3 +181,47 @@ def _decodings(word: str) -> Iterator[bytes]:
     for run in _HEX.findall(digits):
         for rest in (run, run[1:]):
             yield bytes.fromhex(rest[: len(rest) // 2 * 2])
+
+
+# --- Keys -------------------------------------------------------------------------------------------------
+
+_FRAGMENT_LENGTH: Final = 8  # A substring of a secret that is this long is masked too, as in token[:8].
+_WORD: Final = re.compile(r"[^\W_]+")
+
+
+def masked_key(key: str, secrets: Iterable[Any]) -> str:
+    """Return `key` with secrets and fragments of secrets masked, ignoring case."""
+    return key_masker(secrets)(key)
+
+
+def key_masker(secrets: Iterable[Any]) -> Callable[[str], str]:
+    """Return `masked_key()` for these secrets as a function, which indexes them only once."""
+    values = list(strings_in(list(secrets)))
+    if not values:
+        return lambda key: key
+    known = {_fold(value).strip() for value in values}
+    return partial(_masked_key, known, "\x00".join(known), Scrubber(values))
+
+
+def _masked_key(known: set[str], haystack: str, scrub: Scrubber, key: str) -> str:
+    folded = _fold(key)
+    hidden: set[int] = set()
+    for at in range(len(key) - _FRAGMENT_LENGTH + 1):
+        if folded[at : at + _FRAGMENT_LENGTH] in haystack:
+            hidden.update(range(at, at + _FRAGMENT_LENGTH))
+    for length in range(MIN_SECRET_LENGTH, _FRAGMENT_LENGTH):
+        for at in range(len(key) - length + 1):
+            if folded[at : at + length] in known:
+                hidden.update(range(at, at + length))
+    for word in _WORD.finditer(folded):  # A very short secret is masked only where it is a whole word.
+        if word[0] in known:
+            hidden.update(range(*word.span()))
+    if not hidden:
+        return scrub(key)  # The key may still contain an encoded secret.
+    masked = "".join(one if at not in hidden else "" if at - 1 in hidden else MASK for at, one in enumerate(key))
+    return scrub(masked)
+
+
+def _fold(text: str) -> str:
+    """Return the text in lower case, with its length unchanged."""
+    return text.replace("\u0130", "i").lower()

@@ -13,16 +13,11 @@ import difflib
 from collections.abc import Callable, Iterable
 from dataclasses import MISSING, dataclass, fields, replace
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Concatenate, Literal, NoReturn, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Final, Literal, NoReturn, ParamSpec, Self, TypeVar, overload
 
 from django_pgbus.jobs.document import JobOptions
-from django_pgbus.limits import secret_keys
-from django_pgbus.limits.concurrency.policy import Limit
-from django_pgbus.limits.debounce.policy import Debounce
-from django_pgbus.limits.rate.policy import Rate
-from django_pgbus.limits.uniqueness.policy import Unique
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import calls
+from django_pgbus.tasks import calls, rules
 from django_pgbus.tasks.compat import (
     DEFAULT_TASK_BACKEND_ALIAS,
     DEFAULT_TASK_PRIORITY,
@@ -33,36 +28,35 @@ from django_pgbus.tasks.compat import (
     TaskContext,
     task_backends,
 )
-from django_pgbus.tasks.lookup import find_task
+from django_pgbus.tasks.lookup import find_task, missing_function
 from django_pgbus.tasks.policy import (
     OPTIONS_ATTRIBUTE,
     Backoff,
     ExceptionClasses,
     checked_backoff,
-    checked_debounce,
     checked_exceptions,
     checked_expires,
-    checked_limit,
     checked_max_attempts,
-    checked_rate,
     checked_sensitive,
     checked_timeout,
     checked_transactional,
-    checked_unique,
 )
+from django_pgbus.tasks.rules import Rule
 
 if TYPE_CHECKING:
-    from django_pgbus.tasks.declared import DeclaredTask
+    from django_pgbus.limits.concurrency.policy import Limit
+    from django_pgbus.limits.debounce.policy import Debounce
+    from django_pgbus.limits.rate.policy import Rate
+    from django_pgbus.limits.uniqueness.policy import Unique
 
 P = ParamSpec("P")
 R = TypeVar("R")
+T = TypeVar("T")
 
 # The paths of all transactional tasks. A system check verifies that they use the same database as the project's models.
 transactional_paths: set[str] = set()
-# The concurrency limit of each task, by path. A system check looks for shared keys with conflicting options.
-limits: dict[str, Limit] = {}
-# The rate limit of each task, by path. A system check looks for shared keys with different rates.
-rates: dict[str, Rate] = {}
+# The options whose value is a `Rule`.
+RULE_OPTIONS: Final = ("unique", "limit", "rate", "debounce")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -91,12 +85,6 @@ class PgbusTask(AnyTask):
         """Merge in the options of decorators below `@task`, validate all options, and record them for system checks."""
         # super() does not work here, because slots=True replaces the class with a new one.
         Task.__post_init__(self)
-        from_decorators = getattr(self.func, OPTIONS_ATTRIBUTE, {})
-        for option, declared in from_decorators.items():
-            if getattr(self, option) not in (None, declared):
-                raise InvalidTask(
-                    f"{self.func.__name__}() declares {option} twice: in task() and by a decorator below it."
-                )
         for name, value in {
             "max_attempts": checked_max_attempts(self.max_attempts),
             "backoff": checked_backoff(self.backoff),
@@ -106,22 +94,25 @@ class PgbusTask(AnyTask):
             "timeout": checked_timeout(self.timeout),
             "transactional": checked_transactional(self.transactional, self.func),
             "sensitive": checked_sensitive(self.sensitive, self.func),
-            "unique": checked_unique(
-                self.unique or from_decorators.get("unique"), self.func, takes_context=self.takes_context
-            ),
-            "limit": checked_limit(self.limit or from_decorators.get("limit")),
-            "rate": checked_rate(self.rate or from_decorators.get("rate")),
         }.items():
             object.__setattr__(self, name, value)
-        object.__setattr__(self, "debounce", checked_debounce(self.debounce or from_decorators.get("debounce"), self))
         if self.transactional:
             transactional_paths.add(self.module_path)
-        if self.sensitive and any(declared and declared.key for declared in (self.unique, self.rate, self.limit)):
-            secret_keys.declaring_tasks.add(self.module_path)
-        if self.limit is not None:
-            limits[self.module_path] = self.limit
-        if self.rate is not None:
-            rates[self.module_path] = self.rate
+        from_decorators = getattr(self.func, OPTIONS_ATTRIBUTE, {})
+        for option in RULE_OPTIONS:
+            rule = getattr(self, option) or from_decorators.get(option)
+            if from_decorators.get(option, rule) != rule:
+                raise InvalidTask(
+                    f"{self.func.__name__}() declares {option} twice: in task() and by a decorator below it."
+                )
+            object.__setattr__(self, option, rule)
+            if rule is not None:
+                rules.declare(self, option, rule)
+
+    @property
+    def rules(self) -> list[Rule]:
+        """Return the rules that the task declares."""
+        return [rule for option in RULE_OPTIONS if (rule := getattr(self, option)) is not None]
 
     def using(
         self,
@@ -174,6 +165,25 @@ class PgbusTask(AnyTask):
         return self
 
 
+if TYPE_CHECKING:  # Django's Task cannot be subscripted at run time.
+
+    class DeclaredTask(Task[P, R]):
+        """What `@task` returns, as type checkers see it: a `PgbusTask` that keeps its function's signature."""
+
+        def using(
+            self,
+            *,
+            priority: int | None = None,
+            queue_name: str | None = None,
+            run_after: datetime | timedelta | None = None,
+            backend: str | None = None,
+            max_attempts: int | None = None,
+            timeout: float | timedelta | None = None,
+            expires: float | timedelta | None = None,
+        ) -> Self:
+            """See PgbusTask.using()."""
+
+
 OPTIONS = (
     "priority",
     "queue_name",
@@ -202,6 +212,53 @@ def with_options(task: AnyTask, options: JobOptions) -> AnyTask:
     changes = options.overrides() | ({} if options.expires is None else {"expires": options.expires})
     changes = {name: value for name, value in changes.items() if value != getattr(task, name, None)}
     return changed(task, overridden=tuple(changes), **changes) if changes and isinstance(task, PgbusTask) else task
+
+
+def decorator_for(rule: Rule) -> Callable[[T], T]:
+    """
+    Validate a rule, and return a decorator that adds it to a task or to a function.
+
+    A function keeps the rule in an attribute, which `@task` then reads.
+    """
+    rule.validate()
+
+    def decorate(target: Any) -> Any:
+        is_task = isinstance(target, Task)
+        if not (is_task or callable(target)):
+            raise InvalidTask(f"{rule.decorator} must decorate a task or a function, got {short_repr(target)}.")
+        func = target.func if is_task else target
+        options = (
+            {field.name: getattr(target, field.name) for field in fields(target)}
+            if is_task
+            else getattr(func, OPTIONS_ATTRIBUTE, {})
+        )
+        if options.get(rule.option) is not None:
+            raise InvalidTask(f"{rule.decorator} is declared twice for {func.__name__}(). Remove one of them.")
+        if isinstance(target, PgbusTask):
+            return replace(target, **{rule.option: rule})  # type: ignore[arg-type]
+        if is_task:
+            return PgbusTask(**options | {rule.option: rule})
+        setattr(func, OPTIONS_ATTRIBUTE, options | {rule.option: rule})
+        return func
+
+    return decorate
+
+
+def missing_task(path: str, *, priority: int, backend: str, queue_name: str) -> AnyTask:
+    """
+    Return a placeholder for a task that cannot be imported, because it was removed, renamed or not deployed here yet.
+
+    It lets the job's result be read and displayed. It cannot be enqueued, and calling it raises ImportError.
+    """
+    return unchecked(
+        PgbusTask,
+        func=missing_function(path),
+        priority=priority,
+        backend=backend,
+        queue_name=queue_name,
+        run_after=None,
+        takes_context=False,
+    )
 
 
 def _unpickle_task(path: str, changes: dict[str, Any]) -> AnyTask:

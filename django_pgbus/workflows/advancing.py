@@ -11,20 +11,18 @@ import json
 import logging
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 from django_pgbus.batches import counts
 from django_pgbus.exceptions import InvalidKey, InvalidPayload
-from django_pgbus.jobs import document
+from django_pgbus.jobs import constraints, document
 from django_pgbus.jobs.create import enter
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob, Enqueued, NewJob
-from django_pgbus.limits import constraints
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues.message import Delivery
 from django_pgbus.signals import send_to_each
-from django_pgbus.tasks import payload, results, tracing
+from django_pgbus.tasks import payload, results, rules, tracing
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, task_enqueued
 from django_pgbus.tasks.execution.reporting import send_safely
 from django_pgbus.tasks.listeners import has_effect
@@ -83,8 +81,7 @@ def _limits(link: links.Link, arguments: payload.Payload) -> constraints.Constra
         task = find_task(link.task)
     except (Exception, SystemExit) as error:  # Importing runs the project's code, which may raise anything.
         raise ImportError(f"It has a limit, and importing it to compute the key raised {error!r}.") from None
-    bound = constraints.bind(task, arguments.args, arguments.kwargs)
-    return replace(bound, unique=None, limit=bound.limit and replace(bound.limit, on_conflict="block"))
+    return rules.bind(task, arguments.args, arguments.kwargs).changed(lambda rule: rule.without_rejection())
 
 
 def _due(link: links.Link) -> datetime | timedelta | None:

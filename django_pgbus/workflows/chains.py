@@ -14,8 +14,7 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.jobs.document import Document
 from django_pgbus.jobs.sql import ALLOCATE_IDS
-from django_pgbus.limits.constraints import declares_any
-from django_pgbus.tasks import enqueueing, middleware, tracing
+from django_pgbus.tasks import enqueueing, middleware, rules, tracing
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, InvalidTask
 from django_pgbus.workflows import links
 from django_pgbus.workflows.calls import Call, CallLike, checked_call, count_for_schedule
@@ -110,16 +109,11 @@ def _checked(given: CallLike | IgnorePrevious, index: int) -> _CheckedLink:
 
 def _problem(task: AnyTask, *, is_first: bool) -> str | None:
     """Return why a task cannot be this link, or None if it can."""
-    if getattr(task, "debounce", None) is not None:
-        return "is debounced, so its job could be merged with one of another chain"
-    if is_first:
-        return None
-    if getattr(task, "unique", None) is not None:
-        return "is unique, so it could be rejected when the previous link ends"
-    if (limit := getattr(task, "limit", None)) is not None and limit.on_conflict != "block":
-        return (
-            f"has a limit with on_conflict={limit.on_conflict!r}, so it could be rejected when the previous link ends"
-        )
+    if rule := rules.merging_rule(task):
+        return f"{rule.phrase}, so its job could be merged with one of another chain"
+    for rule in rules.rules_of(task):
+        if rule.may_reject and not is_first:
+            return f"{rule.phrase}, so it could be rejected when the previous link ends"
     return None
 
 
@@ -133,7 +127,7 @@ def _stored(link: _CheckedLink) -> links.Link:
         backend=task.backend,
         payload=enqueueing.with_job_options(task, link.call.payload).text,
         takes_result=link.takes_result,
-        limited=declares_any(task),
+        limited=bool(rules.rules_of(task)),
         due_in=max(0.0, due.total_seconds()) if isinstance(due, timedelta) else None,
         due_at=max(0.0, due.timestamp()) if isinstance(due, datetime) else None,
     )

@@ -17,8 +17,9 @@ from django_pgbus.batches.batch import Batch
 from django_pgbus.batches.context import open_block
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import ChildFailed, FailedChild, InvalidPayload, WorkflowError
-from django_pgbus.limits import constraints
+from django_pgbus.jobs import constraints
 from django_pgbus.postgres import retrying
+from django_pgbus.tasks import rules
 from django_pgbus.tasks.execution.failures import path_of
 from django_pgbus.tasks.payload import decode_result
 from django_pgbus.workflows import mailbox, store
@@ -94,9 +95,9 @@ def _checked_calls(run: WorkflowRun, name: str, calls: Any) -> list[Call]:
                 "functions as its steps."
             )
     checked = [checked_call(one, f"calls[{index}]") for index, one in enumerate(given)]
-    if (held := constraints.readable(run.delivery.constraints).until_executed) is not None:
+    if (held := constraints.readable(run.delivery.constraints).exclusive) and held.is_held_from_enqueue:
         for index, call in enumerate(checked):
-            key = constraints.bind(call.task, call.payload.args, call.payload.kwargs).unique
+            key = rules.bind(call.task, call.payload.args, call.payload.kwargs).exclusive
             if key is not None and key.key == held.key:
                 raise WorkflowError(
                     f"gather({name!r}): calls[{index}] needs the uniqueness key that its parent holds while it waits, so "

@@ -19,7 +19,7 @@ from django.db import transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.jobs.outcomes import ReadyRow, Rescheduled, notify_ready
-from django_pgbus.limits import constraints, parked
+from django_pgbus.limits import parked
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.after_commit import collect
@@ -115,7 +115,7 @@ def _wake(sleepers: Sequence[Sleeper]) -> int:
     ready, semaphores, ended = retrying(transition)
     notify_ready(ready)
     # A sleeping job with a concurrency limit waits for a slot, never for a uniqueness key.
-    if semaphores and (promoted := slots.promote_until_full(semaphores, constraints.limit_for_parked)):
+    if semaphores and (promoted := slots.promote_until_full(semaphores)):
         notify_ready(promoted)
         signals.jobs_promoted.send_robust(sender=None, count=len(promoted))
     return ended

@@ -10,9 +10,11 @@ from django.contrib.admin.models import LogEntry
 from django.urls import reverse
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, Limit, Unique, task
-from django_pgbus.limits import constraints, secret_keys
+from django_pgbus.jobs import constraints
+from django_pgbus.limits import secret_keys
 from django_pgbus.models import BlockedExecution, Slot, UniquenessKey
 from django_pgbus.tasks.masking import MASK, masked_entry_key
+from django_pgbus.tasks.scrubbing import masked_key
 from tests.admin.crawling import crawl
 from tests.observability.mcp.asking import ask
 from tests.queueing import COMMITTED, claim_one, dead_letter
@@ -96,7 +98,7 @@ def test_the_message_of_a_refusal_is_masked_and_its_attribute_is_not(target, err
     ],
 )
 def test_secrets_in_a_key_are_masked(key, secret, shown):
-    assert secret_keys.masked_key(key, [secret]) == shown
+    assert masked_key(key, [secret]) == shown
 
 
 def test_the_key_of_a_stream_entry_is_masked():

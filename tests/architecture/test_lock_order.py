@@ -18,7 +18,8 @@ from django_pgbus import Batch, limits_rate, task
 from django_pgbus.batches import finish
 from django_pgbus.jobs import end, operations, recover
 from django_pgbus.jobs.outcomes import HeldMessage
-from django_pgbus.limits import constraints, promoting
+from django_pgbus.limits import promoting
+from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.models import (
     ConsumerGroup,
     Cursor,
@@ -39,7 +40,7 @@ from django_pgbus.queues import sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import StartWindow
 from django_pgbus.streams import appending, logs
-from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks import lifecycle, rules
 from django_pgbus.worker.loops.sweeps import SWEEPS
 from django_pgbus.workflows import hooks, mailbox
 from tests.architecture.statements import LockGuard, LockOrderBroken
@@ -256,12 +257,12 @@ def expired_while_waiting() -> None:
 
 def replace_a_token(delivery: Any) -> None:
     delivery.task, delivery.start = paced.module_path, StartWindow(0.0, 0.0, 0.0)
-    lifecycle.replace_token(delivery, constraints.bind(paced, [], {}).rate)
+    lifecycle.replace_token(delivery, rules.bind(paced, [], {}).get(BoundRate))
 
 
 def with_next_link(delivery: Any) -> Any:
     """Make a job the link of a chain whose next link has a concurrency limit."""
-    delivery.next_link = work(id=10**12 + delivery.id, constraints=constraints.bind(one, ["limit-runs"], {}))
+    delivery.next_link = work(id=10**12 + delivery.id, constraints=rules.bind(one, ["limit-runs"], {}))
     return delivery
 
 

@@ -10,11 +10,11 @@ from django.db import transaction
 from django.test import TestCase
 
 from django_pgbus import limits_concurrency, task
-from django_pgbus.limits import constraints
+from django_pgbus.jobs import constraints
 from django_pgbus.limits.concurrency.policy import Limit
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, DeadLetter, Message, Slot
-from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks import lifecycle, rules
 from django_pgbus.tasks.compat import InvalidTask
 from tests.jobs import noop
 from tests.limits import constrained
@@ -91,8 +91,8 @@ def test_code_that_exits_when_it_is_imported_ends_no_thread(monkeypatch):
             raise SystemExit(3)
         return real(path)
 
-    real = constraints.find_task
-    monkeypatch.setattr(constraints, "find_task", exits)
+    real = rules.find_task
+    monkeypatch.setattr(rules, "find_task", exits)
     first = enqueue(two, "a")
     others = [enqueue(two, "a") for _ in range(3)]
     with a_worker():

@@ -26,9 +26,9 @@ from django_pgbus import (
 from django_pgbus.limits.concurrency.policy import Limit
 from django_pgbus.limits.uniqueness.policy import Unique
 from django_pgbus.models import Message, Semaphore, UniquenessKey
-from django_pgbus.tasks import lifecycle
+from django_pgbus.tasks import lifecycle, rules
 from django_pgbus.tasks.compat import InvalidTask
-from django_pgbus.tasks.task import PgbusTask, limits
+from django_pgbus.tasks.task import PgbusTask
 from django_pgbus.testing import run_enqueued
 from tests.limits.constrained import claim_and_pick_up, parked, slots
 from tests.queueing import COMMITTED, complete, long_server_uptime, state  # noqa: F401
@@ -143,7 +143,7 @@ def test_both_decorators_apply_in_any_order(declared):
     assert isinstance(declared, PgbusTask)
     assert declared.unique == Unique(key=by_first)
     assert declared.limit == Limit(to=2, key=by_first)
-    assert limits[declared.module_path] == declared.limit
+    assert rules.declared["limit"][declared.module_path] == declared.limit
 
 
 def test_the_decorators_keep_other_task_options():

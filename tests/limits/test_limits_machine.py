@@ -20,13 +20,14 @@ from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, concurrency
-from django_pgbus.jobs import recover
+from django_pgbus.jobs import constraints, recover
 from django_pgbus.jobs.outcomes import HeldMessage
-from django_pgbus.limits import constraints
 from django_pgbus.limits.concurrency import slots as slots_module
+from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.concurrency.slots import DeclaredLimit
 from django_pgbus.limits.sweeps import KeyReaper, PromotionSweep, SlotReaper
 from django_pgbus.limits.uniqueness.keys import discard_lock
+from django_pgbus.limits.uniqueness.policy import while_executing
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
@@ -273,10 +274,10 @@ class Machine(RuleBasedStateMachine):
         assert held["limit-v"] <= 1
         fenced_in = set(execute(FENCED_IN))
         living = [run for run in self._each_once() if (run.id, run.delivery) in fenced_in]
-        runs = Counter(limit.key for run in living if (limit := constraints.of(run.constraints).limit))
+        runs = Counter(limit.key for run in living if (limit := constraints.read(run.constraints).get(BoundLimit)))
         for key, number in runs.items():
             assert number <= self.most.get(key, 1), f"{number} runs of {key}"
-        alone_now = Counter(key.key for run in living if (key := constraints.of(run.constraints).while_executing))
+        alone_now = Counter(key.key for run in living if (key := while_executing(constraints.read(run.constraints))))
         assert all(number == 1 for number in alone_now.values()), alone_now
 
     def _each_once(self):
@@ -306,7 +307,7 @@ class Machine(RuleBasedStateMachine):
     @invariant()
     def nobody_waits_for_what_is_free(self):
         if not self.nobody_looked:
-            assert slots_module.find_promotable(["a", "b", "g", "limit-v"], constraints.limit_for_parked) == {}
+            assert slots_module.find_promotable(["a", "b", "g", "limit-v"]) == {}
             assert not execute(WAITING_FOR_A_FREE_KEY)
 
     def teardown(self):
@@ -355,15 +356,15 @@ def lapse_all() -> None:
 @pytest.mark.timeout(3600)
 def test_limits_match_the_model(monkeypatch):
     Machine.limits = {}
-    real = constraints.limit_for_parked
+    real = slots_module.limit_for_parked
 
     def declared(path: str, text: str) -> DeclaredLimit:
         terms = real(path, text)
-        limit = constraints.read(text).limit
+        limit = constraints.read(text).get(BoundLimit)
         assert limit is not None
         return DeclaredLimit(name="", to=Machine.limits.get(limit.key, terms.to), duration=terms.duration)
 
-    monkeypatch.setattr(constraints, "limit_for_parked", declared)
+    monkeypatch.setattr(slots_module, "limit_for_parked", declared)
     run_state_machine_as_test(
         Machine,
         settings=settings(

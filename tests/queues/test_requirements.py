@@ -5,9 +5,10 @@ from django.urls import reverse
 
 from django_pgbus import cancel
 from django_pgbus.doctor.findings import Grade
+from django_pgbus.jobs import constraints
+from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.outcomes import NewJob
-from django_pgbus.limits import constraints
-from django_pgbus.limits.constraints import BoundLimit, Constraints
+from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Message
 from django_pgbus.queues import requirements
 from django_pgbus.reporting import health
@@ -31,14 +32,14 @@ def support(monkeypatch):
     constraints.read.cache_clear()
 
 
-def requiring(*names, count=1, queue="default", **rules):
+def requiring(*names, count=1, queue="default", rules=()):
     job = NewJob(
         task=noop.module_path,
         payload='{"args":[],"kwargs":{}}',
         queue=queue,
         priority=0,
         backend="default",
-        constraints=Constraints(requires=frozenset(names), **rules),
+        constraints=Constraints(requires=frozenset(names), rules=rules),
     )
     return [enqueued.id for enqueued in lifecycle.enter([job] * count)]
 
@@ -108,8 +109,8 @@ def test_a_newer_worker_takes_the_parked_jobs_that_it_supports(support):
 def test_code_that_lacks_the_feature_keeps_the_requirement_when_it_moves_the_job(support):
     # `noop` declares no limit, so promoting or redriving a job that was understood would rewrite its constraints.
     limit = BoundLimit(key="k", name="", to=2, duration=60.0, on_conflict="block")
-    [id] = requiring("teleport", limit=limit)
-    stored = Constraints(requires=frozenset({"teleport"}), limit=limit).text()
+    [id] = requiring("teleport", rules=(limit,))
+    stored = Constraints(requires=frozenset({"teleport"}), rules=(limit,)).text()
     assert Message.objects.get().constraints == stored
 
     dead_letter(*claim(worker=worker_row(features="teleport").id))

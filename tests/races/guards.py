@@ -11,9 +11,10 @@ from typing import Any
 import pytest
 
 from django_pgbus.batches import finish
-from django_pgbus.jobs import claim, create, end, operations, recover
-from django_pgbus.limits import constraints, promoting
+from django_pgbus.jobs import claim, constraints, create, end, operations, recover
 from django_pgbus.limits import hooks as limit_hooks
+from django_pgbus.limits import promoting
+from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import claim_and_pick_up, enqueue
@@ -77,8 +78,8 @@ def started(task: Any, *args: Any, **more: Any) -> Delivery:
     """Enqueue, promote and claim a job, and acquire its constraints. This also works with a mutation applied."""
     id = enqueue(task, *args)
     with skipping_promotion_check():
-        found = constraints.of(lifecycle.find(id).constraints)
-        if found.limit is not None:
-            lifecycle.let_in([found.limit.key])
+        found = constraints.read(lifecycle.find(id).constraints)
+        if limit := found.get(BoundLimit):
+            lifecycle.let_in([limit.key])
         (delivery,) = [delivery for delivery in claim_and_pick_up(**more).taken if delivery.id == id]
     return delivery

@@ -189,7 +189,7 @@ def test_the_sweep_is_correct_when_two_run_it():
 
 def every_job_decides_at_once(monkeypatch):
     """if enqueueing took the slot"""
-    monkeypatch.setattr(admission.Candidate, "needs_slot_now", property(lambda self: self.work.constraints.limit))
+    monkeypatch.setattr(admission.Candidate, "needs_slot", property(lambda self: self.limit))
 
 
 @fails_if(every_job_decides_at_once)

@@ -14,7 +14,6 @@ from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, concurrency, en
 from django_pgbus.jobs import recover
 from django_pgbus.limits import sql
 from django_pgbus.limits.concurrency import slots as slots_module
-from django_pgbus.limits.constraints import limit_for_parked
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.limits.sweeps import SemaphoreReaper as Forgetter
 from django_pgbus.models import DeadLetter, Semaphore
@@ -73,11 +72,11 @@ def test_one_of_two_concurrent_promotions_skips_the_key():
 
 def test_free_slots_are_counted_again_under_the_lock():
     first, second = park(one, "a", number=2)
-    seen = slots_module.find_promotable(["a"], limit_for_parked)
+    seen = slots_module.find_promotable(["a"])
     assert list(seen) == ["a"]
     with sessions() as other:
         assert other.do(lifecycle.let_in, ["a"]) == 1
-    slots_module.promote(seen, limit_for_parked)
+    slots_module.promote(seen)
     assert (slots("a"), parked()) == ({first: 1}, [second])
 
 
@@ -268,9 +267,7 @@ def test_a_promotion_skips_a_semaphore_being_created_without_an_advisory_lock(tw
 def test_more_are_promoted_at_once_than_one_statement_takes(monkeypatch):
     monkeypatch.setattr(slots_module, "MAX_ROWS_PER_STATEMENT", 3)
     ids = [id for key in "abcd" for id in park(two, key, number=2)]
-    assert [
-        row.id for row in slots_module.promote(slots_module.find_promotable("abcd", limit_for_parked), limit_for_parked)
-    ] == ids
+    assert [row.id for row in slots_module.promote(slots_module.find_promotable("abcd"))] == ids
     assert slots() == dict(zip(ids, [1, 2] * 4, strict=True))
 
 

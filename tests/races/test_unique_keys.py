@@ -182,11 +182,7 @@ def cut_into_statements_of_two(monkeypatch):
     """if the call is cut into several statements"""
 
     def enter(works):
-        return [
-            one
-            for start in range(0, len(works), 2)
-            for one in create._admit([admission.Candidate(work) for work in works[start : start + 2]])
-        ]
+        return [one for start in range(0, len(works), 2) for one in admission.admit(works[start : start + 2])]
 
     monkeypatch.setattr(lifecycle, "enter", enter)
 

@@ -18,7 +18,7 @@ from django_pgbus.tasks.compat import (
     TaskResultStatus,
     task_backends,
 )
-from django_pgbus.tasks.missing import is_missing
+from django_pgbus.tasks.lookup import is_missing
 from tests.tasks.examples import add, import_order
 
 pytestmark = pytest.mark.django_db

@@ -12,10 +12,10 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.formatting import dead_letter_summary
 from django_pgbus.conf import get_settings
-from django_pgbus.jobs import stats
+from django_pgbus.jobs import constraints, stats
 from django_pgbus.jobs.outcomes import EXPIRED
 from django_pgbus.jobs.stats import ListedJob
-from django_pgbus.limits import constraints, secret_keys
+from django_pgbus.limits import secret_keys
 from django_pgbus.queues.models import Archived, Delayed
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text

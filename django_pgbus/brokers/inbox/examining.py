@@ -23,7 +23,7 @@ from django_pgbus.jobs.document import Document
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.values import storable
 from django_pgbus.reprs import short_repr, shorten
-from django_pgbus.tasks import enqueueing, middleware
+from django_pgbus.tasks import enqueueing, middleware, rules
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.compat import AnyTask, InvalidTask
@@ -146,9 +146,4 @@ def reason_for(error: BaseException) -> str:
 
 
 def _takes_locks(task: AnyTask) -> bool:
-    unique, limit = getattr(task, "unique", None), getattr(task, "limit", None)
-    return (
-        (unique is not None and unique.strategy == "until_executed")
-        or (limit is not None and limit.on_conflict != "block")
-        or getattr(task, "debounce", None) is not None
-    )
+    return any(rule.locks_at_enqueue for rule in rules.rules_of(task))

@@ -38,7 +38,7 @@ from django_pgbus.postgres.retrying import is_server_trouble
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.postgres.values import texts
 from django_pgbus.streams import appending
-from django_pgbus.tasks import enqueueing
+from django_pgbus.tasks import enqueueing, rules
 
 BATCH_SIZE: Final = 500
 # How long a transaction waits for a key or an id that another transaction holds. The halves of a failed transaction wait
@@ -201,7 +201,7 @@ def _enqueue(items: Sequence[_InboxItem]) -> list[tuple[str, str, Exception]]:
     for jobs in groups.values():
         task, payloads = jobs[0][1].task, [job.payload for _, job in jobs]
         backend, path = task.get_backend(), task.module_path
-        if getattr(task, "debounce", None) is not None:
+        if rules.merging_rule(task):
             enqueueing.store_many(backend, task, path, payloads)
             continue
         results = enqueueing.insert(backend, task, path, payloads, block=None, ignore_on_conflict=True)

@@ -8,7 +8,7 @@ holds a slot. A job that waits for a slot is "parked". To "promote" it is to giv
 from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import count, groupby, islice
 from typing import Any, Final, NamedTuple
@@ -17,11 +17,14 @@ from django.db import connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
+from django_pgbus.jobs.constraints import readable
 from django_pgbus.limits import sql
+from django_pgbus.limits.concurrency.policy import DEFAULT_DURATION, BoundLimit
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.timeouts import all_or_each
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Delivery, token_arrays
+from django_pgbus.tasks.rules import as_declared_now
 
 # The most concurrency keys whose free slots are assigned in one transaction.
 MAX_KEYS_PER_PROMOTION: Final = 500
@@ -69,8 +72,27 @@ class DeclaredLimit:
         return self.to or 1
 
 
-# A function that returns a waiting job's current limit, given its task's path and its stored constraints (JSON).
-LimitLookup = Callable[[str, str], DeclaredLimit]
+FALLBACK_LIMIT: Final = DeclaredLimit(name="", to=1, duration=DEFAULT_DURATION.total_seconds())
+
+
+def terms_of(limit: BoundLimit) -> DeclaredLimit:
+    """Return the terms of a job's limit."""
+    return DeclaredLimit(name=limit.name, to=limit.to, duration=limit.duration)
+
+
+def limit_for_parked(path: str, text: str) -> DeclaredLimit:
+    """
+    Return the limit that applies now to a job that waits for a slot, given its task's path and its stored constraints.
+
+    If the constraints are invalid, the limit is 1. The job then fails its attempt instead of blocking others.
+    """
+    stored = readable(text)
+    if (limit := stored.get(BoundLimit)) is None:
+        return FALLBACK_LIMIT
+    if now := as_declared_now(path, limit):
+        return terms_of(now)
+    rest = stored.changed(lambda rule: None if rule is limit else rule)
+    return DeclaredLimit(name="", to=None, duration=0.0, constraints=rest.text() or "{}")
 
 
 class SlotSnapshot(NamedTuple):
@@ -90,17 +112,17 @@ class PromotableKey(NamedTuple):
     created: bool
 
 
-def find_promotable(keys: Sequence[str], get_limit: LimitLookup) -> dict[str, PromotableKey]:
+def find_promotable(keys: Sequence[str]) -> dict[str, PromotableKey]:
     """Return the concurrency keys that have both a free slot and a due job that is waiting for one. Takes no lock."""
     found: dict[str, PromotableKey] = {}
     for key, task, constraints, held, created in sql.FIND_PROMOTABLE.tuples(keys=sorted(keys)):
-        terms = get_limit(task, constraints)
+        terms = limit_for_parked(task, constraints)
         if terms.to is None or held < terms.to:
             found[key] = PromotableKey(terms, created)
     return found
 
 
-def promote(promotable: Mapping[str, PromotableKey], get_limit: LimitLookup) -> list[Any]:
+def promote(promotable: Mapping[str, PromotableKey]) -> list[Any]:
     """
     Give free slots to the next jobs waiting for these keys, move the jobs to their queues, and return the new rows.
 
@@ -117,12 +139,12 @@ def promote(promotable: Mapping[str, PromotableKey], get_limit: LimitLookup) -> 
                 {key: promotable[key].terms for key, _ in sql.TRY_TO_CREATE.tuples(keys=missing, lock_timeout=wait)}
             )
         locked = dict(sql.LOCK_FREE.tuples(keys=list(keys)))
-        return _promote_locked(locked, promotable, get_limit) if locked else []
+        return _promote_locked(locked, promotable) if locked else []
 
     return [row for _, rows in all_or_each(sorted(promotable), transition) for row in rows or ()]
 
 
-def promote_until_full(keys: Iterable[str], get_limit: LimitLookup) -> list[Any]:
+def promote_until_full(keys: Iterable[str]) -> list[Any]:
     """
     Move the jobs waiting for these concurrency keys to their queues while slots are free, and return the new rows.
 
@@ -131,37 +153,37 @@ def promote_until_full(keys: Iterable[str], get_limit: LimitLookup) -> list[Any]
     wanted = sorted(set(keys))
     rows: list[Any] = []
     for start in range(0, len(wanted), MAX_KEYS_PER_PROMOTION):
-        rows += _promote_all(wanted[start : start + MAX_KEYS_PER_PROMOTION], get_limit)
+        rows += _promote_all(wanted[start : start + MAX_KEYS_PER_PROMOTION])
     return rows
 
 
-def _promote_all(keys: Sequence[str], get_limit: LimitLookup) -> list[Any]:
+def _promote_all(keys: Sequence[str]) -> list[Any]:
     """Assign the free slots of these keys in rounds of one transaction each, and return the rows of the queued jobs."""
     rows: list[Any] = []
     empty_rounds = 0
     for _ in range(MAX_ROUNDS):
-        promotable = find_promotable(keys, get_limit)
+        promotable = find_promotable(keys)
         if not promotable or empty_rounds == MAX_EMPTY_ROUNDS:
             break
         try:
-            moved = promote(promotable, get_limit)
+            moved = promote(promotable)
         except Exception as error:
             if is_connection_loss(error) or connections[database()].in_atomic_block:
                 raise
             # Assigning slots failed for at least one key, which rolled back the others too. Retry each key separately,
             # so that the other keys still make progress.
-            moved = _one_by_one(promotable, get_limit)
+            moved = _one_by_one(promotable)
         empty_rounds = 0 if moved else empty_rounds + 1
         rows += moved
     return rows
 
 
-def _one_by_one(promotable: Mapping[str, PromotableKey], get_limit: LimitLookup) -> list[Any]:
+def _one_by_one(promotable: Mapping[str, PromotableKey]) -> list[Any]:
     """Assign each key's free slots in a separate transaction. If one key fails, send a signal and go on to the next."""
     rows: list[Any] = []
     for key, promotable_key in promotable.items():
         try:
-            rows += promote({key: promotable_key}, get_limit)
+            rows += promote({key: promotable_key})
         except Exception as error:
             if is_connection_loss(error):
                 raise
@@ -178,9 +200,7 @@ class _Assignment(NamedTuple):
     constraints: str | None = None  # JSON that replaces the job's stored constraints if its limit was removed
 
 
-def _promote_locked(
-    locked: dict[str, int], promotable: Mapping[str, PromotableKey], get_limit: LimitLookup
-) -> list[Any]:
+def _promote_locked(locked: dict[str, int], promotable: Mapping[str, PromotableKey]) -> list[Any]:
     """
     Give the free slots of these keys to waiting jobs, move those jobs to their queues, and return their new rows.
 
@@ -199,7 +219,7 @@ def _promote_locked(
         slots_in_use = len(held)
         free = _free_ordinals(held)
         for candidate in waiting:
-            terms = get_limit(candidate.task, candidate.constraints)
+            terms = limit_for_parked(candidate.task, candidate.constraints)
             if terms.to is None:
                 chosen.append(_Assignment(candidate.id, constraints=terms.constraints))
                 continue

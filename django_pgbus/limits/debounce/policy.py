@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import Any, Final
+from typing import Final
 
 from django_pgbus.durations import as_seconds
 from django_pgbus.reprs import short_repr
+from django_pgbus.tasks.compat import AnyTask
+from django_pgbus.tasks.rules import Key, Rule
 
 MAX_DURATION: Final = timedelta(days=366)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Debounce:
+class Debounce(Rule):
     """
     A rule that merges calls with the same key into one job, which runs with the arguments of the last call.
 
@@ -24,31 +25,46 @@ class Debounce:
     at_most: how long after the first call the job is due at the latest. With None, calls can postpone it indefinitely.
     """
 
-    key: Callable[..., str] | None = None
+    option = "debounce"
+    decorator = "debounce"
+    example = "Debounce(wait=5)"
+    needs_key_because = "unrelated calls would replace each other"
+    phrase = "is debounced"
+    merges_calls = True
+
+    key: Key | None = None
     wait: float | timedelta
     at_most: float | timedelta | None = None
+
+    def problem(self) -> str | None:
+        """Return why the terms are invalid, or None."""
+        if (problem := _duration_error("wait", self.wait)) or self.at_most is None:
+            return problem
+        if problem := _duration_error("at_most", self.at_most):
+            return problem
+        wait, at_most = as_timedelta(self.wait).total_seconds(), as_timedelta(self.at_most).total_seconds()
+        return f"at_most must be at least wait ({wait:g} seconds), got {at_most:g}" if at_most < wait else None
+
+    def conflict(self, task: AnyTask) -> str | None:
+        """Return which of the task's other rules could make a debounced call get lost, or None."""
+        unique, limit = getattr(task, "unique", None), getattr(task, "limit", None)
+        if unique is not None and (unique.strategy, unique.on_conflict) != ("while_executing", "reject"):
+            return (
+                f"cannot be combined with ensures_uniqueness(strategy={unique.strategy!r}, "
+                f"on_conflict={unique.on_conflict!r}): a call during a run would be lost. To keep runs from overlapping, "
+                "use limits_concurrency(to=1, key=...)"
+            )
+        if limit is not None and limit.may_reject:
+            return (
+                f"cannot be combined with limits_concurrency(on_conflict={limit.on_conflict!r}): a call during a run "
+                'would be lost. Use on_conflict="block"'
+            )
+        return None
 
 
 def as_timedelta(duration: float | timedelta) -> timedelta:
     """Return a validated duration as a timedelta."""
     return duration if isinstance(duration, timedelta) else timedelta(seconds=duration)
-
-
-def validation_error(debounce: Debounce) -> str | None:
-    """Return an error message if the rule is invalid, or None if it is valid."""
-    key: Any = debounce.key
-    if key is not None and not callable(key):
-        return f"key must be a function that takes the task's arguments and returns a string, got {short_repr(key)}"
-    if problem := _duration_error("wait", debounce.wait):
-        return problem
-    if debounce.at_most is None:
-        return None
-    if problem := _duration_error("at_most", debounce.at_most):
-        return problem
-    wait, at_most = as_timedelta(debounce.wait), as_timedelta(debounce.at_most)
-    if at_most < wait:
-        return f"at_most must be at least wait ({wait.total_seconds():g} seconds), got {at_most.total_seconds():g}"
-    return None
 
 
 def _duration_error(name: str, value: object) -> str | None:

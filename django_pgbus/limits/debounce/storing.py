@@ -9,7 +9,6 @@ from datetime import timedelta
 
 from django_pgbus.jobs import document
 from django_pgbus.jobs.outcomes import Enqueued, NewJob
-from django_pgbus.limits.constraints import _compute_key
 from django_pgbus.limits.debounce import sql
 from django_pgbus.limits.debounce.policy import Debounce, as_timedelta
 from django_pgbus.postgres.values import texts
@@ -56,7 +55,7 @@ def _stored_key(task: AnyTask, rule: Debounce, payload: Payload) -> str:
     With the path, one task cannot replace the job of another. With the hash, a key may have any length and contain
     sensitive arguments.
     """
-    key = _compute_key(task, "debounce", rule.key, payload.args, payload.kwargs)
+    key = rule.key_of(task, payload.args, payload.kwargs)
     return hashlib.sha256(f"{task.module_path}\x00{key}".encode()).hexdigest()
 
 

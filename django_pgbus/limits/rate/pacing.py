@@ -13,9 +13,9 @@ from django_pgbus.conf import database
 from django_pgbus.jobs.document import options_in
 from django_pgbus.jobs.outcomes import ReadyRow, notify_ready
 from django_pgbus.limits import parked
-from django_pgbus.limits.rate import bound as rate_limits
+from django_pgbus.limits.rate import policy as rate_limits
 from django_pgbus.limits.rate import tokens
-from django_pgbus.limits.rate.bound import BoundRate
+from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.after_commit import collect
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout

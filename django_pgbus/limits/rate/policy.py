@@ -1,14 +1,17 @@
-"""`Rate`, the declaration of a task's rate limit, with its validation and arithmetic."""
+"""The rate rule: `Rate` as a task declares it, with its arithmetic, and `BoundRate` as a job stores it."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import Any, Final
+from typing import Any, Final, Self
+
+from django.utils.translation import gettext
 
 from django_pgbus.durations import as_seconds
+from django_pgbus.jobs.constraints import Bound, Formats, readable
+from django_pgbus.tasks.rules import Key, Rule, as_declared_now, count_problem
 
 MAX_TO: Final = 1_000_000
 MAX_BURST: Final = 10_000
@@ -23,7 +26,7 @@ MAX_ALLOWANCE_SECONDS: Final = 1.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Rate:
+class Rate(Rule):
     """
     A rate limit: at most `to` jobs with the same key start in any period of length `per`, evenly spaced.
 
@@ -33,9 +36,14 @@ class Rate:
     burst: how many jobs may start at once after an idle time. One period can then contain `to + burst - 1` starts.
     """
 
+    option = "rate"
+    decorator = "limits_rate"
+    example = "Rate(to=100, per=60)"
+    phrase = "has a rate limit"
+
     to: int
     per: float | timedelta
-    key: Callable[..., str] | None = None
+    key: Key | None = None
     burst: int = 1
 
     @property
@@ -65,21 +73,68 @@ class Rate:
         """Return how many jobs the rate limit allows to start within the next `seconds`."""
         return max(0, math.floor((seconds - max(0.0, next_at - now)) / self.interval) + self.burst)
 
+    def problem(self) -> str | None:
+        """Return why the terms are invalid, or None."""
+        if problem := count_problem("to", self.to, MAX_TO) or count_problem("burst", self.burst, MAX_BURST):
+            return problem
+        if (seconds := as_seconds(self.per)) is None:
+            return f"per must be a number of seconds or a timedelta, got {self.per!r}"
+        if not MIN_PER_SECONDS <= seconds <= MAX_PER_SECONDS:
+            return f"per must be from 1 millisecond to 366 days, got {self.per!r}"
+        return f"burst must not be greater than to ({self.to}), got {self.burst}" if self.burst > self.to else None
 
-def validation_error(rate: Rate) -> str | None:
-    """Return an error message if the rate limit is invalid, or None if it is valid."""
-    per = rate.per
-    key: Any = rate.key
-    counts: list[tuple[str, Any, int]] = [("to", rate.to, MAX_TO), ("burst", rate.burst, MAX_BURST)]
-    for name, value, most in counts:
-        if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= most:
-            return f"{name} must be an integer from 1 to {most:,}, got {value!r}"
-    if (seconds := as_seconds(per)) is None:
-        return f"per must be a number of seconds or a timedelta, got {per!r}"
-    if not MIN_PER_SECONDS <= seconds <= MAX_PER_SECONDS:
-        return f"per must be from 1 millisecond to 366 days, got {per!r}"
-    if rate.burst > rate.to:
-        return f"burst must not be greater than to ({rate.to}), got {rate.burst}"
-    if key is not None and not callable(key):
-        return f"key must be a function that takes the task's arguments and returns a string, got {key!r}"
-    return None
+    def bind(self, key: str, name: str) -> BoundRate:
+        """Return the rule as it is stored with a job."""
+        return BoundRate(key=key, name=name, to=self.to, per=self.seconds, burst=self.burst)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BoundRate(Bound):
+    """The rate key of one job, with its limit. `per` is in seconds."""
+
+    option = "rate"
+    noun = "rate limit"
+    waits_for = "rate"
+
+    to: int
+    per: float
+    burst: int
+
+    @classmethod
+    def parse(cls, key: str, name: str, terms: dict[str, Any]) -> Self | None:
+        """Return the stored rule, or None if it is invalid."""
+        match terms:
+            case {"to": to, "per": per, "burst": burst} if not Rate(to=to, per=per, burst=burst).problem():
+                return cls(key=key, name=name, to=to, per=per, burst=burst)
+        return None
+
+    def describe(self, formats: Formats) -> str:
+        """Return the terms in the user's language."""
+        values = {
+            "number": formats.number(self.to),
+            "period": formats.period(self.per),
+            "burst": formats.number(self.burst),
+        }
+        if self.burst > 1:
+            return gettext("%(number)s per %(period)s, in bursts of up to %(burst)s") % values
+        return gettext("%(number)s per %(period)s") % values
+
+    def redeclared(self, rule: Rate | None) -> BoundRate | None:
+        """Apply the task's current limit."""
+        return rule.bind(self.key, self.name) if rule else None
+
+    @property
+    def declared(self) -> Rate:
+        """Return the limit as a `Rate`."""
+        return Rate(to=self.to, per=self.per, burst=self.burst)
+
+
+def current(path: str, bound: BoundRate) -> Rate | None:
+    """Return the rate limit that applies to a stored job now, or None if its task no longer declares one."""
+    return now.declared if (now := as_declared_now(path, bound)) else None
+
+
+def of_parked(path: str, constraints: str) -> tuple[str, Rate | None]:
+    """Return the display name of the rate limit key that a job waits for, and the job's current rate limit."""
+    bound = readable(constraints).get(BoundRate)  # A job whose column is invalid will fail without running.
+    return (bound.name, current(path, bound)) if bound else ("", None)

@@ -1,12 +1,15 @@
-"""`Unique`, the declaration of a task's uniqueness rule, and its validation."""
+"""The uniqueness rule: `Unique` as a task declares it, and `BoundKey` as a job stores it."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Final, Literal, get_args
+from typing import Any, Final, Literal, Self, get_args
 
-Key = Callable[..., str]
+from django.utils.translation import gettext
+
+from django_pgbus.jobs.constraints import Bound, Constraints, Formats
+from django_pgbus.tasks.rules import Key, Rule, choice_problem
+
 Strategy = Literal["until_executed", "while_executing"]
 OnConflict = Literal["reject", "discard", "log"]
 
@@ -15,7 +18,7 @@ ON_CONFLICT: Final[tuple[str, ...]] = get_args(OnConflict)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Unique:
+class Unique(Rule):
     """
     A uniqueness rule: at most one job holds each key at a time.
 
@@ -28,20 +31,72 @@ class Unique:
         the strategy is "while_executing". "discard" drops the job. "log" drops the job and logs a message.
     """
 
+    option = "unique"
+    decorator = "ensures_uniqueness"
+    example = 'Unique(key=lambda id: f"order-{id}")'
+    needs_key_because = "jobs with different arguments would lock each other out"
+    phrase = "is unique"
+    may_reject = True
+
     key: Key | None = None
     strategy: Strategy = "until_executed"
     on_conflict: OnConflict = "reject"
 
+    def problem(self) -> str | None:
+        """Return why the terms are invalid, or None."""
+        return choice_problem("strategy", self.strategy, STRATEGIES) or choice_problem(
+            "on_conflict", self.on_conflict, ON_CONFLICT
+        )
 
-def validation_error(unique: Unique) -> str | None:
-    """Return an error message if the uniqueness rule is invalid, or None if it is valid."""
-    key: Any = unique.key
-    if key is not None and not callable(key):
-        return f"key must be a function that takes the task's arguments and returns a string, got {key!r}"
-    return _choice_error("strategy", unique.strategy, STRATEGIES) or _choice_error(
-        "on_conflict", unique.on_conflict, ON_CONFLICT
-    )
+    def bind(self, key: str, name: str) -> BoundKey:
+        """Return the rule as it is stored with a job."""
+        return BoundKey(key=key, name=name, strategy=self.strategy, on_conflict=self.on_conflict)
+
+    @property
+    def locks_at_enqueue(self) -> bool:
+        """Return whether the enqueue takes the key."""
+        return self.strategy == "until_executed"
 
 
-def _choice_error(name: str, value: Any, allowed: tuple[str, ...]) -> str | None:
-    return None if value in allowed else f"{name} must be one of {', '.join(map(repr, allowed))}, got {value!r}"
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BoundKey(Bound):
+    """The uniqueness key of one job."""
+
+    option = "unique"
+    noun = "uniqueness key"
+    waits_for = "key"
+    is_exclusive = True
+
+    strategy: str
+    on_conflict: str
+
+    @classmethod
+    def parse(cls, key: str, name: str, terms: dict[str, Any]) -> Self | None:
+        """Return the stored rule, or None if it is invalid."""
+        if terms.get("strategy") in STRATEGIES and terms.get("on_conflict") in ON_CONFLICT:
+            return cls(key=key, name=name, strategy=terms["strategy"], on_conflict=terms["on_conflict"])
+        return None
+
+    def describe(self, formats: Formats) -> str:
+        """Return the terms in the user's language."""
+        if self.is_held_from_enqueue:
+            return gettext("at most one job with this key, from enqueueing until it has run")
+        return gettext("at most one job with this key runs at a time")
+
+    def without_rejection(self) -> None:
+        """Leave the rule out."""
+
+    @property
+    def is_held_from_enqueue(self) -> bool:
+        """Return whether the enqueue takes the key. Otherwise the worker takes it before each run."""
+        return self.strategy == "until_executed"
+
+
+def until_executed(constraints: Constraints) -> BoundKey | None:
+    """Return the key that a job takes when it is enqueued, or None."""
+    return key if (key := constraints.get(BoundKey)) and key.is_held_from_enqueue else None
+
+
+def while_executing(constraints: Constraints) -> BoundKey | None:
+    """Return the key that a worker must take before it runs a job, or None."""
+    return key if (key := constraints.get(BoundKey)) and not key.is_held_from_enqueue else None

@@ -26,9 +26,9 @@ from django_pgbus import signals
 from django_pgbus.batches import batch
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTimeout, WorkerLost
+from django_pgbus.jobs import constraints
 from django_pgbus.jobs.document import NO_OPTIONS, PLAIN_PREFIX, for_error_entry, options_in
 from django_pgbus.jobs.outcomes import Cancelled, DeadLettered, Success
-from django_pgbus.limits import constraints
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
 from django_pgbus.queues.message import Delivery
@@ -130,7 +130,7 @@ class Executor:
             runnable.open(call, self._worker)
             if delivery.constraints is not None:
                 # Raises if the stored key or limit is unreadable. It was not enforced then, so the job must not run.
-                constraints.of(delivery.constraints)
+                constraints.read(delivery.constraints)
             if runnable.has_middleware:
                 wrapping.attach(call, runnable)
         except BaseException as error:

@@ -12,7 +12,7 @@ from bisect import insort
 from collections.abc import Callable, Container, Sequence
 from typing import Final
 
-from django_pgbus.limits import constraints
+from django_pgbus.jobs import constraints
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.reporting import report_error

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from django_pgbus.limits import constraints
+from django_pgbus.jobs import constraints
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.reporting import report_error

@@ -10,10 +10,9 @@ from uuid import UUID
 
 from pydantic import Field
 
-from django_pgbus.jobs import stats
+from django_pgbus.jobs import constraints, stats
 from django_pgbus.jobs.document import options_in
 from django_pgbus.jobs.stats import DiscardReason
-from django_pgbus.limits import constraints
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.observability.mcp.payloads import REDACTED

@@ -7,9 +7,9 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
 
+from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.stats import JobDetails
 from django_pgbus.limits.concurrency import stats as concurrency_stats
-from django_pgbus.limits.constraints import Constraints
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.observability.mcp import formatting, inputs
 from django_pgbus.observability.mcp.tools.jobs import found

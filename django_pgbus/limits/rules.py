@@ -1,40 +1,31 @@
 """
-The decorators `debounce`, `ensures_uniqueness`, `limits_concurrency` and `limits_rate`. They work above or below `@task`.
+The rules of this feature, and the decorators that declare them. The decorators work above or below `@task`.
 
     @ensures_uniqueness(key=lambda order_id: f"import-order-{order_id}")
     @limits_concurrency(to=4, key=lambda order_id: "gateway")
     @task
     def import_order(order_id): ...
-
-Below `@task`, they store their options in an attribute of the function, which `@task` then reads.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import fields, replace
 from datetime import timedelta
 from typing import Any, Final, TypeVar
 
-from django_pgbus.limits.concurrency.policy import DEFAULT_DURATION, Limit
-from django_pgbus.limits.concurrency.policy import Key as LimitKey
+from django_pgbus.limits.concurrency.policy import DEFAULT_DURATION, BoundLimit, Limit
 from django_pgbus.limits.concurrency.policy import OnConflict as LimitOnConflict
 from django_pgbus.limits.debounce.policy import Debounce
-from django_pgbus.limits.rate.policy import Rate
-from django_pgbus.limits.uniqueness.policy import Key, OnConflict, Strategy, Unique
-from django_pgbus.reprs import short_repr
-from django_pgbus.tasks.compat import InvalidTask, Task
-from django_pgbus.tasks.policy import OPTIONS_ATTRIBUTE, checked_debounce, checked_limit, checked_rate, checked_unique
-from django_pgbus.tasks.task import PgbusTask
+from django_pgbus.limits.rate.policy import BoundRate, Rate
+from django_pgbus.limits.uniqueness.policy import BoundKey, OnConflict, Strategy, Unique
+from django_pgbus.tasks.compat import InvalidTask
+from django_pgbus.tasks.rules import Key
+from django_pgbus.tasks.task import decorator_for
 
 T = TypeVar("T", bound=Callable[..., Any])
 
-DECORATORS: Final = {
-    "unique": "ensures_uniqueness",
-    "limit": "limits_concurrency",
-    "rate": "limits_rate",
-    "debounce": "debounce",
-}
+RULES: Final = (Unique, Limit, Rate, Debounce)
+STORED: Final = (BoundKey, BoundLimit, BoundRate)
 
 
 def ensures_uniqueness(
@@ -52,15 +43,13 @@ def ensures_uniqueness(
     Invalid options raise InvalidTask when the task is declared.
     """
     _reject_positional(bare, "ensures_uniqueness(key=...)")
-    declared = Unique(key=key, strategy=strategy, on_conflict=on_conflict)
-    checked_unique(declared)
-    return lambda target: _apply(target, "unique", declared)
+    return decorator_for(Unique(key=key, strategy=strategy, on_conflict=on_conflict))
 
 
 def limits_concurrency(
     *bare: Any,
     to: int = 0,
-    key: LimitKey | None = None,
+    key: Key | None = None,
     duration: float | timedelta = DEFAULT_DURATION,
     on_conflict: LimitOnConflict = "block",
 ) -> Callable[[T], T]:
@@ -73,9 +62,7 @@ def limits_concurrency(
     A task can have only one limit. Invalid options raise InvalidTask when the task is declared.
     """
     _reject_positional(bare, "limits_concurrency(to=...)")
-    declared = Limit(to=to, key=key, duration=duration, on_conflict=on_conflict)
-    checked_limit(declared)
-    return lambda target: _apply(target, "limit", declared)
+    return decorator_for(Limit(to=to, key=key, duration=duration, on_conflict=on_conflict))
 
 
 def debounce(
@@ -92,13 +79,11 @@ def debounce(
     Invalid options raise InvalidTask when the task is declared.
     """
     _reject_positional(bare, "debounce(key=..., wait=...)")
-    declared = Debounce(key=key, wait=wait, at_most=at_most)
-    checked_debounce(declared)
-    return lambda target: _apply(target, "debounce", declared)
+    return decorator_for(Debounce(key=key, wait=wait, at_most=at_most))
 
 
 def limits_rate(
-    *bare: Any, to: int = 0, per: float | timedelta | None = None, key: LimitKey | None = None, burst: int = 1
+    *bare: Any, to: int = 0, per: float | timedelta | None = None, key: Key | None = None, burst: int = 1
 ) -> Callable[[T], T]:
     """
     Start at most `to` jobs with the same key in any period of length `per`, across all workers.
@@ -114,9 +99,7 @@ def limits_rate(
         raise InvalidTask(
             "per is required: give the period in seconds or as a timedelta, as in limits_rate(to=100, per=60)."
         )
-    declared = Rate(to=to, per=per, key=key, burst=burst)
-    checked_rate(declared)
-    return lambda target: _apply(target, "rate", declared)
+    return decorator_for(Rate(to=to, per=per, key=key, burst=burst))
 
 
 def _reject_positional(bare: tuple[Any, ...], usage: str) -> None:
@@ -124,24 +107,3 @@ def _reject_positional(bare: tuple[Any, ...], usage: str) -> None:
         raise InvalidTask(
             f"This decorator takes keyword arguments only. Write @{usage} above the task or its function."
         )
-
-
-def _apply(target: Any, option: str, declared: Any) -> Any:
-    if isinstance(target, Task):
-        if getattr(target, option, None) is not None:
-            raise _declared_twice(target.func, option)
-        if isinstance(target, PgbusTask):
-            return replace(target, **{option: declared})
-        plain = {field.name: getattr(target, field.name) for field in fields(target)}
-        return PgbusTask(**plain, **{option: declared})
-    if not callable(target):
-        raise InvalidTask(f"{DECORATORS[option]} must decorate a task or a function, got {short_repr(target)}.")
-    options = dict(getattr(target, OPTIONS_ATTRIBUTE, {}))
-    if option in options:
-        raise _declared_twice(target, option)
-    setattr(target, OPTIONS_ATTRIBUTE, options | {option: declared})
-    return target
-
-
-def _declared_twice(function: Any, option: str) -> InvalidTask:
-    return InvalidTask(f"{DECORATORS[option]} is declared twice for {function.__name__}(). Remove one of them.")

@@ -1,0 +1,187 @@
+"""
+The constraints of one job: the rules of its task, bound to the keys of its call.
+
+They are computed at enqueue (see `tasks/rules.py`) and stored as JSON in the job's `constraints` column, which is NULL
+for a job without constraints. The column also marks an idempotent event handler's job, and lists the features that the job
+requires of its worker (see `queues/requirements.py`).
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from dataclasses import dataclass, fields, replace
+from functools import cache, lru_cache
+from typing import Any, ClassVar, Protocol, Self, TypeVar
+
+from django_pgbus import features
+from django_pgbus.postgres.keys import key_problem
+from django_pgbus.queues import requirements
+
+
+class Formats(Protocol):
+    """The functions with which a description formats its values."""
+
+    number: Callable[[Any], str]
+    age: Callable[[Any], str]
+    period: Callable[[Any], str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Bound:
+    """
+    One rule of one job: its key and, in a subclass, the terms that the task declared at enqueue. All fields are stored.
+
+    `name` is the display name if the key is hashed or contains a secret, and otherwise empty.
+    """
+
+    option: ClassVar[str]  # the argument of `task()`, and the member of the stored JSON
+    noun: ClassVar[str]  # what messages call the rule
+    waits_for: ClassVar[str]  # the `waits_for` value of a job that this rule has parked
+    is_exclusive: ClassVar[bool] = False  # whether the key is one that only one job or batch can hold
+
+    key: str
+    name: str
+
+    @classmethod
+    def parse(cls, key: str, name: str, terms: dict[str, Any]) -> Self | None:
+        """Return the rule that was stored with these values, or None if a term is missing or invalid."""
+        raise NotImplementedError
+
+    def describe(self, formats: Formats) -> str:
+        """Return the terms in the user's language, such as "100 per 1 min"."""
+        raise NotImplementedError
+
+    def redeclared(self, rule: Any) -> Any:
+        """Return what applies to a stored job whose task now declares `rule`, which is None if it was removed."""
+        return self
+
+    def without_rejection(self) -> Self | None:
+        """Return what applies to a job that must be accepted."""
+        return self
+
+    @property
+    def label(self) -> str:
+        """Return the key as it may be shown."""
+        return self.name or self.key
+
+    @property
+    def is_held_from_enqueue(self) -> bool:
+        """Return whether the job holds an exclusive key even while it waits."""
+        return False
+
+
+B = TypeVar("B", bound=Bound)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Constraints:
+    """The constraints that are stored with one job."""
+
+    rules: tuple[Bound, ...] = ()
+    idempotent: bool = False  # True if the job runs an event handler that was declared with idempotent=True
+    requires: frozenset[str] = frozenset()
+
+    def get(self, kind: type[B]) -> B | None:
+        """Return the job's rule of this class, if it has one."""
+        for rule in self.rules:
+            if isinstance(rule, kind):
+                return rule
+        return None
+
+    def by_option(self) -> dict[str, Any]:
+        """Return the job's rules by the name of their option, for output that has a field for each."""
+        return {rule.option: rule for rule in self.rules}
+
+    def changed(self, change: Callable[[Bound], Bound | None]) -> Constraints:
+        """Return a copy with each rule replaced by the result of `change`, or left out if that is None."""
+        return replace(self, rules=tuple(filter(None, map(change, self.rules))))
+
+    @property
+    def exclusive(self) -> Bound | None:
+        """Return the rule whose key no other job or batch can hold at the same time, if the job has one."""
+        return next((rule for rule in self.rules if rule.is_exclusive), None)
+
+    def name_of(self, key: str) -> str:
+        """Return the display name for one of the job's stored keys."""
+        return next((rule.name for rule in self.rules if rule.key == key and rule.name), key)
+
+    def text(self) -> str | None:
+        """Return the JSON to store with the job, or None if it has no constraints."""
+        members: dict[str, Any] = {
+            rule.option: {field.name: getattr(rule, field.name) for field in fields(rule)} for rule in self.rules
+        }
+        if self.idempotent:
+            members["idempotent"] = True
+        if self.requires:
+            return json.dumps([sorted(self.requires), members])
+        return json.dumps(members) if members else None
+
+    # These remain only until their last callers use `rules`, `get()` or `by_option()`.
+    @property
+    def unique(self) -> Any:
+        """Return the job's uniqueness key."""
+        return self.by_option().get("unique")
+
+    @property
+    def limit(self) -> Any:
+        """Return the job's concurrency limit."""
+        return self.by_option().get("limit")
+
+    @property
+    def rate(self) -> Any:
+        """Return the job's rate limit."""
+        return self.by_option().get("rate")
+
+
+NO_CONSTRAINTS = Constraints()
+
+
+@cache
+def kinds() -> tuple[type[Bound], ...]:
+    """Return the classes of all stored rules. A feature lists its own as `STORED` in its `rules` module."""
+    return tuple(kind for module in features.modules("rules") for kind in module.STORED)
+
+
+@lru_cache(maxsize=4096)
+def read(text: str | None) -> Constraints:
+    """
+    Parse a job's `constraints` column. Raise ValueError if it is invalid, or requires a feature that this release lacks.
+
+    Unknown fields are ignored: a newer release that writes one also requires a feature, unless ignoring it is safe.
+    """
+    if text is None:
+        return NO_CONSTRAINTS
+    members, requires = json.loads(text), frozenset[str]()
+    match members:
+        case [list(names), dict(members)]:
+            requires = frozenset(map(str, names))
+            if missing := requires - requirements.SUPPORTED:
+                raise ValueError(f"The job requires {', '.join(sorted(missing))}, which this pgbus lacks. Upgrade it.")
+    if not isinstance(members, dict):
+        raise ValueError(f"The job's stored constraints must be a JSON object, got {type(members).__name__}.")
+    return Constraints(
+        rules=tuple(_parse(kind, member) for kind in kinds() if (member := members.get(kind.option)) is not None),
+        idempotent=members.get("idempotent") is True,
+        requires=requires,
+    )
+
+
+def _parse(kind: type[Bound], member: Any) -> Bound:
+    match member:
+        case {"key": str(key), "name": str(name)} if key_problem(key) is None:
+            if rule := kind.parse(key, name, member):
+                return rule
+    raise ValueError(f"The job's stored {kind.noun} has a missing or invalid field.")
+
+
+def readable(text: str | None) -> Constraints:
+    """
+    Parse a job's `constraints` column, treating an invalid value as no constraints.
+
+    The worker detects the invalid value later, before it runs the job, and fails the attempt.
+    """
+    try:
+        return read(text)
+    except Exception:
+        return NO_CONSTRAINTS

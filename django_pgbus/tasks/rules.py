@@ -1,0 +1,182 @@
+"""
+Rules: the task options that compute a key from a call's arguments and decide by it whether and when the job runs.
+
+A task declares a `Rule`. At enqueue, `bind()` turns it into a `Bound`, which is stored with the job. The feature that
+defines the rule enforces it through its hooks. Other code uses these two classes and never looks for a rule by name.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, ClassVar, cast
+
+from django_pgbus import features
+from django_pgbus.exceptions import InvalidKey
+from django_pgbus.jobs.constraints import NO_CONSTRAINTS, B, Bound, Constraints
+from django_pgbus.postgres.keys import key_problem, shown, stored
+from django_pgbus.reprs import short_repr
+from django_pgbus.tasks.compat import AnyTask, InvalidTask
+from django_pgbus.tasks.lookup import find_task
+from django_pgbus.tasks.masking import secrets_of
+from django_pgbus.tasks.scrubbing import masked_key
+
+Key = Callable[..., str]
+
+# The rules of all tasks in this process, by option and task path. System checks look for conflicts between them.
+declared: defaultdict[str, dict[str, Any]] = defaultdict(dict)
+# The paths of the tasks in this process whose stored keys may contain a sensitive argument.
+secret_key_paths: set[str] = set()
+
+
+class Rule:
+    """The base class of `Unique`, `Limit`, `Rate` and `Debounce`. A subclass is a frozen dataclass with a field `key`."""
+
+    __slots__ = ()
+
+    option: ClassVar[str]  # the argument of `task()`, and the task's attribute
+    decorator: ClassVar[str]  # the name of the decorator that declares the rule
+    example: ClassVar[str]  # a valid declaration, for error messages
+    # If a task with arguments must have a key function: what would go wrong without one.
+    needs_key_because: ClassVar[str] = ""
+    merges_calls: ClassVar[bool] = (
+        False  # whether a call can be merged into a waiting job, at a due time set by the rule
+    )
+
+    key: Key | None
+
+    def problem(self) -> str | None:
+        """Return why the rule's terms are invalid, or None."""
+        raise NotImplementedError
+
+    def conflict(self, task: AnyTask) -> str | None:
+        """Return why the rule cannot be combined with the task's other options, or None."""
+        return None
+
+    def bind(self, key: str, name: str) -> Bound:
+        """Return the rule as it is stored with a job that has this key. A rule that merges calls is not stored."""
+        raise NotImplementedError
+
+    @property
+    def phrase(self) -> str:
+        """Return the words that follow a task's path in a message about this rule, such as "is unique"."""
+        raise NotImplementedError
+
+    @property
+    def may_reject(self) -> bool:
+        """Return whether the rule can refuse or drop a job, instead of only making it wait."""
+        return False
+
+    @property
+    def locks_at_enqueue(self) -> bool:
+        """Return whether an enqueue locks the key until the caller's transaction ends."""
+        return self.merges_calls
+
+    def validate(self) -> None:
+        """Raise InvalidTask if the key function or the terms are invalid."""
+        key: Any = self.key
+        if key is not None and not callable(key):
+            raise InvalidTask(
+                f"{self.decorator}: key must be a function that takes the task's arguments and returns a string, "
+                f"got {short_repr(key)}."
+            )
+        if problem := self.problem():
+            raise InvalidTask(f"{self.decorator}: {problem}.")
+
+    def key_of(self, task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
+        """Return the key of a call, or the task's path if there is no key function. Raise InvalidKey if that fails."""
+        if self.key is None:
+            return task.module_path
+        try:
+            key = self.key(*args, **kwargs)
+        except Exception as error:
+            raise InvalidKey(
+                f"The key of {self.decorator} on {task.module_path} could not be computed ({type(error).__name__}). "
+                "The key function must accept the task's arguments, which it receives after a round trip through JSON."
+            ) from error
+        if problem := key_problem(key):
+            raise InvalidKey(
+                f"The key computed by {self.decorator} on {task.module_path} {problem}. "
+                f'The key function must return a non-empty string, as in key=lambda order_id: f"order-{{order_id}}".'
+            )
+        return key
+
+
+def count_problem(name: str, value: object, most: int) -> str | None:
+    """Return an error message unless the term `name` is an integer from 1 to `most`."""
+    valid = isinstance(value, int) and not isinstance(value, bool) and 1 <= value <= most
+    return None if valid else f"{name} must be an integer from 1 to {most:,}, got {value!r}"
+
+
+def choice_problem(name: str, value: object, allowed: tuple[str, ...]) -> str | None:
+    """Return an error message unless the term `name` has one of the allowed values."""
+    return None if value in allowed else f"{name} must be one of {', '.join(map(repr, allowed))}, got {value!r}"
+
+
+def declare(task: AnyTask, option: str, rule: object) -> None:
+    """Validate the value of one of a task's rule options, and record it. Raise InvalidTask if it is invalid."""
+    if not (isinstance(rule, Rule) and rule.option == option):
+        kind = next(kind for module in features.modules("rules") for kind in module.RULES if kind.option == option)
+        raise InvalidTask(f"{option} must be a {kind.__name__}, such as {kind.example}, got {short_repr(rule)}.")
+    rule.validate()
+    if problem := _missing_key(rule, task) or rule.conflict(task):
+        raise InvalidTask(f"{rule.decorator} on {task.func.__name__}() {problem}.")
+    declared[option][task.module_path] = rule
+    if rule.key and not rule.merges_calls and getattr(task, "sensitive", None):
+        secret_key_paths.add(task.module_path)
+
+
+def _missing_key(rule: Rule, task: AnyTask) -> str | None:
+    if rule.key is not None or not rule.needs_key_because:
+        return None
+    parameters = list(inspect.signature(task.func).parameters.values())[1 if task.takes_context else 0 :]
+    if not parameters:
+        return None
+    stars: dict[Any, str] = {inspect.Parameter.VAR_POSITIONAL: "*", inspect.Parameter.VAR_KEYWORD: "**"}
+    arguments = ", ".join(stars.get(parameter.kind, "") + parameter.name for parameter in parameters)
+    return (
+        f"has no key, but the task takes arguments: {rule.needs_key_because}. Pass a key that identifies duplicates, "
+        f'such as key=lambda {arguments}: f"{task.func.__name__}-{{{parameters[0].name}}}"'
+    )
+
+
+def rules_of(task: AnyTask | None) -> Sequence[Rule]:
+    """Return the rules that a task declares. A plain Django task has none."""
+    return getattr(task, "rules", ())
+
+
+def merging_rule(task: AnyTask | None) -> Rule | None:
+    """Return the rule that merges the task's calls, if it has one."""
+    return next((rule for rule in rules_of(task) if rule.merges_calls), None)
+
+
+def bind(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Constraints:
+    """Compute the constraints of one job from its JSON-decoded arguments. Raise InvalidKey if a key function fails."""
+    keys = [(rule, rule.key_of(task, args, kwargs)) for rule in rules_of(task) if not rule.merges_calls]
+    if not keys:
+        return NO_CONSTRAINTS
+    secrets = secrets_of(task, args, kwargs) if getattr(task, "sensitive", ()) else []
+    return Constraints(rules=tuple(rule.bind(stored(key), _display_name(key, secrets)) for rule, key in keys))
+
+
+def _display_name(key: str, secrets: Sequence[Any]) -> str:
+    """Return the display name of a key with secrets masked, or an empty string if the stored key can be shown as it is."""
+    unmasked = shown(key) or key
+    masked = masked_key(unmasked, secrets) if secrets else unmasked
+    return shown(key) if masked == unmasked else masked
+
+
+def as_declared_now(path: str, bound: B) -> B | None:
+    """
+    Return a stored rule with the terms that its task declares in this process, or None if the rule no longer applies.
+
+    If the task cannot be imported here, the stored terms apply. The job then fails with the import error when it runs.
+    """
+    try:
+        task = find_task(path)
+    except KeyboardInterrupt:
+        raise
+    except BaseException:  # Importing runs the project's code, which may even raise SystemExit.
+        return bound
+    return cast("B | None", bound.redeclared(getattr(task, bound.option, None)))
