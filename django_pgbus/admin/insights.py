@@ -6,6 +6,7 @@ import math
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import partial
 from typing import Any, Final
 from urllib.parse import urlencode
 
@@ -27,13 +28,11 @@ from django_pgbus.reporting.job_status import Text
 MAX_TASKS: Final = 50
 MAX_QUEUES: Final = 50
 MAX_FILTER_LENGTH: Final = 500
-MINUTE: Final = 60
 WINDOW_LABELS: Final[dict[Window, Text]] = {
     Window.HOUR: _("Last hour"),
     Window.DAY: _("Last 24 hours"),
     Window.WEEK: _("Last 7 days"),
 }
-WINDOW_AGES: Final = {Window.HOUR: "1h", Window.DAY: "24h", Window.WEEK: "7d"}
 RUN_CHART_TITLES: Final[dict[Window, Text]] = {
     Window.HOUR: _("Runs per minute"),
     Window.DAY: _("Runs per ten minutes"),
@@ -106,7 +105,7 @@ class InsightsAdmin(SinglePageAdmin):
 
 def _cards(runs: Runs, window: Window) -> Iterator[dict[str, Any]]:
     """Yield the summary cards: number of runs, failure rate, run time and wait percentiles, and any other outcomes."""
-    per_minute = {"number": formatting.decimal(runs.number * MINUTE / window.seconds)}
+    per_minute = {"number": formatting.decimal(runs.number * formatting.MINUTE / window.seconds)}
     yield {
         "label": ngettext("run", "runs", runs.number),
         "number": formatting.number(runs.number),
@@ -120,8 +119,12 @@ def _cards(runs: Runs, window: Window) -> Iterator[dict[str, Any]]:
     }
     quantiles = gettext("p50 %(half)s, p99 %(most)s")
     for label, of in ((_("run time, p95"), runs.run_percentile), (_("wait, p95"), runs.wait_percentile)):
-        params = {"half": _seconds(of(0.5)), "most": _seconds(of(0.99))}
-        yield {"label": label, "number": _seconds(of(0.95)), "note": quantiles % params if runs.number else ""}
+        params = {"half": formatting.age_or_dash(of(0.5)), "most": formatting.age_or_dash(of(0.99))}
+        yield {
+            "label": label,
+            "number": formatting.age_or_dash(of(0.95)),
+            "note": quantiles % params if runs.number else "",
+        }
     other_outcomes = (
         (ngettext("snoozed", "snoozed", runs.snoozed), runs.snoozed),
         (ngettext("superseded", "superseded", runs.superseded), runs.superseded),
@@ -133,17 +136,16 @@ def _cards(runs: Runs, window: Window) -> Iterator[dict[str, Any]]:
 
 
 def _table(found: Sequence[Runs], limit: int, filters: InsightFilters, by: str, errors_url: str) -> dict[str, Any]:
-    shown = found[:limit]
     return {
-        "rows": [_row(runs, filters, by, errors_url) for runs in shown],
-        "most": formatting.number(len(shown)) if len(found) > len(shown) else "",
+        "rows": [_row(runs, filters, by, errors_url) for runs in found[:limit]],
+        "most": formatting.number(limit) if len(found) > limit else "",
     }
 
 
 def _row(runs: Runs, filters: InsightFilters, by: str, errors_url: str) -> dict[str, Any]:
     name = runs.task if by == "task" else runs.queue
     failed = ngettext("%(number)s attempt", "%(number)s attempts", runs.failed + runs.dead)
-    failures = {"task": filters.task, "queue": filters.queue, by: name, "since": WINDOW_AGES[filters.window]}
+    failures = {"task": filters.task, "queue": filters.queue, by: name, "since": filters.window.value}
     errors_query = urlencode({key: value for key, value in failures.items() if value})
     return {
         "name": formatting.printable(name) or gettext("others"),
@@ -152,19 +154,15 @@ def _row(runs: Runs, filters: InsightFilters, by: str, errors_url: str) -> dict[
         "chosen": bool(name) and name == getattr(filters, by),
         "event": runs.event,
         "number": formatting.number(runs.number),
-        "per_minute": formatting.decimal(runs.number * MINUTE / filters.window.seconds),
+        "per_minute": formatting.decimal(runs.number * formatting.MINUTE / filters.window.seconds),
         "failed": formatting.percent(runs.failure_rate) if runs.number else formatting.EMPTY_VALUE,
         "failures": failed % {"number": formatting.number(runs.failed + runs.dead)} if runs.failed or runs.dead else "",
         "errors_url": f"{errors_url}?{errors_query}" if errors_url and name else "",
         "time": formatting.age(runs.run_seconds),
-        "run": [_seconds(runs.run_percentile(q)) for q in (0.5, 0.95, 0.99)],
-        "longest": _seconds(runs.longest if runs.number else None),
-        "wait": [_seconds(runs.wait_percentile(q)) for q in (0.5, 0.95, 0.99)],
+        "run": [formatting.age_or_dash(runs.run_percentile(q)) for q in (0.5, 0.95, 0.99)],
+        "longest": formatting.age_or_dash(runs.longest if runs.number else None),
+        "wait": [formatting.age_or_dash(runs.wait_percentile(q)) for q in (0.5, 0.95, 0.99)],
     }
-
-
-def _seconds(value: float | None) -> str:
-    return formatting.EMPTY_VALUE if value is None else formatting.age(value)
 
 
 # --- charts -------------------------------------------------------------------------------------------------
@@ -179,9 +177,7 @@ def _charts(points: Sequence[Point], window: Window) -> list[dict[str, Any]]:
     ]
     took = [Series(kind="busy", label=_("run time"), values=[point.run_p95 for point in points])]
     waited = [Series(kind="busy", label=_("wait"), values=[point.wait_p95 for point in points])]
-
-    def tick(at: datetime) -> str:
-        return _tick(at, window)
+    tick = partial(_tick, window=window)
 
     return [
         {"id": "runs", "title": RUN_CHART_TITLES[window], **stacked(times, ran, tick)},
@@ -236,7 +232,7 @@ def sparkline(values: Sequence[float]) -> dict[str, str]:
 def stacked(times: Sequence[datetime], series: Sequence[Series], tick: Tick) -> dict[str, Any]:
     """Return a stacked bar chart with one bar per timestamp."""
     sums = [sum(value or 0 for value in at) for at in zip(*(one.values for one in series), strict=True)]
-    top = _rounded_up(max(sums, default=0), AXIS_STEPS)
+    top = _rounded_up(max(sums, default=0))
     bar_width = WIDTH / max(1, len(times))
     below = [0.0] * len(times)
     shapes = []
@@ -258,7 +254,7 @@ def stacked(times: Sequence[datetime], series: Sequence[Series], tick: Tick) -> 
 def lines(times: Sequence[datetime], series: Sequence[Series], tick: Tick) -> dict[str, Any]:
     """Return a line chart of durations in seconds. A value of None leaves a gap in the line."""
     largest = max((value for one in series for value in one.values if value is not None), default=0.0)
-    top = next((limit for limit in TIME_STEPS_SECONDS if limit >= largest), 0) or _rounded_up(largest, AXIS_STEPS)
+    top = next((limit for limit in TIME_STEPS_SECONDS if limit >= largest), 0) or _rounded_up(largest)
     bar_width = WIDTH / max(1, len(times))
     shapes = []
     for one in series:
@@ -293,7 +289,9 @@ def _chart(
     hints = [
         {
             "x": _coordinate(index * bar_width),
-            "text": " · ".join([formatting.clock(at), *map(_tooltip_text, series, row_cells)]),
+            "text": " · ".join(
+                [formatting.clock(at), *(f"{one.label} {cell}" for one, cell in zip(series, row_cells, strict=True))]
+            ),
         }
         for index, (at, row_cells) in enumerate(zip(times, zip(*cells, strict=True), strict=True))
     ]
@@ -312,16 +310,12 @@ def _chart(
     }
 
 
-def _tooltip_text(one: Series, cell: str) -> str:
-    return f"{one.label} {cell}"
-
-
-def _rounded_up(value: float, steps: Sequence[float]) -> float:
-    """Round `value` up to one of `steps` times a power of ten."""
+def _rounded_up(value: float) -> float:
+    """Round `value` up to one of `AXIS_STEPS` times a power of ten."""
     if value <= 0:
         return 1
     power = 10.0 ** math.floor(math.log10(value))
-    return next(step * power for step in steps if step * power >= value * 0.999999)
+    return next(step * power for step in AXIS_STEPS if step * power >= value * 0.999999)
 
 
 def _coordinate(value: float) -> str:

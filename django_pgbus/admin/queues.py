@@ -2,26 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import partial
 from itertools import islice
 from typing import Any, Final
 
 from django.contrib import messages
-from django.contrib.admin.models import CHANGE, LogEntry
 from django.contrib.admin.utils import quote, unquote
 from django.core.exceptions import PermissionDenied
 from django.db import transaction
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect
-from django.urls import URLPattern, path
+from django.urls import URLPattern
 from django.utils.html import format_html
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.actions import SEEN_AT_FIELD
-from django_pgbus.admin.common.base import PgbusAdmin, SinglePageAdmin, with_statement_timeout
+from django_pgbus.admin.common.base import METHODS, PgbusAdmin, SinglePageAdmin, with_statement_timeout
+from django_pgbus.admin.common.objects import AdminLog
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.admin.common.progress import ActionProgress
 from django_pgbus.conf import database
@@ -33,18 +34,28 @@ from django_pgbus.queues import stats
 from django_pgbus.queues.models import DeadLetter, Delayed, Message, QueueState
 from django_pgbus.queues.stats import Count, QueueStats
 from django_pgbus.reporting.job_status import Text
+from django_pgbus.reporting.queues import QueueStatus, QueueView, queue_views
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import stats as worker_stats
-from django_pgbus.worker.stats import WorkerStats
 
 PAUSE_PERMISSION: Final = "pgbus.pause_queue"
+PURGE_PERMISSION: Final = "pgbus.discard_job"
+TRANSACTIONS_PER_REQUEST: Final = 10
+# The colour, label and explanation of each status.
+STATUS_LABELS: Final[dict[QueueStatus, tuple[str, Text, Text]]] = {
+    "paused": ("waiting", _("paused"), ""),
+    "no_worker": ("lost", _("no worker"), _("its jobs will wait until a worker serves this queue")),
+    "empty_no_worker": ("quiet", _("empty, no worker"), ""),
+    "working": ("running", _("working"), ""),
+    "idle": ("ready", _("idle"), ""),
+}
 # Browsers remove "." and ".." from URL paths, so these queue names get a "*" prefix. No queue name contains "*".
 DOT_SEGMENTS: Final = {".": "*.", "..": "*.."}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QueueAction:
-    """The name and texts of the pause action or the resume action."""
+    """The pause action or the resume action. `apply` takes the names of the queue and the user."""
 
     name: str
     label: Text
@@ -53,6 +64,7 @@ class QueueAction:
     button: Text
     done: Text
     log: Text
+    apply: Callable[[str, str], Any]
 
 
 PAUSE: Final = QueueAction(
@@ -66,6 +78,7 @@ PAUSE: Final = QueueAction(
     button=_("Pause queue"),
     done=_("Queue %(queue)s is paused."),
     log=_("Paused."),
+    apply=lifecycle.pause_queue,
 )
 RESUME: Final = QueueAction(
     name="resume",
@@ -75,6 +88,7 @@ RESUME: Final = QueueAction(
     button=_("Resume queue"),
     done=_("Queue %(queue)s was resumed."),
     log=_("Resumed."),
+    apply=lifecycle.resume_queue,
 )
 
 
@@ -85,35 +99,28 @@ class QueueAdmin(SinglePageAdmin):
 
     def get_urls(self) -> list[URLPattern]:
         """Return the URLs of the list, the actions and the history. A queue has a database row only once paused."""
-        wrap, name = self.admin_site.admin_view, self.opts.model_name
         return [
-            path("", wrap(self.changelist_view), name=f"pgbus_{name}_changelist"),
-            path("<path:object_id>/pause/", wrap(self.pause_view), name=f"pgbus_{name}_pause"),
-            path("<path:object_id>/resume/", wrap(self.resume_view), name=f"pgbus_{name}_resume"),
-            path("<path:object_id>/purge/", wrap(self.purge_view), name=f"pgbus_{name}_purge"),
-            path("<path:object_id>/history/", wrap(self.history_view), name=f"pgbus_{name}_history"),
-            path("<path:object_id>/change/", wrap(self.change_view), name=f"pgbus_{name}_change"),
+            *super().get_urls(),
+            self.route("pause", "<path:object_id>/pause/", partial(self.action_view, action=PAUSE)),
+            self.route("resume", "<path:object_id>/resume/", partial(self.action_view, action=RESUME)),
+            self.route("purge", "<path:object_id>/purge/", self.purge_view),
+            self.route("history", "<path:object_id>/history/", self.history_view),
+            self.route("change", "<path:object_id>/change/", self.change_view),
         ]
 
-    def has_pause_permission(self, request: HttpRequest) -> bool:
-        """Return whether the user may pause and resume queues."""
+    def may(self, request: HttpRequest, permission: str) -> bool:
+        """Return whether the user may view queues and has this permission."""
         user: Any = request.user
-        return self.has_view_permission(request) and user.has_perm(PAUSE_PERMISSION)
-
-    def has_purge_permission(self, request: HttpRequest) -> bool:
-        """Return whether the user may purge queues."""
-        user: Any = request.user
-        return self.has_view_permission(request) and user.has_perm(PURGE_PERMISSION)
+        return self.has_view_permission(request) and user.has_perm(permission)
 
     def page_context(self, request: HttpRequest) -> dict[str, Any]:
         """Return the context for the list of queues."""
         queues, workers = stats.queues(), worker_stats.workers()
-        may_pause = self.has_pause_permission(request)
         return {
             "title": _("Queues"),
-            "rows": [self._row(request, queue, workers, may_pause=may_pause) for queue in queues],
-            "may_pause": may_pause,
-            "may_purge": self.has_purge_permission(request),
+            "rows": [self._row(request, view) for view in queue_views(queues, workers)],
+            "may_pause": self.may(request, PAUSE_PERMISSION),
+            "may_purge": self.may(request, PURGE_PERMISSION),
             "most": formatting.number(stats.MAX_QUEUES) if len(queues) >= stats.MAX_QUEUES else "",
         }
 
@@ -129,44 +136,63 @@ class QueueAdmin(SinglePageAdmin):
         """Return the `QueueState` for the history view. Django has already unquoted `object_id`."""
         return super().get_object(request, _without_star(object_id), from_field)
 
-    def pause_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
-        """Show the confirmation page, or pause the queue once confirmed."""
-        return self._handle_action(request, PAUSE, _from_segment(object_id))
-
-    def resume_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
-        """Show the confirmation page, or resume the queue once confirmed."""
-        return self._handle_action(request, RESUME, _from_segment(object_id))
+    def action_view(self, request: HttpRequest, object_id: str, action: QueueAction) -> HttpResponse:
+        """Show the confirmation page, or pause or resume the queue once confirmed."""
+        if not self.may(request, PAUSE_PERMISSION):
+            raise PermissionDenied
+        name, log = _without_star(unquote(object_id)), AdminLog(request.user)
+        named = {"queue": formatting.printable(name)}
+        queue = next((queue for queue in stats.queues() if queue.name == name), None)
+        if queue is None:
+            self.message_user(request, gettext("There is no queue %(queue)s.") % named, messages.WARNING)
+        elif request.method not in METHODS:
+            return HttpResponseNotAllowed(METHODS)
+        elif request.POST.get("post") != "yes":
+            context = {
+                "title": action.question % named,
+                "crumb": action.label,
+                "warning": action.warning,
+                "stands": _counts(queue),
+                "button": action.button,
+                "back": self.url("changelist"),
+            }
+            return self.page(request, "confirm.html", context)
+        else:
+            try:
+                with transaction.atomic(using=database()):
+                    action.apply(name, log.by)
+                    log(QueueState(queue=name), str(action.log))
+                self.message_user(request, action.done % named, messages.SUCCESS)
+            except InvalidQueue as error:  # An invalid name was inserted into the table manually.
+                self.message_user(request, str(error), messages.ERROR)
+        return HttpResponseRedirect(self.url("changelist"))
 
     @with_statement_timeout
     def purge_view(self, request: HttpRequest, object_id: str) -> HttpResponse:
         """Show the confirmation page, or discard the queue's ready and delayed jobs once confirmed."""
-        if not self.has_purge_permission(request):
+        if not self.may(request, PURGE_PERMISSION):
             raise PermissionDenied
         try:
-            return handle_purge(self, request, _from_segment(object_id))
+            return handle_purge(self, request, _without_star(unquote(object_id)))
         except InvalidQueue as error:
             self.message_user(request, str(error), messages.ERROR)
             return HttpResponseRedirect(self.url("changelist"))
 
-    # --- the page -----------------------------------------------------------------------------------------
-
-    def _row(
-        self, request: HttpRequest, queue: QueueStats, workers: Sequence[WorkerStats], *, may_pause: bool
-    ) -> dict[str, Any]:
-        serving = len(worker_stats.serving(queue.name, workers))
+    def _row(self, request: HttpRequest, view: QueueView) -> dict[str, Any]:
+        queue, switch = view.stats, RESUME if view.stats.paused else PAUSE
         return {
             "name": formatting.printable(queue.name),
-            **state_of(queue, serving),
+            **state_of(view),
             "cells": [
                 self._cell(request, queue.ready, Message, queue=queue.name, state="ready"),
                 {"text": "" if queue.oldest_ready is None else formatting.age(queue.oldest_ready), "url": ""},
                 self._cell(request, queue.running, Message, queue=queue.name, state="running"),
                 self._cell(request, queue.delayed, Delayed, queue=queue.name),
                 self._cell(request, queue.dead, DeadLetter, queue=queue.name),
-                {"text": formatting.number(serving), "url": ""},
+                {"text": formatting.number(len(view.workers)), "url": ""},
             ],
-            "switch": _action_for(queue).label,
-            "switch_url": self.url(_action_for(queue).name, to_segment(queue.name)) if may_pause else "",
+            "switch": switch.label,
+            "switch_url": self.url(switch.name, to_segment(queue.name)) if self.may(request, PAUSE_PERMISSION) else "",
             "purge_url": self.url("purge", to_segment(queue.name)) if queue.ready or queue.delayed else "",
             "history_url": self.url("history", to_segment(queue.name)) if queue.paused else "",
         }
@@ -174,106 +200,40 @@ class QueueAdmin(SinglePageAdmin):
     def _cell(self, request: HttpRequest, count: Count, model: Any, **query: str) -> dict[str, str]:
         return {"text": formatting.count(count), "url": self.link(request, model, **query) if count else ""}
 
-    # --- pause and resume ---------------------------------------------------------------------------------
-
-    def _handle_action(self, request: HttpRequest, action: QueueAction, name: str) -> HttpResponse:
-        if not self.has_pause_permission(request):
-            raise PermissionDenied
-        queue = next((queue for queue in stats.queues() if queue.name == name), None)
-        if queue is None:
-            text = gettext("There is no queue %(queue)s.") % {"queue": formatting.printable(name)}
-            self.message_user(request, text, messages.WARNING)
-            return HttpResponseRedirect(self.url("changelist"))
-        match request.method:
-            case "POST" if request.POST.get("post") == "yes":
-                self._apply(request, action, name)
-                return HttpResponseRedirect(self.url("changelist"))
-            case "GET" | "HEAD" | "POST":
-                return self._confirmation_page(request, action, queue)
-        return HttpResponseNotAllowed(["GET", "HEAD", "POST"])
-
-    def _confirmation_page(self, request: HttpRequest, action: QueueAction, queue: QueueStats) -> HttpResponse:
-        name = {"queue": formatting.printable(queue.name)}
-        counts = gettext("Now: %(ready)s ready, %(running)s running, %(delayed)s delayed.") % {
-            "ready": formatting.count(queue.ready),
-            "running": formatting.count(queue.running),
-            "delayed": formatting.count(queue.delayed),
-        }
-        context = {
-            "title": action.question % name,
-            "crumb": action.label,
-            "warning": action.warning,
-            "stands": counts,
-            "button": action.button,
-            "back": self.url("changelist"),
-        }
-        return self.page(request, "confirm.html", context)
-
-    def _apply(self, request: HttpRequest, action: QueueAction, name: str) -> None:
-        user: Any = request.user
-        by = user.get_username()
-        try:
-            with transaction.atomic(using=database()):
-                if action is PAUSE:
-                    lifecycle.pause_queue(name, by)
-                else:
-                    lifecycle.resume_queue(name, by)
-                LogEntry.objects.log_actions(user.pk, [QueueState(queue=name)], CHANGE, str(action.log))
-        except InvalidQueue as error:  # An invalid name was inserted into the table manually.
-            self.message_user(request, str(error), messages.ERROR)
-            return
-        self.message_user(request, action.done % {"queue": formatting.printable(name)}, messages.SUCCESS)
-
 
 def to_segment(name: str) -> str:
     """Return the form of a queue name that is used in admin URLs."""
     return DOT_SEGMENTS.get(name) or str(quote(name))
 
 
-def _from_segment(segment: str) -> str:
-    return _without_star(unquote(segment))
-
-
 def _without_star(name: str) -> str:
     return name[1:] if name in DOT_SEGMENTS.values() else name
 
 
-def _action_for(queue: QueueStats) -> QueueAction:
-    return RESUME if queue.paused else PAUSE
+def state_of(view: QueueView) -> dict[str, Any]:
+    """Return a queue's status, its label and detail text, and the `kind` that selects the label's colour."""
+    queue, (kind, state, detail) = view.stats, STATUS_LABELS[view.status]
+    if queue.paused_until is not None and queue.paused:
+        text = gettext("until %(time)s, by %(person)s") if queue.paused_by else gettext("until %(time)s")
+        detail = text % {"person": queue.paused_by, "time": formatting.timestamp(queue.paused_until)}
+    elif queue.paused:
+        detail = formatting.paused_by(queue.paused_by, queue.paused_at)
+    return {"status": view.status, "kind": kind, "state": str(state), "detail": str(detail)}
 
 
-def state_of(queue: QueueStats, serving: int) -> dict[str, Any]:
-    """Return a queue's state label, its detail text, and the `kind` that selects the label's colour."""
-    if queue.paused:
-        by = queue.paused_by or gettext("an unknown user")
-        since = gettext("by %(person)s, %(time)s") % {"person": by, "time": formatting.timestamp(queue.paused_at)}
-        if queue.paused_until is not None:
-            text = gettext("until %(time)s, by %(person)s") if queue.paused_by else gettext("until %(time)s")
-            since = text % {"person": by, "time": formatting.timestamp(queue.paused_until)}
-        return {"kind": "waiting", "state": gettext("paused"), "detail": since}
-    if not serving and (queue.ready or queue.running or queue.delayed):
-        return {
-            "kind": "lost",
-            "state": gettext("no worker"),
-            "detail": gettext("its jobs will wait until a worker serves this queue"),
-        }
-    if not serving:
-        return {"kind": "quiet", "state": gettext("empty, no worker"), "detail": ""}
-    if queue.ready or queue.running:
-        return {"kind": "running", "state": gettext("working"), "detail": ""}
-    return {"kind": "ready", "state": gettext("idle"), "detail": ""}
+def _counts(queue: QueueStats | QueueContents) -> str:
+    return gettext("Now: %(ready)s ready, %(running)s running, %(delayed)s delayed.") % {
+        name: formatting.count(getattr(queue, name)) for name in ("ready", "running", "delayed")
+    }
 
 
-# --- The purge action of the queues page: its confirmation, its progress over several requests, and its log entries
-
-PURGE_PERMISSION: Final = "pgbus.discard_job"
-TRANSACTIONS_PER_REQUEST: Final = 10
+# --- Purging: its confirmation, its progress over several requests, and its log entries ---------------------
 
 
 def handle_purge(admin: PgbusAdmin, request: HttpRequest, queue: str) -> HttpResponse:
     """Show the confirmation page or, once confirmed, discard the next jobs. The caller checks the permissions."""
-    if request.method not in {"GET", "HEAD", "POST"}:
-        return HttpResponseNotAllowed(["GET", "HEAD", "POST"])
+    if request.method not in METHODS:
+        return HttpResponseNotAllowed(METHODS)
     seen_at, progress = parse_timestamp(request.POST.get(SEEN_AT_FIELD, "")), ActionProgress.of(request.POST)
     if request.POST.get("post") == "yes" and seen_at is not None and progress is not None:
         return _purge_next_part(admin, request, queue, seen_at, progress)
@@ -296,8 +256,7 @@ def _confirmation_page(admin: PgbusAdmin, request: HttpRequest, contents: QueueC
             "counts a discarded member as failed. Running jobs, dead letters and jobs added from now on are not affected."
         ),
         "warning_covers_later_jobs": True,
-        "stands": gettext("Now: %(ready)s ready, %(running)s running, %(delayed)s delayed.")
-        % {name: formatting.count(getattr(contents, name)) for name in ("ready", "running", "delayed")},
+        "stands": _counts(contents),
         "aside": _parked_note(admin, request, contents),
         "part": formatting.number(per_request) if total.number > per_request else "",
         "button": ngettext("Discard %(number)s job", "Discard %(number)s jobs", total.number)
@@ -313,13 +272,12 @@ def _purge_next_part(
     admin: PgbusAdmin, request: HttpRequest, queue: str, seen_at: datetime, progress: ActionProgress
 ) -> HttpResponse:
     def log(ids: Sequence[int]) -> None:
-        user: Any = request.user
         text = ngettext(
             "Purged %(number)s job (IDs from %(first)s to %(last)s).",
             "Purged %(number)s jobs (IDs from %(first)s to %(last)s).",
             len(ids),
         ) % {"number": formatting.number(len(ids)), "first": ids[0], "last": ids[-1]}
-        LogEntry.objects.log_actions(user.pk, [QueueState(queue=queue)], CHANGE, text)
+        AdminLog(request.user)(QueueState(queue=queue), text)
 
     batches = list(
         islice(purging.purge_queue(queue, seen_at, after=progress.after, record=log), TRANSACTIONS_PER_REQUEST)

@@ -14,7 +14,7 @@ from django_pgbus.admin.common.formatting import path_html, status_html
 from django_pgbus.queues.models import Message
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job_status import SystemSnapshot, Text
-from django_pgbus.reporting.running import WorkerJobs, running_jobs
+from django_pgbus.reporting.running import NO_JOBS, Recovery, WorkerJobs, recovery, running_jobs
 from django_pgbus.worker import stats
 from django_pgbus.worker.stats import Health, WorkerStats
 
@@ -22,12 +22,15 @@ HEALTH_LABELS: Final[dict[Health, tuple[str, Text, Text]]] = {
     Health.BEATING: ("ready", _("healthy"), ""),
     Health.DRAINING: ("waiting", _("stopping"), _("finishing its running jobs and taking no new ones")),
     Health.DEAF: ("waiting", _("polling only"), _("not receiving notifications, so new jobs may start later")),
-    Health.SILENT: ("lost", _("unresponsive"), _("since %(time)s; other workers will rerun its jobs")),
+    Health.SILENT: ("lost", _("unresponsive"), ""),
 }
-NO_OTHER_WORKER_DETAIL: Final[Text] = _("since %(time)s; its jobs will be rerun once a worker is available")
-UNSERVED_DETAIL: Final[Text] = _("since %(time)s; no running worker serves these queues of its jobs: %(queues)s")
-PAUSED_DETAIL: Final[Text] = _("since %(time)s; these queues of its jobs are paused: %(queues)s")
-NO_JOBS_DETAIL: Final[Text] = _("since %(time)s; it holds no jobs")
+RECOVERY_TEXTS: Final[dict[Recovery, Text]] = {
+    "no_jobs": _("since %(time)s; it holds no jobs"),
+    "no_workers": _("since %(time)s; its jobs will be rerun once a worker is available"),
+    "unserved": _("since %(time)s; no running worker serves these queues of its jobs: %(queues)s"),
+    "paused": _("since %(time)s; these queues of its jobs are paused: %(queues)s"),
+    "rerun": _("since %(time)s; other workers will rerun its jobs"),
+}
 MAX_QUEUES_CHARACTERS: Final = 200
 
 
@@ -42,27 +45,28 @@ class WorkerAdmin(SinglePageAdmin):
         workers, jobs_url = now.workers, self.link(request, Message)
         return {
             "title": _("Workers"),
-            "rows": [_row(worker, held.get(worker.id), now, jobs_url) for worker in workers],
+            "rows": [_row(worker, held.get(worker.id, NO_JOBS), now, jobs_url) for worker in workers],
             "most": formatting.number(stats.MAX_WORKERS) if len(workers) >= stats.MAX_WORKERS else "",
         }
 
 
-def _row(worker: WorkerStats, held: WorkerJobs | None, now: SystemSnapshot, jobs_url: str) -> dict[str, Any]:
-    """Return the template row for a worker. `jobs_url` is the URL of the Jobs list, or "" if the user may not view it."""
+def worker_row(worker: WorkerStats, most_characters: int | None = None) -> dict[str, Any]:
+    """Return the template row for a worker, without its jobs. `most_characters` shortens its queues and streams."""
     kind, state, detail = HEALTH_LABELS[worker.health]
+    host = formatting.printable(worker.host)
     return {
         "id": str(worker.id),
-        **(_jobs(worker, held, now, jobs_url) if held and jobs_url else {}),
         "name": formatting.printable(worker.name),
-        "process": gettext("process %(pid)s on %(host)s")
-        % {"pid": worker.pid, "host": formatting.printable(worker.host)},
+        "host": host,
+        "process": gettext("process %(pid)s on %(host)s") % {"pid": worker.pid, "host": host},
         "kind": kind,
         "state": state,
-        "detail": _unresponsive_detail(worker, held, now) if worker.health is Health.SILENT else detail,
+        "detail": detail,
         "dispatcher": worker.dispatcher,
-        "queues": formatting.printable(worker.queues),
-        "streams": formatting.printable(worker.streams) if worker.streams else "",
-        "running": running_count(worker),
+        "queues": formatting.shortened(worker.queues, most_characters or len(worker.queues)),
+        "streams": formatting.shortened(worker.streams, most_characters or len(worker.streams)),
+        # The last report of an unresponsive worker is outdated.
+        "running": formatting.EMPTY_VALUE if worker.health is Health.SILENT else formatting.number(worker.running),
         "capacity": formatting.number(worker.capacity),
         "superseded": formatting.number(worker.superseded) if worker.superseded else "",
         "many_superseded": worker.superseded,
@@ -72,9 +76,16 @@ def _row(worker: WorkerStats, held: WorkerJobs | None, now: SystemSnapshot, jobs
     }
 
 
-def running_count(worker: WorkerStats) -> str:
-    """Return the number of jobs that the worker runs, or a dash if it is unresponsive and its last report is outdated."""
-    return "\N{EN DASH}" if worker.health is Health.SILENT else formatting.number(worker.running)
+def _row(worker: WorkerStats, held: WorkerJobs, now: SystemSnapshot, jobs_url: str) -> dict[str, Any]:
+    """Return the row for a worker and its jobs. `jobs_url` is "" if the user may not view the Jobs list."""
+    row = worker_row(worker) | (_jobs(worker, held, now, jobs_url) if held.count and jobs_url else {})
+    if worker.health is Health.SILENT:
+        row["recovery"], queues = recovery(held, now)
+        row["detail"] = RECOVERY_TEXTS[row["recovery"]] % {
+            "time": formatting.timestamp(worker.beat_at),
+            "queues": formatting.shortened(", ".join(queues), MAX_QUEUES_CHARACTERS),
+        }
+    return row
 
 
 def _jobs(worker: WorkerStats, held: WorkerJobs, now: SystemSnapshot, jobs_url: str) -> dict[str, Any]:
@@ -96,20 +107,3 @@ def _jobs(worker: WorkerStats, held: WorkerJobs, now: SystemSnapshot, jobs_url: 
         "held": formatting.count(held.count),
         "jobs_url": f"{jobs_url}?state=running&worker={worker.id}",
     }
-
-
-def _unresponsive_detail(worker: WorkerStats, held: WorkerJobs | None, now: SystemSnapshot) -> str:
-    """Return since when the worker is unresponsive, and whether other workers can rerun its jobs."""
-    queues: list[str] = []
-    if held is None:
-        text = NO_JOBS_DETAIL
-    elif not any(other.takes_jobs for other in now.workers):
-        text = NO_OTHER_WORKER_DETAIL
-    elif queues := now.unserved(held.queues):
-        text = UNSERVED_DETAIL
-    elif queues := [queue for queue in held.queues if queue in now.pauses.queues]:
-        text = PAUSED_DETAIL
-    else:
-        text = HEALTH_LABELS[Health.SILENT][2]
-    names = formatting.shortened(", ".join(queues), MAX_QUEUES_CHARACTERS)
-    return str(text) % {"time": formatting.timestamp(worker.beat_at), "queues": names}

@@ -1,16 +1,18 @@
-"""List the jobs that each worker holds. The admin and the command line use it."""
+"""Describe each worker process with the jobs that it holds. The admin and the command line render this."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Final
+from typing import Final, Literal
 from uuid import UUID
 
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.reporting import job_status, sql
+
+Recovery = Literal["no_jobs", "no_workers", "unserved", "paused", "rerun"]
 
 MAX_JOBS_PER_WORKER: Final = 10
 MAX_LISTED_JOBS: Final = 2_000  # over all workers; when it is reached, every worker lists fewer jobs
@@ -37,6 +39,21 @@ class WorkerJobs:
     jobs: list[RunningJob]
     count: Count
     queues: tuple[str, ...]
+
+
+NO_JOBS: Final = WorkerJobs(jobs=[], count=Count(0), queues=())
+
+
+def recovery(held: WorkerJobs, now: job_status.SystemSnapshot) -> tuple[Recovery, list[str]]:
+    """Return whether other workers can rerun the jobs of an unresponsive worker, and the queues that prevent it."""
+    if not held.count:
+        return "no_jobs", []
+    if not any(worker.takes_jobs for worker in now.workers):
+        return "no_workers", []
+    if unserved := now.unserved(held.queues):
+        return "unserved", unserved
+    paused = [queue for queue in held.queues if queue in now.pauses.queues]
+    return "paused" if paused else "rerun", paused
 
 
 def running_jobs(per_worker: int = MAX_JOBS_PER_WORKER) -> dict[UUID, WorkerJobs]:

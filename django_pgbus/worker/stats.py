@@ -79,6 +79,11 @@ def serving(queue: str, among: Iterable[WorkerStats]) -> list[WorkerStats]:
     return [worker for worker in among if worker.takes_jobs and worker.serves(queue)]
 
 
+def is_consumed(group: str, among: Iterable[WorkerStats]) -> bool:
+    """Return whether one of the given workers is claiming entries for a consumer group, given as STREAM/GROUP."""
+    return any(worker.takes_jobs and f", {group}, " in f", {worker.streams}, " for worker in among)
+
+
 @lru_cache(maxsize=256)
 def _parse_groups(queues: str) -> tuple[QueueGroupSpec, ...] | None:
     if not queues:  # The worker only consumes streams.

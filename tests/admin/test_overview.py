@@ -16,12 +16,12 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 from django.utils.safestring import mark_safe
 
-from django_pgbus.admin.common import formatting, sections
-from django_pgbus.admin.overview import page as overview_page
+from django_pgbus.admin import overview as overview_page
+from django_pgbus.admin.common import formatting
 from django_pgbus.models import QueueState, StreamLog
 from django_pgbus.postgres.stats import TableStats
-from django_pgbus.reporting import problems
-from django_pgbus.reporting.problems import OpenTransaction
+from django_pgbus.reporting import health
+from django_pgbus.reporting.health import OpenTransaction
 from tests.admin import rows
 from tests.admin.conftest import Login, Places
 from tests.admin.stream_rows import a_dead, a_group, a_stream
@@ -68,6 +68,10 @@ def table(client: Client, name: str) -> dict[str, dict[str, Any]]:
 def warned(client: Client) -> dict[str, str]:
     """Return the warnings, and where each leads."""
     return {warning["text"]: warning["url"] for warning in shown(client).context["warnings"]}
+
+
+def alerts(client: Client, code: str) -> list[dict[str, str]]:
+    return [warning for warning in shown(client).context["warnings"] if warning["code"] == code]
 
 
 def plain(text: Any) -> str:
@@ -157,7 +161,7 @@ def test_queues_show_their_workers(admin_client: Client) -> None:
 def test_among_many_queues_those_that_need_attention_are_shown(
     admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("django_pgbus.admin.overview.tables.MAX_ROWS", 3)
+    monkeypatch.setattr("django_pgbus.admin.overview.MAX_ROWS", 3)
     rows.a_worker(queues="a*, b*: 5")
     rows.a_message(queue="a1")
     rows.a_message(queue="a2", ready_at=rows.now() - timedelta(minutes=3))
@@ -237,7 +241,9 @@ def test_warnings_omit_pages_that_the_user_may_not_view(login: Login) -> None:
     (text,) = warned(login("view_queuestate", username="queues"))
     assert "queue mail" in text
     assert "gone" not in text
-    assert list(warned(login("view_deadletter", username="dead"))) == ["1 job became a dead letter in the last hour."]
+    assert [one["code"] for one in shown(login("view_deadletter", username="dead")).context["warnings"]] == [
+        "recent_dead_letters"
+    ]
 
 
 def test_users_without_a_view_permission_are_refused(places: Places, login: Login) -> None:
@@ -259,8 +265,8 @@ def test_the_list_of_pages_is_shown_below_the_overview(admin_client: Client) -> 
 
 
 def test_a_healthy_system_shows_a_notice(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(problems, "tables", list)  # other tests leave dead rows
-    monkeypatch.setattr(problems, "long_transactions", list)  # and other processes have transactions
+    monkeypatch.setattr(health, "tables", list)  # other tests leave dead rows
+    monkeypatch.setattr(health, "long_transactions", list)  # and other processes have transactions
     StreamLog.objects.all().delete()
     rows.a_worker(queues="*, @*: 5")
     assert warned(admin_client) == {}
@@ -268,13 +274,11 @@ def test_a_healthy_system_shows_a_notice(admin_client: Client, monkeypatch: pyte
 
 
 def test_without_a_worker_the_page_shows_when_the_last_was_seen(admin_client: Client) -> None:
-    assert "No worker is running. Enqueued jobs will not run." in warned(admin_client)
+    assert alerts(admin_client, "no_workers")
     gone = rows.a_worker(beat_at=rows.now() - timedelta(minutes=5))
-    found = warned(admin_client)
-    (text,) = [text for text in found if text.startswith("No worker is running")]
-    assert formatting.clock(gone.beat_at) in text
-    assert found[text] == listed("worker")
-    assert found["1 worker is unresponsive."] == listed("worker")
+    (none,), (silent,) = alerts(admin_client, "no_workers"), alerts(admin_client, "unresponsive_workers")
+    assert formatting.clock(gone.beat_at) in none["text"]
+    assert none["url"] == silent["url"] == listed("worker")
 
 
 def test_a_queue_without_a_worker_is_named_with_the_last_that_served_it(admin_client: Client) -> None:
@@ -282,9 +286,9 @@ def test_a_queue_without_a_worker_is_named_with_the_last_that_served_it(admin_cl
     rows.a_worker(name="mailer", queues="mail: 5", beat_at=rows.now() - timedelta(minutes=5))
     rows.a_message(queue="mail", ready_at=rows.now() - timedelta(minutes=4))
     rows.a_message(queue="imports")
-    (text,) = [text for text in warned(admin_client) if text.startswith("No running worker serves queue")]
-    assert text.startswith("No running worker serves queue mail. Ready jobs: 1; the oldest has waited 4\u00a0min")
-    assert "It was last served by mailer (last heartbeat:" in text
+    (alert,) = alerts(admin_client, "unserved_queue")
+    for value in ("queue mail", "jobs: 1;", "4\u00a0min", "by mailer"):
+        assert value in alert["text"]
 
 
 @pytest.mark.usefixtures("places")
@@ -297,25 +301,23 @@ def test_other_warnings_link_to_the_page_that_fixes_them(admin_client: Client, m
     session = OpenTransaction(
         prepared=False, name="4711", about="shop-web, shop, idle", seconds=843.0, holds_snapshot=True
     )
-    monkeypatch.setattr(problems, "tables", lambda: [messages, levels])
-    monkeypatch.setattr(problems, "long_transactions", lambda: [session])
-    found = {plain(text): url for text, url in warned(admin_client).items()}
-    assert found["1 worker is not receiving notifications and is polling only."] == listed("worker")
-    (paused,) = [text for text in found if text.startswith("Queue reports has been paused since")]
-    assert paused.endswith("and 1 job is waiting in it.")
-    assert found[paused] == listed("queuestate")
-    assert found["1 job became a dead letter in the last hour."] == f"{listed('error')}?since=1h"
-    assert found["1 dead letter in a stream needs attention."] == listed("streamlog")
-    unknown = f"{rows.GONE} has waiting jobs, but cannot be imported on this server."
-    assert found[unknown] == listed("message", f"?q={rows.GONE}")
-    assert found["A transaction has been open for 14 min 3 s in database process 4711 (shop-web, shop, idle)."] == (
-        "#pgbus-database"
-    )
-    assert (
-        found["pgbus_messages has 120,000 dead rows and 100 live rows. Autovacuum is not keeping up."]
-        == "#pgbus-database"
-    )
-    assert not [text for text in found if "pgbus_levels" in text]
+    monkeypatch.setattr(health, "tables", lambda: [messages, levels])
+    monkeypatch.setattr(health, "long_transactions", lambda: [session])
+    expected = {
+        "polling_workers": (listed("worker"), ["1 worker"]),
+        "paused_queue": (listed("queuestate"), ["reports", "1 job"]),
+        "recent_dead_letters": (listed("error", "?since=1h"), ["1 job"]),
+        "dead_entries": (listed("streamlog"), ["1 dead letter"]),
+        "unknown_task": (listed("message", f"?q={rows.GONE}"), [rows.GONE]),
+        "long_transaction": ("#pgbus-database", ["14 min 3 s", "4711 (shop-web, shop, idle)"]),
+        "dead_rows": ("#pgbus-database", ["pgbus_messages", "120,000 dead", "100 live"]),
+    }
+    warnings = shown(admin_client).context["warnings"]
+    for code, (url, values) in expected.items():
+        (alert,) = [one for one in warnings if one["code"] == code and values[0] in plain(one["text"])]
+        assert alert["url"] == url
+        assert all(value in plain(alert["text"]) for value in values)
+    assert not [one for one in warnings if "pgbus_levels" in one["text"]]
     text = unescape(shown(admin_client).content.decode())
     assert 'id="pgbus-database"' in text
     assert "SELECT pg_terminate_backend(4711)" in text
@@ -324,8 +326,8 @@ def test_other_warnings_link_to_the_page_that_fixes_them(admin_client: Client, m
 @pytest.mark.django_db(transaction=True)
 def test_code_that_exits_on_import_breaks_neither_page_nor_server(admin_client: Client) -> None:
     rows.a_message(task="tests.admin.exits.on_import")
-    found = {plain(text) for text in warned(admin_client)}
-    assert "tests.admin.exits.on_import has waiting jobs, but cannot be imported on this server." in found
+    (alert,) = alerts(admin_client, "unknown_task")
+    assert "tests.admin.exits.on_import" in alert["text"]
 
 
 def test_an_open_transaction_is_reported_with_its_owner() -> None:
@@ -333,14 +335,14 @@ def test_an_open_transaction_is_reported_with_its_owner() -> None:
         other.sql("SET application_name = 'shop-web'")
         other.open()
         other.sql("SELECT 1")
-        (found,) = [one for one in problems.long_transactions(0.0) if "shop-web" in one.about]
+        (found,) = [one for one in health.long_transactions(0.0) if "shop-web" in one.about]
         assert (found.prepared, found.name) == (False, str(other.pid))
-        assert problems.long_transactions() == []
+        assert health.long_transactions() == []
         other.roll_back()
 
 
 def test_the_advice_for_a_prepared_transaction_uses_its_name() -> None:
-    from django_pgbus.admin.overview.tables import transaction
+    from django_pgbus.admin.overview import transaction
 
     held = OpenTransaction(prepared=True, name="it's", about="shop", seconds=700.0, holds_snapshot=True)
     assert transaction(held)["end"] == "ROLLBACK PREPARED 'it''s'"
@@ -350,7 +352,7 @@ def test_warnings_of_each_kind_are_limited(admin_client: Client) -> None:
     rows.a_worker(queues="imports: 5")
     for number in range(9):
         rows.a_message(queue=f"q{number}")
-    assert len([text for text in warned(admin_client) if text.startswith("No running worker serves queue")]) == 4
+    assert len(alerts(admin_client, "unserved_queue")) == 4
 
 
 # --- a part that fails --------------------------------------------------------------------------------------
@@ -370,7 +372,7 @@ def failing() -> Any:
 
 
 def slow() -> Any:
-    exceed_statement_timeout(sections.STATEMENT_TIMEOUT_MS)
+    exceed_statement_timeout(overview_page.STATEMENT_TIMEOUT_MS)
 
 
 PARTS_WITHOUT_BROKERS = [name for name in overview_page.PARTS if name != "inboxes"]
@@ -414,7 +416,7 @@ def test_a_section_that_times_out_shows_a_notice(
 def test_the_list_of_pages_works_without_the_database(
     places: Places, admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sections, "bounded", lambda timeout_ms: away())
+    monkeypatch.setattr(overview_page, "bounded", lambda timeout_ms: away())
     response = shown(admin_client)
     assert len(response.context["unread"]) == len(PARTS_WITHOUT_BROKERS)
     assert {card["number"] for card in response.context["cards"]} == {formatting.EMPTY_VALUE}
@@ -485,12 +487,12 @@ def test_names_marked_as_safe_are_still_escaped(admin_client: Client, monkeypatc
         prepared=True, name=mark_safe(EVIL), about=mark_safe(EVIL), seconds=700.0, holds_snapshot=True
     )
     bloated = TableStats(name=mark_safe(EVIL), live=0, dead=20_000, size=1 << 20, vacuumed=None)
-    monkeypatch.setattr(problems, "long_transactions", lambda: [held])
-    monkeypatch.setattr(problems, "tables", lambda: [bloated])
-    monkeypatch.setattr(problems, "unknown_tasks", lambda: [mark_safe(EVIL)])
+    monkeypatch.setattr(health, "long_transactions", lambda: [held])
+    monkeypatch.setattr(health, "tables", lambda: [bloated])
+    monkeypatch.setattr(health, "unknown_tasks", lambda: [mark_safe(EVIL)])
     assert "&lt;script&gt;alert(1)&lt;/script&gt;" in harmless(admin_client, address())
 
 
 def test_a_name_that_is_not_utf8_is_shown(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(problems, "unknown_tasks", lambda: ["shop.\udcff"])
+    monkeypatch.setattr(health, "unknown_tasks", lambda: ["shop.\udcff"])
     assert "shop.\\udcff has waiting jobs" in shown(admin_client).content.decode()

@@ -96,8 +96,8 @@ def test_jobs_without_any_worker_are_stalled() -> None:
     waits(125)
     found = health_report()
     assert found.status is Status.STALLED
-    reason = "No running worker serves any queue, and jobs are waiting in default (the oldest for {})."
-    assert 125 <= seconds_in(found.reasons[0], reason) < 140
+    assert [(one.code, one.subject) for one in found.problems] == [("jobs_without_workers", ["default"])]
+    assert 125 <= seconds_in(found.reasons[0], "oldest for {}") < 140
 
 
 @pytest.mark.parametrize(
@@ -113,7 +113,8 @@ def test_idle_workers_that_claim_nothing_are_reported(well: Worker) -> None:
     waits(61)
     found = health_report()
     assert found.status is Status.STALLED
-    assert 61 <= seconds_in(said(found), "1 ready job waiting, the oldest for {}, but its workers are idle") < 76
+    assert [one.code for one in found.problems] == ["idle_workers"]
+    assert 61 <= seconds_in(said(found), "oldest for {}") < 76
 
 
 def test_due_jobs_that_are_not_moved_are_reported(well: Worker) -> None:
@@ -127,63 +128,66 @@ def test_due_jobs_that_are_not_moved_are_reported(well: Worker) -> None:
 # --- DEGRADED ------------------------------------------------------------------------------------------
 
 
-def degraded(text: str) -> str:
+def degraded(code: str, *values: str) -> str:
+    """Assert that the status is DEGRADED with this problem, and return its sentence, which must contain the values."""
     found = health_report()
-    assert text in said(found)
+    (text,) = [problem.text for problem in found.problems if problem.code == code]
+    assert all(value in text for value in values), text
+    assert text in found.reasons
     assert found.status is Status.DEGRADED, found.reasons
-    return said(found)
+    return text
 
 
 def test_no_worker_and_no_jobs_is_reported() -> None:
-    degraded("No running worker serves any queue. Enqueued jobs will not run.")
+    degraded("no_workers")
 
 
 def test_an_unresponsive_worker_is_reported(well: Worker) -> None:
     rows.a_worker(name="lost", lease=timedelta(seconds=-1))
-    assert seconds_in(degraded("unresponsive"), "1 worker is unresponsive (last heartbeat {} ago): lost.") < 15
+    assert seconds_in(degraded("unresponsive_workers", "1 worker", "lost"), "{} ago") < 15
 
 
 def test_a_worker_without_notifications_is_reported(well: Worker) -> None:
     Worker.objects.update(listening=False)
-    degraded("1 worker is not receiving notifications (polling only): shop-1.")
+    degraded("polling_workers", "1 worker", "shop-1")
 
 
 def test_a_missing_dispatcher_is_reported(well: Worker) -> None:
     Election.objects.all().delete()
-    degraded("No worker is the dispatcher")
+    degraded("no_dispatcher")
 
 
 def test_a_paused_queue_with_a_backlog_is_reported(well: Worker) -> None:
     lifecycle.pause_queue("default", by="anna")
     assert health_report().status is Status.OK
     waits(4000)
-    degraded("Queue default is paused by anna: 1 ready job waiting, the oldest for 1 h 6 min.")
+    degraded("paused_queue", "default", "anna", "1 ready job", "1 h 6 min")
 
 
 def test_a_queue_without_a_worker_is_reported(well: Worker) -> None:
     Worker.objects.update(queues="mail: 4")
     rows.a_message()
-    degraded("No running worker serves queue default: 1 ready job waiting")
+    degraded("unserved_queue", "default", "1 ready job")
 
 
 def test_a_queue_that_is_behind_is_reported(well: Worker) -> None:
     waits(301)
     rows.a_running(well.id)
-    assert 301 <= seconds_in(degraded("Queue default is behind"), ": 1 ready job waiting, the oldest for {}.") < 316
+    assert 301 <= seconds_in(degraded("queue_behind", "default", "1 ready job"), "oldest for {}") < 316
 
 
 def test_dead_letters_are_reported(well: Worker) -> None:
     rows.a_dead_letter()
-    degraded("1 dead letter needs attention.")
+    degraded("dead_letters", "1 dead letter needs")
     rows.a_dead_letter()
-    degraded("2 dead letters need attention.")
+    degraded("dead_letters", "2 dead letters need")
     assert DeadLetter.objects.count() == 2
 
 
 def test_handlers_with_an_unserved_queue_are_reported(well: Worker) -> None:
     for nth in range(5):
         rows.a_subscription(handler=f"a.handler_{nth}", queue=f"@q{nth}")
-    degraded("no running worker serves their queue: @q0, @q1, @q2 and 2 more.")
+    degraded("unserved_subscriptions", "@q0, @q1, @q2 and", "2 more")
 
 
 def test_stream_problems_are_reported(well: Worker) -> None:
@@ -191,17 +195,17 @@ def test_stream_problems_are_reported(well: Worker) -> None:
     group = a_group(stream, claimed=3)
     assert health_report().status is Status.OK
     a_dead(group, 2)
-    degraded("1 dead letter in streams needs attention.")
+    degraded("dead_entries", "1 dead letter")
     group.paused_at = rows.now()
     group.save()
-    degraded("1 consumer group paused: ledger/totals.")
+    degraded("paused_groups", "1 consumer group", "ledger/totals")
     a_group(stream, "lost", claimed=99)
-    degraded("its cursor does not match the stream: ledger/lost.")
+    degraded("halted_groups", "ledger/lost")
 
 
 def test_an_old_transaction_is_reported(well: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(database_stats, "transactions", lambda: database_stats.Transactions(oldest=301.0, held_back=0))
-    degraded("A transaction has been open for 5 min 1 s")
+    degraded("long_transaction", "5 min 1 s")
 
 
 def test_a_part_that_cannot_be_read_is_reported(well: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -211,7 +215,7 @@ def test_a_part_that_cannot_be_read_is_reported(well: Worker, monkeypatch: pytes
         raise AssertionError
 
     monkeypatch.setattr(queue_stats, "queues", broken)
-    degraded("The queues could not be read (ProgrammingError).")
+    degraded("unreadable", "queues", "ProgrammingError")
     assert health_report().totals is None
     assert health_report().workers is not None
 

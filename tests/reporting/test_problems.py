@@ -13,7 +13,7 @@ from django.urls import reverse
 
 from django_pgbus.models import Election, StreamLog, Subscription, Worker
 from django_pgbus.postgres import stats as database_stats
-from django_pgbus.reporting import problems
+from django_pgbus.reporting import health
 from django_pgbus.reporting.health import Status, health_report
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
@@ -25,7 +25,7 @@ pytestmark = pytest.mark.django_db
 @pytest.fixture(autouse=True)
 def well(db: None, monkeypatch: pytest.MonkeyPatch) -> Worker:
     """A healthy worker that serves every queue."""
-    monkeypatch.setattr(problems, "tables", list)  # Earlier tests leave dead rows, which would add a warning.
+    monkeypatch.setattr(health, "tables", list)  # Earlier tests leave dead rows, which would add a warning.
     Subscription.objects.all().delete()
     StreamLog.objects.all().delete()
     worker = rows.a_worker(queues="*, @*: 5", running=0)
@@ -83,42 +83,57 @@ def a_dead_entry() -> None:
     a_dead(a_group(a_stream(entries=3), claimed=3), 2)
 
 
-def told_by_both(client: Client) -> tuple[str, str]:
-    found = client.get(reverse("admin:app_list", args=["pgbus"]))
-    return " ".join(health_report().reasons), " ".join(str(warning["text"]) for warning in found.context["warnings"])
+def told_by_both(client: Client) -> tuple[dict[str, str], dict[str, str]]:
+    """Return the sentences of the health report and of the overview, by code."""
+    warnings = client.get(reverse("admin:app_list", args=["pgbus"])).context["warnings"]
+    return {one.code: one.text for one in health_report().problems}, {one["code"]: one["text"] for one in warnings}
 
 
 def test_health_report_and_overview_agree_that_all_is_well(admin_client: Client) -> None:
-    assert told_by_both(admin_client) == ("", "")
+    assert told_by_both(admin_client) == ({}, {})
+
+
+def idle_workers() -> None:
+    rows.a_message(queue="imports", ready_at=rows.now() - timedelta(minutes=2))
+
+
+def overdue_jobs() -> None:
+    rows.a_delayed(queue="imports", due_at=rows.now() - timedelta(minutes=2))
+
+
+def a_paused_queue_of_events_that_nobody_serves() -> None:
+    a_subscription_that_nobody_serves()
+    rows.a_message(queue="@ledger")
+    lifecycle.pause_queue("@ledger")
 
 
 @pytest.mark.parametrize(
-    ("hindrance", "said", "shown"),
+    ("cause", "code", "value"),
     [
-        (nobody_runs, "No running worker serves any queue", "No worker is running"),
-        (only_streams_are_followed, "No running worker serves any queue", "No running worker serves any queue"),
-        (a_silent_worker, "1 worker is unresponsive", "1 worker is unresponsive"),
-        (a_deaf_worker, "1 worker is not receiving notifications", "1 worker is not receiving notifications"),
-        (
-            a_queue_that_nobody_serves,
-            "No running worker serves queue imports: 1 ready",
-            "No running worker serves queue imports. Ready jobs: 1;",
-        ),
-        (a_paused_queue, "Queue imports is paused: 1 ready", "Queue imports has been paused since"),
-        (a_paused_queue_of_delayed_jobs, "Queue imports is paused: 1 delayed", "and 1 job is waiting in it"),
-        (a_subscription_that_nobody_serves, "serves their queue: @ledger", "no running worker serves: @ledger"),
-        (a_group_that_refuses, "does not match the stream: ledger/lost", "does not match the stream: ledger/lost"),
-        (a_paused_group, "1 consumer group paused: ledger/totals", "Paused consumer group: ledger/totals"),
-        (a_dead_entry, "1 dead letter in streams", "1 dead letter in a stream"),
+        (nobody_runs, "no_workers", ""),
+        (only_streams_are_followed, "no_workers", "any queue"),
+        (a_silent_worker, "unresponsive_workers", "1 worker"),
+        (a_deaf_worker, "polling_workers", "1 worker"),
+        (a_queue_that_nobody_serves, "unserved_queue", "imports"),
+        (idle_workers, "idle_workers", "imports"),
+        (overdue_jobs, "overdue_jobs", "imports"),
+        (a_paused_queue, "paused_queue", "imports"),
+        (a_paused_queue_of_delayed_jobs, "paused_queue", " 1 "),
+        (a_subscription_that_nobody_serves, "unserved_subscriptions", "@ledger"),
+        (a_paused_queue_of_events_that_nobody_serves, "unserved_subscriptions", "@ledger"),
+        (a_group_that_refuses, "halted_groups", "ledger/lost"),
+        (a_paused_group, "paused_groups", "ledger/totals"),
+        (a_dead_entry, "dead_entries", "1 dead letter"),
     ],
 )
-def test_health_report_and_overview_both_show_each_problem(
-    admin_client: Client, hindrance: Callable[[], None], said: str, shown: str
+def test_the_report_and_the_overview_name_the_same_problems(
+    admin_client: Client, cause: Callable[[], None], code: str, value: str
 ) -> None:
-    hindrance()
-    of_the_verdict, of_the_overview = told_by_both(admin_client)
-    assert said in of_the_verdict
-    assert shown in of_the_overview
+    cause()
+    report, overview = told_by_both(admin_client)
+    assert report.keys() == overview.keys()
+    assert value in report[code]
+    assert value in overview[code]
     assert health_report().status is not Status.OK
 
 
@@ -129,7 +144,7 @@ def test_health_report_and_overview_agree_on_a_long_transaction(
     def rows_of(*asked: Any) -> list[Any]:
         return [SimpleNamespace(kind="session", name="4711", text="shop-web", seconds=seconds, holds_snapshot=True)]
 
-    monkeypatch.setattr(problems.sql, "TRANSACTIONS", SimpleNamespace(rows=rows_of))
+    monkeypatch.setattr(health.sql, "TRANSACTIONS", SimpleNamespace(rows=rows_of))
     monkeypatch.setattr(
         database_stats, "transactions", lambda: database_stats.Transactions(oldest=seconds, held_back=0)
     )

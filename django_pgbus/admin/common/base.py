@@ -32,6 +32,8 @@ if TYPE_CHECKING:
 else:
     ModelAdmin = admin.ModelAdmin
 
+METHODS = ("GET", "HEAD", "POST")  # The methods that confirmation pages and forms accept.
+
 P = ParamSpec("P")
 Self = TypeVar("Self", bound="PgbusAdmin")
 View = Callable[Concatenate[Self, HttpRequest, P], HttpResponse]

@@ -91,6 +91,11 @@ def age(seconds: float) -> str:
     return _non_breaking(_age(max(0.0, seconds)))
 
 
+def age_or_dash(seconds: float | None) -> str:
+    """Format a duration like `age()`, or return a dash if there is none."""
+    return EMPTY_VALUE if seconds is None else age(seconds)
+
+
 def period(seconds: float) -> str:
     """Format a declared duration like `age()`, but a whole number of days, hours, minutes or seconds in one unit."""
     for unit, text in (
@@ -126,6 +131,14 @@ def _non_breaking(text: str) -> str:
 def shortened(text: str, most: int) -> str:
     """Truncate a string to `most` characters for a table cell, and escape its control characters."""
     return printable(text if len(text) <= most else f"{text[:most]}…")
+
+
+def paused_by(person: str, at: datetime | None) -> str:
+    """Return who paused a queue or a schedule, and when."""
+    return gettext("by %(person)s, %(time)s") % {
+        "person": printable(person) or gettext("an unknown user"),
+        "time": timestamp(at),
+    }
 
 
 def between(start: datetime | None, end: datetime | None) -> str:

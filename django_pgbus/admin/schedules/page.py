@@ -21,7 +21,7 @@ from django.utils.translation import gettext_lazy as _
 from django.views.decorators.debug import sensitive_post_parameters, sensitive_variables
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import PgbusAdmin, viewing
+from django_pgbus.admin.common.base import METHODS, PgbusAdmin, viewing
 from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.schedules.actions import ACTIONS, action_view, has_permission
 from django_pgbus.admin.schedules.forms import MISSED_CHOICES, OVERLAP_CHOICES, ScheduleForm, why_not_editable
@@ -45,8 +45,6 @@ from django_pgbus.schedules.missed import read_skips
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.lookup import task_at
-
-METHODS = ("GET", "HEAD", "POST")
 
 
 class ScheduleAdmin(PgbusAdmin):
@@ -238,11 +236,7 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
 def _explanation(schedule: Any) -> str:
     match schedule.state:
         case "paused":
-            person = formatting.printable(schedule.paused_by) or gettext("an unknown user")
-            return gettext("by %(person)s, %(time)s") % {
-                "person": person,
-                "time": formatting.timestamp(schedule.paused_at),
-            }
+            return formatting.paused_by(schedule.paused_by, schedule.paused_at)
         case "failing":
             return gettext("Workers cannot enqueue this schedule's job, and keep trying. See the error below.")
         case "late":

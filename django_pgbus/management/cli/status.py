@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 from argparse import ArgumentParser
-from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -17,10 +16,9 @@ from django_pgbus.management.cli.base import Document, Options, Subcommand
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.postgres.retrying import CONNECTION_ERRORS
 from django_pgbus.queues import stats as queue_stats
-from django_pgbus.queues.stats import QueueStats
 from django_pgbus.reporting.health import health_report
-from django_pgbus.worker import stats as worker_stats
-from django_pgbus.worker.stats import Health, WorkerStats
+from django_pgbus.reporting.queues import QueueView, queue_views
+from django_pgbus.worker.stats import Health
 
 WATCH_SECONDS: Final = 2
 MAX_WATCH_SECONDS: Final = 3600
@@ -78,7 +76,7 @@ def _read() -> Document:
         "delayed": totals and totals.delayed,
         "parked": report.parked,
         "dead": totals and totals.dead,
-        "queues": [_queue(queue, workers) for queue in report.queues or ()],
+        "queues": [_queue(view) for view in queue_views(report.queues or (), workers)],
         "relays": [{"name": relay.name, "lag": relay.lag} for relay in report.relays or ()],
         "inboxes": [
             {"name": inbox.name, "health": inbox.health.value, "pending": inbox.pending}
@@ -87,7 +85,8 @@ def _read() -> Document:
     }
 
 
-def _queue(queue: QueueStats, workers: Sequence[WorkerStats]) -> Document:
+def _queue(view: QueueView) -> Document:
+    queue = view.stats
     return {
         "name": queue.name,
         "ready": queue.ready,
@@ -95,7 +94,8 @@ def _queue(queue: QueueStats, workers: Sequence[WorkerStats]) -> Document:
         "delayed": queue.delayed,
         "dead": queue.dead,
         "oldest_ready_seconds": queue.oldest_ready,
-        "workers": len(worker_stats.serving(queue.name, workers)),
+        "workers": len(view.workers),
+        "state": view.status,
         "paused": queue.paused,
         "paused_by": queue.paused_by or None if queue.paused else None,
         "paused_until": queue.paused_until,
@@ -139,7 +139,7 @@ def _note(queue: Document) -> str:
         by = f" by {queue['paused_by']}" if queue["paused_by"] else ""
         until = f" until {console.timestamp(queue['paused_until'])}" if queue["paused_until"] else ""
         return f"paused{by}{until}"
-    return "no worker" if not queue["workers"] and (queue["ready"] or queue["running"] or queue["delayed"]) else ""
+    return "no worker" if queue["state"] == "no_worker" else ""
 
 
 STATUS: Final = Subcommand(

@@ -9,8 +9,7 @@ from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand
 from django_pgbus.management.cli.console import Terminal
-from django_pgbus.queues.stats import Count
-from django_pgbus.reporting.running import WorkerJobs, running_jobs
+from django_pgbus.reporting.running import NO_JOBS, WorkerJobs, running_jobs
 from django_pgbus.worker import stats
 from django_pgbus.worker.stats import Health, WorkerStats
 
@@ -28,10 +27,12 @@ def _declare(parser: ArgumentParser) -> None:
 
 def _run(terminal: Terminal, options: Options) -> None:
     running = running_jobs(per_worker=shared.limit(options))
-    terminal.result({"workers": [_worker(worker, running.get(worker.id)) for worker in stats.workers()]}, _render)
+    terminal.result(
+        {"workers": [_worker(worker, running.get(worker.id, NO_JOBS)) for worker in stats.workers()]}, _render
+    )
 
 
-def _worker(worker: WorkerStats, claimed: WorkerJobs | None) -> Document:
+def _worker(worker: WorkerStats, claimed: WorkerJobs) -> Document:
     return {
         "id": worker.id,
         "name": worker.name,
@@ -44,11 +45,8 @@ def _worker(worker: WorkerStats, claimed: WorkerJobs | None) -> Document:
         "threads": worker.capacity,
         "started_at": worker.started_at,
         "heartbeat_seconds": worker.silent_for,
-        "claimed": claimed.count if claimed else Count(0),
-        "jobs": [
-            {"id": job.id, "task": job.task, "queue": job.queue, "seconds": job.seconds}
-            for job in (claimed.jobs if claimed else ())
-        ],
+        "claimed": claimed.count,
+        "jobs": [{"id": job.id, "task": job.task, "queue": job.queue, "seconds": job.seconds} for job in claimed.jobs],
     }
 
 

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Annotated
+from typing import Annotated, Final
 from uuid import UUID
 
 from pydantic import Field
@@ -13,13 +12,19 @@ from pydantic import Field
 from django_pgbus.observability.mcp import formatting, inputs
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.queues import stats
-from django_pgbus.queues.stats import Count, QueueStats
+from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.health import Status, health_report
+from django_pgbus.reporting.queues import QueueStatus, QueueView, queue_views
 from django_pgbus.worker import stats as worker_stats
-from django_pgbus.worker.stats import Health, WorkerStats
-from django_pgbus.worker.stats import Health as WorkerHealth
+from django_pgbus.worker.stats import Health
 
-# --- The MCP tool that reports the overall health of pgbus --------------------------------------------------
+QUEUE_STATES: Final[dict[QueueStatus, str]] = {
+    "paused": "paused",
+    "no_worker": "no worker serves it",
+    "empty_no_worker": "empty, no worker serves it",
+    "working": "working",
+    "idle": "idle",
+}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,14 +76,11 @@ def pgbus_health() -> HealthInfo:
         oldest_ready_seconds=formatting.rounded(totals.oldest_ready) if totals else None,
         paused_queues=[formatting.name(name) for name in totals.paused] if totals else None,
         workers=None if workers is None else sum(worker.takes_jobs for worker in workers),
-        silent_workers=None if workers is None else sum(worker.health is WorkerHealth.SILENT for worker in workers),
+        silent_workers=None if workers is None else sum(worker.health is Health.SILENT for worker in workers),
         oldest_transaction_seconds=formatting.rounded(found.oldest_transaction),
         relay_lag=None if found.relays is None else sum(relay.lag for relay in found.relays),
         inbox_pending=None if found.inboxes is None else sum(inbox.pending or 0 for inbox in found.inboxes),
     )
-
-
-# --- The MCP tools that show each queue's job counts and workers --------------------------------------------
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -119,8 +121,9 @@ def pgbus_queues(
 ) -> Queues:
     """List queues with their numbers of ready, running, delayed and dead jobs, their longest wait and their workers."""
     found = [queue for queue in stats.queues() if text.lower() in queue.name.lower()]
-    workers = worker_stats.workers()
-    return Queues(queues=[_queue(queue, workers) for queue in found[:limit]], more=len(found) > limit)
+    return Queues(
+        queues=[_queue(view) for view in queue_views(found[:limit], worker_stats.workers())], more=len(found) > limit
+    )
 
 
 def pgbus_queue(
@@ -134,14 +137,14 @@ def pgbus_queue(
         raise Refused(
             "There is no queue with this name: no job was ever enqueued to it. Use pgbus_queues to list the queues."
         )
-    return _queue(found, worker_stats.workers())
+    return _queue(queue_views([found], worker_stats.workers())[0])
 
 
-def _queue(queue: QueueStats, workers: Sequence[WorkerStats]) -> Queue:
-    serving = worker_stats.serving(queue.name, workers)
+def _queue(view: QueueView) -> Queue:
+    queue = view.stats
     return Queue(
         name=formatting.name(queue.name),
-        state=_state(queue, serving),
+        state=QUEUE_STATES[view.status],
         ready=queue.ready,
         running=queue.running,
         delayed=queue.delayed,
@@ -151,19 +154,8 @@ def _queue(queue: QueueStats, workers: Sequence[WorkerStats]) -> Queue:
         paused_at=formatting.utc(queue.paused_at),
         paused_by=formatting.name(queue.paused_by),
         paused_until=formatting.utc(queue.paused_until),
-        workers=[formatting.name(worker.name) for worker in serving[: inputs.MAX_ROWS]],
+        workers=[formatting.name(worker.name) for worker in view.workers[: inputs.MAX_ROWS]],
     )
-
-
-def _state(queue: QueueStats, serving: Sequence[WorkerStats]) -> str:
-    if queue.paused:
-        return "paused"
-    if not serving:
-        return "no worker serves it" if queue.ready or queue.delayed else "empty, no worker serves it"
-    return "working" if queue.ready or queue.running else "idle"
-
-
-# --- The MCP tool that lists worker processes ---------------------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

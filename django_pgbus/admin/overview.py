@@ -7,21 +7,28 @@ reports that and still shows the other parts.
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final
+from urllib.parse import quote, urlencode
 
+from django.db import DatabaseError
 from django.db.models import Model
 from django.utils import timezone
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin import insights as charts
+from django_pgbus.admin.alerts import Pages, warnings
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.sections import LoadedSections, read
+from django_pgbus.admin.common.limits import PageTimeoutError, bounded
 from django_pgbus.admin.errors.entry import Error
-from django_pgbus.admin.overview import alerts, tables
+from django_pgbus.admin.queues import state_of, to_segment
 from django_pgbus.admin.schedules.states import count_problems
+from django_pgbus.admin.streams import labels as stream_labels
+from django_pgbus.admin.workers import worker_row
 from django_pgbus.brokers import stats as broker_stats
 from django_pgbus.brokers.models import InboxState
 from django_pgbus.events import stats as event_stats
@@ -32,18 +39,28 @@ from django_pgbus.insights.stats import Point, Window
 from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.limits.concurrency.stats import Parked
+from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import DeadLetter, Delayed, Message, QueueState
-from django_pgbus.queues.stats import Count, QueueTotals
-from django_pgbus.reporting import job_status, problems
+from django_pgbus.queues.stats import Count
+from django_pgbus.reporting import health, job_status
+from django_pgbus.reporting.health import OpenTransaction
 from django_pgbus.reporting.job_status import SystemSnapshot, Text
+from django_pgbus.reporting.queues import QueueView, queue_views
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.streams import stats as stream_stats
 from django_pgbus.streams.models import StreamLog
+from django_pgbus.streams.states import StreamState
 from django_pgbus.worker.models import Worker
+from django_pgbus.worker.stats import Health
 
-HOUR_SECONDS: Final = 3600.0
 MAX_STREAMS: Final = 20
+MAX_ROWS: Final = 15  # The most rows in each summary table. The linked page lists every row.
+WORST_FIRST: Final = (Health.SILENT, Health.DEAF, Health.DRAINING, Health.BEATING)
+# The timeout for each SQL statement. It is short because the page has many parts and refreshes often.
+STATEMENT_TIMEOUT_MS: Final = 2_000
+
+logger = logging.getLogger("django_pgbus")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,7 +85,7 @@ PARTS: Final[dict[str, OverviewQuery]] = {
     "delays": OverviewQuery(label=_("retrying jobs"), ask=lambda: stats.delays(), pages=(Delayed,)),
     "died": OverviewQuery(
         label=_("dead letters in the last hour"),
-        ask=lambda: stats.recent_dead_letters(HOUR_SECONDS),
+        ask=lambda: stats.recent_dead_letters(formatting.HOUR),
         pages=(DeadLetter,),
     ),
     "subscriptions": OverviewQuery(
@@ -80,13 +97,13 @@ PARTS: Final[dict[str, OverviewQuery]] = {
     "alarms": OverviewQuery(label=_("stream alerts"), ask=lambda: stream_stats.alarms(), pages=(StreamLog,)),
     "inboxes": OverviewQuery(label=_("inboxes"), ask=lambda: broker_stats.inboxes(), pages=(InboxState,)),
     "schedules": OverviewQuery(label=_("schedules"), ask=count_problems, pages=(Schedule,)),
-    "unknown": OverviewQuery(label=_("tasks of waiting jobs"), ask=lambda: problems.unknown_tasks(), pages=(Message,)),
+    "unknown": OverviewQuery(label=_("tasks of waiting jobs"), ask=lambda: health.unknown_tasks(), pages=(Message,)),
     "series": OverviewQuery(
         label=_("runs in the last hour"), ask=lambda: insights.series(Window.HOUR), pages=(RunCount,)
     ),
     "rates": OverviewQuery(label=_("queue throughput"), ask=lambda: insights.rates(), pages=(RunCount,)),
-    "tables": OverviewQuery(label=_("tables"), ask=lambda: problems.tables(), pages=(Worker,)),
-    "held": OverviewQuery(label=_("open transactions"), ask=lambda: problems.long_transactions(), pages=(Worker,)),
+    "tables": OverviewQuery(label=_("tables"), ask=lambda: health.tables(), pages=(Worker,)),
+    "held": OverviewQuery(label=_("open transactions"), ask=lambda: health.long_transactions(), pages=(Worker,)),
 }
 
 
@@ -98,48 +115,70 @@ def overview(app_list: Sequence[dict[str, Any]]) -> dict[str, Any]:
         for listed in app["models"]
         if listed.get("admin_url") and listed["model"]._meta.app_label == "pgbus"
     }
-    loaders = {name: part.ask for name, part in PARTS.items() if any(model in pages for model in part.pages)}
-    if not loaders:
+    names = [name for name, part in PARTS.items() if any(model in pages for model in part.pages)]
+    if not names:
         return {}
-    found = read(loaders)
+    found, unread = _read(names)
     return {
         "now": formatting.clock(timezone.now()),
         "search_url": pages.get(Message, ""),
-        "unread": list(_unread(found)),
-        "warnings": sorted(alerts.warnings(pages, found), key=lambda warning: warning["kind"] != "lost"),
+        "unread": unread,
+        "warnings": warnings(pages, found),
         "cards": list(cards(pages, found)),
         "hour": hour(found),
-        **tables.tables(pages, found),
+        **dict(_tables(pages, found)),
     }
 
 
-def _unread(found: LoadedSections) -> list[str]:
-    """Return the labels of the parts whose queries failed or timed out."""
-    return [
-        gettext("%(part)s (took too long)") % {"part": PARTS[name].label} if slow else str(PARTS[name].label)
-        for name, slow in found.unread.items()
-    ]
+def _read(left: list[str]) -> tuple[dict[str, Any], list[str]]:
+    """
+    Return the results of the named parts, and the labels of those that failed or timed out.
+
+    The parts share one transaction, to keep the number of statements low. A failure ends that transaction, and the
+    remaining parts are read in a new one.
+    """
+    found: dict[str, Any] = {}
+    unread: list[str] = []
+    while left:
+        before, name = len(left), left[0]
+        try:
+            with bounded(STATEMENT_TIMEOUT_MS):
+                while left:
+                    name = left.pop(0)
+                    found[name] = PARTS[name].ask()
+        except Exception as error:
+            if not isinstance(error, (PageTimeoutError, DatabaseError)):  # Any other error is a bug in pgbus.
+                logger.exception("Failed to load the admin page section %r.", name)
+            if len(left) == before:  # BEGIN failed, so the database is unreachable. Skip the remaining parts.
+                return found, unread + [str(PARTS[name].label) for name in left]
+            found.pop(name, None)
+            label, slow = PARTS[name].label, isinstance(error, PageTimeoutError)
+            unread.append(gettext("%(part)s (took too long)") % {"part": label} if slow else str(label))
+    return found, unread
 
 
-# --- The summary cards at the top of the overview -----------------------------------------------------------
-# Each shows one number and links to a page with details.
+# --- Cards: each shows one number and links to a page with details ------------------------------------------
 
-Pages = Mapping[type[Model], str]
 Card = dict[str, Any]
-Cards = Iterator[Card]
 
 RATE_WINDOW_MINUTES: Final = 5
 
 
-def cards(pages: Pages, found: LoadedSections) -> Cards:
+def cards(pages: Pages, found: Mapping[str, Any]) -> Iterator[Card]:
     """Yield the cards for the pages that the user may view. A card whose query failed has no number."""
     queues = found.get("queues")
     totals = None if queues is None else stats.totals(queues)
     if url := pages.get(Message):
+        oldest = formatting.age_or_dash(totals.oldest_ready) if totals else None
         yield _count_card(
             f"{url}?state=ready", lambda n: ngettext("ready", "ready", n), totals.ready if totals else None
         )
-        yield {**_card(f"{url}?state=ready", gettext("oldest ready"), _oldest(totals)), "long": True}
+        yield {
+            **_card(
+                f"{url}?state=ready", gettext("oldest ready"), oldest
+            ),
+            "long": True,
+        }
         yield _count_card(
             f"{url}?state=running", lambda n: ngettext("running", "running", n), totals.running if totals else None
         )
@@ -162,12 +201,6 @@ def cards(pages: Pages, found: LoadedSections) -> Cards:
         yield _workers(url, found.get("situation"))
     if url := pages.get(RunCount):
         yield from _runs(url, found.get("series"))
-
-
-def _oldest(totals: QueueTotals | None) -> str | None:
-    if totals is None:
-        return None
-    return formatting.EMPTY_VALUE if totals.oldest_ready is None else formatting.age(totals.oldest_ready)
 
 
 def _parked(url: str, kinds: Sequence[Parked] | None) -> Card:
@@ -194,7 +227,7 @@ def _workers(url: str, situation: SystemSnapshot | None) -> Card:
     return {**card, "alarm": not working}
 
 
-def _runs(url: str, points: Sequence[Point] | None) -> Cards:
+def _runs(url: str, points: Sequence[Point] | None) -> Iterator[Card]:
     """Yield the cards for finished runs per minute and for the failure rate. `points` is None if the query failed."""
     if points is None:
         yield _card(url, gettext("finished per minute"), None)
@@ -221,7 +254,7 @@ def _runs(url: str, points: Sequence[Point] | None) -> Cards:
     }
 
 
-def hour(found: LoadedSections) -> list[dict[str, str]]:
+def hour(found: Mapping[str, Any]) -> list[dict[str, str]]:
     """Return the per-minute counts behind the sparklines, newest first."""
     return [
         {
@@ -245,3 +278,120 @@ def _card(url: str, label: str, number: str | None, note: str = "") -> Card:
     if number is None:
         number, note = formatting.EMPTY_VALUE, gettext("unavailable")
     return {"url": url, "label": label, "number": number, "note": note, "alarm": False}
+
+
+# --- Summary tables -----------------------------------------------------------------------------------------
+
+
+def _tables(pages: Pages, found: Mapping[str, Any]) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield the name and context of each table that the user may view. One whose query failed is marked `unread`."""
+    situation: Any = found.get("situation")
+    queues, streams = found.get("queues"), found.get("streams")
+    if url := pages.get(QueueState):
+        rates = found.get("rates")
+        views = (
+            None
+            if queues is None or situation is None
+            else sorted(queue_views(queues, situation.workers), key=_urgency)
+        )
+        table = _table(url, views, lambda view: _queue(pages, view, rates or {}), lambda view: view.stats.name)
+        yield "queues", {**table, "has_rates": rates is not None}
+    if url := pages.get(Worker):
+        workers = situation and sorted(situation.workers, key=lambda worker: WORST_FIRST.index(worker.health))
+        yield "workers", _table(url, workers, partial(worker_row, most_characters=80), lambda worker: 0)
+        yield "database", _database(found.get("tables"), found.get("held"))
+    if url := pages.get(StreamLog):
+        worst = None if streams is None or situation is None else sorted(streams, key=_lag_seconds, reverse=True)
+        yield "streams", _table(url, worst, partial(_stream, url, situation=situation), lambda stream: stream.name)
+
+
+def _table(
+    url: str, worst_first: Sequence[Any] | None, row: Callable[[Any], Any], order: Callable[[Any], Any]
+) -> dict[str, Any]:
+    """Return the context of a table with the `MAX_ROWS` worst items, sorted by `order`."""
+    if worst_first is None:
+        return {"url": url, "unread": True}
+    return {
+        "url": url,
+        "rows": [row(item) for item in sorted(worst_first[:MAX_ROWS], key=order)],
+        "most": formatting.number(MAX_ROWS) if len(worst_first) > MAX_ROWS else "",
+    }
+
+
+def _urgency(view: QueueView) -> tuple[bool, float, int]:
+    """Sort the queues whose jobs no worker will take first, then those whose jobs have waited longest."""
+    blocked = view.has_jobs and view.status in {"paused", "no_worker"}
+    return not blocked, -(view.stats.oldest_ready or 0.0), -view.stats.ready.number
+
+
+def _lag_seconds(stream: StreamState) -> float:
+    return stream.worst.lag_seconds or 0.0 if stream.worst else 0.0
+
+
+def _queue(pages: Pages, view: QueueView, rates: Mapping[str, float]) -> dict[str, Any]:
+    queue, jobs = view.stats, pages.get(Message)
+    return {
+        "name": formatting.printable(queue.name),
+        **state_of(view),
+        "ready": formatting.count(queue.ready),
+        "ready_url": f"{jobs}?{urlencode({'queue': queue.name, 'state': 'ready'})}" if jobs and queue.ready else "",
+        "rate": formatting.decimal(rates.get(queue.name, 0.0) * formatting.MINUTE),
+        "oldest": "" if queue.oldest_ready is None else formatting.age(queue.oldest_ready),
+        "running": formatting.count(queue.running),
+        "workers": formatting.number(len(view.workers)),
+        "purge_url": f"{pages[QueueState]}{quote(to_segment(queue.name), safe='*')}/purge/"
+        if queue.ready or queue.delayed
+        else "",
+    }
+
+
+def _stream(url: str, stream: StreamState, situation: SystemSnapshot) -> dict[str, Any]:
+    worst = stream.worst
+    behind = Count(sum(group.lag > 0 for group in stream.groups), stream.more_groups)
+    return {
+        "name": formatting.printable(stream.name),
+        "url": f"{url}{stream.id}/change/",
+        "behind": formatting.count(behind),
+        "groups": f"{formatting.number(len(stream.groups))}{'+' if stream.more_groups else ''}",
+        "lag": formatting.number(worst.lag) if worst and worst.lag else "",
+        "age": formatting.age(worst.lag_seconds) if worst and worst.lag and worst.lag_seconds is not None else "",
+        "of": formatting.printable(worst.name) if worst and worst.lag and len(stream.groups) > 1 else "",
+        "dead": formatting.count(stream.dead) if stream.dead else "",
+        "attention": list(stream_labels.stream_warnings(stream, situation)),
+    }
+
+
+def _database(tables: Sequence[TableStats] | None, held: Sequence[OpenTransaction] | None) -> dict[str, Any]:
+    return {
+        "unread": tables is None and held is None,
+        "tables": None if tables is None else [_health(table) for table in tables],
+        "held": None if held is None else [transaction(one) for one in held[:MAX_ROWS]],
+    }
+
+
+def _health(table: TableStats) -> dict[str, Any]:
+    lags = health.has_many_dead_rows(table)
+    return {
+        "name": formatting.printable(table.name),
+        "kind": "waiting" if lags else "ready",
+        "state": gettext("many dead rows") if lags else gettext("healthy"),
+        "live": formatting.number(table.live),
+        "dead": formatting.number(table.dead),
+        "vacuumed": "" if table.vacuumed is None else gettext("%(age)s ago") % {"age": formatting.age(table.vacuumed)},
+    }
+
+
+def transaction(one: OpenTransaction) -> dict[str, Any]:
+    """Return the template context for an open transaction, including the SQL statement that ends it."""
+    name = formatting.printable(one.name)
+    literal = name.replace("'", "''")
+    return {
+        "who": (gettext("prepared transaction %(name)s") if one.prepared else gettext("process %(name)s"))
+        % {"name": name},
+        "about": formatting.printable(one.about),
+        "age": formatting.age(one.seconds),
+        "end": f"ROLLBACK PREPARED '{literal}'" if one.prepared else f"SELECT pg_terminate_backend({name})",
+        "holds": gettext("prevents vacuum from removing dead rows")
+        if one.holds_snapshot
+        else gettext("still holds its locks"),
+    }
