@@ -1,4 +1,4 @@
-"""A project that is set up wrongly is told so before anything runs: what is wrong, and what to write instead."""
+"""The system checks report a misconfigured project, with the remedy."""
 
 from __future__ import annotations
 

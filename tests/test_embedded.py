@@ -1,4 +1,4 @@
-"""The embedded server: shared by all who ask, gone after the last of them, however they left."""
+"""The embedded server is shared by its users and stops after the last one, however that one ended."""
 
 from __future__ import annotations
 

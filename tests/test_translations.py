@@ -1,4 +1,4 @@
-"""Every text for people is there in German and in French, in the form that is compiled into the wheel."""
+"""Every visible text is translated into German and French, and the compiled catalogs are current."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""All jobs in one list: every state with its reason, found by id, task and key, decided about wherever each is."""
+"""The combined job list: every state with its reason, search by id, task and key, and actions on mixed selections."""
 
 from __future__ import annotations
 

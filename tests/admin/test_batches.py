@@ -1,4 +1,4 @@
-"""Batches: how far each is, where its members are, what becomes of them, and who may see it."""
+"""The batch pages: progress, members, callbacks and permissions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A page asks as much of the database for twenty thousand rows as for ten, and gives up in time."""
+"""A page runs as many queries for twenty thousand rows as for ten, and has a statement timeout."""
 
 from __future__ import annotations
 

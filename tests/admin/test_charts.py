@@ -1,4 +1,4 @@
-"""The geometry of charts: right, in the order of the numbers, and no business of the language."""
+"""The geometry of charts is correct and does not depend on the language."""
 
 from __future__ import annotations
 

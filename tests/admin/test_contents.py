@@ -1,4 +1,4 @@
-"""What a job carries: masked where somebody said so, and shown whatever its shape."""
+"""Payloads, results and errors of a job are masked where sensitive, and can be shown in any shape."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The page of events, copies of events among the jobs, what may be decided about them, and who may see what."""
+"""The Events page, event copies in the job lists, their actions and their permissions."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """
-Markup in every text that a user or a project can write, on every page there is.
+Markup is escaped on every page, in every text that a user or a project can write.
 
-The columns are read from the database and the pages from the URL patterns, so that neither a new column nor a new page is
-forgotten. What pages tell after a decision is in `test_markup.py` too, with what is special about each.
+The columns are read from the database and the pages from the URL patterns, so new ones are covered automatically.
+`test_markup.py` covers the special cases of single pages and actions.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What somebody writes into an address or a form by hand is no error of the server."""
+"""Hand-written query parameters and form values cause no server error."""
 
 from __future__ import annotations
 

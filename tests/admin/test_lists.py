@@ -1,4 +1,4 @@
-"""Lists: what they find, how they say how a job stands, and what they refuse to ask the database."""
+"""The job lists: search, filters, statuses, and the queries that they refuse to run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The page of locks, and what a person may decide about one key."""
+"""The Locks page and its actions on one key."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whatever comes from outside stays text, on every page, title, message and attribute."""
+"""Untrusted text is escaped in every page, title, message and attribute."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The overview: what it shows to whom, what it warns of, and that nothing keeps the rest of it from being shown."""
+"""The overview: its numbers, permissions and warnings. A failing section does not affect the others."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """
-The matrix: every address of ours, asked with every method, by everybody.
+Every URL is requested with every method by every kind of user.
 
-The addresses are read from the URL patterns, so that a new page is in the matrix at once; what is expected follows from
-one rule for each kind of page. A page of a kind that is not known fails loudly.
+The URLs are read from the URL patterns, so a new page is covered automatically. The expected status follows from one
+rule for each kind of page, and a page of an unknown kind fails the test.
 """
 
 from __future__ import annotations

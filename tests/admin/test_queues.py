@@ -1,4 +1,4 @@
-"""The page of queues: every queue that is known, its numbers, and pausing it."""
+"""The Queues page: its rows, its numbers, and pausing a queue."""
 
 from __future__ import annotations
 

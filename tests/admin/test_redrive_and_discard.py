@@ -1,4 +1,4 @@
-"""What redrive and discard do, how they ask, and the trace they leave."""
+"""The redrive, discard, run now and hand back actions: their effect, confirmation and log entries."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every page there is, over few rows and over ten times as many: it answers, and asks the database as often."""
+"""Every page runs the same number of queries over few rows and over ten times as many."""
 
 from __future__ import annotations
 

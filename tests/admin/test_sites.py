@@ -1,4 +1,4 @@
-"""Other sites, other prefixes, other settings; and the list of our pages."""
+"""The admin works on custom sites, under a script prefix and with other settings."""
 
 from __future__ import annotations
 

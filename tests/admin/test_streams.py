@@ -1,4 +1,4 @@
-"""The pages of streams: how far groups are and what holds them up, what failed, what is kept, and what may be decided."""
+"""The stream pages: progress and blockers of groups, failed entries, retention and actions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The page of workers: health in words."""
+"""The Workers page shows the health of each worker."""
 
 from __future__ import annotations
 

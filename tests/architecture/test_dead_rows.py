@@ -1,4 +1,4 @@
-"""A claim walks neither over what was done, which a held snapshot keeps from the vacuum, nor over the backlog."""
+"""A claim scans neither the backlog nor the dead rows that an old snapshot keeps from being vacuumed."""
 
 from __future__ import annotations
 

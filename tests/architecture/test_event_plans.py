@@ -1,8 +1,8 @@
 """
-The plans of publishing and of the claims: an index finds what is wanted, however many subscriptions and claims there are.
+Publishing and event claims use indexes, however many subscriptions and claims there are.
 
-Publishing runs on whatever connection the caller has, so nothing pins it; the claims are taken, renewed and settled on a
-worker's own connections, which pin theirs, and by transactional handlers on connections that do not.
+Publishing and transactional handlers run on the caller's connection, with default planner settings. The other
+statements run on a worker's dedicated connections, which restrict the planner.
 """
 
 from __future__ import annotations

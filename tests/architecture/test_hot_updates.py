@@ -1,4 +1,4 @@
-"""A claim and a beat touch no index and find room on their page: HOT updates, or the line is a third slower."""
+"""Claims and heartbeats are HOT updates: they change no indexed column and find free space on their page."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The layers of `pyproject.toml` hold; and the check that says so does go red."""
+"""The layers in `pyproject.toml` hold, and import-linter detects violations."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The guard that follows every lifecycle call and every sweep: what each locks, and in which order."""
+"""Every job transition and every sweep takes only its declared locks, in the lock order."""
 
 from __future__ import annotations
 

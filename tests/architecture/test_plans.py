@@ -1,8 +1,8 @@
 """
-The plans of the hot statements, in the states in which a planner goes astray.
+The busiest statements get good plans even when the table statistics mislead the planner.
 
-A worker's own connection pins them. Without the pins a table that was never analyzed, or analyzed while it was empty,
-is scanned whole, or sorted under the row locks, which then locks more than it returns.
+A worker's dedicated connections restrict the planner. Without that, a table that was never analyzed, or analyzed while
+empty, is scanned in full or sorted under row locks, which locks more rows than the statement returns.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Every statement prepares against the schema, says what it locks, and is written as the house writes SQL."""
+"""Every statement prepares against the schema, declares its locks and follows the SQL rules in CONTRIBUTING.md."""
 
 from __future__ import annotations
 

@@ -1,11 +1,9 @@
 """
-No statement of a worker's own connections reads a whole table, not even by an index.
+No statement on a worker's dedicated connections reads a whole table, not even through an index.
 
-These connections must not sort (the pins), so that a planner takes an index for the order wherever there is one: it reads
-the table from end to end, though another index would find the few rows that are wanted.
-
-And a queue that keeps up is empty whenever a vacuum counts it. From then on the planner believes in one row, however many
-come, and reading all of that one row seems cheaper than looking it up.
+Sorting is disabled on these connections, so the planner may scan a whole index for its order although another index
+would find the few wanted rows. Also, a queue that keeps up is empty whenever a vacuum counts it. The planner then
+expects one row however many arrive, and a full scan looks cheaper than a lookup.
 """
 
 from __future__ import annotations

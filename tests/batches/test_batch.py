@@ -1,4 +1,4 @@
-"""`Batch` as its users meet it: the block, its members, how far it is, its key, and what it refuses."""
+"""The public `Batch` API: the block, its members, progress, its key and its errors."""
 
 from __future__ import annotations
 

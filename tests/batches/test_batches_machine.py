@@ -1,10 +1,10 @@
 """
-Batches against a plain model of them, in whatever order hypothesis thinks of.
+Batches are compared with a simple model, under random sequences of operations.
 
-Blocks that commit, raise, and open a batch again; members that are limited, parked, tried again, snoozed, lost, given up,
-redriven, discarded; settlements whose process dies before its look, or whose transaction is rolled back; repeated and
-superseded ones. After every step `total = outstanding + succeeded + failed`, each member is where the counts say, no
-callback was enqueued twice or too early; and in the end every batch is finished, with one callback of each kind due.
+Blocks commit, raise and reopen a batch. Members are parked, retried, snoozed, lost, dead-lettered, redriven and
+discarded. Settlements are rolled back, repeated or superseded, or their process dies after the commit. After every
+step, `total = outstanding + succeeded + failed` and no callback was enqueued twice or too early. In the end every batch
+is finished and has enqueued each due callback once.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Every way a member moves or leaves: counted once, in the transaction that settles it, and outstanding until then."""
+"""A member stays outstanding through every transition, and is counted once by the transaction that settles it."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
 """
-Every page in Chromium: with the default settings, in German, narrow and dark, on a site of their own under a
-script prefix, and beside django-unfold.
+Every page in Chromium: by default, in German, narrow and dark, on a custom site, and with django-unfold.
 
-Which pages there are the URL patterns say (`tools/scale/pages.py`): a new one is not forgotten.
+The pages are read from the URL patterns (`tools/scale/pages.py`), so a new page is covered automatically.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Whatever can be decided can be decided without a mouse."""
+"""Admin actions work without a mouse."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Decisions about locks and parked jobs, made with the keyboard."""
+"""Actions on locks and parked jobs work with the keyboard."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A decision about many: it goes on by itself and stops when it is told to; without its script a person goes on."""
+"""A large action continues by itself, can be stopped, and also works without JavaScript."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`pgbus_doctor`: the command, and its looks at the project, the workers and the work."""
+"""The `pgbus_doctor` command, and its checks of the project, the workers and the jobs."""
 
 from __future__ import annotations
 

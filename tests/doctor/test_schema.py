@@ -1,4 +1,4 @@
-"""What `pgbus_doctor` says of tables, indexes and sequences that are not as migrations made them; its remedies work."""
+"""`pgbus_doctor` reports tables, indexes and sequences that differ from the migrations, and its remedies work."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What `pgbus_doctor` says of the server: settings, clock, notifications, permissions."""
+"""The doctor's checks of the server: settings, clock, notifications and privileges."""
 
 from __future__ import annotations
 

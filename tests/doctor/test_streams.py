@@ -1,4 +1,4 @@
-"""What `pgbus_doctor` says of streams, and the cursor that it repairs."""
+"""The doctor's checks of streams, and `--repair-cursor`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What `pgbus_doctor` says of dead rows, and of who keeps them."""
+"""The doctor's checks of dead rows and of the transactions that prevent vacuuming."""
 
 from __future__ import annotations
 

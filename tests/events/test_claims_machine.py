@@ -1,11 +1,10 @@
 """
-The claims of events, in whatever order hypothesis thinks of.
+Event claims under random sequences of operations.
 
-Events that are published again under their id; deliveries that are claimed, picked up, renewed, ended in every way, also
-late; processes that die seen or unseen; leases of messages and of claims that lapse together or apart; a person who hands
-running ones back, discards, redrives; purges; a second session whose transaction is open meanwhile, and is rolled back now
-and then. After every step at most one run of a handler is fenced in for one event, it counts as done once, and what is not
-done stands somewhere; in the end everything is done.
+Events are published again under the same id. Deliveries are claimed, renewed and settled in every way, also late.
+Processes die, leases expire, an operator hands back, discards and redrives, and a second session holds or rolls back a
+transaction. After every step, at most one current run of a handler exists for an event, the event counts as handled at
+most once, and no unhandled copy is lost. In the end every event is handled.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What is subscribed is run as tasks are: its retries, its timeout, its dead letter; what cannot be is refused at once."""
+"""Handlers run like tasks, with retries, timeouts and dead letters. Invalid handlers are refused when declared."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An event is stored once for each handler that subscribed, in one statement and in the transaction of who publishes."""
+"""Publishing stores one copy for each subscribed handler, with one statement in the caller's transaction."""
 
 from __future__ import annotations
 

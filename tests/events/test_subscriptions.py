@@ -1,4 +1,4 @@
-"""Who gets what stands in a table that workers write from their code: also with many of them, in many deployables."""
+"""Workers store the subscriptions of their code in a table that several workers and deployments share."""
 
 from __future__ import annotations
 

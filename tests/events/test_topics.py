@@ -1,4 +1,4 @@
-"""A pattern matches what AMQP's topic exchange says, in Python and in the statement that publishes, and quickly."""
+"""Patterns match like those of an AMQP topic exchange, in Python and in SQL, and in bounded time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The record shop: what is an order, what the importer does with the rest, and that an order is written once."""
+"""The example shop: importing orders, charging them, its events and streams, and the demo's own checks."""
 
 from __future__ import annotations
 

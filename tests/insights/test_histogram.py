@@ -1,4 +1,4 @@
-"""Percentiles out of buckets, against what the durations themselves say."""
+"""Percentiles computed from histogram buckets agree with the actual durations."""
 
 from __future__ import annotations
 

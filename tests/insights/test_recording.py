@@ -1,4 +1,4 @@
-"""What a process adds up, and the rows it writes."""
+"""How a worker process counts its runs, and the rows that it writes."""
 
 from __future__ import annotations
 

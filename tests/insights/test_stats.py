@@ -1,4 +1,4 @@
-"""The numbers for people: what they add up, from which rows, and how much they read."""
+"""Reading run statistics: windows, series, groupings and the number of rows read."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Rows become fewer, and nothing of what they say is lost or counted twice."""
+"""Rolling up run statistics loses no run and counts none twice."""
 
 from __future__ import annotations
 

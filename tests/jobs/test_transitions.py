@@ -1,4 +1,4 @@
-"""Every transition of a task, by what it leaves in the tables."""
+"""Every transition of a job, checked by the rows that it leaves in the tables."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""However many are parked, each transaction is bounded, and what one call leaves the sweep goes on with."""
+"""Each transaction is bounded however many jobs are parked, and the sweep finishes what one call leaves."""
 
 from __future__ import annotations
 

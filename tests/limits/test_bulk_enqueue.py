@@ -1,4 +1,4 @@
-"""Of many at once each has what it needs or is refused for a reason that holds; nothing is taken by halves."""
+"""In a bulk enqueue, each job gets all its slots and keys or is refused for a valid reason."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""At most N at once per key, the rest parked: each promise on one connection."""
+"""Concurrency limits on one connection: at most N jobs of a key run, and the others are parked."""
 
 from __future__ import annotations
 

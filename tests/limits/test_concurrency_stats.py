@@ -1,4 +1,4 @@
-"""The numbers of the limits: right, of the few that are shown, and asked for a fixed number of times."""
+"""The statistics of concurrency limits are correct and take a fixed number of queries."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is damaged by hand, or code that exits when it is imported, stops nobody else."""
+"""Malformed rows, and code that exits on import, block no other job."""
 
 from __future__ import annotations
 

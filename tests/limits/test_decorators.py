@@ -1,4 +1,4 @@
-"""`ensures_uniqueness` and `limits_concurrency`: what is declared holds, and what is wrong is refused with what to write."""
+"""Declaring `ensures_uniqueness` and `limits_concurrency`, and the errors for invalid declarations."""
 
 from __future__ import annotations
 

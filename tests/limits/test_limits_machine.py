@@ -1,10 +1,10 @@
 """
-Limits and uniqueness against a plain model of what is promised, in whatever order hypothesis thinks of.
+Concurrency limits and uniqueness are compared with a simple model, under random sequences of operations.
 
-Several worker processes that claim, beat, succeed, fail, snooze, fall silent, come back, crash before or after they
-looked again; people who release, discard, redrive, pause; limits that change in mid-flight. At any moment no key has
-more fenced-in runs than slots were allowed, no key two holders, every task is in exactly one place, every slot has a
-message, and where a process did not die before its look nobody waits for what is free. In the end everything is settled.
+Workers claim, renew, succeed, fail, snooze, stall and crash. Operators release, discard, redrive and pause, and limits
+change. After every step, no key has more current runs than its limit or two holders, every job is in exactly one table,
+and every slot has a job. Unless a process died before its promotion check, no job waits for a free slot. In the end
+every job is settled.
 """
 
 from __future__ import annotations

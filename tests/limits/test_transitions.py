@@ -1,9 +1,9 @@
 """
-Every transition of a constrained job, a row each, and all that it changes or leaves alone.
+Every transition of a constrained job, one table row each, with everything that it changes or leaves alone.
 
-Each row is taken twice: by a job whose key is held until it is executed, and by one whose key is held while it runs.
-Another job waits behind each for the slot. What the columns say: the place of the message; by how much its delivery
-number rose; its attempts; whether it holds a slot, and the slot's lease; whether its key is held.
+Each row runs twice: with an `until_executed` key and with a `while_executing` key. Another job waits for the slot. The
+columns give the job's state, the increase of its delivery number, its attempts, whether it holds a slot, the slot's
+lease, and whether its key is held.
 """
 
 from __future__ import annotations

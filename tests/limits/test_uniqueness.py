@@ -1,4 +1,4 @@
-"""At most one job per key: each promise on one connection."""
+"""Uniqueness on one connection: at most one job per key."""
 
 from __future__ import annotations
 

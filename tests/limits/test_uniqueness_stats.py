@@ -1,4 +1,4 @@
-"""The numbers of the uniqueness keys."""
+"""The statistics of uniqueness keys."""
 
 from __future__ import annotations
 

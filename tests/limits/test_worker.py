@@ -1,4 +1,4 @@
-"""A worker and what is unique or limited: whoever is let in starts at once, without waiting for a poll or a sweep."""
+"""A worker starts a promoted job at once, without waiting for a poll or a sweep."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who gets the numbers: the token, and staff who may see the workers."""
+"""The metrics are available with the token, and to staff who may view workers."""
 
 from __future__ import annotations
 

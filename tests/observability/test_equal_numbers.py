@@ -1,4 +1,4 @@
-"""One number, one place: whoever shows the limits shows the same at the same instant."""
+"""The admin, the metrics and the MCP tools show the same numbers for limits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whether a process may get requests: told to anybody, the reasons only to who may see the numbers."""
+"""The health endpoints answer every caller, but give reasons only to those who may read the metrics."""
 
 from __future__ import annotations
 

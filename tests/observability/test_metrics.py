@@ -1,4 +1,4 @@
-"""The numbers are right, of one snapshot, and read in a bounded number of questions; a section that fails fails alone."""
+"""Metrics are correct, come from one snapshot and take a bounded number of queries. Sections fail independently."""
 
 from __future__ import annotations
 

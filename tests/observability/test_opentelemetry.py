@@ -1,4 +1,4 @@
-"""Spans of what is enqueued, published and run: one trace, whatever became of the messages in between."""
+"""OpenTelemetry spans of enqueueing, publishing and running stay in one trace through every job transition."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """
-What is declared as sensitive is read by nobody, wherever it went: real runs, and every place that tells of them.
+A sensitive value appears in no stored error, log, span, page, metric or MCP answer after real runs.
 
-The secret is given by position and by name, nested, in an event and in an entry of a stream; the code that gets it quotes
+The secret is passed by position, by name, nested, in an event and in a stream entry. The code that receives it quotes
 it in messages, causes, contexts, notes, results and exit codes.
 """
 

@@ -1,4 +1,4 @@
-"""Settings that travel with each statement where a session is lent, as through a pooler; and telling the two apart."""
+"""Detecting a transaction pooler, and sending the session settings with each statement behind one."""
 
 from __future__ import annotations
 

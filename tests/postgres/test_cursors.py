@@ -1,4 +1,4 @@
-"""The cursors that a connection of our own keeps, and the text that goes to the server."""
+"""Dedicated connections reuse their cursors and send statements without indentation."""
 
 from __future__ import annotations
 

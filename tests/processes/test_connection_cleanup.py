@@ -1,4 +1,4 @@
-"""What a job leaves behind is not there for the next one in its thread."""
+"""Connections and other state that a job leaves behind do not reach the next job in its thread."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The database goes away and comes back: workers stay up, say so once, obey, and go on where they were."""
+"""During a database outage, workers stay up, log it once and obey signals. Afterwards they continue."""
 
 from __future__ import annotations
 

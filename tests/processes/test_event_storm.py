@@ -1,4 +1,4 @@
-"""Workers killed over events again and again: each handler has done each event, and none of them twice without a reason."""
+"""Under repeated kills, every handler handles every event, and repeats one only after a kill."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Events and real workers: whose queues they serve, handlers that outlive their lease, and such as are gone."""
+"""Events with real workers: queue selection, handlers that outlive their lease, and missing handlers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""kill -9: of a child, of the supervisor, of everything. Nothing is lost, and nobody has to do anything."""
+"""No job is lost after kill -9 of a worker process, the supervisor or both, and recovery needs no operator."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What cannot be run fails as an attempt with a readable reason, ends as a dead letter, and holds up nobody."""
+"""A job that cannot run fails with a readable reason, becomes a dead letter and blocks no other job."""
 
 from __future__ import annotations
 

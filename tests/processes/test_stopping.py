@@ -1,4 +1,4 @@
-"""SIGTERM: what runs may finish within the grace; what has not finished is handed back, at no cost of an attempt."""
+"""After SIGTERM, running jobs may finish within the grace period. The rest are requeued without an attempt."""
 
 from __future__ import annotations
 

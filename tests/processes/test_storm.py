@@ -1,4 +1,4 @@
-"""Kills and a restart over limited and unique jobs, seen from outside: limits and keys hold, each batch ends once."""
+"""Under kills and a restart, limits and uniqueness keys hold and each batch finishes once."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Groups of a stream and real workers: killed, stopped, suspended, without a database; who goes on with what they held."""
+"""Consumer groups recover when real workers are killed, stopped, suspended or lose the database."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A storm over a stream: transactions of every kind while workers are killed; nothing is lost, and nothing done twice."""
+"""Under kills and transactions of every kind, a stream loses no entry and repeats none without a cause."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A process that stands still for longer than its lease: its jobs are taken over, and it can no longer end them."""
+"""The jobs of a process suspended for longer than its lease are taken over, and its results are rejected."""
 
 from __future__ import annotations
 

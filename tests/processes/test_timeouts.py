@@ -1,4 +1,4 @@
-"""Timeouts: a run is told to stop; one that does not stop takes its process with it, and nothing else."""
+"""A run past its timeout is interrupted. If it does not stop, its process is ended and no other job fails."""
 
 from __future__ import annotations
 

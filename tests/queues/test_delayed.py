@@ -1,4 +1,4 @@
-"""Sending later: due by the database's clock, apart from the line, in the order asked for."""
+"""Delayed jobs become due by the database's clock and keep their order."""
 
 from __future__ import annotations
 

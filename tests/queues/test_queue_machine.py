@@ -1,9 +1,9 @@
 """
-The line against a plain model of it, in whatever order hypothesis thinks of.
+The queue is compared with a simple model, under random sequences of operations.
 
-Two workers with floors of their own, producers with open transactions, wake-ups that are heard, late or lost, leases
-that lapse, runs that end in every way, also superseded ones. At any moment the tables say what the model says; what is
-claimed was free, and has a number it never had; and in the end looks bring every message that waits to light.
+Two workers have their own floors, and producers hold open transactions. Notifications arrive on time, late or never,
+leases expire, and runs end in every way. After every step the tables match the model, and each claim took a free job
+under a new delivery number. In the end, rescans find every waiting job.
 """
 
 from __future__ import annotations

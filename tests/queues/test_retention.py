@@ -1,4 +1,4 @@
-"""What finished is kept as long as was promised, and purged in bounded batches that wait for nobody."""
+"""Finished jobs are kept for their retention, and then purged in bounded batches that never block."""
 
 from __future__ import annotations
 

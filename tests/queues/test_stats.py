@@ -1,4 +1,4 @@
-"""The numbers of the queues: right, and never the result of a long look."""
+"""Queue statistics are correct and read a bounded number of rows."""
 
 from __future__ import annotations
 

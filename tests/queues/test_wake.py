@@ -1,4 +1,4 @@
-"""Waking after commit: who is told, who is not told twice, and what is left to polls."""
+"""Notifications after a commit: which are sent, which are skipped and what is left to polling."""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
 """
-A claimed job that is constrained starts only once it is known that it may.
+A claimed job starts only after it has acquired its slot and its key.
 
-The consumer claims, then picks up, then fills the buffer. Whatever fails before, nothing runs and no attempt is lost.
+The fetch loop claims, then acquires, then fills the buffer. After a failure before that, nothing runs and no attempt is
+lost.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """
-A batch ends exactly once, and only when nothing is outstanding: whoever settles members, whoever opens it again.
+A batch finishes exactly once and only with no outstanding member, under concurrent settlements and reopening.
 
-Whoever finds the batch locked passes over it, and who held the lock looks again after its commit.
+A transaction that finds the batch locked skips it, and the lock holder checks again after its commit.
 """
 
 from __future__ import annotations

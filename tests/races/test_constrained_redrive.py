@@ -1,4 +1,4 @@
-"""A redriven dead letter takes its key and its slot again, or stays and says why: it comes in by the door of an enqueue."""
+"""A redriven dead letter acquires its key and slot like a new job, or stays a dead letter with the reason."""
 
 from __future__ import annotations
 

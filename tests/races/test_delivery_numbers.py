@@ -1,4 +1,4 @@
-"""A delivery number is given once in the life of a task, wherever the task goes in between."""
+"""A delivery number is never reused in the life of a job, whichever tables the job passes through."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A discard settles what waits and marks what runs; a marked one never returns to the line, however its run ends."""
+"""A discard settles a waiting job and marks a running one. A marked job is never requeued, however its run ends."""
 
 from __future__ import annotations
 

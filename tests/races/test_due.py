@@ -1,4 +1,4 @@
-"""A delayed task goes into the line once, when it is due by the database's clock, whoever moves it."""
+"""A delayed job is queued exactly once, when it is due by the database's clock."""
 
 from __future__ import annotations
 

@@ -1,8 +1,4 @@
-"""
-What becomes of a delivery that has to claim its event, whoever else is at it.
-
-In none of this is an event lost, or a handler that is alive run beside itself.
-"""
+"""Event claims under concurrency: no event is lost, and a live handler never runs twice at once for one event."""
 
 from __future__ import annotations
 

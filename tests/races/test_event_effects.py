@@ -1,4 +1,4 @@
-"""A handler that is transactional and idempotent: its effects happen once for each event, whoever else had it meanwhile."""
+"""The effects of a transactional, idempotent handler happen once for each event, also after a takeover."""
 
 from __future__ import annotations
 

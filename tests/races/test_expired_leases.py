@@ -1,4 +1,4 @@
-"""A lease that lapsed is found wherever it stands, by any worker's look, and released once."""
+"""Any worker's rescan finds an expired lease at any queue position, and it is released once."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A superseded delivery changes nothing, whatever it comes to; each also with its guard taken out, to see it fail."""
+"""A superseded delivery changes nothing, whatever its outcome."""
 
 from __future__ import annotations
 

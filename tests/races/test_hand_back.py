@@ -1,4 +1,4 @@
-"""A person takes a running job from its worker: it is fenced out first, and runs once more."""
+"""An operator takes a running job from its worker. The run is superseded first, and the job runs again."""
 
 from __future__ import annotations
 

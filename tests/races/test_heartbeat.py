@@ -1,4 +1,4 @@
-"""The beat renews everything of its process in one statement, and waits for nobody."""
+"""A heartbeat renews all leases of its process in one statement, and never blocks."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """
-A message that commits after higher positions were claimed is not lost below the floor.
+A job that commits after higher positions were claimed is not lost below the floor.
 
-The floor of a worker moves only past what was claimed some time before its previous claim; here its clock is turned
-on by hand, so that the floor is above the late message for certain.
+A worker's floor passes only positions that were claimed some time before its previous claim. The tests advance its
+clock by hand, so that the floor is certainly above the late job.
 """
 
 from __future__ import annotations

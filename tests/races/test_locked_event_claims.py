@@ -1,4 +1,4 @@
-"""Claims that another transaction holds: the worker goes on, and what waits for them is neither lost nor let loose."""
+"""While another transaction locks an event claim, the worker continues, and the copy is neither lost nor run."""
 
 from __future__ import annotations
 

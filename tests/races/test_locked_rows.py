@@ -1,4 +1,4 @@
-"""What another transaction holds keeps no worker from its other work, and decides nothing before it ends."""
+"""A row that another transaction has locked blocks no other work, and has no effect until that transaction ends."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A hook after a commit loses the session, and Django only logs that: what comes next is not to blame."""
+"""An on-commit hook loses the session, which Django only logs. The jobs that come next must not fail for it."""
 
 from __future__ import annotations
 

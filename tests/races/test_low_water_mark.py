@@ -1,8 +1,8 @@
 """
-The base of a level never passes a position whose transaction is still open.
+The low-water mark of a level never passes a position whose transaction is still open.
 
-What stands between base and floor is looked at every second; what stands below the base never again. So the base
-moves only by proof: no transaction is open that is older than a transaction id taken after the floor was reached.
+Positions between the mark and the floor are rescanned every second, and those below the mark never again. So the mark
+moves only when no open transaction is older than a transaction id that was taken after the floor was reached.
 """
 
 from __future__ import annotations

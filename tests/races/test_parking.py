@@ -1,8 +1,8 @@
 """
-Parked jobs are never stranded beside a free slot, and whoever parks or settles one waits for no caller's transaction.
+A parked job is never stranded beside a free slot, and parking or settling waits for no caller's transaction.
 
-Park, commit, look again; free, commit, look again: whoever commits last sees both. What a process that died in
-between has not looked at, the sweep does.
+Both parking and freeing are followed by a promotion check after the commit, so the last to commit sees both changes.
+The sweep covers a process that died before its check.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """
-A slot is handed out under the semaphore's lock, counted after it, and to a parked job that nobody else has.
+A slot is handed out under the semaphore's lock, and only to a parked job that no other transaction holds.
 
-Who wants a semaphore that another has locked passes over it, and that one looks again after its commit; only an
-enqueue that has to be decided at once waits.
+A promotion skips a locked semaphore, and the lock holder checks again after its commit. Only an enqueue that needs an
+immediate decision waits.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """
-Ranges of a group: disjoint, each with one owner at a time, and never passed by `committed`.
+The ranges of a group are disjoint, have one owner at a time, and are never passed by `committed`.
 
-Whoever has lost a range writes nothing with it; a claim whose answer is lost is found again.
+A worker that has lost a range writes nothing for it. A claim whose reply was lost is found again.
 """
 
 from __future__ import annotations

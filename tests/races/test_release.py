@@ -1,8 +1,8 @@
 """
-Release never takes the slot of a run that is fenced in, unless it is told to, and then fences it out first.
+Releasing slots leaves that of a current run, unless forced. A forced release supersedes the run first.
 
-Whichever of release and pick-up comes first, the other sees it: a statement that removes a slot repeats its proof on
-the slot's row, and the pick-up is the UPDATE of that row.
+Release and acquisition see each other in either order: the release checks its condition again on the slot's row, and
+the acquisition updates that row.
 """
 
 from __future__ import annotations

@@ -1,6 +1,4 @@
-"""
-Entries that are routed into queues: each once, at once, and the mark never passes a position that can still appear.
-"""
+"""Routed entries are queued once and without delay, and the mark never passes a position that can still appear."""
 
 from __future__ import annotations
 

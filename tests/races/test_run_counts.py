@@ -1,4 +1,4 @@
-"""Whoever counts waits for nobody, two sweeps take different rows, and a reader sees each run once, whatever goes on."""
+"""Writing run statistics never blocks, two sweeps take different rows, and a reader sees each run once."""
 
 from __future__ import annotations
 

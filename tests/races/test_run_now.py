@@ -1,4 +1,4 @@
-"""A person lets delayed jobs run now: each goes into the line once, under the rules of one that is due."""
+"""An operator runs delayed jobs now. Each is queued once, under the same rules as a job that is due."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
 """
-An enqueue lives and dies with its transaction and its savepoint, and whoever survives wakes the workers.
+An enqueue rolls back with its transaction or savepoint, and every enqueue that commits wakes the workers.
 
-All enqueues of one transaction share a hook where they can; one that stood in a savepoint which was rolled back
-must not take the wake-up of a later enqueue with it.
+The enqueues of one transaction share an on-commit hook where they can. A hook in a savepoint that was rolled back must
+not take the notification of a later enqueue with it.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """
-At no moment are more than N runs of a key fenced in; a slot is freed once, by whoever settles its own message.
+A key never has more than N current runs, and a slot is freed once, by the settlement of its own job.
 
-A run that lost its lease may go on computing. It was told to stop, can write nothing, frees no slot and promotes
-nobody, whatever it comes back with; and the limit is what it was at once.
+A run that lost its lease may keep computing, but it can write nothing, free no slot and promote no job.
 """
 
 from __future__ import annotations

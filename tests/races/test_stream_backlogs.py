@@ -1,4 +1,4 @@
-"""What has gathered behind a failed entry is handled as a range is, and a redriven entry runs beside no other of its key."""
+"""The backlog behind a failed entry is handled like a range, and a redriven entry runs beside no other of its key."""
 
 from __future__ import annotations
 

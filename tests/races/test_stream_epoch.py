@@ -1,8 +1,4 @@
-"""
-A cursor means something in one log of one cluster, to one version of the fence; elsewhere its group refuses to work.
-
-And so it does where the log is not what the proof rests on.
-"""
+"""A consumer group halts if its cursor belongs to another log, cluster or proof version, or if the log is unsafe."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A pooler keeps the connection through a failover: the follower forgets what it has learnt from the old server."""
+"""When a pooler keeps the connection through a failover, the stream loop discards what it knew of the old server."""
 
 from __future__ import annotations
 

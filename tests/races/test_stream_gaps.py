@@ -1,7 +1,7 @@
 """
-What waits for a hole waits for the transactions that ran when it was seen, and for nothing that began later.
+A gap waits only for the transactions that were open when it was seen.
 
-Each test is run once more with its rule broken, when a group starves or passes what can still appear.
+Each test runs again with its rule broken, and then a group starves or passes a position that can still appear.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Entries of a key are handled in their order, one at a time, whoever has the ranges they are in."""
+"""Entries of a key are handled in order and one at a time, whichever workers hold their ranges."""
 
 from __future__ import annotations
 

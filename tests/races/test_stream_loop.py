@@ -1,6 +1,4 @@
-"""
-A follower, round by round: what is idle only reads, and what is lost with a connection is found again.
-"""
+"""The stream loop, step by step: it only reads while idle, and recovers what a lost connection interrupted."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
 """
 A group never passes a position that can still appear.
 
-What docs/architecture/streams.md proves, rule by rule; each test is run once more with its rule broken, when an entry is
-lost.
+The tests follow the rules in docs/architecture/streams.md. Each runs again with its rule broken, and then loses an entry.
 """
 
 from __future__ import annotations

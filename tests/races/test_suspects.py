@@ -1,8 +1,7 @@
 """
 A job that kills its worker runs out of attempts, and its neighbours do not.
 
-Played by hand: a process claims, starts some, dies, and its supervisor reaps what it held. What a real worker does
-between claim and start stands in tests/worker.
+The tests simulate a process that claims jobs, starts some and dies, and a supervisor that requeues them.
 """
 
 from __future__ import annotations

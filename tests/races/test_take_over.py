@@ -1,7 +1,7 @@
 """
-A `while_executing` key binds while its delivery is under a lease; who takes it over fences the old holder out first.
+A `while_executing` key is held while its delivery has a lease. A takeover supersedes the old holder first.
 
-Locked means live. Whatever the old holder comes back with, it finds itself superseded and frees nothing.
+A holder whose row is locked counts as alive. A superseded holder frees nothing, whatever its outcome.
 """
 
 from __future__ import annotations

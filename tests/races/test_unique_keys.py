@@ -1,7 +1,7 @@
 """
-At most one job per key, whoever else is taking, freeing or clearing it at this moment.
+At most one job holds a key, also while other transactions take, free or clear it.
 
-Taking a key waits for an open transaction that takes or frees the same one, since only its end tells which.
+Taking a key waits for an open transaction that takes or frees the same key, because the result depends on its outcome.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The verdict: OK while all is well, DEGRADED when something needs a person, STALLED when work waits for nobody."""
+"""The health report: OK, DEGRADED if something needs attention, and STALLED if no worker takes waiting jobs."""
 
 from __future__ import annotations
 

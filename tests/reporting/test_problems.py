@@ -1,4 +1,4 @@
-"""What keeps jobs waiting is told by the verdict and by the overview of the admin alike."""
+"""The health report and the admin's overview report the same problems."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What cannot be a consumer is refused when it is declared, with a sentence that says what was wrong and what to write."""
+"""An invalid consumer is refused when it is declared, with an error that names the remedy."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A worker follows streams: what handlers are given, what becomes of what fails, and what people may do meanwhile."""
+"""A worker consumes streams: what handlers receive, how failures are retried, and what operators can do meanwhile."""
 
 from __future__ import annotations
 

@@ -1,10 +1,9 @@
 """
-Cursors of a log against a plain model of what is promised, in whatever order hypothesis thinks of.
+Stream cursors are compared with a simple model, under random sequences of operations.
 
-Producers whose transactions begin, append, roll back to savepoints, are prepared and end as they like; workers that claim,
-lose answers, fall silent, come back, commit, fail, hand back; a person who rewinds. At any moment no cursor has
-passed a position that can still appear, every entry is in exactly one place, and no two ranges overlap. In the end
-nothing is missing.
+Producers append, roll back to savepoints, prepare and end their transactions. Workers claim, lose replies, stall,
+commit, fail and hand back, and an operator rewinds. After every step, no cursor has passed a position that can still
+appear, every entry has exactly one state, and no ranges overlap. In the end no entry is missing.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What goes wrong in one group, one handler or one process harms nothing else, and loses nothing."""
+"""A fault in one group, handler or process affects no other and loses no entry."""
 
 from __future__ import annotations
 

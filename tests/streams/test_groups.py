@@ -1,4 +1,4 @@
-"""Groups by their names: those that are not there, those that are asked for in vain, and what is left alone."""
+"""Selecting consumer groups by name, including missing groups and patterns that match none."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the handler of a stream does, and what is done to it, touches no other entry."""
+"""Running the handler for one entry affects no other entry."""
 
 from __future__ import annotations
 

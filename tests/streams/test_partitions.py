@@ -1,4 +1,4 @@
-"""Partitions: made ahead or by an append that finds none, and two processes that do it at once."""
+"""Partitions are created in advance or by an append that needs one, also by two processes at once."""
 
 from __future__ import annotations
 

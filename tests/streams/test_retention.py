@@ -1,4 +1,4 @@
-"""Retention: what is dropped, what stays, and who waits for whom."""
+"""Retention: which entries are dropped, which are kept, and which sessions wait."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Enqueueing writes in the caller's transaction, says so as Django does, and refuses before any SQL what could not run."""
+"""Enqueueing writes in the caller's transaction, sends Django's signal, and refuses invalid jobs before any SQL."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""After a failure a task waits, longer each time up to a cap or as its own function says; a broken one loses nothing."""
+"""The retry delay doubles up to a cap or comes from the task's function. A broken function loses no job."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What exits while a run is told of changes nothing of what the run has come to."""
+"""A receiver or backoff function that exits does not change the outcome of a run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A `TaskResult` is made for whoever looks at it, and for nobody else."""
+"""A `TaskResult` is built for a run only if a receiver, a log handler or the task uses it."""
 
 from __future__ import annotations
 

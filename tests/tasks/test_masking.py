@@ -1,4 +1,4 @@
-"""What a task declares as sensitive is read by nobody: not in a result's repr, not in a log line, not in an error."""
+"""Sensitive arguments appear in no repr, log line or error."""
 
 from __future__ import annotations
 

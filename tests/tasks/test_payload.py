@@ -1,4 +1,4 @@
-"""What a task is given reads back as it was written, or is refused before any SQL, naming the place and what to write."""
+"""Arguments read back as they were written, or are refused before any SQL with their location and a remedy."""
 
 from __future__ import annotations
 

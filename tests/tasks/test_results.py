@@ -1,4 +1,4 @@
-"""A task's result says where it is in every state, until retention, also when its code, arguments or backend are gone."""
+"""A result can be read in every state until retention, even if its code, arguments or backend are gone."""
 
 from __future__ import annotations
 

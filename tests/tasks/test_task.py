@@ -1,4 +1,4 @@
-"""A task carries its policy from the declaration to the worker, on every Django; a wrong declaration is refused there."""
+"""A task keeps its options from the declaration to the worker. Invalid options are refused at the declaration."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What stands around messages and runs changes nothing about them, whatever it does."""
+"""Tracing hooks cannot change an enqueue or a run, even if they are broken."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What waits can be asserted, and a message that says no tells what does wait."""
+"""The assertions about enqueued jobs, and their failure messages."""
 
 from __future__ import annotations
 

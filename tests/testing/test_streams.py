@@ -1,4 +1,4 @@
-"""`consume_stream` lets the groups of a stream handle in the test what was appended, as a worker would."""
+"""`consume_stream` runs the consumer groups of a stream inside a test, as a worker would."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Each check of the chaos is red for what it is there for, and green without it."""
+"""Each chaos check fails on records of its violation and passes on correct records."""
 
 from __future__ import annotations
 

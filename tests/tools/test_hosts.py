@@ -1,4 +1,4 @@
-"""One host of three is cut off for three leases and returns: nothing is lost, its runs are fenced out, limits hold."""
+"""One of three hosts is cut off for three leases and returns. No job is lost, its runs are superseded, and limits hold."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The books of the storm see what they are kept for."""
+"""The stress test's invariant checks detect violations of limits and uniqueness."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The books of the storm over events see what they are kept for."""
+"""The stress test's invariant checks detect lost and repeated events."""
 
 from __future__ import annotations
 

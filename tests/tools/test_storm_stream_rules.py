@@ -1,4 +1,4 @@
-"""What must hold of a stream is seen when it does not."""
+"""The stress test's invariant checks detect violations of the stream guarantees."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The claims that follow a calm notification, and the wire format that older workers and producers share."""
+"""The claims that follow an uncoalesced ("calm") notification, and the format shared with older releases."""
 
 from __future__ import annotations
 

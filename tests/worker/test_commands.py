@@ -1,4 +1,4 @@
-"""The commands map options to a plan; they decide nothing."""
+"""The worker commands turn their options into a plan, and wait for the database and its migrations."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a person writes after --queues, and which queues that means."""
+"""Parsing `--queues` and the other worker options."""
 
 from __future__ import annotations
 

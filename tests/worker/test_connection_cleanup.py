@@ -1,4 +1,4 @@
-"""What a job leaves behind of its thread's connections, however they came to be, is not there for the next one."""
+"""Connections that a job leaves in its thread are cleaned up before the next job, however they were opened."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Async runs that are cancelled at the worst moments, or exit: each tells its end, once, and the loop goes on."""
+"""An async run that is cancelled or exits reports exactly one outcome, and the event loop continues."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a worker counts of its runs, and when it writes it."""
+"""What a worker counts of its runs, and when it writes the counts."""
 
 from __future__ import annotations
 

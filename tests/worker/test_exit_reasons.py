@@ -1,4 +1,4 @@
-"""Why a process has ended: its exit code counts only with what belongs to it."""
+"""The exit reason of a worker process follows from its exit code and its reports."""
 
 from __future__ import annotations
 

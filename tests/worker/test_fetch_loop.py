@@ -1,4 +1,4 @@
-"""The consumer, stepped by hand: what it claims, gives back, and concludes."""
+"""The fetch loop, step by step: what it claims and requeues, and when it is idle."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The heart, stepped by hand: what it renews, whom it tells, and what it concludes from silence."""
+"""The heartbeat thread, step by step: renewing leases, reporting superseded runs, and electing the dispatcher."""
 
 from __future__ import annotations
 

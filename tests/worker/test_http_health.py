@@ -1,4 +1,4 @@
-"""What a probe is told."""
+"""The worker's HTTP health endpoints."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A loop steps, waits, and survives."""
+"""The base class of worker loops: stepping, waiting and surviving errors."""
 
 from __future__ import annotations
 

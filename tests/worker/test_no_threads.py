@@ -1,4 +1,4 @@
-"""The system refuses a thread: nothing stays held or counts as busy for it, and the next one is asked for anew."""
+"""When the system refuses a new thread, no job stays held or counts as busy, and the worker tries again."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How much a capsule holds: what waits behind long jobs goes back, and is not fetched again and again."""
+"""A queue group requeues jobs that wait behind long ones, and does not fetch them repeatedly."""
 
 from __future__ import annotations
 

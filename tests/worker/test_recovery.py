@@ -1,4 +1,4 @@
-"""What a process held when it ended is set right in the database, by a thread with a connection of its own."""
+"""The supervisor requeues the jobs of an ended process, on a dedicated connection."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""When a process has done its share."""
+"""When a worker process is recycled."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a child tells arrives whole, in order, and without ever holding up the supervisor."""
+"""Reports from a worker process arrive whole and in order, and never block the supervisor."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The sessions of a worker, whatever is set for all sessions of the database."""
+"""A worker's sessions override harmful database-wide settings."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who was running when a process died is known exactly, and only those are suspects."""
+"""Shared memory records which jobs were running when a process died, and only those become suspects."""
 
 from __future__ import annotations
 

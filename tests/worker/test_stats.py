@@ -1,4 +1,4 @@
-"""The numbers of the workers: health, and who serves a queue."""
+"""Worker statistics: health, and which workers serve a queue."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Real processes, killed in every way: what they held is set right, and they are replaced or not."""
+"""The supervisor recovers the jobs of real processes that end in every way, and replaces the processes."""
 
 from __future__ import annotations
 

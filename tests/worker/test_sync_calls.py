@@ -1,4 +1,4 @@
-"""What async jobs give to asgiref's one thread: it goes on when they are cancelled, and they share its connection."""
+"""Sync calls of async jobs share asgiref's thread and its connection, and outlive a cancellation."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A pooler that has lost its server acknowledges a beat and does not answer: no timeout ends that wait."""
+"""A pooler that has lost its server accepts a heartbeat and never answers, so no statement timeout ends the wait."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Texts and times as machines read them."""
+"""The formatting of times, counts and strings in MCP answers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A wrong question is answered in words; it reaches no transaction, and is not repeated."""
+"""Invalid arguments get a clear error that does not quote them, before any transaction starts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Nothing is written, nothing takes long, and nothing is left open: what every tool stands on."""
+"""Every tool is read-only, has a timeout and leaves no connection open."""
 
 from __future__ import annotations
 

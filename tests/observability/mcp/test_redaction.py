@@ -1,4 +1,4 @@
-"""What users' jobs carry is told only if the server allows it and the caller asks; what is sensitive never."""
+"""Payloads are shown only if the server allows it and the caller asks. Sensitive values are never shown."""
 
 from __future__ import annotations
 

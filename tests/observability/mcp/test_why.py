@@ -1,4 +1,4 @@
-"""Why a job waits, who is in its way, and what a person may press: for every place and every reason."""
+"""`pgbus_why` explains a job in every state: why it waits, what blocks it, and which admin actions help."""
 
 from __future__ import annotations
 
