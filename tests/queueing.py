@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from django_pgbus.jobs import end, recover
+from django_pgbus.jobs import create, end, recover
 from django_pgbus.jobs.outcomes import DeadLettered, NewJob, Rescheduled, Success
 from django_pgbus.postgres import Statement
 from django_pgbus.queues import wake
@@ -56,10 +56,19 @@ def work(queue: str = "default", priority: int = 0, **more: Any) -> NewJob:
     return NewJob(task="tests.jobs.noop", payload='{"args": [], "kwargs": {}}', queue=queue, priority=priority, **more)
 
 
+def insert_many(job: NewJob, payloads: Iterable[str]) -> list[Any]:
+    """Create one copy of `job` per payload, without any signal."""
+    return create.create([replace(job, payload=payload) for payload in payloads], create.PLACEHOLDER)
+
+
+def insert(job: NewJob) -> Any:
+    return insert_many(job, [job.payload])[0]
+
+
 def put(number: int = 1, **more: Any) -> list[int]:
     """Enqueue `number` jobs and return their ids."""
     asked = work(**more)
-    return [one.id for one in lifecycle.enqueue_many(asked, [asked.payload] * number)]
+    return [one.id for one in insert_many(asked, [asked.payload] * number)]
 
 
 def claim(

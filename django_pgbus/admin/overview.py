@@ -174,9 +174,7 @@ def cards(pages: Pages, found: Mapping[str, Any]) -> Iterator[Card]:
             f"{url}?state=ready", lambda n: ngettext("ready", "ready", n), totals.ready if totals else None
         )
         yield {
-            **_card(
-                f"{url}?state=ready", gettext("oldest ready"), oldest
-            ),
+            **_card(f"{url}?state=ready", gettext("oldest ready"), oldest),
             "long": True,
         }
         yield _count_card(

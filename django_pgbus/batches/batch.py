@@ -17,7 +17,6 @@ from collections.abc import Mapping, Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from itertools import groupby
 from types import TracebackType
 from typing import Any, ParamSpec, TypeVar, cast
 
@@ -25,19 +24,19 @@ from asgiref.sync import sync_to_async
 from django.db import transaction
 
 from django_pgbus.batches import counts, finish, sql
-from django_pgbus.batches.context import Block, BufferedJob, check_ids, current, open_block
+from django_pgbus.batches.context import Block, BufferedJob, adopt_hooks, check_ids, current, hook_counts, open_block
 from django_pgbus.batches.finish import CALLBACK_NAMES, Callback, NewBatch
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import BatchDoesNotExist, BatchError, BatchFinished, InvalidKey, JobNotUnique
-from django_pgbus.jobs import outcomes
+from django_pgbus.jobs import create
 from django_pgbus.jobs.document import to_store
+from django_pgbus.jobs.outcomes import Enqueued
 from django_pgbus.limits.uniqueness.policy import ON_CONFLICT
 from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import lifecycle, middleware, results, rules
-from django_pgbus.tasks.batching import hooks
+from django_pgbus.tasks import middleware, results, rules
 from django_pgbus.tasks.calls import call_error
-from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task, TaskResult, task_enqueued
+from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, InvalidTask, Task, TaskResult
 from django_pgbus.tasks.lookup import checked_path
 from django_pgbus.tasks.payload import encode_value
 from django_pgbus.tasks.policy import checked_queue
@@ -176,7 +175,7 @@ class Batch:
         if not self._is_storing:
             self._capture_context()
         block = self._begin(buffers=False)
-        self._earlier_hooks = hooks.hook_counts()
+        self._earlier_hooks = hook_counts()
         try:
             block.atomic = transaction.atomic(using=database())
             block.atomic.__enter__()
@@ -276,7 +275,7 @@ class Batch:
                     "closed. Wrap statements that may fail in `with atomic():`."
                 )
             if will_commit:
-                hooks.adopt_hooks(block, self._earlier_hooks, self._callback_queue())
+                adopt_hooks(block, self._earlier_hooks, self._callback_queue())
             if block.id is not None and will_commit:
                 finish.finish_after_commit([block.id])  # Finishes the batch if it has no members.
         except BaseException as raised:
@@ -291,7 +290,7 @@ class Batch:
         Return a queue that probably has a worker: that of a callback, if any.
 
         It is used for the placeholder job that keeps the batch open until its on_commit hooks have run (see
-        `hooks.py`).
+        `context.py`).
         """
         return next((callback.queue for callback in self._new.callbacks.values()), None) if self._new else None
 
@@ -301,7 +300,7 @@ class Batch:
         # Count the existing on_commit hooks in the thread that runs sync code, to tell them apart from the hooks that
         # the block adds. Under async_to_sync() that thread may be inside a transaction, so the block's hooks would run
         # after the block.
-        earlier_hooks = await sync_to_async(hooks.hook_counts, thread_sensitive=True)()
+        earlier_hooks = await sync_to_async(hook_counts, thread_sensitive=True)()
         current.set(self._begin(buffers=True))
         self._earlier_hooks = earlier_hooks
         return self
@@ -325,21 +324,22 @@ class Batch:
 
     def _store(self, buffered: Sequence[BufferedJob], earlier_hooks: dict[str, int]) -> None:
         """Store the jobs that an async block buffered, in one transaction."""
+        jobs = [one.job for one in buffered]
         with self:
             self._earlier_hooks = earlier_hooks
             if self.refused is not None:
-                for one in buffered:
-                    results.drop(one.result, self.refused)
+                for job in jobs:
+                    results.drop(cast("AnyTaskResult", job.result), self.refused)
                 return
             check_ids(buffered)
-            for _, group in groupby(buffered, key=lambda one: one.work.due):
-                jobs = list(group)
-                entered = lifecycle.enter([replace(one.work, batch=self.id) for one in jobs])
-                for one, outcome in zip(jobs, entered, strict=True):
-                    if isinstance(outcome, outcomes.Enqueued):
-                        task_enqueued.send(one.sender, task_result=one.result)
-                    else:
-                        _reject_or_drop(one, outcome)
+            for job in jobs:
+                job.batch = self.id
+            for job, outcome in zip(jobs, create.create(jobs, create.BUFFERED), strict=True):
+                if not isinstance(outcome, Enqueued):
+                    if outcome.raises:
+                        raise outcome.error(job.task)
+                    outcome.report(job.task)
+                    results.drop(cast("AnyTaskResult", job.result), outcome.error(job.task))
 
     # --- members --------------------------------------------------------------------------------------
 
@@ -407,21 +407,10 @@ async def acurrent_batch() -> Batch | None:
     return await sync_to_async(current_batch, thread_sensitive=True)()
 
 
-def _reject_or_drop(one: BufferedJob, refusal: outcomes.Refusal) -> None:
-    error = refusal.error(one.work.task)
-    if refusal.raises:
-        raise error
-    refusal.report(one.work.task)
-    results.drop(one.result, error)
-
-
 def _encoded(properties: Mapping[str, Any] | None) -> str:
     if properties is not None and not isinstance(properties, Mapping):
         raise TypeError(f"The properties of a batch must be a dict, got {type(properties).__name__}.")
     return encode_value(dict(properties or {}), "properties", "The properties take")
-
-
-# --- Validate the callback tasks of a batch -----------------------------------------------------------------
 
 
 def checked_callback(event: str, task: Any) -> Callback:

@@ -19,14 +19,14 @@ from django.db import connections, transaction
 from django_pgbus import signals
 from django_pgbus.batches import counts, sql
 from django_pgbus.conf import database
+from django_pgbus.jobs import create
 from django_pgbus.jobs.document import Document, storable_headers
-from django_pgbus.jobs.outcomes import KeyConflict
+from django_pgbus.jobs.outcomes import AdmissionResult, KeyConflict, NewJob
 from django_pgbus.limits.promoting import let_in_after_commit
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.postgres import is_connection_loss, retrying
 from django_pgbus.postgres.after_commit import collect
 from django_pgbus.postgres.keys import shown, stored
-from django_pgbus.queues import delayed
 from django_pgbus.tasks import tracing
 from django_pgbus.workflows import mailbox, store, waking
 
@@ -187,7 +187,7 @@ def _finish_one(id: int) -> tuple[Any, list[str], bool]:
     return retrying(transition)
 
 
-def _enqueue_callbacks(row: Any) -> None:
+def _enqueue_callbacks(row: Any) -> list[tuple[NewJob, AdmissionResult]]:
     """Enqueue the callbacks that apply to the finished batch in `row`, passing each a summary of the batch."""
     ended = {"on_finish": True, "on_success": not row.failed, "on_failure": bool(row.failed)}
     argument = {
@@ -199,21 +199,20 @@ def _enqueue_callbacks(row: Any) -> None:
         "failed": row.failed,
     }
     payload = json.dumps({"args": [argument], "kwargs": {}}, ensure_ascii=False)
-    for event, callback in json.loads(row.callbacks).items():
-        if ended.get(event):
-            document = Document(
-                options=callback.get("options", {}),
-                context=callback.get("context", ""),
-                trace=callback.get("trace", {}),
-            )
-            delayed.send(
-                callback["queue"],
-                callback["priority"],
-                callback["task"],
-                callback["backend"],
-                [document.around(payload)],
-                timedelta(seconds=callback["due_in"]),
-            )
+    jobs = [_callback_job(one, payload) for event, one in json.loads(row.callbacks).items() if ended.get(event)]
+    return [(job, create.create([job], create.CALLBACK)[0]) for job in jobs]
+
+
+def _callback_job(callback: dict[str, Any], payload: str) -> NewJob:
+    around = Document(**{name: callback[name] for name in ("options", "context", "trace") if name in callback})
+    return NewJob(
+        task=callback["task"],
+        payload=around.around(payload),
+        queue=callback["queue"],
+        priority=callback["priority"],
+        backend=callback["backend"],
+        due=timedelta(seconds=callback["due_in"]),
+    )
 
 
 def repair_batches(ids: Iterable[int]) -> int:

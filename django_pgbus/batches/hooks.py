@@ -5,7 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from django_pgbus.batches import counts, finish
-from django_pgbus.jobs.outcomes import EndedJob
+from django_pgbus.batches.context import join_batch as join_batch
+from django_pgbus.jobs.outcomes import EndedJob, NewJob
+
+
+def members_added(jobs: Sequence[NewJob]) -> None:
+    """Count new members."""
+    counts.added(job.batch for job in jobs)
 
 
 def on_end(jobs: Sequence[EndedJob]) -> None:

@@ -35,12 +35,13 @@ from django_pgbus.brokers.config import RemoteConfig, get_broker, get_config
 from django_pgbus.brokers.transports.base import Outgoing
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import BatchError, InvalidKey, InvalidPayload, StreamDoesNotExist
+from django_pgbus.jobs import create
 from django_pgbus.postgres.keys import key_problem
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams import appending
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import Stream
-from django_pgbus.tasks import enqueueing, middleware, payload, policy, rules, tracing
+from django_pgbus.tasks import middleware, payload, policy, rules, tracing
 from django_pgbus.tasks.backend import Rows, _check_run_after
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task
@@ -178,7 +179,7 @@ class RemoteTask:
             )
         if isinstance(run_after, datetime) and timezone.is_naive(run_after) and timezone.is_aware(timezone.now()):
             raise InvalidTask("run_after must be a datetime with a time zone, got a naive one.")
-        return enqueueing._due(run_after)
+        return create.stored_due(run_after)
 
 
 def remote(task: AnyTask | str, *, to: str, key: ShardKey | None = None) -> RemoteTask:
@@ -262,7 +263,7 @@ def _append(stream: str, entries: list[str]) -> None:
 
 
 def _iso(timestamp: float) -> str:
-    clamped = min(max(timestamp, enqueueing.EARLIEST_DUE.timestamp()), enqueueing.LATEST_DUE.timestamp())
+    clamped = min(max(timestamp, create.EARLIEST_DUE.timestamp()), create.LATEST_DUE.timestamp())
     return datetime.fromtimestamp(clamped, UTC).isoformat()
 
 

@@ -1,84 +1,260 @@
-"""Enqueue new jobs, and enqueue dead letters again ("redrive" them)."""
+"""
+Create jobs. `create()` stores every job of a task, and the table of `Source` shows how its callers differ.
+
+A caller validates its calls and describes their jobs with `new_jobs()`. It passes them to `create()`, or to `enqueue()`
+if it also needs their results. A job that was described earlier, such as a batch's callback, is built as a `NewJob`.
+
+Only four cases have their own statements. An event and a routed stream entry fan out to their handlers in SQL, a refused
+inbox message starts as a dead letter, and `redrive()` moves a dead letter that has no rules from table to table.
+"""
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Iterable, Sequence
-from functools import partial
-from typing import Final
+from contextlib import nullcontext
+from contextvars import ContextVar
+from datetime import UTC, datetime, timedelta
+from itertools import groupby
+from typing import Any, Final, Literal, NamedTuple
 
+from django.conf import settings
 from django.db import transaction
+from django.utils import timezone
 
-from django_pgbus.batches import counts
 from django_pgbus.conf import database
+from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique
 from django_pgbus.jobs import constraints, document, hooks
-from django_pgbus.jobs.constraints import Constraints
-from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, NewJob, ReadyRow, Redriven, StoredJobRow, notify_ready
+from django_pgbus.jobs.document import PLAIN, Document
+from django_pgbus.jobs.outcomes import (
+    AdmissionResult,
+    Call,
+    Enqueued,
+    KeyConflict,
+    NewJob,
+    ReadyRow,
+    Redriven,
+    StoredJobRow,
+    notify_ready,
+)
+from django_pgbus.jobs.sql import FIND
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.values import from_microseconds, texts
-from django_pgbus.queues import delayed, queue, sql, wake
+from django_pgbus.postgres.values import from_microseconds, microseconds_of_binary, texts
+from django_pgbus.queues import sql, wake
 from django_pgbus.queues.message import Level
-from django_pgbus.tasks import rules
+from django_pgbus.signals import send_to_each
+from django_pgbus.tasks import results, rules
+from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTask, AnyTaskResult, BaseTaskBackend, task_enqueued
+from django_pgbus.tasks.execution.reporting import send_safely
+from django_pgbus.tasks.listeners import has_effect
+from django_pgbus.tasks.payload import Payload, decode_leniently
+
+ResultOrError = AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded
 
 MAX_ROWS_PER_INSERT: Final = 1000
+# The range to which `run_after` is clamped. Timestamps outside it overflow when converted to another time zone.
+EARLIEST_DUE: Final = datetime(1, 1, 3, tzinfo=UTC)
+LATEST_DUE: Final = datetime(9999, 12, 30, tzinfo=UTC)
+
+# The `with Batch(...)` block of this context. Its value means nothing to the core, which only asks the hook if it is set.
+open_batch: Final[ContextVar[Any]] = ContextVar("pgbus_block", default=None)
 
 
-def enqueue(work: NewJob) -> Enqueued:
-    """Insert one job, ready or delayed, in the caller's transaction. Locks: none."""
-    if work.due is not None:
-        return _enqueue_later(work, [work.payload])[0]
-    if work.batch is not None:
-        return _enqueue_chunk(work, [work.payload])[0]
-    id, position, at = queue.send(work.queue, work.priority, work.task, work.backend, work.payload)
-    wake.after_commit({Level(work.queue, work.priority): position})
-    return Enqueued(id, from_microseconds(at))
-
-
-def enqueue_many(work: NewJob, payloads: Sequence[str]) -> list[Enqueued]:
+class Source(NamedTuple):
     """
-    Insert one job per payload, and return their ids and enqueue times in the same order.
+    Where jobs come from, and how `create()` therefore treats them.
 
-    Each statement inserts up to 1,000 jobs. Either all jobs are inserted or none.
-
-    Locks: none.
+    joins_batch: whether they become members of the batch whose block is open.
+    merges: whether a call of a debounced task is merged into its waiting job. A member of a batch never is, because the
+        batch must count each of its jobs.
+    drops: whether `on_conflict` may drop a rejected job. Otherwise the caller always gets the error.
+    signal: when `task_enqueued` is sent. "later" means that the caller passes the jobs to `announce()` after its
+        transaction, which a receiver must not be able to break.
     """
-    if not payloads:
+
+    joins_batch: bool
+    merges: bool
+    drops: bool
+    signal: Literal["now", "later", "never"]
+
+
+# fmt: off
+ENQUEUE     = Source(joins_batch=True,  merges=True,  drops=True,  signal="now")    # also in bulk, and a chain's first link
+CHILD       = Source(joins_batch=True,  merges=False, drops=False, signal="now")    # gather()
+BUFFERED    = Source(joins_batch=False, merges=False, drops=True,  signal="now")    # the end of `async with Batch()`
+SCHEDULE    = Source(joins_batch=False, merges=False, drops=False, signal="now")
+INBOX       = Source(joins_batch=False, merges=True,  drops=False, signal="now")
+LINK        = Source(joins_batch=False, merges=False, drops=False, signal="later")  # a later link of a chain
+CALLBACK    = Source(joins_batch=False, merges=False, drops=False, signal="later")  # the end of a batch
+PLACEHOLDER = Source(joins_batch=False, merges=False, drops=False, signal="never")  # keeps a batch open for on_commit hooks
+REDRIVE     = Source(joins_batch=False, merges=False, drops=False, signal="never")
+# fmt: on
+
+
+def create(jobs: Sequence[NewJob], source: Source) -> list[AdmissionResult]:
+    """
+    Store jobs in the caller's transaction, and return what became of each. Their rules accept or refuse them one by one.
+
+    Either each job has an id, or all share their task, queue, priority, backend and due time. If another open
+    transaction has taken one of their keys, this waits for that transaction.
+
+    Locks: delayed (for merged calls), semaphores (under `discard` and `raise`).
+    """
+    if not jobs:
         return []
-    if len(payloads) > MAX_ROWS_PER_INSERT:
-        with transaction.atomic(using=database()):
-            chunks = (
-                payloads[start : start + MAX_ROWS_PER_INSERT] for start in range(0, len(payloads), MAX_ROWS_PER_INSERT)
-            )
-            return [enqueued for chunk in chunks for enqueued in _enqueue_chunk(work, chunk)]
-    return _enqueue_chunk(work, payloads)
+    created = None
+    if source.joins_batch and open_batch.get() is not None:
+        [created] = hooks.join_batch(jobs)
+    if created is None and source.merges and (call := jobs[0].call) and rules.rules_of(call.task):
+        [created] = hooks.merge_calls(jobs)
+    if created is None:
+        created = insert(jobs)
+    if source.signal == "now" and has_effect(task_enqueued, logging.DEBUG):
+        for job, outcome in zip(jobs, created, strict=True):
+            if isinstance(outcome, Enqueued) and outcome.is_new:
+                task_enqueued.send(type(job.call and job.call.backend), task_result=_fresh_result(job, outcome))
+    return created
 
 
-def _enqueue_chunk(work: NewJob, payloads: Sequence[str]) -> list[Enqueued]:
-    if work.due is not None:
-        return _enqueue_later(work, payloads)
-    rows = queue.send_many(work.queue, work.priority, work.task, work.backend, payloads, work.batch)
-    if work.batch is not None:
-        counts.added([work.batch] * len(rows))
-    wake.after_commit({Level(work.queue, work.priority): min(position for _, position, _ in rows)})
-    return [Enqueued(id, from_microseconds(at)) for id, _, at in rows]
+def insert(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
+    """Insert jobs for `create()`, or for a hook that it has called. Jobs without rules take the cheapest statement."""
+    first = jobs[0]
+    created: list[AdmissionResult] = []
+    if first.id is not None or first.constraints is not constraints.NO_CONSTRAINTS:
+        for _, same_due in groupby(jobs, key=lambda job: job.due):
+            created += hooks.admit(list(same_due))[0]
+    elif len(jobs) == 1 and first.due is None and first.batch is None:
+        [(id, position, at)] = sql.SEND.tuples(
+            queue=first.queue, priority=first.priority, task=first.task, backend=first.backend, payload=first.payload
+        )
+        wake.after_commit({Level(first.queue, first.priority): position})
+        return [Enqueued(id, from_microseconds(microseconds_of_binary(at)))]
+    else:
+        with transaction.atomic(using=database()) if len(jobs) > MAX_ROWS_PER_INSERT else nullcontext():
+            for start in range(0, len(jobs), MAX_ROWS_PER_INSERT):
+                created += _insert_plain(jobs[start : start + MAX_ROWS_PER_INSERT])
+    if first.batch is not None or first.id is not None:
+        stored = (job for job, outcome in zip(jobs, created, strict=True) if isinstance(outcome, Enqueued))
+        if members := [job for job in stored if job.batch is not None]:
+            hooks.members_added(members)
+    return created
 
 
-def _enqueue_later(work: NewJob, payloads: Sequence[str]) -> list[Enqueued]:
-    assert work.due is not None
-    rows = delayed.send(work.queue, work.priority, work.task, work.backend, payloads, work.due, work.batch)
-    if work.batch is not None:
-        counts.added([work.batch] * len(rows))
-    return [Enqueued(id, at) for id, at in rows]
+def _insert_plain(jobs: Sequence[NewJob]) -> list[Enqueued]:
+    first = jobs[0]
+    level, due = Level(first.queue, first.priority), first.due
+    columns = {
+        "queue": first.queue,
+        "priority": first.priority,
+        "task": first.task,
+        "backend": first.backend,
+        "batch": first.batch,
+        "payloads": texts([job.payload for job in jobs]),
+    }
+    if due is None:
+        ready = sorted(sql.SEND_MANY.tuples(**columns))
+        wake.after_commit({level: min(position for _, position, _ in ready)})
+        return [Enqueued(id, from_microseconds(at)) for id, _, at in ready]
+    rows = sql.SEND_LATER.rows(
+        **columns, due_at=due if isinstance(due, datetime) else None, due_in=due if isinstance(due, timedelta) else None
+    )
+    # Jobs that are already due have gone straight to their queue, and have a position.
+    positions = [row.position for row in rows if row.position is not None]
+    wake.after_commit({level: min(positions, default=0)}, None if positions else {first.queue: rows[0].due_in})
+    return [Enqueued(row.id, row.enqueued_at) for row in rows]
 
 
-def enter(works: Sequence[NewJob]) -> list[AdmissionResult]:
+# --- from calls to jobs, and from jobs to results -------------------------------------------------
+
+
+def new_jobs(
+    backend: BaseTaskBackend, task: AnyTask, calls: Iterable[Payload], around: Document = PLAIN
+) -> list[NewJob]:
+    """Describe one job per validated call, with the task's options and rules. Raises InvalidKey. Runs no SQL."""
+    due = task.run_after and stored_due(task.run_after)
+    if options := document.to_store(task, due):
+        around = around._replace(options=options)
+    path, queue, priority, declared = task.module_path, task.queue_name, int(task.priority), rules.rules_of(task)
+    return [
+        NewJob(
+            task=path,
+            payload=call.text if around is PLAIN else around.around(call.text),
+            queue=queue,
+            priority=priority,
+            backend=backend.alias,
+            due=due,
+            constraints=rules.bind(task, call.args, call.kwargs) if declared else constraints.NO_CONSTRAINTS,
+            call=Call(backend, task, call),
+        )
+        for call in calls
+    ]
+
+
+def stored_due(run_after: datetime | timedelta) -> datetime | timedelta:
+    """Return `run_after` as it is stored: time zone aware, and clamped to the range that can be read back."""
+    if isinstance(run_after, timedelta):
+        due = datetime.now(UTC) + run_after
+        return run_after if EARLIEST_DUE <= due <= LATEST_DUE else stored_due(due)
+    if not settings.USE_TZ and timezone.is_naive(run_after):
+        run_after = timezone.make_aware(run_after, timezone.get_default_timezone())
+    return min(max(run_after, EARLIEST_DUE), LATEST_DUE)
+
+
+def enqueue(jobs: Sequence[NewJob], source: Source, *, raises: bool = False) -> list[ResultOrError]:
+    """Create jobs from `new_jobs()`, and return the result or error of each. `raises` raises the first job's error."""
+    found = [result_of(job, outcome, source) for job, outcome in zip(jobs, create(jobs, source), strict=True)]
+    if raises and isinstance(found[0], Exception):
+        raise found[0]
+    return found
+
+
+def result_of(job: NewJob, outcome: AdmissionResult, source: Source) -> ResultOrError:
     """
-    Enqueue jobs that have rules in the caller's transaction, and return an outcome for each. See the `admit` hook.
+    Return what the caller gets for a job from `new_jobs()`: its result, or the error that refused it.
 
-    Locks: semaphores (under `discard` and `raise`).
+    A dropped duplicate gets the result of the job that holds its key. Any other dropped job gets a FAILED result.
     """
-    [outcomes] = hooks.admit(works)
-    counts.added(work.batch for work, outcome in zip(works, outcomes, strict=True) if isinstance(outcome, Enqueued))
-    return outcomes
+    if isinstance(outcome, Enqueued):
+        return _fresh_result(job, outcome)
+    if job.result is not None:  # dropped together with its batch
+        return job.result
+    if outcome.raises or not source.drops:
+        return outcome.error(job.task)
+    outcome.report(job.task)
+    holder = FIND.row(id=outcome.holder) if isinstance(outcome, KeyConflict) and outcome.holder else None
+    if holder is not None:
+        return results.stored(holder, job.backend)
+    return dropped(job, outcome.error(job.task))
+
+
+def dropped(job: NewJob, error: Exception) -> AnyTaskResult:
+    """Return the FAILED result of a job from `new_jobs()` that was not stored."""
+    assert job.call is not None
+    return results.dropped(job.call.task, job.call.arguments, job.backend, error)
+
+
+def announce(jobs: Sequence[tuple[NewJob, AdmissionResult]]) -> None:
+    """Send `task_enqueued` for the jobs of a source whose signal is "later". A receiver that raises affects no job."""
+
+    def send(job: NewJob, outcome: Enqueued) -> None:
+        result = _fresh_result(job, outcome)
+        send_to_each(task_enqueued, type(result.task.get_backend()), task_result=result)
+
+    if jobs and has_effect(task_enqueued, logging.DEBUG):
+        for job, outcome in jobs:
+            send_safely(send, job, outcome)
+
+
+def _fresh_result(job: NewJob, outcome: Enqueued) -> AnyTaskResult:
+    """Return a stored job's result. It is built once, so the signal's receivers and the caller get the same object."""
+    if job.result is None:
+        task = job.call.task if job.call else results.stored_task(job, DEFAULT_TASK_BACKEND_ALIAS)
+        arguments = job.call.arguments if job.call else Payload(job.payload, *decode_leniently(job.payload))
+        job.result = results.fresh(task, outcome, arguments, job.backend)
+    return job.result
+
+
+# --- redrive --------------------------------------------------------------------------------------
 
 
 def redrive(ids: Iterable[int]) -> Redriven:
@@ -95,49 +271,42 @@ def redrive(ids: Iterable[int]) -> Redriven:
     def transition() -> tuple[Redriven, list[ReadyRow]]:
         with transaction.atomic(using=database()):
             letters: list[StoredJobRow] = sql.LOCK_DEAD.rows(ids=wanted)
-            # The jobs whose uniqueness key or concurrency limit must be checked at enqueue. A job whose stored
-            # constraints are invalid is enqueued unchecked. It then fails and is dead-lettered with that error.
-            bound = {letter.id: one for letter in letters if (one := constraints.readable(letter.constraints)).rules}
-            outcomes = _admit_dead_letters([letter for letter in letters if letter.id in bound], bound)
-            admitted = [id for id, outcome in outcomes.items() if isinstance(outcome, Enqueued)]
-            if admitted:
+            ruled = {letter.id: job for letter in letters if (job := _with_rules(letter))}
+            outcomes = dict(zip(ruled, create(list(ruled.values()), REDRIVE), strict=True))
+            refused = {id: one for id, one in outcomes.items() if not isinstance(one, Enqueued)}
+            if admitted := [id for id in ruled if id not in refused]:
                 sql.DELETE_DEAD.count(ids=admitted)
-            unconstrained = [letter.id for letter in letters if letter.id not in bound]
-            _drop_deadlines([letter for letter in letters if letter.id not in bound])
-            ready: list[ReadyRow] = sql.REDRIVE.rows(ids=unconstrained) if unconstrained else []
-            redriven_ids = sorted([*admitted, *(row.id for row in ready)])
-            batches = {letter.id: letter.batch_id for letter in letters if letter.batch_id is not None}
-            return Redriven(
-                ids=redriven_ids,
-                refused={id: outcome for id, outcome in outcomes.items() if not isinstance(outcome, Enqueued)},
-                members={id: batches[id] for id in redriven_ids if id in batches},
-            ), ready
+            ready = _move_back([letter for letter in letters if letter.id not in ruled])
+            moved = {*admitted, *(row.id for row in ready)}
+            members = {one.id: one.batch_id for one in letters if one.batch_id is not None and one.id in moved}
+            return Redriven(ids=sorted(moved), refused=refused, members=members), ready
 
     redriven, ready = retrying(transition)
     notify_ready(ready)
     return redriven
 
 
-def _drop_deadlines(letters: Sequence[StoredJobRow]) -> None:
+def _with_rules(letter: StoredJobRow) -> NewJob | None:
+    """Return a dead letter as a new job if it has rules. One with invalid constraints has none, and fails when it runs."""
+    stored = constraints.readable(letter.constraints)
+    if not stored.rules:
+        return None
+    return NewJob(
+        task=letter.task,
+        payload=document.without_expiry(letter.payload),
+        queue=letter.queue,
+        priority=letter.priority,
+        backend=letter.backend,
+        constraints=stored.changed(lambda bound: rules.as_declared_now(letter.task, bound)),
+        id=letter.id,
+        delivery=letter.delivery + 1,
+        errors=letter.errors,
+        enqueued_at=letter.enqueued_at,
+    )
+
+
+def _move_back(letters: Sequence[StoredJobRow]) -> list[ReadyRow]:
     payloads = {one.id: text for one in letters if (text := document.without_expiry(one.payload)) != one.payload}
     if payloads:
         sql.REWRITE_DEAD.count(ids=list(payloads), payloads=texts(list(payloads.values())))
-
-
-def _admit_dead_letters(letters: Sequence[StoredJobRow], bound: dict[int, Constraints]) -> dict[int, AdmissionResult]:
-    jobs = [
-        NewJob(
-            task=letter.task,
-            payload=document.without_expiry(letter.payload),
-            queue=letter.queue,
-            priority=letter.priority,
-            backend=letter.backend,
-            constraints=bound[letter.id].changed(partial(rules.as_declared_now, letter.task)),
-            id=letter.id,
-            delivery=letter.delivery + 1,
-            errors=letter.errors,
-            enqueued_at=letter.enqueued_at,
-        )
-        for letter in letters
-    ]
-    return dict(zip((letter.id for letter in letters), enter(jobs), strict=True)) if jobs else {}
+    return sql.REDRIVE.rows(ids=[letter.id for letter in letters]) if letters else []

@@ -41,6 +41,21 @@ class Hook(Generic[P, R]):
 
 
 @Hook
+def join_batch(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
+    """Create jobs as members of the open batch, or return None if none is open. Only one feature defines this hook."""
+
+
+@Hook
+def members_added(jobs: Sequence[NewJob]) -> None:
+    """Count new jobs that belong to a batch, in the transaction that has inserted them."""
+
+
+@Hook
+def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
+    """Merge calls into waiting jobs, or return None if no rule of their task does. Only one feature defines this hook."""
+
+
+@Hook
 def admit(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
     """Insert the new jobs that their rules accept, and return an outcome for each. Only one feature defines this hook."""
 

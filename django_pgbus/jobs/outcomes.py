@@ -13,10 +13,22 @@ from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique
 from django_pgbus.jobs.constraints import NO_CONSTRAINTS, Constraints
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, BaseTaskBackend
+from django_pgbus.tasks.payload import Payload
 
 # The `reason` of a `DeadLettered` outcome whose job expired before it could start. It is also stored in the `note`
 # column of the job's archive row.
 EXPIRED: Final = "expired"
+
+
+# Not frozen, for speed: one instance is created per job.
+@dataclass(slots=True, repr=False)
+class Call:
+    """A validated call of a task, and the backend that enqueues it."""
+
+    backend: BaseTaskBackend
+    task: AnyTask
+    arguments: Payload
 
 
 # Not frozen, for speed: one instance is created per job.
@@ -33,6 +45,8 @@ class NewJob:
     constraints: Constraints = NO_CONSTRAINTS
     batch: int | None = None  # id of the batch that the job is a member of
     id: int | None = None  # set if the job's id was allocated in advance
+    call: Call | None = field(default=None, repr=False)  # None if the job was described earlier, in another process
+    result: AnyTaskResult | None = field(default=None, repr=False)  # set once it has been built
     # What a dead letter keeps when it is enqueued again. Only the `admit` hook stores these.
     delivery: int = 0
     errors: str | None = field(default=None, repr=False)
@@ -46,6 +60,7 @@ class Enqueued:
 
     id: int
     enqueued_at: datetime
+    is_new: bool = True  # False if the call was merged into a waiting job, or if its job is stored later
 
 
 # Not frozen, for speed: one instance is created per job, and a frozen dataclass takes over twice as long to create.

@@ -15,6 +15,7 @@ from django_pgbus.limits import parked
 from django_pgbus.limits.admission import admit as admit
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
+from django_pgbus.limits.debounce.storing import merge_calls as merge_calls
 from django_pgbus.limits.promoting import let_in_after_commit
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.limits.uniqueness.policy import BoundKey

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
-from typing import Any, Final
+from typing import Final
 from uuid import UUID
 
 from django_pgbus.exceptions import InvalidQueue
-from django_pgbus.postgres.values import microseconds_of_binary, texts
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Token
 
@@ -48,44 +46,6 @@ def _name_problem(name: str) -> str | None:
     if reserved := sorted(set(name) & RESERVED_CHARACTERS):
         return f"must not contain {reserved[0]!r}, which is reserved for the syntax of `runworker --queues`"
     return None
-
-
-def send(queue: str, priority: int, task: str, backend: str, payload: str) -> tuple[int, int, int]:
-    """Insert one ready job, and return (id, position, enqueued_at in microseconds since 1970)."""
-    [(id, position, at)] = sql.SEND.tuples(queue=queue, priority=priority, task=task, backend=backend, payload=payload)
-    return id, position, microseconds_of_binary(at)
-
-
-def send_many(
-    queue: str, priority: int, task: str, backend: str, payloads: Sequence[str], batch: int | None = None
-) -> list[tuple[int, int, int]]:
-    """Insert one ready job per payload, and return (id, position, enqueued_at in microseconds) in the same order."""
-    rows = sql.SEND_MANY.tuples(
-        queue=queue, priority=priority, task=task, backend=backend, payloads=texts(payloads), batch=batch
-    )
-    return sorted(rows)
-
-
-def send_later(
-    queue: str,
-    priority: int,
-    task: str,
-    backend: str,
-    payloads: Sequence[str],
-    due: datetime | timedelta,
-    batch: int | None = None,
-) -> list[Any]:
-    """Insert jobs that run at `due`. Return (id, position, enqueued_at, due_in) rows; a delayed job has no position."""
-    return sql.SEND_LATER.rows(
-        queue=queue,
-        priority=priority,
-        task=task,
-        backend=backend,
-        payloads=texts(payloads),
-        batch=batch,
-        due_at=due if isinstance(due, datetime) else None,
-        due_in=due if isinstance(due, timedelta) else None,
-    )
 
 
 def held_by(worker: UUID) -> list[Token]:

@@ -22,6 +22,7 @@ from django.db import connections, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, InvalidPayload, JobNotUnique
+from django_pgbus.jobs.create import ResultOrError
 from django_pgbus.postgres import is_conflict, is_connection_loss, values
 from django_pgbus.postgres.after_commit import isolate_commit_hooks
 from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, ITEM_LOCK_TIMEOUT, set_lock_timeout
@@ -41,7 +42,6 @@ from django_pgbus.schedules.missed import (
 )
 from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.tasks import payload
-from django_pgbus.tasks.backend import Outcome
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, task_enqueued
 from django_pgbus.tasks.execution.failures import Scrub, describe
 from django_pgbus.tasks.listeners import only_django_listens
@@ -76,7 +76,7 @@ class _Due:
     slots: DueSlots
     history: History  # including `slots`
     unfinished_job_id: int | None  # Only set if the schedule has overlap="skip".
-    outcomes: list[Outcome] = field(default_factory=list)  # one per run time in `to_enqueue`
+    outcomes: list[ResultOrError] = field(default_factory=list)  # one per run time in `to_enqueue`
 
     @property
     def to_enqueue(self) -> Sequence[datetime]:

@@ -6,12 +6,12 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from django_pgbus.exceptions import InvalidSchedule
-from django_pgbus.jobs.document import Document, slot_in, to_store
+from django_pgbus.jobs.create import ResultOrError
+from django_pgbus.jobs.document import slot_in
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.tasks import payload
-from django_pgbus.tasks.backend import Outcome, PgbusBackend
+from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.compat import AnyTask
-from django_pgbus.tasks.enqueueing import due_of
 from django_pgbus.tasks.execution import scope
 
 
@@ -37,18 +37,12 @@ def backend_of(task: AnyTask) -> PgbusBackend:
     return backend
 
 
-def enqueue_slots(task: AnyTask, slots: Sequence[tuple[Definition, datetime]]) -> list[Outcome]:
+def enqueue_slots(task: AnyTask, slots: Sequence[tuple[Definition, datetime]]) -> list[ResultOrError]:
     """
     Enqueue one job per scheduled run time, in the caller's transaction.
 
     If a uniqueness key or a concurrency limit refuses a job, the exception is returned in place of its result.
     """
-    return backend_of(task).enqueue_payloads(task, [_payload(task, definition, slot) for definition, slot in slots])
-
-
-def _payload(task: AnyTask, definition: Definition, slot: datetime) -> payload.Payload:
-    args, kwargs = payload.decode(definition.payload)
-    local = slot.astimezone(definition.timing.zone).isoformat()
-    return payload.Payload(
-        Document(slot=local, options=to_store(task, due_of(task))).around(definition.payload), args, kwargs
-    )
+    calls = [payload.Payload(one.payload, *payload.decode(one.payload)) for one, _ in slots]
+    times = [slot.astimezone(one.timing.zone).isoformat() for one, slot in slots]
+    return backend_of(task).enqueue_payloads(task, calls, times)

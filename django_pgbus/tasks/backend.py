@@ -1,7 +1,7 @@
 """
 `PgbusBackend`, the class to name in `TASKS["..."]["BACKEND"]`.
 
-The backend validates a call and encodes its arguments. `tasks/enqueueing.py` then stores the job.
+The backend validates a call and encodes its arguments. `jobs/create.py` then stores the job.
 """
 
 from __future__ import annotations
@@ -14,9 +14,11 @@ from asgiref.sync import sync_to_async
 
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.jobs import create
+from django_pgbus.jobs.create import ResultOrError
 from django_pgbus.jobs.document import PLAIN, Document
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import enqueueing, lifecycle, middleware, results, tracing
+from django_pgbus.tasks import lifecycle, middleware, results, tracing
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.checks import check_backend
 from django_pgbus.tasks.compat import (
@@ -31,7 +33,6 @@ from django_pgbus.tasks.compat import (
     TaskResultDoesNotExist,
     task_backends,
 )
-from django_pgbus.tasks.enqueueing import ResultOrError
 from django_pgbus.tasks.lookup import checked_path
 from django_pgbus.tasks.payload import Payload, prepare
 from django_pgbus.tasks.policy import checked_queue
@@ -39,6 +40,7 @@ from django_pgbus.tasks.task import PgbusTask, changed
 
 P = ParamSpec("P")
 R = TypeVar("R")
+Rows = Iterable[tuple[Sequence[Any], Mapping[str, Any]]]
 
 MAX_CACHED_TASKS: Final = 1000  # size of the cache of validated tasks; each using() call creates a new task
 
@@ -91,52 +93,48 @@ class PgbusBackend(BaseTaskBackend):
         nothing is stored then.
         """
         self._validate_once(task)
-        path = checked_path(task)
+        checked_path(task)
         arguments = prepare(args, kwargs)
         check_arguments(task, arguments.args, arguments.kwargs)
-        around = Document(context=middleware.capture()) if get_settings().MIDDLEWARE else PLAIN
-        if not tracing.hooks:
-            arguments = enqueueing.with_job_options(task, arguments, around)
-            return cast("TaskResult[P, R]", enqueueing.store_one(self, task, path, arguments))
-        trace = tracing.Sending(operation="send", destination=task.queue_name, task=path)
-        with tracing.sending(trace):
-            result = enqueueing.store_one(
-                self, task, path, enqueueing.with_job_options(task, arguments, around._replace(trace=trace.headers))
-            )
-            trace.id = result.id
+        [result] = self.store(task, [arguments], create.ENQUEUE, single=True)
         return cast("TaskResult[P, R]", result)
 
-    def enqueue_many(
-        self, task: AnyTask, rows: Iterable[tuple[Sequence[Any], Mapping[str, Any]]]
-    ) -> list[enqueueing.ResultOrError]:
+    def enqueue_many(self, task: AnyTask, rows: Rows) -> list[ResultOrError]:
         """Store one job for each (args, kwargs) pair in `rows`. See `django_pgbus.enqueue_many()` for details."""
         self._validate_once(task)
-        path = checked_path(task)
-        arguments = [_prepare_row(task, index, row) for index, row in enumerate(rows)]
-        around = Document(context=middleware.capture()) if arguments and get_settings().MIDDLEWARE else PLAIN
-        if not tracing.hooks or not arguments:
-            return enqueueing.store_many(
-                self, task, path, [enqueueing.with_job_options(task, one, around) for one in arguments]
-            )
-        trace = tracing.Sending(operation="send", destination=task.queue_name, task=path, count=len(arguments))
-        with tracing.sending(trace):
-            return enqueueing.store_many(
-                self,
-                task,
-                path,
-                [enqueueing.with_job_options(task, one, around._replace(trace=trace.headers)) for one in arguments],
-            )
+        checked_path(task)
+        calls = [_prepare_row(task, index, row) for index, row in enumerate(rows)]
+        return self.store(task, calls, create.ENQUEUE) if calls else []
 
-    def enqueue_payloads(self, task: AnyTask, payloads: Sequence[Payload]) -> list[enqueueing.ResultOrError]:
+    def store(
+        self, task: AnyTask, calls: Sequence[Payload], source: create.Source, *, single: bool = False
+    ) -> list[ResultOrError]:
         """
-        Store one job per prepared payload, without adding it to a `Batch`. This is internal; schedules use it.
+        Create the jobs of validated calls, with the caller's middleware context and trace. This is internal.
 
-        A job that a uniqueness key or a limit rejects is returned as an exception, regardless of `on_conflict`.
+        With `single`, there is one call, and its error is raised instead of returned.
         """
+        around = Document(context=middleware.capture()) if get_settings().MIDDLEWARE else PLAIN
+        if not tracing.hooks:
+            return create.enqueue(create.new_jobs(self, task, calls, around), source, raises=single)
+        about = tracing.Sending(operation="send", destination=task.queue_name, task=task.module_path, count=len(calls))
+        with tracing.sending(about):
+            jobs = create.new_jobs(self, task, calls, around._replace(trace=about.headers))
+            stored = create.enqueue(jobs, source, raises=single)
+            about.id = getattr(stored[0], "id", "") if single else ""
+        return stored
+
+    def enqueue_payloads(
+        self, task: AnyTask, payloads: Sequence[Payload], slots: Sequence[str] = ()
+    ) -> list[ResultOrError]:
+        """Store one job per prepared payload, each for its slot if `slots` are given. This is internal; schedules use it."""
         self.validate_task(task)
-        for one in payloads:
+        checked_path(task)
+        jobs = []
+        for one, slot in zip(payloads, slots or [""] * len(payloads), strict=True):
             check_arguments(task, one.args, one.kwargs)
-        return enqueueing.insert(self, task, checked_path(task), payloads, block=None, ignore_on_conflict=True)
+            jobs += create.new_jobs(self, task, [one], Document(slot=slot))
+        return create.enqueue(jobs, create.SCHEDULE)
 
     def get_result(self, result_id: str) -> AnyTaskResult:
         """Return the result of a job in any state. An unknown or malformed id raises TaskResultDoesNotExist."""
@@ -194,13 +192,7 @@ def _check_run_after(run_after: Any) -> None:
         raise InvalidTask("run_after must be within the years 1 to 9999.") from None
 
 
-# --- `enqueue_many`: enqueue many jobs of one task at once --------------------------------------------------
-
-Outcome = ResultOrError
-Rows = Iterable[tuple[Sequence[Any], Mapping[str, Any]]]
-
-
-def enqueue_many(task: AnyTask, rows: Rows) -> list[Outcome]:
+def enqueue_many(task: AnyTask, rows: Rows) -> list[ResultOrError]:
     """
     Enqueue one job for each `(args, kwargs)` pair in `rows`, and return the results in the same order.
 
@@ -219,6 +211,6 @@ def enqueue_many(task: AnyTask, rows: Rows) -> list[Outcome]:
     return [backend.enqueue(task, list(args), dict(kwargs)) for args, kwargs in rows]
 
 
-async def aenqueue_many(task: AnyTask, rows: Rows) -> list[Outcome]:
+async def aenqueue_many(task: AnyTask, rows: Rows) -> list[ResultOrError]:
     """Asynchronous version of `enqueue_many()`."""
     return await sync_to_async(enqueue_many, thread_sensitive=True)(task, rows)

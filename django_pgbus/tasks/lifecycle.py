@@ -24,7 +24,7 @@ since then, the function leaves that job unchanged and omits it from its result.
 """
 
 from django_pgbus.jobs.claim import claim, pick_up, promote_supported, supported_keys
-from django_pgbus.jobs.create import enqueue, enqueue_many, enter, redrive
+from django_pgbus.jobs.create import redrive
 from django_pgbus.jobs.operations import cancel as discard
 from django_pgbus.jobs.operations import discard_dead, find, pause_queue, resume_queue, run_now
 from django_pgbus.jobs.operations import requeue_running as hand_back_running
@@ -37,7 +37,6 @@ from django_pgbus.jobs.outcomes import (
     Redriven,
     RunNow,
 )
-from django_pgbus.limits.debounce.storing import enqueue_debounced
 from django_pgbus.limits.promoting import discard_parked, let_in, let_in_after_commit, release
 from django_pgbus.limits.rate.pacing import release_due, release_expired, release_keys, replace_token
 
@@ -53,10 +52,6 @@ __all__ = [
     "discard",
     "discard_dead",
     "discard_parked",
-    "enqueue",
-    "enqueue_debounced",
-    "enqueue_many",
-    "enter",
     "find",
     "hand_back_running",
     "let_in",

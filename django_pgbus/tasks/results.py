@@ -87,21 +87,10 @@ def fresh(task: AnyTask, enqueued: Enqueued, arguments: Payload, backend: str) -
 
 def dropped(task: AnyTask, arguments: Payload, backend: str, error: Exception) -> AnyTaskResult:
     """Return a FAILED result for a job that `on_conflict` dropped at enqueue. Its id is random and cannot be looked up."""
-    now = timezone.now()
-    return MaskedTaskResult(
-        task=task,
-        id=str(uuid.uuid4()),
-        status=TaskResultStatus.FAILED,
-        enqueued_at=_project_time(now),
-        started_at=None,
-        last_attempted_at=None,
-        finished_at=_project_time(now),
-        args=arguments.args,
-        kwargs=arguments.kwargs,
-        backend=backend,
-        errors=[_task_error(error)],
-        worker_ids=[],
-    )
+    result = fresh(task, Enqueued(0, timezone.now()), arguments, backend)
+    object.__setattr__(result, "id", str(uuid.uuid4()))
+    drop(result, error)
+    return result
 
 
 def drop(result: AnyTaskResult, error: Exception) -> None:

@@ -202,6 +202,12 @@ def unchecked(kind: type[AnyTask], **values: Any) -> AnyTask:
     return task
 
 
+def internal_task(**options: Any) -> Callable[[Callable[..., Any]], AnyTask]:
+    """Return a decorator like `task()` that ignores `TASKS`, which may lack the default backend or the default queue."""
+    defaults = {"priority": 0, "backend": DEFAULT_TASK_BACKEND_ALIAS, "queue_name": DEFAULT_TASK_QUEUE_NAME}
+    return lambda func: unchecked(PgbusTask, func=func, run_after=None, takes_context=False, **defaults | options)
+
+
 def changed(task: AnyTask, **changes: Any) -> AnyTask:
     """Return a copy of `task` with some fields replaced, without validating it."""
     return unchecked(type(task), **{field.name: getattr(task, field.name) for field in fields(task)} | changes)

@@ -8,26 +8,18 @@ the job (`workflows/advancing.py`).
 from __future__ import annotations
 
 import json
-import logging
-from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 
 from django_pgbus.batches import counts
 from django_pgbus.exceptions import InvalidKey, InvalidPayload
-from django_pgbus.jobs import constraints, document
-from django_pgbus.jobs.create import enter
+from django_pgbus.jobs import constraints, create, document
 from django_pgbus.jobs.end import end
-from django_pgbus.jobs.outcomes import EndedJob, Enqueued, NewJob
+from django_pgbus.jobs.outcomes import AdmissionResult, EndedJob, NewJob
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues.message import Delivery
-from django_pgbus.signals import send_to_each
-from django_pgbus.tasks import payload, results, rules, tracing
-from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, task_enqueued
-from django_pgbus.tasks.execution.reporting import send_safely
-from django_pgbus.tasks.listeners import has_effect
+from django_pgbus.tasks import payload, rules, tracing
 from django_pgbus.tasks.lookup import find_task
-from django_pgbus.tasks.payload import Payload, decode_leniently
 from django_pgbus.workflows import links
 from django_pgbus.workflows.sql import STOP_CANCELLED
 
@@ -101,7 +93,7 @@ def _trace_headers(delivery: Delivery, link: links.Link, id: int) -> dict[str, s
 # --- Enqueue the next links of chains, as a step of `complete` -----------------------------------------------
 
 
-def enqueue_next(links: Mapping[int, NewJob]) -> list[tuple[NewJob, Enqueued]]:
+def enqueue_next(links: Mapping[int, NewJob]) -> list[tuple[NewJob, AdmissionResult]]:
     """
     Enqueue the next link of each job that this transaction has archived. `links` is keyed by the archived job's id.
 
@@ -112,23 +104,9 @@ def enqueue_next(links: Mapping[int, NewJob]) -> list[tuple[NewJob, Enqueued]]:
     if not links:
         return []
     stopped = _stop_cancelled(links)
-    by_due: defaultdict[datetime | timedelta | None, list[NewJob]] = defaultdict(list)
-    for work in links.values():
-        if work.id not in stopped:
-            by_due[work.due].append(work)
-    enqueued = []
-    for works in by_due.values():
-        for work, outcome in zip(works, enter(works), strict=True):
-            assert isinstance(outcome, Enqueued)  # `advancing.next_job` keeps no constraint that could reject a link.
-            enqueued.append((work, outcome))
-    return enqueued
-
-
-def announce(enqueued: Sequence[tuple[NewJob, Enqueued]]) -> None:
-    """Send Django's `task_enqueued` signal for each new link. A receiver that raises does not affect the chain."""
-    if enqueued and has_effect(task_enqueued, logging.DEBUG):
-        for work, row in enqueued:
-            send_safely(_send_enqueued, work, row)
+    # Jobs with the same due time share a statement. `next_job` keeps no rule that could refuse one.
+    jobs = sorted((job for job in links.values() if job.id not in stopped), key=lambda job: str(job.due))
+    return list(zip(jobs, create.create(jobs, create.LINK), strict=True))
 
 
 def _stop_cancelled(links: Mapping[int, NewJob]) -> set[int]:
@@ -149,9 +127,3 @@ def _stop_cancelled(links: Mapping[int, NewJob]) -> set[int]:
     counts.added(batches.values())
     end(EndedJob(id, "discarded", batch) for id, batch in batches.items())
     return stopped
-
-
-def _send_enqueued(work: NewJob, row: Enqueued) -> None:
-    task = results.stored_task(work, DEFAULT_TASK_BACKEND_ALIAS)
-    result = results.fresh(task, row, Payload(work.payload, *decode_leniently(work.payload)), work.backend)
-    send_to_each(task_enqueued, type(task.get_backend()), task_result=result)

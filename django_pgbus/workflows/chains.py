@@ -5,16 +5,17 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, cast
 
 from asgiref.sync import sync_to_async
 from django.db import transaction
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.jobs.document import Document
+from django_pgbus.jobs import create
+from django_pgbus.jobs.document import Document, to_store
 from django_pgbus.jobs.sql import ALLOCATE_IDS
-from django_pgbus.tasks import enqueueing, middleware, rules, tracing
+from django_pgbus.tasks import middleware, rules, tracing
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, InvalidTask
 from django_pgbus.workflows import links
 from django_pgbus.workflows.calls import Call, CallLike, checked_call, count_for_schedule
@@ -66,7 +67,12 @@ class Chain:
         # One transaction, because a standby that is promoted between the two statements could issue the ids again.
         with tracing.sending(trace), transaction.atomic(using=database()):
             ids = tuple(id for id, _, _ in ALLOCATE_IDS.tuples(count=len(self._links)))
-            result = _store_first(first, links.StoredChain(ids, remaining), context, trace.headers)
+            around = Document(
+                chain=links.encoded(links.StoredChain(ids, remaining)), context=context, trace=trace.headers
+            )
+            [job] = create.new_jobs(first.backend, first.task, [first.payload], around)
+            job.id = ids[0]
+            result = cast("AnyTaskResult", create.enqueue([job], create.ENQUEUE, raises=True)[0])
             count_for_schedule(ids)
             trace.id = result.id
             return result_of_enqueue(result, ids)
@@ -119,13 +125,13 @@ def _problem(task: AnyTask, *, is_first: bool) -> str | None:
 
 def _stored(link: _CheckedLink) -> links.Link:
     task = link.call.task
-    due = enqueueing.due_of(task)
+    due = task.run_after and create.stored_due(task.run_after)
     return links.Link(
         task=link.call.path,
         queue=task.queue_name,
         priority=int(task.priority),
         backend=task.backend,
-        payload=enqueueing.with_job_options(task, link.call.payload).text,
+        payload=Document(options=to_store(task, due)).around(link.call.payload.text),
         takes_result=link.takes_result,
         limited=bool(rules.rules_of(task)),
         due_in=max(0.0, due.total_seconds()) if isinstance(due, timedelta) else None,
@@ -141,12 +147,3 @@ def _check_size(remaining: Sequence[links.Link]) -> None:
             f"{limit:,} for all of them together. Store the data and pass its key.",
             path="links",
         )
-
-
-def _store_first(first: Call, stored: links.StoredChain, context: str, headers: Mapping[str, str]) -> AnyTaskResult:
-    around = Document(chain=links.encoded(stored), context=context, trace=headers)
-    payload = enqueueing.with_job_options(first.task, first.payload, around)
-    (outcome,) = enqueueing.store_many(first.backend, first.task, first.path, [payload], id=stored.ids[0])
-    if isinstance(outcome, Exception):
-        raise outcome
-    return outcome

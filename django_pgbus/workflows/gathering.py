@@ -14,10 +14,9 @@ from typing import Any, Final, NoReturn
 
 from django_pgbus.batches import counts, finish
 from django_pgbus.batches.batch import Batch
-from django_pgbus.batches.context import open_block
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import ChildFailed, FailedChild, InvalidPayload, WorkflowError
-from django_pgbus.jobs import constraints
+from django_pgbus.jobs import constraints, create
 from django_pgbus.postgres import retrying
 from django_pgbus.tasks import rules
 from django_pgbus.tasks.execution.failures import path_of
@@ -118,13 +117,12 @@ def _enqueue(run: WorkflowRun, name: str, calls: Sequence[Call]) -> int:
         run.fence()
         # The description omits the step's name, which may contain a sensitive argument.
         with Batch(f"Children of job {run.delivery.id}") as batch:
-            block = open_block()
-            assert block is not None and batch.id is not None  # noqa: PT018
-            block.drops_jobs = False
+            assert batch.id is not None
             for indexes in by_task.values():
                 first = calls[indexes[0]]
-                rows = [(calls[index].payload.args, calls[index].payload.kwargs) for index in indexes]
-                for index, result in zip(indexes, first.backend.enqueue_many(first.task, rows), strict=True):
+                first.backend.validate_task(first.task)
+                stored = first.backend.store(first.task, [calls[index].payload for index in indexes], create.CHILD)
+                for index, result in zip(indexes, stored, strict=True):
                     if isinstance(result, Exception):
                         raise result
                     ids[index] = int(result.id)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 
-from django_pgbus.jobs import operations
+from django_pgbus.jobs import create, operations
 from django_pgbus.jobs.outcomes import EndedJob, Rescheduled
 from django_pgbus.queues import wake
 from django_pgbus.workflows import advancing, store, waking
@@ -19,7 +19,7 @@ def on_end(jobs: Sequence[EndedJob]) -> Callable[[], None] | None:
         on_cancel_requested([job.id for job in parents], force=any(job.force for job in parents))
     succeeded = [job.outcome.delivery for job in jobs if job.outcome and job.state == "succeeded"]
     enqueued = advancing.enqueue_next({run.id: run.next_link for run in succeeded if run.next_link})
-    return (lambda: advancing.announce(enqueued)) if enqueued else None
+    return (lambda: create.announce(enqueued)) if enqueued else None
 
 
 def on_cancel_requested(ids: Collection[int], *, force: bool) -> None:

@@ -12,10 +12,11 @@ from django.test import Client
 from django.urls import reverse
 from django.utils.safestring import mark_safe
 
+from django_pgbus.jobs.outcomes import NewJob
 from django_pgbus.models import QueueState
-from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.admin.markup import EVIL, harmless
+from tests.queueing import insert
 
 pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 
@@ -146,9 +147,7 @@ def test_markup_is_escaped_on_the_queue_and_worker_pages(evil: dict[str, Any], a
 
 
 def test_a_string_marked_as_safe_is_still_escaped(admin_client: Client) -> None:
-    lifecycle.enqueue(
-        lifecycle.NewJob(task=mark_safe(EVIL), payload=rows.payload(mark_safe(EVIL)), queue=mark_safe(EVIL))
-    )
+    insert(NewJob(task=mark_safe(EVIL), payload=rows.payload(mark_safe(EVIL)), queue=mark_safe(EVIL)))
     harmless(admin_client, reverse("admin:pgbus_message_changelist"))
     harmless(admin_client, reverse("admin:pgbus_queuestate_changelist"))
 

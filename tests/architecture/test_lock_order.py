@@ -272,10 +272,7 @@ def pairs(*deliveries: Any) -> list[tuple[int, int]]:
 
 # One case for each public function of `tasks.lifecycle`; a function without one fails below.
 CALLS: dict[str, Callable[[World], Any]] = {
-    "enqueue": lambda w: lifecycle.enqueue(work(due=timedelta(hours=1))),
-    "enqueue_many": lambda w: lifecycle.enqueue_many(work(), ["{}"] * 3),
-    "enqueue_debounced": lambda w: lifecycle.enqueue_debounced({"key": work()}, timedelta(hours=1), None),
-    "enter": lambda w: unique_or_error.enqueue("new"),
+    "create": lambda w: unique_or_error.enqueue("new"),
     "redrive": lambda w: lifecycle.redrive([w.dead.id, w.limited_dead]),
     "let_in": lambda w: (w.make_room(), lifecycle.let_in(["limit-gone"], ["runs"])),
     "let_in_after_commit": lambda w: lifecycle.let_in_after_commit(["limit-gone"]),

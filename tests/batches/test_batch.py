@@ -75,7 +75,7 @@ def test_members_in_bulk_are_counted_by_one_row():
         enqueue_many(noop, [((), {})] * 1500)
         enqueue_many(noop.using(run_after=timedelta(hours=1)), [((), {})] * 3)
         assert enqueue_many(noop, []) == []
-    assert (batch.progress().total, BatchCount.objects.count()) == (1503, 3)
+    assert (batch.progress().total, BatchCount.objects.count()) == (1503, 2)
 
 
 def test_only_admitted_jobs_are_counted_as_members():

@@ -11,7 +11,7 @@ from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.jobs import end, recover
-from django_pgbus.jobs.outcomes import DeadLettered, HeldMessage, Rescheduled, Success
+from django_pgbus.jobs.outcomes import DeadLettered, HeldMessage, NewJob, Rescheduled, Success
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message, QueueState
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
@@ -23,6 +23,8 @@ from tests.queueing import (
     dead_letter,
     expire_leases,
     fail,
+    insert,
+    insert_many,
     long_server_uptime,  # noqa: F401
     make_due,
     put,
@@ -51,7 +53,7 @@ def database_now():
 
 
 def test_an_enqueued_job_is_ready():
-    one = lifecycle.enqueue(work(queue="mail", priority=-7, backend="other"))
+    one = insert(work(queue="mail", priority=-7, backend="other"))
     message = Message.objects.get(id=one.id)
     assert (message.queue, message.priority, message.backend) == ("mail", -7, "other")
     assert (message.delivery, message.attempts, message.errors, message.leased_until) == (0, 0, None, None)
@@ -60,14 +62,14 @@ def test_an_enqueued_job_is_ready():
 
 
 def test_a_job_enqueued_for_later_is_delayed():
-    one = lifecycle.enqueue(work(due=timedelta(minutes=1)))
+    one = insert(work(due=timedelta(minutes=1)))
     assert state(one.id) == "delayed"
     assert Delayed.objects.get(id=one.id).reason == "scheduled"
 
 
 def test_bulk_enqueue_returns_ids_in_payload_order():
     payloads = [f'{{"args": [{n}], "kwargs": {{}}}}' for n in range(2001)]
-    sent = lifecycle.enqueue_many(work(), payloads)
+    sent = insert_many(work(), payloads)
     stored = dict(execute("SELECT id, payload::text FROM pgbus_messages"))
     assert [stored[one.id] for one in sent] == payloads
     places = dict(execute("SELECT id, position FROM pgbus_messages"))
@@ -77,18 +79,18 @@ def test_bulk_enqueue_returns_ids_in_payload_order():
 def test_bulk_enqueue_is_all_or_nothing():
     """Also where they are more than one statement takes."""
     with pytest.raises(Exception, match="json"):
-        lifecycle.enqueue_many(work(), ["{}"] * 1500 + ["broken"])
+        insert_many(work(), ["{}"] * 1500 + ["broken"])
     assert not Message.objects.exists()
 
 
 def test_enqueueing_no_jobs_returns_no_ids(django_assert_num_queries):
     with django_assert_num_queries(0):
-        assert lifecycle.enqueue_many(work(), []) == []
+        assert insert_many(work(), []) == []
 
 
 def test_a_payload_is_kept_as_it_was_written():
     text = '{"args": [1e22, -0.0, "\\u00e4"], "kwargs": {"b": 1, "a": 2}}'
-    lifecycle.enqueue(lifecycle.NewJob(task="t", payload=text, queue="default"))
+    insert(NewJob(task="t", payload=text, queue="default"))
     assert claim_one().payload == text
 
 

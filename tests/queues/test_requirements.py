@@ -5,7 +5,7 @@ from django.urls import reverse
 
 from django_pgbus import cancel
 from django_pgbus.doctor.findings import Grade
-from django_pgbus.jobs import constraints
+from django_pgbus.jobs import constraints, hooks
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.outcomes import NewJob
 from django_pgbus.limits.concurrency.policy import BoundLimit
@@ -41,7 +41,7 @@ def requiring(*names, count=1, queue="default", rules=()):
         backend="default",
         constraints=Constraints(requires=frozenset(names), rules=rules),
     )
-    return [enqueued.id for enqueued in lifecycle.enter([job] * count)]
+    return [enqueued.id for enqueued in hooks.admit([job] * count)[0]]
 
 
 def parked():

@@ -15,7 +15,18 @@ from django_pgbus.postgres.listen import CHANNEL, Calm
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from tests.queueing import COMMITTED, claim_one, dead_letter, expire_leases, put, release, requeue, work
+from tests.queueing import (
+    COMMITTED,
+    claim_one,
+    dead_letter,
+    expire_leases,
+    insert,
+    insert_many,
+    put,
+    release,
+    requeue,
+    work,
+)
 from tests.sessions import TIMEOUT_SECONDS, sessions, until
 
 pytestmark = COMMITTED
@@ -57,7 +68,7 @@ def test_a_payload_need_not_fit_into_a_notification():
     asked = replace(work(), payload=json.dumps({"args": ["x" * 100_000], "kwargs": {}}))
     with sessions() as listener:
         listener.sql(f"LISTEN {CHANNEL}")
-        lifecycle.enqueue_many(asked, [asked.payload])
+        insert_many(asked, [asked.payload])
         (heard,) = listener.do(lambda: list(connection.connection.notifies(timeout=TIMEOUT_SECONDS, stop_after=1)))
     assert len(heard.payload) < 200 < len(claim_one().payload)
 
@@ -177,10 +188,10 @@ def test_a_failed_level_registration_is_repeated(notes, monkeypatch):
 
 
 def test_a_delayed_job_registers_its_level_and_notifies_only_if_it_is_due_soon(notes):
-    lifecycle.enqueue(work(queue="later", due=timedelta(hours=1)))
+    insert(work(queue="later", due=timedelta(hours=1)))
     assert LevelRow.objects.get().queue == "later"
     assert notes == []
-    lifecycle.enqueue(work(queue="soon", due=timedelta(seconds=0.5)))
+    insert(work(queue="soon", due=timedelta(seconds=0.5)))
     ((kind, queue, seconds),) = notes
     assert (kind, queue) == ("due", "soon")
     assert 0.4 < seconds <= 0.5
@@ -188,8 +199,8 @@ def test_a_delayed_job_registers_its_level_and_notifies_only_if_it_is_due_soon(n
 
 def test_the_earliest_due_time_of_a_transaction_is_notified_as_of_the_commit(notes, clock):
     with transaction.atomic():
-        lifecycle.enqueue(work(due=timedelta(seconds=30)))
-        lifecycle.enqueue(work(due=timedelta(seconds=20)))
+        insert(work(due=timedelta(seconds=30)))
+        insert(work(due=timedelta(seconds=20)))
         clock.now += 19
     ((kind, _, seconds),) = notes
     assert kind == "due"
@@ -198,7 +209,7 @@ def test_the_earliest_due_time_of_a_transaction_is_notified_as_of_the_commit(not
 
 def test_a_job_that_came_due_before_its_commit_is_notified_at_once(notes, clock):
     with transaction.atomic():
-        lifecycle.enqueue(work(due=timedelta(seconds=20)))
+        insert(work(due=timedelta(seconds=20)))
         clock.now += 100
     assert notes == [["due", "default", 0.0]]
 

@@ -11,8 +11,7 @@ from django.utils import timezone
 from django_pgbus.jobs import recover
 from django_pgbus.models import Archived, Delayed, Message
 from django_pgbus.queues import delayed, sql, sweeps, wake
-from django_pgbus.tasks import lifecycle
-from tests.queueing import COMMITTED, claim, claim_one, fail, make_due, put, state, work
+from tests.queueing import COMMITTED, claim, claim_one, fail, insert, insert_many, make_due, put, state, work
 from tests.running import a_worker
 from tests.sessions import execute, sessions, until
 
@@ -20,14 +19,14 @@ pytestmark = [COMMITTED, pytest.mark.races]
 
 
 def later(seconds=3600.0, **more):
-    return lifecycle.enqueue(work(due=timedelta(seconds=seconds), **more)).id
+    return insert(work(due=timedelta(seconds=seconds), **more)).id
 
 
 @pytest.mark.parametrize(
     "due", [timedelta(0), timedelta(seconds=-1), timezone.now() - timedelta(days=400)], ids=["now", "past", "long past"]
 )
 def test_a_job_that_is_already_due_is_ready_at_once(due):
-    id = lifecycle.enqueue(work(due=due)).id
+    id = insert(work(due=due)).id
     assert state(id) == "ready"
     assert claim_one().id == id
 
@@ -99,7 +98,7 @@ def test_movers_serve_their_own_queues_and_the_dispatcher_the_rest():
 
 
 def test_a_batch_is_bounded():
-    ids = [one.id for one in lifecycle.enqueue_many(work(due=timedelta(hours=1)), ["{}"] * 30)]
+    ids = [one.id for one in insert_many(work(due=timedelta(hours=1)), ["{}"] * 30)]
     make_due(*ids)
     assert len(delayed.move_due(["default"], 20)) == 20
     assert len(delayed.move_due(["default"], 20)) == 10

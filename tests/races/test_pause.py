@@ -11,7 +11,7 @@ from django_pgbus.queues import queue
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.tasks import lifecycle
 from tests import jobs
-from tests.queueing import COMMITTED, DEFAULT, LEASE, claim_one, complete, put, work
+from tests.queueing import COMMITTED, DEFAULT, LEASE, claim_one, complete, insert, put, work
 from tests.running import a_worker
 from tests.sessions import sessions, until
 
@@ -73,7 +73,7 @@ def test_a_worker_does_not_take_the_first_delayed_message_of_a_paused_queue():
     """It moves what is due, and knows nothing yet of the part of the line it has moved it to."""
     queue.pause("mail")
     with a_worker("mail: 2; default: 1"):
-        lifecycle.enqueue(work(queue="mail", due=timedelta(seconds=0.1)))
+        insert(work(queue="mail", due=timedelta(seconds=0.1)))
         until(lambda: Message.objects.filter(queue="mail").exists())
         jobs.noop.enqueue()
         until(lambda: Archived.objects.exists())

@@ -12,7 +12,19 @@ from django_pgbus.queues import delayed, wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import enqueue, make_parked_due, one
-from tests.queueing import COMMITTED, claim, claim_one, complete, fail, make_due, put, snooze, state, work
+from tests.queueing import (
+    COMMITTED,
+    claim,
+    claim_one,
+    complete,
+    fail,
+    insert,
+    make_due,
+    put,
+    snooze,
+    state,
+    work,
+)
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, sessions, until
 
@@ -20,7 +32,7 @@ pytestmark = [COMMITTED, pytest.mark.races]
 
 
 def later(seconds=3600.0, **more):
-    return lifecycle.enqueue(work(due=timedelta(seconds=seconds), **more)).id
+    return insert(work(due=timedelta(seconds=seconds), **more)).id
 
 
 def parked_until_due(key="a"):

@@ -11,10 +11,11 @@ import pytest
 from django.db import connection, transaction
 
 from django_pgbus.jobs import recover
+from django_pgbus.jobs.outcomes import NewJob
 from django_pgbus.models import Level, Message
 from django_pgbus.queues import wake
 from django_pgbus.tasks import lifecycle
-from tests.queueing import COMMITTED, claim, put
+from tests.queueing import COMMITTED, claim, insert, put
 from tests.sessions import execute, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
@@ -189,6 +190,6 @@ def test_the_caller_can_catch_a_refused_enqueue_and_go_on():
     with transaction.atomic():
         put()
         with pytest.raises(Exception, match="json"), transaction.atomic():
-            lifecycle.enqueue(lifecycle.NewJob(task="t", payload="not json", queue="default"))
+            insert(NewJob(task="t", payload="not json", queue="default"))
         put()
     assert Message.objects.count() == 2

@@ -184,7 +184,7 @@ def cut_into_statements_of_two(monkeypatch):
     def enter(works):
         return [one for start in range(0, len(works), 2) for one in admission.admit(works[start : start + 2])]
 
-    monkeypatch.setattr(lifecycle, "enter", enter)
+    monkeypatch.setattr("django_pgbus.limits.hooks.admit", enter)
 
 
 @fails_if(cut_into_statements_of_two)

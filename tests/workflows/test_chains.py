@@ -214,12 +214,12 @@ def test_storing_a_success_again_after_a_lost_reply_enqueues_once():
 
 @queueing.COMMITTED
 def test_the_success_and_the_next_link_are_one_transaction(monkeypatch):
-    def fail(works):
+    def fail(jobs, source):
         raise OperationalError
 
     result = chain(add, add).enqueue(0)
     success = run_unsettled()
-    monkeypatch.setattr(advancing, "enter", fail)
+    monkeypatch.setattr(advancing.create, "create", fail)
     with pytest.raises(OperationalError):
         settle(success)
     assert queueing.state(int(result.id)) == "running"

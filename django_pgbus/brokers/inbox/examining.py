@@ -23,7 +23,7 @@ from django_pgbus.jobs.document import Document
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.values import storable
 from django_pgbus.reprs import short_repr, shorten
-from django_pgbus.tasks import enqueueing, middleware, rules
+from django_pgbus.tasks import middleware, rules
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.compat import AnyTask, InvalidTask
@@ -38,6 +38,7 @@ class JobToEnqueue(NamedTuple):
 
     task: AnyTask
     payload: Payload
+    document: Document
     group: Hashable  # Jobs of one group can be inserted by one statement.
     takes_locks: bool  # whether the enqueue can wait for a uniqueness key, a concurrency key or a debounce key
     has_secrets: bool
@@ -113,9 +114,8 @@ class Examiner:
             task = task.using(**overrides)
         payload = prepare(job.args, job.kwargs)
         check_arguments(task, payload.args, payload.kwargs)
-        payload = enqueueing.with_job_options(task, payload, self._document(job.context, message))
         group = (job.task, task.queue_name, task.priority, task.run_after)
-        return JobToEnqueue(task, payload, group, _takes_locks(task), has_secrets)
+        return JobToEnqueue(task, payload, self._document(job.context, message), group, _takes_locks(task), has_secrets)
 
     def _event(self, event: envelope.EventMessage, message: Incoming) -> EventToPublish:
         if not any(topics.matches(pattern, event.topic) for pattern in self._inbox.topics):

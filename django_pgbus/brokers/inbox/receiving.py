@@ -33,12 +33,12 @@ from django_pgbus.brokers.transports.base import Incoming
 from django_pgbus.conf import database
 from django_pgbus.events import publishing
 from django_pgbus.exceptions import MessageRefused
+from django_pgbus.jobs import create
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.postgres.retrying import is_server_trouble
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.postgres.values import texts
 from django_pgbus.streams import appending
-from django_pgbus.tasks import enqueueing, rules
 
 BATCH_SIZE: Final = 500
 # How long a transaction waits for a key or an id that another transaction holds. The halves of a failed transaction wait
@@ -198,14 +198,11 @@ def _enqueue(items: Sequence[_InboxItem]) -> list[tuple[str, str, Exception]]:
         if isinstance(verdict, JobToEnqueue):
             groups[verdict.group].append((id, verdict))
     rejected: list[tuple[str, str, Exception]] = []
-    for jobs in groups.values():
-        task, payloads = jobs[0][1].task, [job.payload for _, job in jobs]
-        backend, path = task.get_backend(), task.module_path
-        if rules.merging_rule(task):
-            enqueueing.store_many(backend, task, path, payloads)
-            continue
-        results = enqueueing.insert(backend, task, path, payloads, block=None, ignore_on_conflict=True)
-        rejected += [(id, path, one) for (id, _), one in zip(jobs, results, strict=True) if isinstance(one, Exception)]
+    for group in groups.values():
+        jobs = [create.new_jobs(one.task.get_backend(), one.task, [one.payload], one.document)[0] for _, one in group]
+        for (id, one), result in zip(group, create.enqueue(jobs, create.INBOX), strict=True):
+            if isinstance(result, Exception):
+                rejected.append((id, one.task.module_path, result))
     return rejected
 
 

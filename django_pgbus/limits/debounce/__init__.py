@@ -6,6 +6,5 @@ key ends when the job leaves the table, and a job that returns for a retry has n
 
     policy.py   `Debounce`, the options that a task declares
     sql.py      the statement that inserts or updates the job
-
-`limits/debounce/storing.py` runs the statement, and `limits/debounce/storing.py` computes keys and results.
+    storing.py  the hook that computes the keys and runs the statement
 """

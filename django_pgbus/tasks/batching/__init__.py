@@ -1,1 +1,1 @@
-"""The `Batch` API. The tables and counters behind it are in `django_pgbus.batches`."""
+"""The stored path of one internal task. Batches are in `django_pgbus.batches`."""
