@@ -37,3 +37,8 @@ def modules(name: str) -> tuple[ModuleType, ...]:
 def attributes(module: str, name: str) -> list[Any]:
     """Return the attribute called `name` of every feature's `module` that defines it."""
     return [getattr(found, name) for found in modules(module) if hasattr(found, name)]
+
+
+def collect(module: str, name: str) -> list[Any]:
+    """Return the items of the sequence called `name` of every feature's `module` that defines it."""
+    return [item for items in attributes(module, name) for item in items]

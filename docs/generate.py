@@ -867,8 +867,7 @@ def _column_notes(field: Any, meanings: dict[str, str]) -> str:
 
 def metrics() -> str:
     """Return the tables of metrics, section by section, from their declarations."""
-    from django_pgbus.observability.metrics import SCRAPE_METRICS
-    from django_pgbus.observability.sections import SECTIONS
+    from django_pgbus.observability.metrics import SCRAPE_METRICS, SECTIONS
 
     parts = [
         f"## {section.title}\n\nSection `{section.name}`.\n\n{_metric_table(section.metrics)}" for section in SECTIONS

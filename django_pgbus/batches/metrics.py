@@ -20,4 +20,4 @@ def read(readings: Readings) -> None:
     readings.set(OLDEST, unfinished.oldest or 0.0)
 
 
-SECTION: Final = Section(name="batches", title="Batches", metrics=(OPEN, OLDEST), read=read)
+SECTIONS: Final = (Section(name="batches", title="Batches", metrics=(OPEN, OLDEST), read=read),)

@@ -409,3 +409,7 @@ NEWEST = Statement(
     LIMIT %(most)s::int
     """
 )
+
+
+# The conditions under which the sweeps have work. The worker checks those of all features in one statement.
+IN_USE = {"batches": "(SELECT min(id) FROM pgbus_batches WHERE finished_at IS NULL) IS NOT NULL"}

@@ -1,13 +1,45 @@
-"""Delete old batches, a limited number per call. The sweep that finishes batches is in `batches/finish.py`."""
+"""Finish the batches that a crash left open, and delete old batches. Each call handles a limited number."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
-from django_pgbus.batches import sql
+from django_pgbus.batches import counts, finish, sql
 from django_pgbus.conf import get_settings
+from django_pgbus.queues.sweeps import Sweep
 
 MAX_ROWS: Final = 1000
+IDS_PER_PAGE: Final = 500  # batches per statement
+MAX_PAGES: Final = 10  # per sweep
+
+
+class BatchWalker:
+    """The base of a sweep over the unfinished batches. Each run continues where the previous one stopped."""
+
+    def __init__(self) -> None:
+        self._after = 0
+
+    def pages(self) -> Iterator[list[int]]:
+        """Yield the ids of the next unfinished batches, one page at a time."""
+        for _ in range(MAX_PAGES):
+            ids = counts.unfinished(self._after, IDS_PER_PAGE)
+            self._after = ids[-1] if len(ids) == IDS_PER_PAGE else 0
+            yield ids
+            if not self._after:
+                return
+
+
+class BatchFinisher(BatchWalker):
+    """Finishes batches that are still open although all their jobs have ended. Missing jobs are counted as failed."""
+
+    def sweep(self) -> int:
+        """
+        Check the next unfinished batches, and return how many were finished, each in a separate transaction.
+
+        Locks: batches (skipping), batch_counts, uniqueness_keys.
+        """
+        return sum(finish.finish_batches(ids) + finish.repair_batches(ids) for ids in self.pages())
 
 
 def purge_batches() -> int:
@@ -26,3 +58,10 @@ def purge_counts() -> int:
     Locks: batch_counts (SKIP LOCKED).
     """
     return sql.PURGE_COUNTS.count(limit=MAX_ROWS)
+
+
+SWEEPS: Final = (
+    Sweep("finish batches", 5, BatchFinisher().sweep, needs="batches"),
+    Sweep("purge batches", 60, purge_batches, MAX_ROWS),
+    Sweep("purge orphaned batch counts", 300, purge_counts, MAX_ROWS),
+)

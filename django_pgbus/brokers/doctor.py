@@ -290,3 +290,6 @@ def _relayed_streams() -> Findings:
                 "stream's retention, or raise INBOX_RETENTION in every database.",
                 name,
             )
+
+
+CHECKS = [("brokers", check)]

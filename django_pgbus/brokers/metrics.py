@@ -65,10 +65,12 @@ def _inbox(readings: Readings, inbox: InboxStats) -> None:
     readings.set(MESSAGES, inbox.dead_lettered, inbox.name, "dead")
 
 
-SECTION: Final = Section(
-    name="brokers",
-    title="Relays and inboxes",
-    metrics=(RELAY, UP, CONTACT, PENDING, DROPPED, LOST, MESSAGES),
-    read=read,
-    is_configured=lambda: bool(get_settings().BROKERS),
+SECTIONS: Final = (
+    Section(
+        name="brokers",
+        title="Relays and inboxes",
+        metrics=(RELAY, UP, CONTACT, PENDING, DROPPED, LOST, MESSAGES),
+        read=read,
+        is_configured=lambda: bool(get_settings().BROKERS),
+    ),
 )

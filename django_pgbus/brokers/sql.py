@@ -120,3 +120,7 @@ INBOXES = Statement(
     WHERE inbox.name = ANY(%(names)s::text[])
     """
 )
+
+
+# The conditions under which the sweeps have work. The worker checks those of all features in one statement.
+IN_USE = {"inbox_messages": "(SELECT min(received_at) FROM pgbus_inbox_messages) IS NOT NULL"}

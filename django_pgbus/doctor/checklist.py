@@ -12,14 +12,11 @@ from typing import Final
 
 from django.db import DatabaseError, connections
 
-from django_pgbus.brokers import doctor
+from django_pgbus import features
 from django_pgbus.conf import database
 from django_pgbus.doctor import permissions, project, schema, server, vacuum, workload
-from django_pgbus.doctor.findings import Check, Finding, Findings, Grade
+from django_pgbus.doctor.findings import Check, Finding, Findings, Grade, first_line
 from django_pgbus.postgres.own_connection import STATEMENT_TIMEOUT, close, own_connection
-from django_pgbus.schedules import doctor as schedules
-from django_pgbus.streams import doctor as doctor_streams
-from django_pgbus.workflows import doctor as workflows
 
 STATEMENT_TIMEOUT_SECONDS: Final = 5.0  # The timeout for each SQL statement that a check runs.
 
@@ -38,11 +35,7 @@ CHECKS: Final[dict[str, Check]] = {
     "features": workload.required_features,
     "dead letters": workload.dead_letters,
     "tasks": workload.tasks,
-    "events": workload.events,
-    "workflows": workflows.check,
-    "schedules": schedules.check,
-    "streams": doctor_streams.check,
-    "brokers": doctor.check,
+    **dict(features.collect("doctor", "CHECKS")),
     "autovacuum": vacuum.tables,
     "transactions": vacuum.transactions,
 }
@@ -60,7 +53,7 @@ def examine() -> Findings:
         STATEMENT_TIMEOUT.hold(milliseconds=str(int(STATEMENT_TIMEOUT_SECONDS * 1000)))
     except Exception as error:
         yield Finding(
-            Grade.FAIL, "database", f"cannot connect to alias {alias!r}: {_first_line(error)}", "Check DATABASES."
+            Grade.FAIL, "database", f"cannot connect to alias {alias!r}: {first_line(error)}", "Check DATABASES."
         )
     else:
         for subject, check in CHECKS.items():
@@ -75,9 +68,4 @@ def _run_check(subject: str, check: Check) -> Findings:
         yield from check()
     except Exception as error:
         grade = Grade.WARN if isinstance(error, DatabaseError) else Grade.FAIL
-        yield Finding(grade, subject, f"the check could not run: {_first_line(error)}")
-
-
-def _first_line(error: Exception) -> str:
-    lines = str(error).strip().splitlines()
-    return lines[0] if lines else repr(error)
+        yield Finding(grade, subject, f"the check could not run: {first_line(error)}")

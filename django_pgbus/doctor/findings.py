@@ -53,3 +53,8 @@ def as_document(findings: list[Finding], **more: Any) -> dict[str, Any]:
         "grade": worst(findings),
         "findings": [asdict(finding) for finding in findings],
     }
+
+
+def first_line(error: BaseException) -> str:
+    """Return the first line of an error's message, for the text of a finding."""
+    return str(error).strip().partition("\n")[0] or repr(error)

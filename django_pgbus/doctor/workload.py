@@ -8,8 +8,7 @@ from typing import Final
 
 import django_pgbus
 from django_pgbus.doctor import sql
-from django_pgbus.doctor.findings import Finding, Findings, Grade
-from django_pgbus.events import subscriptions
+from django_pgbus.doctor.findings import Finding, Findings, Grade, first_line
 from django_pgbus.limits import parked
 from django_pgbus.queues import requirements
 from django_pgbus.queues import stats as queue_stats
@@ -201,7 +200,7 @@ def tasks() -> Findings:
             Grade.FAIL,
             "tasks",
             f"{path} has {waiting[path]:,}{_bounded(waiting[path])} waiting job(s) and cannot be imported: "
-            f"{_first_line(reason)}",
+            f"{first_line(reason)}",
             "Deploy the code that defines it, or discard these jobs. Until then, every attempt fails.",
             path,
         )
@@ -220,27 +219,6 @@ def tasks() -> Findings:
 
 def _bounded(jobs: int) -> str:
     return " or more" if jobs >= TASK_SAMPLE_ROWS else ""
-
-
-def events() -> Findings:
-    """Check that every event handler that is subscribed in the database exists in this code."""
-    paths = {row.handler for row in subscriptions.stored()}
-    unknown = subscriptions.unknown(paths)
-    for path in unknown:
-        yield Finding(
-            Grade.WARN,
-            "events",
-            f"{path} is subscribed, but does not exist in this code",
-            f"If no other service defines it: manage.py pgbus_subscriptions --unbind {path}",
-            path,
-        )
-    if not unknown:
-        yield Finding(Grade.OK, "events", f"all {len(paths)} subscribed handler(s) exist in this code")
-
-
-def _first_line(error: BaseException) -> str:
-    lines = str(error).strip().splitlines()
-    return lines[0] if lines else repr(error)
 
 
 def _abbreviated_list(names: list[str], most: int = 5) -> str:

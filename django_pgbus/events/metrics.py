@@ -24,9 +24,6 @@ def read_events(readings: Readings) -> None:
         readings.set(COPIES, getattr(counts, state), state)
 
 
-EVENTS_SECTION: Final = Section(name="events", title="Events", metrics=(COPIES,), read=read_events)
-
-
 # --- Metrics for idempotency claims, for handler jobs skipped as duplicates, and for events that matched no handler
 # A claim is the record that keeps an idempotent handler from processing an event twice.
 
@@ -71,9 +68,12 @@ def read_idempotency(readings: Readings) -> None:
     readings.set(EVENT_COUNT, unrouted, "unrouted", "no_handler")
 
 
-IDEMPOTENCY_SECTION: Final = Section(
-    name="idempotency",
-    title="Idempotency claims and unhandled events",
-    metrics=(CLAIMS, SKIPPED, UNROUTED, EVENT_COUNT),
-    read=read_idempotency,
+SECTIONS: Final = (
+    Section(name="events", title="Events", metrics=(COPIES,), read=read_events),
+    Section(
+        name="idempotency",
+        title="Idempotency claims and unhandled events",
+        metrics=(CLAIMS, SKIPPED, UNROUTED, EVENT_COUNT),
+        read=read_idempotency,
+    ),
 )

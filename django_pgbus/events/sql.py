@@ -461,3 +461,13 @@ PURGE_COUNTS = Statement(
     """,
     locks=("event_counts",),
 )
+
+
+# The latest time at which any process stored its event subscriptions. If this time goes backwards, as it can after a
+# failover, the database has lost subscriptions.
+LAST_DECLARED = Statement(
+    sql="""
+    SELECT coalesce(extract(epoch FROM max(declared_at)), 0)::float8 AS seconds
+    FROM pgbus_subscriptions
+    """
+)

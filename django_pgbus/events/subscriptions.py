@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable
+import time
+from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 from django.db import transaction
@@ -17,6 +18,7 @@ from django_pgbus.postgres import retrying
 
 MAX_SUBSCRIPTIONS: Final = 10_000
 STARTUP_LOCK_TIMEOUT: Final = "250ms"
+DECLARE_RETRY_SECONDS: Final = 15.0  # between a worker's attempts to write the subscriptions
 
 
 def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | None = None) -> int:
@@ -114,3 +116,37 @@ def unbind(handler: str, pattern: str | None = None, by: str = "") -> list[str]:
 def stored() -> list[Any]:
     """Return up to 10,000 stored subscriptions, ordered by handler and pattern."""
     return sql.SUBSCRIPTIONS.rows(limit=MAX_SUBSCRIPTIONS)
+
+
+class SubscriptionWriter:
+    """Writes the event subscriptions by calling `declare`. Used only in the thread of the worker's `loop`."""
+
+    def __init__(self, loop: Any, declare: Callable[[], Any]) -> None:
+        self._loop = loop
+        self._declare = declare
+        self.due_at = 0.0  # when to write the event subscriptions; infinite once they are written
+        # The time at which any process last stored its event subscriptions, read after storing ours. If the database
+        # later reports an earlier time, a failover has lost them.
+        self._last_declared = 0.0
+
+    def check_if_lost(self) -> None:
+        """Schedule the event subscriptions to be stored again if the database has lost them, as it can in a failover."""
+        if self._last_declared and sql.LAST_DECLARED.row().seconds < self._last_declared:
+            # A failover lost the event subscriptions, so write them again. They are not rewritten at every reconnect,
+            # because a newer release may have replaced them.
+            self.due_at = 0.0
+
+    def write_if_due(self) -> None:
+        """Write this code's event subscriptions once. A failure is retried later and does not stop jobs from running."""
+        if time.monotonic() < self.due_at:
+            return
+        self.due_at = time.monotonic() + DECLARE_RETRY_SECONDS
+        try:
+            if self._declare():
+                self._last_declared = sql.LAST_DECLARED.row().seconds
+        except Exception as error:
+            if self._loop.is_loss(error):
+                raise
+            signals.loop_failed.send_robust(sender=type(self._loop), part=self._loop.part, exception=error)
+        else:
+            self.due_at = float("inf")

@@ -6,6 +6,7 @@ from typing import Final
 
 from django_pgbus.conf import get_settings
 from django_pgbus.events import sql
+from django_pgbus.queues.sweeps import Sweep
 
 MAX_ROWS: Final = 1000
 MAX_MERGED_ROWS: Final = 10_000
@@ -47,3 +48,11 @@ def purge_counts() -> int:
     Return the number of rows deleted. Locks: event_counts (SKIP LOCKED).
     """
     return sql.PURGE_COUNTS.count(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=MAX_ROWS)
+
+
+SWEEPS: Final = (
+    Sweep("purge event claims", 60, purge_claims, MAX_ROWS),
+    Sweep("purge orphaned event claims", 300, purge_orphaned, MAX_ROWS),
+    Sweep("merge event counts", 60, sum_counts, MAX_MERGED_ROWS),
+    Sweep("purge event counts", 300, purge_counts, MAX_ROWS),
+)

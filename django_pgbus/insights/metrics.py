@@ -57,4 +57,4 @@ def _histogram(counts: Iterable[Sequence[int]], seconds: float) -> Histogram:
     return Histogram(BOUNDS, [sum(bucket) for bucket in zip(*counts, strict=True)], round(seconds, 3))
 
 
-SECTION: Final = Section(name="runs", title="Runs", metrics=(RUNS, RUN_SECONDS, WAIT_SECONDS), read=read)
+SECTIONS: Final = (Section(name="runs", title="Runs", metrics=(RUNS, RUN_SECONDS, WAIT_SECONDS), read=read),)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from django_pgbus.insights import sql
+from django_pgbus.queues.sweeps import Sweep
 
 MAX_ROWS: Final = 10_000
 MINUTE_RETENTION: Final = "2 hours"
@@ -57,3 +58,12 @@ def purge_totals() -> int:
 
 def _roll_up(finer: str, coarser: str, *, span: str, age: str) -> int:
     return int(sql.ROLL_UP.row(finer=finer, coarser=coarser, span=span, age=age, limit=MAX_ROWS).rows)
+
+
+SWEEPS: Final = (
+    Sweep("roll up new run counts", 60, sum_written, MAX_ROWS),
+    Sweep("roll up minute run counts", 300, sum_minutes, MAX_ROWS),
+    Sweep("roll up ten-minute run counts", 300, sum_ten_minutes, MAX_ROWS),
+    Sweep("purge hourly run counts", 300, purge_hours, MAX_ROWS),
+    Sweep("purge run totals", 3600, purge_totals, MAX_ROWS),
+)

@@ -54,14 +54,6 @@ def read_concurrency(readings: Readings) -> None:
     readings.set(FOR_RATES_OLDEST, totals.parked_for_rates.oldest or 0.0)
 
 
-CONCURRENCY_SECTION: Final = Section(
-    name="concurrency",
-    title="Concurrency limits and parked jobs",
-    metrics=(BLOCKED, BLOCKED_OLDEST, SLOTS, AT_LIMIT, FOR_KEYS, FOR_KEYS_OLDEST, FOR_RATES, FOR_RATES_OLDEST),
-    read=read_concurrency,
-)
-
-
 # --- Metrics for uniqueness keys ----------------------------------------------------------------------------
 # Keys contain user data, so they are never used as labels.
 
@@ -73,4 +65,12 @@ def read_uniqueness(readings: Readings) -> None:
     readings.set(HELD, uniqueness_stats.total(uniqueness_stats.QUICK_COUNT_LIMIT))
 
 
-UNIQUENESS_SECTION: Final = Section(name="uniqueness", title="Uniqueness", metrics=(HELD,), read=read_uniqueness)
+SECTIONS: Final = (
+    Section(
+        name="concurrency",
+        title="Concurrency limits and parked jobs",
+        metrics=(BLOCKED, BLOCKED_OLDEST, SLOTS, AT_LIMIT, FOR_KEYS, FOR_KEYS_OLDEST, FOR_RATES, FOR_RATES_OLDEST),
+        read=read_concurrency,
+    ),
+    Section(name="uniqueness", title="Uniqueness", metrics=(HELD,), read=read_uniqueness),
+)

@@ -702,3 +702,29 @@ REAP = Statement(
     """,
     locks=("semaphore_slots",),
 )
+
+
+# The conditions under which the sweeps have work. The worker checks those of all features in one statement.
+IN_USE = {
+    "waiting": f"""
+    WITH RECURSIVE soonest AS ( -- the first delayed job of each queue, by a loose index scan
+        (SELECT queue, due_at FROM pgbus_delayed ORDER BY queue, due_at LIMIT 1)
+        UNION ALL
+        SELECT following.queue, following.due_at
+        FROM soonest
+        CROSS JOIN LATERAL (
+            SELECT delayed.queue, delayed.due_at
+            FROM pgbus_delayed AS delayed
+            WHERE delayed.queue > soonest.queue
+            ORDER BY delayed.queue, delayed.due_at
+            LIMIT 1
+        ) AS following
+    ), {FIRST_PARKED_JOBS}
+    SELECT EXISTS (SELECT FROM soonest WHERE due_at <= statement_timestamp())
+        OR EXISTS (SELECT FROM scheduled WHERE due_at <= statement_timestamp())
+        OR EXISTS (SELECT FROM awaited)
+        OR EXISTS (SELECT FROM pgbus_semaphore_slots)
+    """,
+    "slots": "EXISTS (SELECT FROM pgbus_semaphore_slots)",
+    "keys": "EXISTS (SELECT FROM pgbus_uniqueness_keys)",
+}

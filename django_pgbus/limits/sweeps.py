@@ -1,5 +1,5 @@
 """
-Periodic sweeps that unblock waiting jobs and clean up concurrency slots, uniqueness keys and batches.
+Periodic sweeps that unblock waiting jobs and clean up concurrency slots, uniqueness keys and rate keys.
 
 A job that waits for a concurrency slot or a uniqueness key is *parked*. It is normally *promoted* (moved to its queue)
 right after the commit that frees the slot or key. These sweeps catch up if a process died between the two steps. Each
@@ -11,21 +11,20 @@ from __future__ import annotations
 
 from typing import Final
 
-from django_pgbus.batches import counts, finish
 from django_pgbus.conf import get_settings
 from django_pgbus.jobs import sql as tasks_sql
 from django_pgbus.limits import parked, promoting, sql
+from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.slots import delete_unused_semaphores, reap_slots
 from django_pgbus.limits.rate import tokens
 from django_pgbus.limits.uniqueness.keys import reap_keys
 from django_pgbus.postgres import retrying
-from django_pgbus.queues.sweeps import move_overdue
+from django_pgbus.queues.sweeps import Sweep, move_overdue
 from django_pgbus.tasks import lifecycle
-from django_pgbus.workflows import hooks, store
 
-IDS_PER_PAGE: Final = 500  # slots or batches per statement
+IDS_PER_PAGE: Final = 500  # slots per statement
 KEYS_PER_PAGE: Final = 1000  # keys per statement
-MAX_PAGES: Final = 10  # pages of keys, slots or batches per sweep
+MAX_PAGES: Final = 10  # pages of keys or slots per sweep
 
 
 class PromotionSweep:
@@ -120,52 +119,6 @@ class KeyReaper:
         return count
 
 
-class BatchFinisher:
-    """Finishes batches that are still open although all their jobs have ended. Missing jobs are counted as failed."""
-
-    def __init__(self) -> None:
-        self._after = 0
-
-    def sweep(self) -> int:
-        """
-        Check the next unfinished batches, and return how many were finished, each in a separate transaction.
-
-        Locks: batches (skipping), batch_counts, uniqueness_keys.
-        """
-        count = 0
-        for _ in range(MAX_PAGES):
-            ids = counts.unfinished(self._after, IDS_PER_PAGE)
-            self._after = ids[-1] if len(ids) == IDS_PER_PAGE else 0
-            count += finish.finish_batches(ids) + finish.repair_batches(ids)
-            if not self._after:
-                break
-        return count
-
-
-class ChildCanceller:
-    """Cancels the children of discarded workflows, in case the process that discarded the parent did not get to them."""
-
-    def __init__(self) -> None:
-        self._after = 0
-
-    def sweep(self) -> int:
-        """
-        Check the parents of the next unfinished batches, and return how many jobs were cancelled in separate transactions.
-
-        Locks: messages, delayed, semaphore_slots, blocked_executions, uniqueness_keys, processed_events; then the same as
-        `lifecycle.let_in` and `finish.finish_batches`.
-        """
-        count = 0
-        for _ in range(MAX_PAGES):
-            ids = counts.unfinished(self._after, IDS_PER_PAGE)
-            self._after = ids[-1] if len(ids) == IDS_PER_PAGE else 0
-            if parents := store.discarded_parents(ids):
-                count += hooks.cancel_children(parents)
-            if not self._after:
-                break
-        return count
-
-
 def free_batch_keys() -> int:
     """
     Free the uniqueness keys of finished or missing batches, and return the count.
@@ -195,3 +148,14 @@ class SemaphoreReaper:
         self._after, count, locked = delete_unused_semaphores(self._after)
         lifecycle.let_in_after_commit(locked)
         return count
+
+
+SWEEPS: Final = (
+    Sweep("promote waiting jobs", 5, PromotionSweep().sweep, IDS_PER_PAGE, needs="waiting"),
+    Sweep("free orphaned slots", 60, SlotReaper().reap, needs="slots"),
+    Sweep("free orphaned job keys", 60, KeyReaper().reap, needs="keys"),
+    Sweep("free orphaned batch keys", 60, free_batch_keys, KEYS_PER_PAGE, needs="keys"),
+    # Half a batch is enough to run again at once, because the sweep skips semaphores that are locked or back in use.
+    Sweep("delete unused semaphores", 300, SemaphoreReaper().forget, slots.MAX_ROWS // 2),
+    Sweep("delete idle rate keys", 300, tokens.delete_idle, tokens.MAX_ROWS),
+)

@@ -76,14 +76,6 @@ def read_queues(readings: Readings) -> None:
         readings.set(PAUSED, queue.paused, queue.name)
 
 
-QUEUES_SECTION: Final = Section(
-    name="queues",
-    title="Queues",
-    metrics=(DEPTH, READY, RUNNING, DELAYED, RETRYING, DUE, DEAD, OLDEST_READY, OLDEST_DUE, PAUSED),
-    read=read_queues,
-)
-
-
 # --- Metrics for finished jobs ------------------------------------------------------------------------------
 
 WINDOW_SECONDS: Final = 300
@@ -102,11 +94,6 @@ def read_archive(readings: Readings) -> None:
     """Read the number of recently discarded jobs for each reason."""
     for reason, count in job_stats.recently_discarded(WINDOW_SECONDS).items():
         readings.set(RECENTLY_DISCARDED, count, reason)
-
-
-ARCHIVE_SECTION: Final = Section(
-    name="archive", title="Finished jobs", metrics=(RECENTLY_DISCARDED,), read=read_archive
-)
 
 
 # --- Metrics for worker processes and the queues they serve -------------------------------------------------
@@ -168,14 +155,6 @@ def _grouped_by_queues(workers: list[WorkerStats]) -> list[tuple[WorkerStats, in
     return [(those[0], len(those)) for those in found.values()]
 
 
-WORKERS_SECTION: Final = Section(
-    name="workers",
-    title="Workers",
-    metrics=(WORKERS, THREADS, BUSY, SUPERSEDED, SILENCE, DISPATCHER, SERVING),
-    read=read_workers,
-)
-
-
 # --- Metrics for the pgbus tables, and for old transactions that block vacuum -------------------------------
 
 TABLE: Final = ("table",)
@@ -214,9 +193,24 @@ def read_database(readings: Readings) -> None:
     readings.set(HELD_BACK, transactions.held_back)
 
 
-DATABASE_SECTION: Final = Section(
-    name="database",
-    title="Tables and transactions",
-    metrics=(LIVE, DEAD_ROWS, SIZE, VACUUMED, TRANSACTION, HELD_BACK),
-    read=read_database,
+SECTIONS: Final = (
+    Section(
+        name="queues",
+        title="Queues",
+        metrics=(DEPTH, READY, RUNNING, DELAYED, RETRYING, DUE, DEAD, OLDEST_READY, OLDEST_DUE, PAUSED),
+        read=read_queues,
+    ),
+    Section(name="archive", title="Finished jobs", metrics=(RECENTLY_DISCARDED,), read=read_archive),
+    Section(
+        name="workers",
+        title="Workers",
+        metrics=(WORKERS, THREADS, BUSY, SUPERSEDED, SILENCE, DISPATCHER, SERVING),
+        read=read_workers,
+    ),
+    Section(
+        name="database",
+        title="Tables and transactions",
+        metrics=(LIVE, DEAD_ROWS, SIZE, VACUUMED, TRANSACTION, HELD_BACK),
+        read=read_database,
+    ),
 )

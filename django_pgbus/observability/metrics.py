@@ -1,8 +1,8 @@
 """
 Collect all metrics in a form that does not depend on a monitoring system.
 
-The metrics and their help texts are defined in `sections/`. A section is a group of related metrics. If one cannot be read,
-its metrics are omitted and `pgbus_scrape_section_up` is 0 for it. The other sections are still returned.
+The metrics and their help texts are defined in `core_metrics.py` and in each feature's `metrics` module, in groups called
+sections. If a section cannot be read, its metrics are omitted and `pgbus_scrape_section_up` is 0 for it.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from typing import Any, Final
 
 from django.db import connections, transaction
 
-from django_pgbus import __version__, signals
+from django_pgbus import __version__, features, signals
 from django_pgbus.conf import database
+from django_pgbus.observability import core_metrics
 from django_pgbus.observability.families import Family, Metric, Readings, Section
-from django_pgbus.observability.sections import SECTIONS
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.timeouts import time_limited
 
@@ -43,6 +43,8 @@ LOWER_BOUNDS: Final = Metric(
     ("metric",),
 )
 SCRAPE_METRICS: Final = (BUILD_INFO, SECTION_UP, SECTION_SECONDS, LEFT_OUT, LOWER_BOUNDS)
+
+SECTIONS: Final[tuple[Section, ...]] = (*core_metrics.SECTIONS, *features.collect("metrics", "SECTIONS"))
 
 
 def scrape() -> list[Family]:

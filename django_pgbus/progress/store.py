@@ -1,11 +1,10 @@
-"""Store, read and purge the progress of jobs."""
+"""Store and read the progress of jobs."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Final
 
 from django.conf import settings
 from django.utils import timezone
@@ -14,8 +13,6 @@ from django_pgbus.conf import get_settings
 from django_pgbus.postgres.values import numbers, texts
 from django_pgbus.progress import sql
 from django_pgbus.queues.message import Delivery, ProgressReport, token_arrays
-
-MAX_ROWS: Final = 5_000  # the most progress rows that one call of `purge()` checks
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,11 +52,6 @@ def read(ids: Iterable[int]) -> dict[int, JobProgress]:
         )
         for row in (sql.READ.rows(ids=numbers(wanted)) if wanted else ())
     }
-
-
-def purge() -> int:
-    """Delete progress that can no longer be read, and return the number of rows checked. Locks: progress (skipping)."""
-    return int(sql.PURGE.row(limit=MAX_ROWS).checked)
 
 
 def _project_time(at: datetime) -> datetime:

@@ -3,14 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final
+from typing import Final, NamedTuple
 
+from django_pgbus import features
 from django_pgbus.conf import get_settings
 from django_pgbus.postgres import Statement
 from django_pgbus.queues import delayed, sql, wake
 from django_pgbus.queues.message import Level
 
 MAX_ROWS_PER_SWEEP: Final = 1000  # the most rows that one call of a sweep moves or deletes
+
+
+class Sweep(NamedTuple):
+    """A periodic maintenance task. `function` returns the number of rows that it processed."""
+
+    name: str  # appears in logs and in the sweep signals
+    interval: float  # seconds
+    function: Callable[[], int]
+    batch: int = 0  # if a run processes this many rows, the sweep runs again at once; 0 disables that
+    # The sweep is skipped while this condition is false. It is a key of `IN_USE` in the feature's `sql` module.
+    needs: str | None = None
 
 
 def find_levels() -> int:
@@ -42,27 +54,27 @@ def delete_unused_levels() -> int:
     return sql.DELETE_UNUSED_LEVELS.count(limit=MAX_ROWS_PER_SWEEP)
 
 
-def purge_archive(on_purged: Callable[[list[int]], object] | None = None) -> int:
+def purge_archive() -> int:
     """
     Delete up to `MAX_ROWS_PER_SWEEP` archived jobs older than `ARCHIVE_RETENTION`, and return the count.
 
-    Locks: archive (skipping).
+    Locks: archive (skipping); then, in separate transactions, steps (skipping), workflow_waits (skipping).
     """
-    return _purge(sql.PURGE_ARCHIVE, get_settings().ARCHIVE_RETENTION, on_purged)
+    return _purge(sql.PURGE_ARCHIVE, get_settings().ARCHIVE_RETENTION)
 
 
-def purge_dead_letters(on_purged: Callable[[list[int]], object] | None = None) -> int:
+def purge_dead_letters() -> int:
     """
     Delete up to `MAX_ROWS_PER_SWEEP` dead letters older than `DEAD_LETTER_RETENTION`, and return the count.
 
-    Locks: dead_letters (skipping).
+    Locks: dead_letters (skipping); then, in separate transactions, steps (skipping), workflow_waits (skipping).
     """
-    return _purge(sql.PURGE_DEAD_LETTERS, get_settings().DEAD_LETTER_RETENTION, on_purged)
+    return _purge(sql.PURGE_DEAD_LETTERS, get_settings().DEAD_LETTER_RETENTION)
 
 
-def _purge(statement: Statement, age: float, on_purged: Callable[[list[int]], object] | None) -> int:
-    """Delete jobs that are older than `age` seconds, pass their ids to `on_purged`, and return the count."""
+def _purge(statement: Statement, age: float) -> int:
+    """Delete jobs that are older than `age` seconds, then what the features keep for them. Return the count."""
     ids = [id for (id,) in statement.tuples(age=f"{age} seconds", limit=MAX_ROWS_PER_SWEEP)]
-    if on_purged is not None:
+    for on_purged in features.attributes("sweeps", "on_purged"):
         on_purged(ids)
     return len(ids)

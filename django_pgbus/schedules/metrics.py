@@ -25,4 +25,4 @@ def read(readings: Readings) -> None:
         readings.set(COUNT, count, state)
 
 
-SECTION: Final = Section(name="schedules", title="Schedules", metrics=(LATENESS, COUNT), read=read)
+SECTIONS: Final = (Section(name="schedules", title="Schedules", metrics=(LATENESS, COUNT), read=read),)

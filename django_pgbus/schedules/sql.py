@@ -549,3 +549,7 @@ NEWEST = Statement(
     LIMIT %(limit)s::int
     """
 )
+
+
+# The conditions under which the sweeps have work. The worker checks those of all features in one statement.
+IN_USE = {"schedules_in_code": "EXISTS (SELECT FROM pgbus_schedule_versions)"}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import Final
 
+from django_pgbus.queues.sweeps import Sweep
 from django_pgbus.schedules import sql
 
 MAX_ROWS: Final = 1000
@@ -40,3 +41,11 @@ def purge_versions() -> int:
     Locks: schedule_versions (skipping).
     """
     return sql.PURGE_VERSIONS.count(retention=VERSION_RETENTION, limit=MAX_ROWS)
+
+
+SWEEPS: Final = (
+    Sweep("mark removed schedules", 10, mark_removed, MAX_ROWS, needs="schedules_in_code"),
+    Sweep("purge removed schedules", 3600, purge_removed, MAX_ROWS),
+    Sweep("purge jobs of deleted schedules", 3600, purge_jobs, MAX_ROWS),
+    Sweep("purge schedule versions", 3600, purge_versions, MAX_ROWS, needs="schedules_in_code"),
+)

@@ -327,3 +327,6 @@ def _halt_reason(name: str, group: int) -> str | None:
     if not rows:
         raise CannotRepair(f"{name} has no cursor. A worker creates it at startup.")
     return groups.halt_reason(name, rows[0])
+
+
+CHECKS = [("streams", check)]

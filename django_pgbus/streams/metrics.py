@@ -85,9 +85,11 @@ def _group(readings: Readings, group: GroupState, *names: str) -> None:
     readings.set(REFUSING, group.refusal is not None, *names)
 
 
-SECTION: Final = Section(
-    name="streams",
-    title="Streams",
-    metrics=(HEAD, ENTRIES, SIZE, OLDEST, LAG, LAG_SECONDS, LEASES, EXCEPTIONS, DEAD, PAUSED, BACKOFF, REFUSING),
-    read=read,
+SECTIONS: Final = (
+    Section(
+        name="streams",
+        title="Streams",
+        metrics=(HEAD, ENTRIES, SIZE, OLDEST, LAG, LAG_SECONDS, LEASES, EXCEPTIONS, DEAD, PAUSED, BACKOFF, REFUSING),
+        read=read,
+    ),
 )

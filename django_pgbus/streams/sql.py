@@ -1320,3 +1320,7 @@ UNDO_RETRY = Statement(
     """,
     locks=("stream_exceptions",),
 )
+
+
+# The conditions under which the sweeps have work. The worker checks those of all features in one statement.
+IN_USE = {"streams": "EXISTS (SELECT FROM pgbus_streams)"}

@@ -13,6 +13,7 @@ from django.db import DatabaseError, transaction
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres import is_conflict, retrying
+from django_pgbus.queues.sweeps import Sweep
 from django_pgbus.streams import groups, logs_sql, partitions, retention_lock, sql
 
 # The most rows that one DELETE statement removes.
@@ -138,3 +139,12 @@ def _kept_from(log: Any) -> int:
 
 def _is_past(log: Any, low: int, upper: int) -> bool:
     return bool(logs_sql.IS_PAST_RETENTION.of(log.id).row(low=low, upper=upper, retention=log.retention).is_past)
+
+
+SWEEPS: Final = (
+    Sweep("create upcoming partitions", 10, make_partitions_ahead, needs="streams"),
+    Sweep("record consumer group progress", 60, roll_forward, needs="streams"),
+    Sweep("purge failed entries", 300, purge_dead, MAX_DELETE_ROWS, needs="streams"),
+    Sweep("drop old partitions", 60, drop_old_partitions, needs="streams"),
+    Sweep("trim expired stream entries", 60, trim_tail, MAX_DELETE_ROWS, needs="streams"),
+)

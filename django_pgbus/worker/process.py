@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from django_pgbus import signals
+from django_pgbus.brokers.inbox.loop import InboxLoop
 from django_pgbus.conf import get_settings
 from django_pgbus.events import handlers, subscriptions
 from django_pgbus.jobs.outcomes import Rescheduled
@@ -28,8 +29,10 @@ from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.schedules import registry as schedules
 from django_pgbus.schedules.definition import Definition
+from django_pgbus.schedules.loop import Scheduler
 from django_pgbus.schedules.store import NOTIFICATION as SCHEDULES_CHANGED
 from django_pgbus.streams.consumers import consumers
+from django_pgbus.streams.consuming.loop import StreamLoop
 from django_pgbus.tasks.execution.executor import Executor, Outcome
 from django_pgbus.tasks.execution.timeouts import LeasedWork as Leased
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
@@ -42,10 +45,7 @@ from django_pgbus.worker.loops.deadlines import DeadlineLoop
 from django_pgbus.worker.loops.dispatcher import Dispatcher
 from django_pgbus.worker.loops.fetch import FetchLoop
 from django_pgbus.worker.loops.heartbeat import HeartbeatLoop
-from django_pgbus.worker.loops.inboxes import InboxLoop
 from django_pgbus.worker.loops.listener import ListenLoop
-from django_pgbus.worker.loops.scheduler import Scheduler
-from django_pgbus.worker.loops.streams import StreamLoop
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.reports import Reporter, Reports, watch_supervisor
 from django_pgbus.worker.shared_memory import Scoreboard, cells_for

@@ -1,6 +1,6 @@
 """SQL for worker heartbeats, the election of the dispatcher (the maintenance leader), and the dispatcher's checks."""
 
-from django_pgbus.limits.sql import FIRST_PARKED_JOBS
+from django_pgbus import features
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.log_statement import LogStatement
 
@@ -89,46 +89,16 @@ DELETE_UNRESPONSIVE = Statement(
     locks=("workers",),
 )
 
-# Find out in one statement which features have rows, so that maintenance can skip the unused features. Tables whose old
-# rows are purged regularly are not checked, because finding their first live row can mean reading many dead rows.
+# Find out in one statement which features have rows, so that maintenance can skip the unused features. Each feature
+# names its conditions in `IN_USE` of its `sql` module. A condition must not look for the first live row of a table whose
+# old rows are purged regularly, because that can mean reading many dead rows.
 IN_USE = Statement(
-    sql=f"""
-    WITH RECURSIVE soonest AS ( -- the first delayed job of each queue, by a loose index scan
-        (SELECT queue, due_at FROM pgbus_delayed ORDER BY queue, due_at LIMIT 1)
-        UNION ALL
-        SELECT following.queue, following.due_at
-        FROM soonest
-        CROSS JOIN LATERAL (
-            SELECT delayed.queue, delayed.due_at
-            FROM pgbus_delayed AS delayed
-            WHERE delayed.queue > soonest.queue
-            ORDER BY delayed.queue, delayed.due_at
-            LIMIT 1
-        ) AS following
-    ), {FIRST_PARKED_JOBS}
-    SELECT EXISTS (SELECT FROM soonest WHERE due_at <= statement_timestamp())
-               OR EXISTS (SELECT FROM scheduled WHERE due_at <= statement_timestamp())
-               OR EXISTS (SELECT FROM awaited)
-               OR EXISTS (SELECT FROM pgbus_semaphore_slots) AS waiting,
-           EXISTS (SELECT FROM pgbus_semaphore_slots) AS slots,
-           EXISTS (SELECT FROM pgbus_uniqueness_keys) AS keys,
-           (SELECT min(id) FROM pgbus_batches WHERE finished_at IS NULL) IS NOT NULL AS batches,
-           (SELECT min(id) FROM pgbus_workflow_messages WHERE NOT checked) IS NOT NULL
-               OR (SELECT min(job_id) FROM pgbus_workflow_waits WHERE NOT checked) IS NOT NULL AS unchecked_waits,
-           ((SELECT min(expires_at) FROM pgbus_workflow_messages) <= statement_timestamp()) IS TRUE AS expired_messages,
-           EXISTS (SELECT FROM pgbus_streams) AS streams,
-           (SELECT min(received_at) FROM pgbus_inbox_messages) IS NOT NULL AS inbox_messages,
-           EXISTS (SELECT FROM pgbus_schedule_versions) AS schedules_in_code
-    """
-)
-
-# The latest time at which any process stored its event subscriptions. If this time goes backwards, as it can after a
-# failover, the database has lost subscriptions.
-LAST_DECLARED = Statement(
-    sql="""
-    SELECT coalesce(extract(epoch FROM max(declared_at)), 0)::float8 AS seconds
-    FROM pgbus_subscriptions
-    """
+    sql="SELECT "
+    + ",\n".join(
+        f"({condition}) AS {name}"
+        for conditions in features.attributes("sql", "IN_USE")
+        for name, condition in conditions.items()
+    )
 )
 
 

@@ -26,3 +26,6 @@ def check() -> Findings:
 
 def _shown(count: Count) -> str:
     return f"{count.shown:,}{'+' if count.more else ''}"
+
+
+CHECKS = [("workflows", check)]

@@ -26,4 +26,4 @@ def read(readings: Readings) -> None:
     readings.set(UNREAD, counts.unread)
 
 
-SECTION: Final = Section(name="workflows", title="Workflows", metrics=(WAITING, UNREAD), read=read)
+SECTIONS: Final = (Section(name="workflows", title="Workflows", metrics=(WAITING, UNREAD), read=read),)

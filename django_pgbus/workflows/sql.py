@@ -582,3 +582,13 @@ COUNTS = Statement(
     ) AS messages
     """
 )
+
+
+# The conditions under which the sweeps have work. The worker checks those of all features in one statement.
+IN_USE = {
+    "unchecked_waits": """
+    (SELECT min(id) FROM pgbus_workflow_messages WHERE NOT checked) IS NOT NULL
+        OR (SELECT min(job_id) FROM pgbus_workflow_waits WHERE NOT checked) IS NOT NULL
+    """,
+    "expired_messages": "((SELECT min(expires_at) FROM pgbus_workflow_messages) <= statement_timestamp()) IS TRUE",
+}

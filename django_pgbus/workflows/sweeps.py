@@ -1,38 +1,21 @@
-"""Delete the steps of jobs that no longer exist."""
+"""Periodic repair of workflows, and cleanup of their steps and messages."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import Final
 
+from django_pgbus.batches.sweeps import BatchWalker
 from django_pgbus.postgres.values import numbers
-from django_pgbus.queues import sweeps as queues
-from django_pgbus.workflows import sql
+from django_pgbus.queues.sweeps import Sweep
+from django_pgbus.workflows import hooks, mailbox, sql, store, waking
 
 STEPS_PER_STATEMENT: Final = 10_000
-MAX_STATEMENTS: Final = 50  # per call of `purge_steps()`; the orphan sweep deletes the rest
+MAX_STATEMENTS: Final = 50  # per call of `on_purged()`; the orphan sweep deletes the rest
 JOBS_PER_PAGE: Final = 5_000  # the jobs that one run of the orphan sweep checks
 
 
-def purge_archive() -> int:
-    """
-    Delete the next expired jobs of the archive and their steps, in separate transactions. Return the number of jobs.
-
-    Locks: archive (skipping), steps (skipping), workflow_waits (skipping).
-    """
-    return queues.purge_archive(purge_steps)
-
-
-def purge_dead_letters() -> int:
-    """
-    Delete the next expired dead letters and their steps, in separate transactions. Return the number of jobs.
-
-    Locks: dead_letters (skipping), steps (skipping), workflow_waits (skipping).
-    """
-    return queues.purge_dead_letters(purge_steps)
-
-
-def purge_steps(jobs: Sequence[int]) -> int:
+def on_purged(jobs: Sequence[int]) -> int:
     """Delete the steps and waits of these deleted jobs, and return the number of steps."""
     count = 0
     for _ in range(MAX_STATEMENTS if jobs else 0):
@@ -57,4 +40,25 @@ class OrphanedSteps:
         """
         jobs = sql.JOBS_WITH_STEPS.rows(after=self._after, limit=JOBS_PER_PAGE)
         self._after = max(job.id for job in jobs) if len(jobs) == JOBS_PER_PAGE else 0
-        return purge_steps([job.id for job in jobs if not job.is_stored])
+        return on_purged([job.id for job in jobs if not job.is_stored])
+
+
+class ChildCanceller(BatchWalker):
+    """Cancels the children of discarded workflows, in case the process that discarded the parent did not get to them."""
+
+    def sweep(self) -> int:
+        """
+        Check the parents of the next unfinished batches, and return how many jobs were cancelled in separate transactions.
+
+        Locks: messages, delayed, semaphore_slots, blocked_executions, uniqueness_keys, processed_events; then the same as
+        `lifecycle.let_in` and `finish.finish_batches`.
+        """
+        return sum(hooks.cancel_children(parents) for ids in self.pages() if (parents := store.discarded_parents(ids)))
+
+
+SWEEPS: Final = (
+    Sweep("wake workflows", 5, waking.wake_missed, waking.SPARE_WAITS, needs="unchecked_waits"),
+    Sweep("cancel orphaned children", 60, ChildCanceller().sweep, needs="batches"),
+    Sweep("purge orphaned steps", 300, OrphanedSteps().purge, STEPS_PER_STATEMENT),
+    Sweep("purge workflow messages", 60, mailbox.purge_expired, mailbox.MAX_ROWS, needs="expired_messages"),
+)

@@ -20,8 +20,9 @@ from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule, run_state_machine_as_test
 
 from django_pgbus import Batch, BatchFinished, concurrency
+from django_pgbus.batches.sweeps import BatchFinisher
 from django_pgbus.jobs import recover
-from django_pgbus.limits.sweeps import BatchFinisher, PromotionSweep
+from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
 from tests.batches.tasks import CALLBACKS, FAILURE, FINISH, SUCCESS

@@ -10,12 +10,12 @@ import pytest
 from django.db import transaction
 
 from django_pgbus import Batch, concurrency
-from django_pgbus.batches.sweeps import purge_batches, purge_counts
+from django_pgbus.batches.sweeps import BatchFinisher, purge_batches, purge_counts
 from django_pgbus.jobs import end as job_end
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits import promoting
-from django_pgbus.limits.sweeps import BatchFinisher, free_batch_keys
+from django_pgbus.limits.sweeps import free_batch_keys
 from django_pgbus.limits.uniqueness.keys import reap_keys
 from django_pgbus.models import Archived, BatchCount, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.models import Batch as Row

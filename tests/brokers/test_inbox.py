@@ -13,8 +13,9 @@ from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
 
 from django_pgbus import Stream
+from django_pgbus.brokers import sweeps
 from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
-from django_pgbus.brokers.inbox import RECEIVE_AGAIN, receiving, redrive, state
+from django_pgbus.brokers.inbox import RECEIVE_AGAIN, receiving, redrive
 from django_pgbus.brokers.inbox.dead_letters import unescaped
 from django_pgbus.brokers.transports import Incoming, get_transport
 from django_pgbus.exceptions import JobNotUnique, MessageRefused
@@ -326,8 +327,8 @@ def test_no_transaction_locks_keys_with_two_statements():
 
 
 def test_old_ids_are_purged_in_bounded_steps(monkeypatch):
-    monkeypatch.setattr(state, "MAX_ROWS", 2)
+    monkeypatch.setattr(sweeps, "MAX_ROWS", 2)
     store(*(message(id, job(tasks.ship)) for id in "abcd"))
     ReceivedMessage.objects.exclude(message_id="d").update(received_at=timezone.now() - timedelta(days=31))
-    assert [state.purge_ids() for _ in range(3)] == [2, 1, 0]
+    assert [sweeps.purge_ids() for _ in range(3)] == [2, 1, 0]
     assert ReceivedMessage.objects.get().message_id == "d"

@@ -10,11 +10,11 @@ from django.core.exceptions import ImproperlyConfigured
 
 from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
 from django_pgbus.brokers.inbox import state
+from django_pgbus.brokers.inbox.loop import SHORT_FETCH_SECONDS, Fetcher, InboxLoop
 from django_pgbus.brokers.models import ReceivedMessage
 from django_pgbus.brokers.transports import BrokerUnavailable, Outgoing, get_transport
 from django_pgbus.models import InboxState, Message
 from django_pgbus.worker.config import make_plan
-from django_pgbus.worker.loops.inboxes import SHORT_FETCH_SECONDS, Fetcher, InboxLoop
 from tests.brokers import inbox_tasks as tasks
 from tests.brokers.inbox_tasks import SUBJECT, inbox_settings, job
 from tests.sessions import execute, until

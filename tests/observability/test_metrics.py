@@ -19,7 +19,7 @@ from django_pgbus.insights.sweeps import purge_hours, purge_totals, sum_minutes,
 from django_pgbus.models import Election, QueueState, Subscription
 from django_pgbus.observability import appsignal, families, metrics
 from django_pgbus.observability.families import Metric, Readings
-from django_pgbus.observability.sections import SECTIONS
+from django_pgbus.observability.metrics import SECTIONS
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.stats import Count
 from tests.admin import rows

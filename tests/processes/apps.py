@@ -26,7 +26,7 @@ class ProcessesConfig(AppConfig):
 
             queue_group.BUFFER_SECONDS = queue_group.BUFFER_STALE_SECONDS = 600.0
         if getattr(settings, "LOGS_DRAIN", None):
-            from django_pgbus.worker.loops.streams import StreamLoop  # It is the last loop that a process drains.
+            from django_pgbus.streams.consuming.loop import StreamLoop  # It is the last loop that a process drains.
 
             drain = StreamLoop.drain
             StreamLoop.drain = lambda loop: (drain(loop), print(DRAINING, flush=True))

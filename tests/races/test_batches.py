@@ -15,7 +15,7 @@ from django.db import connections, transaction
 
 from django_pgbus import Batch, BatchFinished
 from django_pgbus.batches import counts, finish
-from django_pgbus.limits.sweeps import BatchFinisher
+from django_pgbus.batches.sweeps import BatchFinisher
 from django_pgbus.models import Batch as Row
 from django_pgbus.models import BatchCount, Message, UniquenessKey
 from django_pgbus.tasks import lifecycle

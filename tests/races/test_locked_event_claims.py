@@ -146,7 +146,7 @@ def test_acquired_jobs_are_requeued_when_a_receiver_exits():
 
 
 def test_a_worker_that_cannot_store_subscriptions_runs_and_retries(monkeypatch):
-    monkeypatch.setattr("django_pgbus.worker.loops.subscriptions.DECLARE_RETRY_SECONDS", 0.3)
+    monkeypatch.setattr("django_pgbus.events.subscriptions.DECLARE_RETRY_SECONDS", 0.3)
     execute("UPDATE pgbus_subscriptions SET declared_at = declared_at - interval '1 hour'")
     with sessions() as person:
         person.open()

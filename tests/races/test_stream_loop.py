@@ -12,9 +12,9 @@ from django.db import OperationalError, connection, transaction
 from django_pgbus import Stream
 from django_pgbus.streams import partitions
 from django_pgbus.streams.consuming import keys, leases
+from django_pgbus.streams.consuming.claiming import StreamClaimer
+from django_pgbus.streams.consuming.loop import StreamLoop
 from django_pgbus.streams.log_statement import log_table
-from django_pgbus.worker.loops.stream_claims import StreamClaimer
-from django_pgbus.worker.loops.streams import StreamLoop
 from tests.mutations import fails_if
 from tests.queueing import COMMITTED
 from tests.sessions import execute, sessions, until

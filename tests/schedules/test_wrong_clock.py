@@ -13,7 +13,7 @@ from django_pgbus.doctor.findings import Grade
 from django_pgbus.models import Schedule, ScheduleVersion
 from django_pgbus.schedules import doctor, history, store
 from django_pgbus.schedules.clock import rewind
-from django_pgbus.worker.loops.scheduler import Scheduler
+from django_pgbus.schedules.loop import Scheduler
 from tests.running import a_plan
 from tests.schedules import support
 from tests.schedules.rows import no_schedules_in_code

@@ -11,11 +11,11 @@ from django.db import connections
 
 from django_pgbus import Stream
 from django_pgbus.streams.consumers import Consumer
+from django_pgbus.streams.consuming.group_runner import GroupRunner
+from django_pgbus.streams.consuming.loop import StreamLoop
 from django_pgbus.streams.log_statement import log_table
 from django_pgbus.streams.stream import streams
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
-from django_pgbus.worker.loops.group_runner import GroupRunner
-from django_pgbus.worker.loops.streams import StreamLoop
 from tests.running import a_plan
 from tests.sessions import Session, execute, sessions, until
 from tests.streams.following import Claimer, a_group, a_stream

@@ -23,10 +23,10 @@ from django_pgbus import Entry, signals
 from django_pgbus.models import Archived, Cursor, DeadLetter, EntryException, Message, RangeLease
 from django_pgbus.queues import wake
 from django_pgbus.streams import groups, logs, retry_entries
+from django_pgbus.streams.consuming import claiming, group_runner
+from django_pgbus.streams.consuming import loop as loop_streams
+from django_pgbus.streams.consuming.results import ResultWriter
 from django_pgbus.tasks.execution import runnable
-from django_pgbus.worker.loops import group_runner, stream_claims
-from django_pgbus.worker.loops import streams as loop_streams
-from django_pgbus.worker.loops.stream_results import ResultWriter
 from tests.events.test_publishing import heard
 from tests.queueing import long_server_uptime  # noqa: F401
 from tests.running import a_plan, a_worker, run_burst
@@ -1404,7 +1404,7 @@ def searching(monkeypatch):
     """A follower, its one lane, and a clock by which a search for entries on their own takes a minute and finds none."""
     a_stream()
     now = [1000.0]
-    for module in (loop_streams, stream_claims, group_runner):
+    for module in (loop_streams, claiming, group_runner):
         monkeypatch.setattr(module, "time", mock.Mock(monotonic=lambda: now[0]))
     monkeypatch.setattr(retry_entries, "claim", lambda *args, **kwargs: now.insert(0, now[0] + 60) or [])
     calls = dict.fromkeys(["watch", "on_deadline_set", "on_progress", "on_lease_lost"], mock.Mock())

@@ -16,7 +16,7 @@ from django_pgbus.streams import groups, logs
 from django_pgbus.streams.consumers import consume, consumers
 from django_pgbus.streams.consuming import handling, leases
 from django_pgbus.streams.consuming.leases import EntryFailure
-from django_pgbus.worker.loops.streams import FAST_POLL_PAUSE_SECONDS
+from django_pgbus.streams.consuming.loop import FAST_POLL_PAUSE_SECONDS
 from tests.queueing import long_server_uptime  # noqa: F401
 from tests.races.test_ranges import Calm
 from tests.running import a_worker, run_burst

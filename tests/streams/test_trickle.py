@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus.streams import groups, logs
-from django_pgbus.streams.consuming import leases
-from django_pgbus.worker.loops import stream_claims
+from django_pgbus.streams.consuming import claiming, leases
 from tests.queueing import long_server_uptime  # noqa: F401
 from tests.sessions import execute, sessions, until
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries
@@ -33,7 +32,7 @@ def stream():
 @pytest.fixture
 def worker(stream, monkeypatch):
     """A stream loop that has handled the first entry and has no timer due."""
-    monkeypatch.setattr(stream_claims, "PROGRESS_WRITE_SECONDS", 3600.0)
+    monkeypatch.setattr(claiming, "PROGRESS_WRITE_SECONDS", 3600.0)
     with followed(a_group(takes)) as worker:
         worker.until_handled(1)
         worker.steps()

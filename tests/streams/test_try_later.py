@@ -18,9 +18,9 @@ from django_pgbus.observability.mcp.tools import streams as mcp_streams
 from django_pgbus.reporting.group_status import GroupStatus, blockers, status_of
 from django_pgbus.reporting.job_status import read_snapshot
 from django_pgbus.streams import doctor, groups, metrics, stats
+from django_pgbus.streams.consuming.group_runner import GroupRunner
 from django_pgbus.tasks.execution import backoff
 from django_pgbus.testing import consume_stream
-from django_pgbus.worker.loops.group_runner import GroupRunner
 from tests.admin.rows import a_worker as a_worker_row
 from tests.running import a_worker, run_burst
 from tests.sessions import TIMEOUT_SECONDS, execute, until

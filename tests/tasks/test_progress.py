@@ -13,7 +13,7 @@ from django_pgbus import aget_progress, areport_progress, get_progress, report_p
 from django_pgbus.jobs import recover
 from django_pgbus.models import StoredProgress
 from django_pgbus.progress import reporting as writing
-from django_pgbus.progress import store
+from django_pgbus.progress import store, sweeps
 from django_pgbus.progress.reporting import MAX_MESSAGE_LENGTH
 from django_pgbus.queues.message import ProgressReport
 from django_pgbus.tasks import lifecycle
@@ -200,9 +200,9 @@ class TestAttempts:
         complete(archived, gone)
         dead_letter(dead)
         execute("DELETE FROM pgbus_archive WHERE id = %s", [gone.id])
-        assert store.purge() == 0
+        assert sweeps.purge() == 0
         execute("UPDATE pgbus_progress SET check_at = statement_timestamp()")
-        assert (store.purge(), store.purge()) == (4, 0)
+        assert (sweeps.purge(), sweeps.purge()) == (4, 0)
         assert {row.job_id for row in StoredProgress.objects.all()} == {running.id, archived.id, dead.id}
 
     def test_running_jobs_are_written_once_per_interval_and_only_after_a_new_report(self):

@@ -10,11 +10,11 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import cancel
 from django_pgbus.jobs import operations
-from django_pgbus.limits.sweeps import ChildCanceller
 from django_pgbus.models import Archived, Delayed, Message
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.workflows import hooks
+from django_pgbus.workflows.sweeps import ChildCanceller
 from tests.queueing import COMMITTED, claim, claim_one, dead_letter, make_due, put
 from tests.sessions import execute
 from tests.workflows.families import (

@@ -1,4 +1,4 @@
-"""Keep the identity of an inbox, record its state for operators, and purge old message ids."""
+"""Keep the identity of an inbox, and record its state for operators."""
 
 from __future__ import annotations
 
@@ -15,10 +15,8 @@ from django_pgbus.brokers import sql
 from django_pgbus.brokers.config import get_config
 from django_pgbus.brokers.transports import get_transport
 from django_pgbus.brokers.transports.base import BrokerStatus
-from django_pgbus.conf import get_settings
 from django_pgbus.postgres.values import storable
 
-MAX_ROWS: Final = 10_000
 TOTALS: Final = ("accepted", "duplicates", "rejected", "dead_lettered")
 
 
@@ -74,15 +72,6 @@ def save(inbox: str, contact: BrokerContact, totals: Counter[str], received_at: 
         status=None if status is None else json.dumps(status, cls=DjangoJSONEncoder),
         **{name: totals[name] for name in TOTALS},
     )
-
-
-def purge_ids() -> int:
-    """
-    Delete the message ids that are older than `INBOX_RETENTION`, and return the number deleted.
-
-    Locks: inbox_messages (SKIP LOCKED).
-    """
-    return sql.PURGE.count(age=get_settings().INBOX_RETENTION, limit=MAX_ROWS)
 
 
 def _ago(moment: float | None) -> float | None:

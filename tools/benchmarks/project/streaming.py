@@ -16,7 +16,7 @@ from django_pgbus.streams import groups, partitions
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.fence import Fence, check_session
-from django_pgbus.worker.loops.streams import ASYNC_COMMIT
+from django_pgbus.streams.consuming.loop import ASYNC_COMMIT
 from tools.benchmarks.payload import ARGUMENTS
 from tools.benchmarks.project import driver
 from tools.benchmarks.project.followed.streams import log

@@ -8,10 +8,10 @@ from functools import partial
 from django_pgbus import signals
 from django_pgbus.streams import retry_entries
 from django_pgbus.streams.consuming import backing_off, handling, leases
+from django_pgbus.streams.consuming.claiming import StreamLoopState
+from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkResult
 from django_pgbus.streams.consuming.leases import EntryFailure
 from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
-from django_pgbus.worker.loops.group_runner import GroupRunner, WorkResult
-from django_pgbus.worker.loops.stream_claims import StreamLoopState
 
 
 def _has_succeeded(handled: handling.RangeOutcome | RetryOutcome | None) -> bool:

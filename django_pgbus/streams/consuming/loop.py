@@ -23,13 +23,13 @@ from django_pgbus.postgres.own_connection import PIN_PLANS, SessionSettings
 from django_pgbus.streams import groups, logs, sql
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import leases
+from django_pgbus.streams.consuming.claiming import StreamClaimer, StreamLoopState
 from django_pgbus.streams.consuming.fence import check_session
+from django_pgbus.streams.consuming.group_runner import GroupRunner
+from django_pgbus.streams.consuming.results import ResultWriter
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.loops.base import FIRST_BACKOFF_SECONDS, ConnectedLoop, backoff
-from django_pgbus.worker.loops.group_runner import GroupRunner
-from django_pgbus.worker.loops.stream_claims import StreamClaimer, StreamLoopState
-from django_pgbus.worker.loops.stream_results import ResultWriter
 
 # How long to keep checking for new entries after a notification from a busy producer, which suppresses its next ones.
 FAST_POLL_SECONDS: Final = 0.055

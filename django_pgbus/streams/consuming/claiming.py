@@ -14,10 +14,10 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.streams import groups
 from django_pgbus.streams.consuming import keys, leases, routing
+from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkItem
 from django_pgbus.streams.consuming.leases import SPLIT_AFTER_CLAIMS, Range, StreamLease
 from django_pgbus.streams.retry_entries import RetryEntry
 from django_pgbus.worker.config import ProcessPlan
-from django_pgbus.worker.loops.group_runner import GroupRunner, WorkItem
 
 
 class StreamClaimer:

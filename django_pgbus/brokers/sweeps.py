@@ -1,0 +1,23 @@
+"""Periodic cleanup of the message ids by which inboxes recognise duplicates."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from django_pgbus.brokers import sql
+from django_pgbus.conf import get_settings
+from django_pgbus.queues.sweeps import Sweep
+
+MAX_ROWS: Final = 10_000
+
+
+def purge_ids() -> int:
+    """
+    Delete the message ids that are older than `INBOX_RETENTION`, and return the number deleted.
+
+    Locks: inbox_messages (SKIP LOCKED).
+    """
+    return sql.PURGE.count(age=get_settings().INBOX_RETENTION, limit=MAX_ROWS)
+
+
+SWEEPS: Final = (Sweep("purge inbox message ids", 60, purge_ids, MAX_ROWS, needs="inbox_messages"),)
