@@ -30,7 +30,7 @@ The names are imported lazily, because pytest loads the plugin before Django is 
 from __future__ import annotations
 
 from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
     from django_pgbus.testing.assertions import (
@@ -118,26 +118,22 @@ __all__ = [
 ]
 
 
-def _module_of(name: str) -> str:
-    if name.endswith(("remotely", "remotes", "run_relays", "deliver_relayed", "receive_message")):
-        return "brokers"
-    if name.endswith("run_enqueued"):
-        return "inline"
-    if name.endswith("run_workflow"):
-        return "workflows"
-    if name.endswith("fire_schedules"):
-        return "schedules"
-    if name.endswith("consume_stream"):
-        return "streams"
-    return "assertions" if name == "PgbusTestMixin" or name.endswith("enqueued") else "events"
+# The module of each name, by the end of the name. The first match counts, and all other names are in `events`.
+_MODULES: Final = {
+    "brokers": ("remotely", "remotes", "run_relays", "deliver_relayed", "receive_message"),
+    "inline": ("run_enqueued",),
+    "workflows": ("run_workflow",),
+    "schedules": ("fire_schedules",),
+    "streams": ("consume_stream",),
+    "assertions": ("PgbusTestMixin", "enqueued"),
+}
 
 
 def __getattr__(name: str) -> Any:
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    value = getattr(import_module(f"{__name__}.{_module_of(name)}"), name)
-    globals()[name] = value
-    return value
+    module = next((module for module, endings in _MODULES.items() if name.endswith(endings)), "events")
+    return getattr(import_module(f"{__name__}.{module}"), name)
 
 
 def __dir__() -> list[str]:

@@ -3,23 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from typing import Any
 
 from asgiref.sync import sync_to_async
 
 from django_pgbus.tasks import results
-from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTask, AnyTaskResult, Task
+from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTask, AnyTaskResult
 from django_pgbus.tasks.masking import masked
-from django_pgbus.tasks.payload import prepare
 from django_pgbus.testing import brokers, sql
 from django_pgbus.testing.events import assert_not_published, assert_published, deliver_published, published
-from django_pgbus.testing.formatting import times_of
+from django_pgbus.testing.formatting import check_count, described, listed, path_of, with_arguments
 from django_pgbus.testing.inline import run_enqueued
 from django_pgbus.testing.schedules import fire_schedules
 from django_pgbus.testing.streams import consume_stream
 from django_pgbus.testing.workflows import run_workflow
-
-MAX_LISTED: Final = 10
 
 
 def enqueued(task: AnyTask | str | None = None) -> list[AnyTaskResult]:
@@ -30,7 +27,7 @@ def enqueued(task: AnyTask | str | None = None) -> list[AnyTaskResult]:
 
     Pass a task or its dotted path to list only the jobs of that task.
     """
-    path = task.module_path if isinstance(task, Task) else task
+    path = None if task is None else path_of(task)
     return [results.stored(row, DEFAULT_TASK_BACKEND_ALIAS) for row in sql.WAITING.rows(task=path)]
 
 
@@ -48,14 +45,9 @@ def assert_enqueued(
     `args` and `kwargs` are compared as the task receives them, so tuples equal lists. A filter that is None matches every
     job. `count` is the exact number of matches to expect. By default, at least one job must match.
     """
-    found = _matching(task, args, kwargs, queue)
-    if len(found) == count or (count is None and found):
-        return found
-    raise AssertionError(
-        f"{_described(task, args, kwargs, queue)} is enqueued {times_of(len(found))}"
-        + ("." if count is None else f", not {times_of(count)}.")
-        + _waiting()
-    )
+    found = [job for job in with_arguments(enqueued(task), args, kwargs) if queue in (None, job.task.queue_name)]
+    check_count(f"{described(task, args=args, kwargs=kwargs, queue=queue)} is enqueued", len(found), count, _waiting)
+    return found
 
 
 def assert_not_enqueued(
@@ -66,10 +58,7 @@ def assert_not_enqueued(
     queue: str | None = None,
 ) -> None:
     """Assert that no matching job is waiting to run. The arguments are those of assert_enqueued()."""
-    if found := _matching(task, args, kwargs, queue):
-        raise AssertionError(
-            f"{_described(task, args, kwargs, queue)} is enqueued {times_of(len(found))}." + _waiting()
-        )
+    assert_enqueued(task, args=args, kwargs=kwargs, queue=queue, count=0)
 
 
 class PgbusTestMixin:
@@ -99,39 +88,9 @@ aassert_enqueued = sync_to_async(assert_enqueued, thread_sensitive=True)
 aassert_not_enqueued = sync_to_async(assert_not_enqueued, thread_sensitive=True)
 
 
-def _matching(
-    task: AnyTask | str, args: Sequence[Any] | None, kwargs: Mapping[str, Any] | None, queue: str | None
-) -> list[AnyTaskResult]:
-    wanted = prepare(args or (), kwargs or {})
-    return [
-        result
-        for result in enqueued(task)
-        if (args is None or result.args == wanted.args)
-        and (kwargs is None or result.kwargs == wanted.kwargs)
-        and (queue is None or result.task.queue_name == queue)
-    ]
-
-
-def _described(
-    task: AnyTask | str, args: Sequence[Any] | None, kwargs: Mapping[str, Any] | None, queue: str | None
-) -> str:
-    parts = [
-        f"{name}={value!r}"
-        for name, value in (("args", args), ("kwargs", kwargs), ("queue", queue))
-        if value is not None
-    ]
-    return f"{task.module_path if isinstance(task, Task) else task}{' with ' if parts else ''}{', '.join(parts)}"
-
-
 def _waiting() -> str:
     """List the waiting jobs for a failure message, with sensitive arguments masked."""
-    waiting = enqueued()
-    if not waiting:
-        return " No jobs are waiting."
-    lines = [_format_job(result) for result in waiting[:MAX_LISTED]]
-    if len(waiting) > MAX_LISTED:
-        lines.append(f"and {len(waiting) - MAX_LISTED} more")
-    return "".join(f"\n    {line}" for line in ["Waiting:", *lines])
+    return listed("Waiting:", [_format_job(result) for result in enqueued()], "No jobs are waiting.")
 
 
 def _format_job(result: AnyTaskResult) -> str:

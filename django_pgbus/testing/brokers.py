@@ -11,7 +11,7 @@ import json
 import uuid
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final, cast
+from typing import Any, cast
 
 from asgiref.sync import sync_to_async
 from django.core.exceptions import ImproperlyConfigured
@@ -27,13 +27,10 @@ from django_pgbus.exceptions import MessageRefused, StreamDoesNotExist
 from django_pgbus.streams import logs, logs_sql
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import MAX_READ_ENTRIES, Stream
-from django_pgbus.tasks.compat import AnyTask, Task
+from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.lookup import autodiscover
-from django_pgbus.tasks.payload import prepare
-from django_pgbus.testing.formatting import times_of
+from django_pgbus.testing.formatting import check_count, described, listed, path_of, with_arguments
 from django_pgbus.testing.streams import consume_stream
-
-MAX_LISTED: Final = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +62,7 @@ def enqueued_remotely(task: AnyTask | str | None = None) -> list[WaitingRemoteJo
     Pass a task or its dotted path to list only the jobs of that task.
     """
     jobs = [_job(broker, entry) for broker in _remote_brokers() for entry in _unsent_entries(stream_of(broker))]
-    return [job for job in jobs if task is None or job.task == _path(task)]
+    return [job for job in jobs if task is None or job.task == path_of(task)]
 
 
 def assert_enqueued_remotely(
@@ -81,28 +78,10 @@ def assert_enqueued_remotely(
 
     `database` is the `ORIGIN` of the receiver. The other arguments are those of assert_enqueued().
     """
-    wanted = prepare(args or (), kwargs or {})
-    waiting = enqueued_remotely()
-    found = [
-        job
-        for job in waiting
-        if job.task == _path(task)
-        and (args is None or job.args == wanted.args)
-        and (kwargs is None or job.kwargs == wanted.kwargs)
-        and database in (None, job.database)
-    ]
-    if len(found) == count or (count is None and found):
-        return found
-    filters = {"args": args, "kwargs": kwargs, "database": database}
-    described = ", ".join(f"{name}={value!r}" for name, value in filters.items() if value is not None)
-    lines = [f"{job.task} for {job.database!r}" for job in waiting[:MAX_LISTED]]
-    if len(waiting) > MAX_LISTED:
-        lines.append(f"and {len(waiting) - MAX_LISTED} more")
-    raise AssertionError(
-        f"{_path(task)}{' with ' if described else ''}{described} is enqueued remotely {times_of(len(found))}"
-        + (f", not {times_of(count)}." if count else ".")
-        + ("".join(f"\n    {line}" for line in ["Waiting:", *lines]) if lines else " No remote jobs are waiting.")
-    )
+    found = [job for job in with_arguments(enqueued_remotely(task), args, kwargs) if database in (None, job.database)]
+    what = f"{described(task, args=args, kwargs=kwargs, database=database)} is enqueued remotely"
+    check_count(what, len(found), count, _waiting)
+    return found
 
 
 def assert_not_enqueued_remotely(
@@ -166,8 +145,9 @@ adeliver_relayed = sync_to_async(deliver_relayed, thread_sensitive=True)
 areceive_message = sync_to_async(receive_message, thread_sensitive=True)
 
 
-def _path(task: AnyTask | str) -> str:
-    return task.module_path if isinstance(task, Task) else task
+def _waiting() -> str:
+    lines = [f"{job.task} for {job.database!r}" for job in enqueued_remotely()]
+    return listed("Waiting:", lines, "No remote jobs are waiting.")
 
 
 def _remote_brokers() -> list[str]:

@@ -22,11 +22,9 @@ from django_pgbus.streams.running import entry_in
 from django_pgbus.tasks.execution.runnable import kind_of
 from django_pgbus.tasks.policy import Policy
 from django_pgbus.testing import sql
-from django_pgbus.testing.formatting import times_of
+from django_pgbus.testing.formatting import check_count, listed, times_of
 from django_pgbus.testing.inline import run_all
 from django_pgbus.worker.config import QueueGroupSpec
-
-MAX_LISTED: Final = 10
 
 
 class _Anything:
@@ -112,24 +110,20 @@ def assert_published(pattern: str, payload: Any = ANYTHING, *, count: int | None
     `payload` is compared as a handler receives it. If omitted, any payload matches, and events without subscribers
     count too. `count` is the exact number of matches to expect. By default, at least one event must match.
     """
-    found, unrouted = _matching(pattern, payload)
-    times = len(found) + unrouted
-    if times == count or (count is None and times):
-        return found
-    raise AssertionError(
-        f"{_described(pattern, payload)} was published {times_of(times)}"
-        + ("." if count is None else f", not {times_of(count)}.")
-        + _all_published(pattern)
-    )
+    found, unrouted = published(pattern), 0
+    if payload is ANYTHING:
+        unrouted = sum(row.events for row in sql.UNROUTED.rows() if matches(pattern, row.topic))
+    else:
+        wanted, _ = decode_event(f'{{"payload":{encode_payload(payload)},"headers":{{}}}}')
+        found = [event for event in found if event.payload == wanted]
+    what = f"An event on {pattern}" + ("" if payload is ANYTHING else f" with {payload!r}")
+    check_count(f"{what} was published", len(found) + unrouted, count, _all_published)
+    return found
 
 
 def assert_not_published(pattern: str, payload: Any = ANYTHING) -> None:
     """Assert that no matching event was published. The arguments are those of assert_published()."""
-    found, unrouted = _matching(pattern, payload)
-    if times := len(found) + unrouted:
-        raise AssertionError(
-            f"{_described(pattern, payload)} was published {times_of(times)}." + _all_published(pattern)
-        )
+    assert_published(pattern, payload, count=0)
 
 
 @contextmanager
@@ -178,26 +172,10 @@ aassert_published = sync_to_async(assert_published, thread_sensitive=True)
 aassert_not_published = sync_to_async(assert_not_published, thread_sensitive=True)
 
 
-def _matching(pattern: str, payload: Any) -> tuple[list[Event], int]:
-    """Return the matching events, and the number of further matches that were not stored because they had no subscriber."""
-    events = published(pattern)
-    if payload is ANYTHING:
-        return events, sum(row.events for row in sql.UNROUTED.rows() if matches(pattern, row.topic))
-    wanted, _ = decode_event(f'{{"payload":{encode_payload(payload)},"headers":{{}}}}')
-    return [event for event in events if event.payload == wanted], 0
-
-
-def _described(pattern: str, payload: Any) -> str:
-    return f"An event on {pattern}" + ("" if payload is ANYTHING else f" with {payload!r}")
-
-
-def _all_published(pattern: str) -> str:
-    events = published()
-    lines = [f"{event.topic}: {event.payload!r}" for event in events[:MAX_LISTED]]
-    if len(events) > MAX_LISTED:
-        lines.append(f"and {len(events) - MAX_LISTED} more")
-    for row in sql.UNROUTED.rows():
-        lines.append(f"{row.topic}: {times_of(row.events)}, without subscribers, so the payload was not stored")
-    if not lines:
-        return " Nothing was published."
-    return "".join(f"\n    {line}" for line in ["Published:", *lines])
+def _all_published() -> str:
+    unrouted = [
+        f"{row.topic}: {times_of(row.events)}, without subscribers, so the payload was not stored"
+        for row in sql.UNROUTED.rows()
+    ]
+    lines = [f"{event.topic}: {event.payload!r}" for event in published()]
+    return listed("Published:", lines, "Nothing was published.", unrouted)
