@@ -27,8 +27,8 @@ from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.admin.common.progress import ActionProgress
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidQueue
-from django_pgbus.jobs import purging
-from django_pgbus.jobs.purging import QueueContents
+from django_pgbus.jobs import operations
+from django_pgbus.jobs.operations import QueueContents
 from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import DeadLetter, Delayed, Message, QueueState
@@ -237,7 +237,7 @@ def handle_purge(admin: PgbusAdmin, request: HttpRequest, queue: str) -> HttpRes
     seen_at, progress = parse_timestamp(request.POST.get(SEEN_AT_FIELD, "")), ActionProgress.of(request.POST)
     if request.POST.get("post") == "yes" and seen_at is not None and progress is not None:
         return _purge_next_part(admin, request, queue, seen_at, progress)
-    contents = purging.queue_contents(queue)
+    contents = operations.queue_contents(queue)
     if contents.purgeable:
         return _confirmation_page(admin, request, contents)
     text = gettext("Queue %(queue)s has no ready or delayed jobs.") % {"queue": formatting.printable(queue)}
@@ -247,7 +247,7 @@ def handle_purge(admin: PgbusAdmin, request: HttpRequest, queue: str) -> HttpRes
 
 def _confirmation_page(admin: PgbusAdmin, request: HttpRequest, contents: QueueContents) -> HttpResponse:
     total = contents.purgeable
-    per_request = TRANSACTIONS_PER_REQUEST * purging.JOBS_PER_TRANSACTION
+    per_request = TRANSACTIONS_PER_REQUEST * operations.JOBS_PER_TRANSACTION
     context = {
         "title": gettext("Purge queue %(queue)s?") % {"queue": formatting.printable(contents.queue)},
         "crumb": gettext("Purge"),
@@ -280,7 +280,7 @@ def _purge_next_part(
         AdminLog(request.user)(QueueState(queue=queue), text)
 
     batches = list(
-        islice(purging.purge_queue(queue, seen_at, after=progress.after, record=log), TRANSACTIONS_PER_REQUEST)
+        islice(operations.purge_queue(queue, seen_at, after=progress.after, record=log), TRANSACTIONS_PER_REQUEST)
     )
     for batch in batches:
         progress = progress.advance(batch.found, len(batch.discarded), over=False)
@@ -307,7 +307,7 @@ def _finish(admin: PgbusAdmin, request: HttpRequest, queue: str, done: int) -> H
     )
     values = {"queue": formatting.printable(queue), "number": formatting.number(done)}
     admin.message_user(request, text % values, messages.SUCCESS)
-    contents = purging.queue_contents(queue)
+    contents = operations.queue_contents(queue)
     if left := contents.purgeable:
         text = ngettext(
             "%(number)s job was added or changed its state after you confirmed, and is still in the queue.",

@@ -14,7 +14,6 @@ from __future__ import annotations
 import json
 import threading
 from collections.abc import Mapping, Sequence
-from contextvars import ContextVar
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from types import TracebackType
@@ -33,6 +32,7 @@ from django_pgbus.jobs.document import to_store
 from django_pgbus.jobs.outcomes import Enqueued
 from django_pgbus.limits.uniqueness.policy import ON_CONFLICT
 from django_pgbus.postgres.keys import key_problem, stored
+from django_pgbus.queues.message import current_job
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import middleware, results, rules
 from django_pgbus.tasks.calls import call_error
@@ -45,9 +45,6 @@ from django_pgbus.tasks.task import PgbusTask
 
 P = ParamSpec("P")
 R = TypeVar("R")
-
-# The id of the batch that the running job belongs to.
-running: ContextVar[int | None] = ContextVar("pgbus_batch_of_running_task", default=None)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -398,8 +395,8 @@ def current_batch() -> Batch | None:
     """Return the batch whose block is open, or else the batch that the running job belongs to, or else None."""
     if (block := open_block()) is not None:
         return cast("Batch", block.batch)
-    id = running.get()
-    return None if id is None else Batch.get(id)
+    job = current_job.get()
+    return None if job is None or job.batch is None else Batch.get(job.batch)
 
 
 async def acurrent_batch() -> Batch | None:

@@ -1,12 +1,12 @@
-"""Count the jobs in each batch (its members) and mark batches as finished. `tasks/` calls these wrappers around `sql.py`."""
+"""Count the jobs in each batch (its members)."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Final
+from typing import Final
 
 from django_pgbus.batches import sql
 
@@ -15,7 +15,6 @@ from django_pgbus.batches import sql
 FOLD_THRESHOLD_ROWS: Final = 100
 # The maximum number of `pgbus_batch_counts` rows that one statement merges into a batch's own row.
 MAX_FOLD_ROWS: Final = 10_000
-NO_COUNTS: Final[Mapping[int, int]] = {}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -35,53 +34,22 @@ class BatchTotals:
         return max(0, self.total - self.succeeded - self.failed)
 
 
+def count(
+    *, added: Iterable[int | None] = (), succeeded: Iterable[int | None] = (), failed: Iterable[int | None] = ()
+) -> None:
+    """
+    Count jobs in their batches, in the transaction that enqueues or ends them.
+
+    Pass one batch id per job, or None for a job outside a batch. Locks: none.
+    """
+    counters = {"added": Counter(added), "succeeded": Counter(succeeded), "failed": Counter(failed)}
+    if batches := sorted({batch for counter in counters.values() for batch in counter if batch is not None}):
+        sql.COUNT.count(batches=batches, **{name: [one[id] for id in batches] for name, one in counters.items()})
+
+
 def added(batches: Iterable[int | None]) -> None:
-    """
-    Add newly enqueued jobs to the totals of their batches. Pass one batch id per job, or None for a job outside a batch.
-
-    Call this in the transaction that enqueues the jobs. Locks: none.
-    """
-    _count(added=_members(batches))
-
-
-def settled(*, succeeded: Iterable[int | None] = (), failed: Iterable[int | None] = ()) -> set[int]:
-    """
-    Add jobs that have ended to the succeeded and failed counts of their batches, and return the ids of those batches.
-
-    Pass one batch id per job, or None for a job outside a batch. Call this in the transaction that ends the jobs.
-
-    Locks: none.
-    """
-    return _count(succeeded=_members(succeeded), failed=_members(failed))
-
-
-def lost(missing: dict[int, int]) -> None:
-    """
-    Count a batch's deleted jobs as failed, so that the batch can finish. `missing` is {batch id: number of jobs}.
-
-    Locks: none.
-    """
-    _count(failed=missing)
-
-
-def _members(batches: Iterable[int | None]) -> Counter[int]:
-    return Counter(batch for batch in batches if batch is not None)
-
-
-def _count(
-    added: Mapping[int, int] = NO_COUNTS,
-    succeeded: Mapping[int, int] = NO_COUNTS,
-    failed: Mapping[int, int] = NO_COUNTS,
-) -> set[int]:
-    batches = {*added, *succeeded, *failed}
-    if ordered := sorted(batches):
-        sql.COUNT.count(
-            batches=ordered,
-            added=[added.get(batch, 0) for batch in ordered],
-            succeeded=[succeeded.get(batch, 0) for batch in ordered],
-            failed=[failed.get(batch, 0) for batch in ordered],
-        )
-    return batches
+    """Add newly enqueued jobs to the totals of their batches. Locks: none."""
+    count(added=batches)
 
 
 def totals(ids: Iterable[int]) -> list[BatchTotals]:
@@ -106,11 +74,6 @@ def fold(id: int) -> BatchTotals:
 def lock_unfinished(ids: Sequence[int]) -> list[int]:
     """Lock the given batches that are unfinished, and return their ids. Locks: batches (SKIP LOCKED)."""
     return [id for (id,) in sql.LOCK_UNFINISHED.tuples(ids=sorted(ids))]
-
-
-def finish(id: int) -> Any:
-    """Mark a batch as finished and return its row, or return None if it was already finished. Locks: batches."""
-    return sql.FINISH.row(id=id)
 
 
 def unfinished(after: int, limit: int) -> list[int]:

@@ -7,6 +7,7 @@ When a batch's jobs end, `hooks.py` updates its counts and calls `finish_batches
 from __future__ import annotations
 
 import json
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field
@@ -177,7 +178,7 @@ def _finish_one(id: int) -> tuple[Any, list[str], bool]:
                 return None, [], False
             if counts.fold(id).outstanding:
                 return None, [], True
-            row = counts.finish(id)
+            row = sql.FINISH.row(id=id)
             freed = keys.free([id])
             _enqueue_callbacks(row)
             if row.awaited:
@@ -229,7 +230,7 @@ def repair_batches(ids: Iterable[int]) -> int:
     def transition(id: int) -> int:
         with read_committed():
             missing = counts.missing_members(counts.lock_unfinished([id]))
-            counts.lost(missing)
+            counts.count(failed=Counter(missing).elements())
             return missing.get(id, 0)
 
     for id in suspected:

@@ -19,4 +19,5 @@ def on_end(jobs: Sequence[EndedJob]) -> None:
     if members := [job for job in jobs if job.batch is not None and job.state != "waiting"]:
         succeeded = [job.batch for job in members if job.state == "succeeded"]
         failed = [job.batch for job in members if job.state != "succeeded"]
-        finish.finish_after_commit(counts.settled(succeeded=succeeded, failed=failed))
+        counts.count(succeeded=succeeded, failed=failed)
+        finish.finish_after_commit({job.batch for job in members if job.batch})

@@ -16,6 +16,7 @@ from typing import Generic, ParamSpec, TypeVar
 
 from django_pgbus import features
 from django_pgbus.jobs.outcomes import AdmissionResult, EndedJob, NewJob, Rescheduled
+from django_pgbus.queues.message import Delivery
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -58,6 +59,14 @@ def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
 @Hook
 def admit(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
     """Insert the new jobs that their rules accept, and return an outcome for each. Only one feature defines this hook."""
+
+
+# --- Running jobs -------------------------------------------------------------------------------------------
+
+
+@Hook
+def on_link_returned(delivery: Delivery, result: str) -> None:
+    """Handle the encoded result of a link of a chain, in the job's thread. If this raises, the job is not retried."""
 
 
 # --- Ending jobs --------------------------------------------------------------------------------------------

@@ -223,7 +223,7 @@ TRACK_STARTED_JOBS = Statement(
 )
 
 
-# --- The read-only statements behind `purging.py` -----------------------------------------------------------
+# --- The read-only statements behind a purge ----------------------------------------------------------------
 
 # Counts the jobs of one queue. Parked jobs have no index on their queue, so only the first rows of that table are read.
 CONTENTS = Statement(

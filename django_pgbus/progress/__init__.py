@@ -5,6 +5,4 @@ The progress that running jobs report.
 
 A job has at most one row, which records the delivery number of the claim that reported it. Readers compare that number
 with the job's own, so nothing has to delete the row when a new attempt begins. A sweep deletes it after the job is gone.
-
-The public functions are in `progress/reporting.py`.
 """

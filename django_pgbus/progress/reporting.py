@@ -1,10 +1,12 @@
-"""Report and read the progress of a job. `django_pgbus.progress` describes how it is stored."""
+"""Report, store and read the progress of jobs. `django_pgbus.progress` gives an overview."""
 
 from __future__ import annotations
 
 import operator
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from datetime import datetime
 from typing import Any, Final
 
 from asgiref.sync import sync_to_async
@@ -12,15 +14,14 @@ from django.db import connections, transaction
 from django.utils.functional import Promise
 
 from django_pgbus import signals
-from django_pgbus.conf import database
+from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
 from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, set_lock_timeout
-from django_pgbus.postgres.values import storable
-from django_pgbus.progress import store
-from django_pgbus.progress.store import JobProgress as JobProgress
+from django_pgbus.postgres.values import numbers, storable, texts
+from django_pgbus.progress import sql
 from django_pgbus.queues.heartbeat import HeldDeliveries
-from django_pgbus.queues.message import Delivery, ProgressReport
+from django_pgbus.queues.message import Delivery, ProgressReport, token_arrays
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
@@ -66,7 +67,7 @@ def get_progress(result_or_id: AnyTaskResult | str | int) -> JobProgress | None:
     if isinstance(result_or_id, TaskResult) and is_foreign(result_or_id):
         return None
     id = results.job_id_of(result_or_id)
-    return None if id is None else store.read([id]).get(id)
+    return None if id is None else read([id]).get(id)
 
 
 async def aget_progress(result_or_id: AnyTaskResult | str | int) -> JobProgress | None:
@@ -88,7 +89,7 @@ def store_reports(deliveries: Iterable[Delivery]) -> None:
     lock_timeout = None if connections[database()].in_atomic_block else BATCH_LOCK_TIMEOUT
     with transaction.atomic(using=database()):
         set_lock_timeout(lock_timeout)
-        store.write(cleaned)
+        write(cleaned)
     for report in reports.values():
         report.stored = True
 
@@ -169,3 +170,45 @@ class ProgressWriter:
             if sqlstate(error) != LOCK_NOT_AVAILABLE and (now := time.monotonic()) >= self._quiet_until:
                 self._quiet_until = now + REPORT_ERRORS_SECONDS
                 signals.loop_failed.send_robust(sender=type(self), part=PART, exception=error)
+
+
+# --- Read and write the rows of progress --------------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobProgress:
+    """The progress that a job last reported. `updated_at` is when the worker stored it, by the database's clock."""
+
+    done: int
+    total: int
+    message: str
+    updated_at: datetime
+
+    @property
+    def percent(self) -> int:
+        """Return the progress as a whole number from 0 to 100, rounded down. A total of 0 counts as complete."""
+        return 100 if self.done >= self.total else self.done * 100 // self.total
+
+
+def write(reports: Mapping[Delivery, ProgressReport]) -> None:
+    """Store progress reports, ignoring those from runs that no longer hold their job. Locks: progress."""
+    # One statement cannot update a row twice, so keep only the report from each job's latest run.
+    deliveries = list({one.id: one for one in sorted(reports, key=lambda one: one.token)}.values())
+    sql.STORE.count(
+        **token_arrays(deliveries),
+        done=numbers([reports[one].done for one in deliveries]),
+        totals=numbers([reports[one].total for one in deliveries]),
+        messages=texts([reports[one].message for one in deliveries]),
+        retention=f"{get_settings().ARCHIVE_RETENTION} seconds",
+    )
+
+
+def read(ids: Iterable[int]) -> dict[int, JobProgress]:
+    """Return the progress by job id, for those of the jobs that are running or finished and have reported any."""
+    wanted = list(ids)
+    return {
+        row.job_id: JobProgress(
+            done=row.done, total=row.total, message=row.message, updated_at=results.project_time(row.updated_at)
+        )
+        for row in (sql.READ.rows(ids=numbers(wanted)) if wanted else ())
+    }

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 
 from django_pgbus.postgres.values import numbers
@@ -116,6 +117,10 @@ class Delivery:
     def may_be_taken_over(self, now: float) -> bool:
         """Return True if the lease is lost or may have expired. The job must not be started in that case."""
         return self.superseded or now - self.confirmed_at > self.lease
+
+
+# The job whose task is running in this context, or None.
+current_job: Final[ContextVar[Delivery | None]] = ContextVar("pgbus_current_job", default=None)
 
 
 def token_arrays(deliveries: Sequence[Delivery]) -> dict[str, str]:

@@ -23,8 +23,8 @@ from django_pgbus.jobs import constraints
 from django_pgbus.jobs import stats as job_stats
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.document import options_in
-from django_pgbus.progress import store
-from django_pgbus.progress.store import JobProgress
+from django_pgbus.progress import reporting
+from django_pgbus.progress.reporting import JobProgress
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot
 from django_pgbus.reporting.keys import masked_jobs
@@ -142,7 +142,7 @@ class JobView(Contents):
     @property
     def progress(self) -> JobProgress | None:
         """Return the progress that the job last reported, if any."""
-        reported = store.read([self.job.id]).get(self.job.id)
+        reported = reporting.read([self.job.id]).get(self.job.id)
         return reported and replace(reported, message=self.text(reported.message))
 
     @property

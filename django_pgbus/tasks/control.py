@@ -14,6 +14,7 @@ from django.db.transaction import TransactionManagementError
 
 from django_pgbus.conf import database
 from django_pgbus.durations import as_seconds
+from django_pgbus.queues.message import current_job
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import lifecycle, results
 from django_pgbus.tasks.backend import is_foreign
@@ -25,7 +26,6 @@ from django_pgbus.tasks.compat import (
     task_backends,
 )
 from django_pgbus.tasks.execution import scope, threads
-from django_pgbus.tasks.execution.current import current_job
 from django_pgbus.tasks.lifecycle import pause_queue as pause_queue
 from django_pgbus.tasks.lifecycle import resume_queue as resume_queue
 
@@ -77,9 +77,6 @@ def is_cancelled() -> bool:
         return False
     job.cancel_seen = True
     return True
-
-
-# --- Pause and resume a queue from code ---------------------------------------------------------------------
 
 
 async def apause_queue(name: str, by: str = "", *, until: datetime | timedelta | None = None) -> None:
@@ -140,7 +137,11 @@ async def await_for_result(result_or_id: AnyTaskResult | str | int, timeout: flo
 
 def pauses_until(result_or_id: object, timeout: object) -> Iterator[float]:
     """Check the timeout and return the pauses between polls. The iterator raises TimeoutError when time is up."""
-    seconds = _checked_timeout(timeout)
+    seconds = as_seconds(timeout)
+    if seconds is None:
+        raise TypeError(f"timeout must be a number of seconds or a timedelta, got {type(timeout).__name__}.")
+    if not seconds >= 0:  # also true for NaN
+        raise ValueError(f"timeout must be 0 or more seconds, got {short_repr(timeout)}.")
     deadline = time.monotonic() + seconds
 
     def growing() -> Iterator[float]:
@@ -151,15 +152,6 @@ def pauses_until(result_or_id: object, timeout: object) -> Iterator[float]:
         raise TimeoutError(f"Job {getattr(result_or_id, 'id', result_or_id)} did not finish within {seconds:g} s.")
 
     return growing()
-
-
-def _checked_timeout(timeout: object) -> float:
-    seconds = as_seconds(timeout)
-    if seconds is None:
-        raise TypeError(f"timeout must be a number of seconds or a timedelta, got {type(timeout).__name__}.")
-    if not seconds >= 0:  # also true for NaN
-        raise ValueError(f"timeout must be 0 or more seconds, got {short_repr(timeout)}.")
-    return float(seconds)
 
 
 def _finished(result_or_id: AnyTaskResult | str | int, id: int | None) -> AnyTaskResult | None:
@@ -189,19 +181,11 @@ def _finished(result_or_id: AnyTaskResult | str | int, id: int | None) -> AnyTas
 
 def check_may_wait() -> None:
     """Raise if the caller is inside a job or a transaction, where waiting for another job could never end."""
-    _refuse_inside_job()
-    _refuse_inside_transaction()
-
-
-def _refuse_inside_job() -> None:
     if current_job.get() is not None or ((running := scope.current()) is not None and not running.closed):
         raise RuntimeError(
             "A job cannot wait for another job: waiting jobs could occupy all threads, and leave none for the jobs that "
             "they wait for. Enqueue the next step from the first job, or use a Batch with a callback."
         )
-
-
-def _refuse_inside_transaction() -> None:
     connection = connections[database()]
     if any(getattr(block, "_from_testcase", False) for block in connection.atomic_blocks):
         raise TransactionManagementError(

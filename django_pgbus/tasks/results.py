@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import uuid
 from datetime import datetime
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from django.conf import settings
 from django.utils import timezone
@@ -37,6 +37,7 @@ STATUS: Final = {
 }
 
 _MAX_ID: Final = 2**63 - 1
+When = TypeVar("When", datetime, datetime | None)
 
 
 def parsed_id(result_id: object) -> int | None:
@@ -73,7 +74,7 @@ def fresh(task: AnyTask, enqueued: Enqueued, arguments: Payload, backend: str) -
         task=task,
         id=str(enqueued.id),
         status=TaskResultStatus.READY,
-        enqueued_at=_project_time(enqueued.enqueued_at),
+        enqueued_at=project_time(enqueued.enqueued_at),
         started_at=None,
         last_attempted_at=None,
         finished_at=None,
@@ -97,7 +98,7 @@ def drop(result: AnyTaskResult, error: Exception) -> None:
     """Mark the result of a newly enqueued job as FAILED, because the job was not stored after all."""
     result.errors.append(_task_error(error))
     object.__setattr__(result, "status", TaskResultStatus.FAILED)
-    object.__setattr__(result, "finished_at", _project_time(timezone.now()))
+    object.__setattr__(result, "finished_at", project_time(timezone.now()))
 
 
 def _task_error(error: Exception) -> TaskError:
@@ -116,10 +117,10 @@ def stored(found: Any, alias: str) -> AnyTaskResult:
         task=stored_task(found, alias),
         id=str(found.id),
         status=_status(found),
-        enqueued_at=_project_time(found.enqueued_at),
-        started_at=_project_time(past.first_started_at or found.started_at),
-        last_attempted_at=_project_time(found.started_at or past.last_started_at),
-        finished_at=_project_time(found.finished_at),
+        enqueued_at=project_time(found.enqueued_at),
+        started_at=project_time(past.first_started_at or found.started_at),
+        last_attempted_at=project_time(found.started_at or past.last_started_at),
+        finished_at=project_time(found.finished_at),
         args=args,
         kwargs=kwargs,
         backend=found.backend,
@@ -170,7 +171,7 @@ def _workers(found: Any, past: History) -> list[str]:
     return past.workers(found.attempts)
 
 
-def _project_time(at: datetime | None) -> datetime | None:
+def project_time(at: When) -> When:
     """Return a timestamp in the project's convention: naive and in the current time zone if USE_TZ is False."""
     if at is None or settings.USE_TZ or timezone.is_naive(at):
         return at

@@ -26,7 +26,6 @@ from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import control, lifecycle, results
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
 from django_pgbus.tasks.execution.executor import Executor, JobRun, Outcome, Requeued
-from django_pgbus.tasks.execution.job_run import settled_before
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.testing import sql
 from django_pgbus.worker.config import QueueGroupSpec
@@ -230,17 +229,16 @@ class _InlineExecutor(Executor):
         positional = run.runnable.positional(run.call)
         return call_in_savepoints(lambda: function(*positional, **run.call.kwargs))
 
-    def _failed(self, run: JobRun, error: BaseException, limit: int) -> Outcome:
+    def _failed(self, run: JobRun, error: BaseException) -> Outcome:
         origin = error.__traceback__
-        outcome = super()._failed(run, error, limit)
+        outcome = super()._failed(run, error)
         self._raised = error.with_traceback(origin)
         return outcome
 
-    @staticmethod
-    def _settled_before(run: JobRun) -> bool:
+    def _settled_before(self, run: JobRun) -> bool:
         # After a connection error, a worker checks whether the job's commit succeeded. Skip that check inside a
         # transaction: it reconnects to the database, which would destroy the test's transaction.
-        return not connections[database()].in_atomic_block and settled_before(run)
+        return not connections[database()].in_atomic_block and super()._settled_before(run)
 
 
 def call_in_savepoints(call: Callable[[], T]) -> T:

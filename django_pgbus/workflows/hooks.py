@@ -7,7 +7,13 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from django_pgbus.jobs import create, operations
 from django_pgbus.jobs.outcomes import EndedJob, Rescheduled
 from django_pgbus.queues import wake
+from django_pgbus.queues.message import Delivery
 from django_pgbus.workflows import advancing, store, waking
+
+
+def on_link_returned(delivery: Delivery, result: str) -> None:
+    """Build the job of the next link, which `on_end` enqueues."""
+    delivery.next_link = advancing.next_job(delivery, result)
 
 
 def on_end(jobs: Sequence[EndedJob]) -> Callable[[], None] | None:

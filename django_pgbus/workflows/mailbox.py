@@ -6,7 +6,7 @@ A wait records that a sleeping job expects a message with a certain key. `workfl
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
@@ -60,16 +60,6 @@ def purge_expired() -> int:
     return len(keys)
 
 
-def record_waits(waits: Sequence[tuple[Delivery, str, str | None]]) -> None:
-    """Store the waits of suspended runs, given as (run, step name, key or None). Locks: workflow_waits."""
-    sql.RECORD_WAITS.count(
-        ids=[run.id for run, _, _ in waits],
-        deliveries=[run.delivery for run, _, _ in waits],
-        steps=[step for _, step, _ in waits],
-        keys=[key for _, _, key in waits],
-    )
-
-
 def end_wait(run: Delivery) -> None:
     """Delete the wait that an earlier run of this job stored, if no message has ended it. Locks: workflow_waits."""
     sql.END_EARLIER_WAIT.count(job=run.id, delivery=run.delivery)
@@ -81,12 +71,6 @@ def with_messages(sleepers: Sequence[Sleeper]) -> list[Sleeper]:
         return []
     keys = {key for (key,) in sql.KEYS_WITH_MESSAGES.tuples(keys=sorted({one.key for one in sleepers}))}
     return [one for one in sleepers if one.key in keys]
-
-
-def find_waits(limits: Mapping[str, int]) -> Iterable[tuple[Sleeper, bool]]:
-    """Return up to `limits[key]` waits per key, oldest job first, each with whether its job is still asleep."""
-    rows = sql.FIND_WAITS.tuples(keys=list(limits), limits=list(limits.values()))
-    return [(Sleeper(id, delivery, key), is_asleep) for id, delivery, key, is_asleep in sorted(rows)]
 
 
 def arrays(sleepers: Collection[Sleeper]) -> dict[str, list[int]]:

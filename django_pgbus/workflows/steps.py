@@ -15,9 +15,7 @@ from functools import partial
 from typing import Any, Final, NoReturn, TypeVar, cast, overload
 
 from asgiref.sync import sync_to_async
-from django.conf import settings
 from django.db import DEFAULT_DB_ALIAS, DatabaseError, Error, connections, transaction
-from django.utils import timezone
 
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, Snooze, WorkflowError
@@ -347,8 +345,8 @@ def get_steps(result_or_id: AnyTaskResult | str | int) -> list[Step]:
             name=stored.name,
             kind=stored.kind,
             value=decode(stored) if stored.state == store.DONE else None,
-            started_at=_project_time(stored.started_at),
-            finished_at=stored.finished_at and _project_time(stored.finished_at),
+            started_at=results.project_time(stored.started_at),
+            finished_at=results.project_time(stored.finished_at),
             timed_out=stored.state == store.TIMED_OUT,
             failed=stored.state == store.FAILED,
         )
@@ -359,7 +357,3 @@ def get_steps(result_or_id: AnyTaskResult | str | int) -> list[Step]:
 async def aget_steps(result_or_id: AnyTaskResult | str | int) -> list[Step]:
     """See get_steps()."""
     return await sync_to_async(get_steps)(result_or_id)
-
-
-def _project_time(at: datetime) -> datetime:
-    return at if settings.USE_TZ or timezone.is_naive(at) else timezone.make_naive(at)

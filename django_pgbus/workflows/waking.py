@@ -51,9 +51,14 @@ def _wake_for(sent: Counter[str]) -> None:
 
 def record_waits(snoozes: Sequence[Rescheduled]) -> None:
     """Store what suspended workflows wait for. After the commit, wake those whose message is already there."""
-    if waits := [(one.delivery, one.wait.step, one.wait.key) for one in snoozes if one.wait is not None]:
-        mailbox.record_waits(waits)
-        sleepers = [Sleeper(run.id, run.delivery, key) for run, _, key in waits if key is not None]
+    if waits := [(one.delivery, one.wait) for one in snoozes if one.wait is not None]:
+        mailbox_sql.RECORD_WAITS.count(
+            ids=[run.id for run, _ in waits],
+            deliveries=[run.delivery for run, _ in waits],
+            steps=[wait.step for _, wait in waits],
+            keys=[wait.key for _, wait in waits],
+        )
+        sleepers = [Sleeper(run.id, run.delivery, wait.key) for run, wait in waits if wait.key is not None]
         wake.once_committed(lambda: _wake(mailbox.with_messages(sleepers)))
 
 
@@ -91,10 +96,11 @@ def _choose(sent: Mapping[str, int]) -> tuple[list[Sleeper], set[str]]:
     """Return the waits to end (one sleeping job per message, and the stale waits), and the keys that have any wait."""
     chosen: list[Sleeper] = []
     left = dict(sent)
-    for sleeper, is_asleep in mailbox.find_waits({key: count + SPARE_WAITS for key, count in sent.items()}):
-        if left[sleeper.key]:
-            chosen.append(sleeper)
-            left[sleeper.key] -= is_asleep
+    waits = mailbox_sql.FIND_WAITS.tuples(keys=list(sent), limits=[count + SPARE_WAITS for count in sent.values()])
+    for id, delivery, key, is_asleep in sorted(waits):  # oldest job first
+        if left[key]:
+            chosen.append(Sleeper(id, delivery, key))
+            left[key] -= is_asleep
     return chosen, {sleeper.key for sleeper in chosen}
 
 

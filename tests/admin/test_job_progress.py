@@ -9,7 +9,7 @@ from django.urls import reverse
 
 from django_pgbus import pause_queue
 from django_pgbus.admin.common import formatting
-from django_pgbus.progress import store
+from django_pgbus.progress import reporting
 from django_pgbus.queues import stats
 from django_pgbus.queues.message import ProgressReport
 from tests.queueing import claim_one, complete, dead_letter, put
@@ -22,7 +22,7 @@ MESSAGE = "<b>rows</b>"
 def running():
     put()
     delivery = claim_one()
-    store.write({delivery: ProgressReport(30, 120, MESSAGE)})
+    reporting.write({delivery: ProgressReport(30, 120, MESSAGE)})
     return delivery
 
 

@@ -8,7 +8,7 @@ from django.contrib.messages import get_messages
 from django.urls import reverse
 
 from django_pgbus.admin import queues
-from django_pgbus.jobs import purging
+from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, BlockedExecution, Message
 from tests.admin import rows
 
@@ -38,7 +38,7 @@ def test_one_confirmation_purges_logs_and_counts_the_parked_jobs(admin_client, a
 
 
 def test_a_large_queue_is_purged_over_several_requests(admin_client, monkeypatch):
-    monkeypatch.setattr(purging, "JOBS_PER_TRANSACTION", 2)
+    monkeypatch.setattr(operations, "JOBS_PER_TRANSACTION", 2)
     monkeypatch.setattr(queues, "TRANSACTIONS_PER_REQUEST", 2)
     for _ in range(5):
         rows.a_message()

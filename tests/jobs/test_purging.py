@@ -8,8 +8,8 @@ import pytest
 from django.db.models.functions import Now
 
 from django_pgbus.exceptions import InvalidQueue
-from django_pgbus.jobs import operations, purging
-from django_pgbus.jobs.purging import purge_queue, queue_contents
+from django_pgbus.jobs import operations
+from django_pgbus.jobs.operations import purge_queue, queue_contents
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot, UniquenessKey
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import lifecycle
@@ -37,7 +37,7 @@ def test_only_ready_and_delayed_jobs_of_the_queue_are_discarded():
 
 
 def test_a_parked_job_that_the_purge_promotes_stays(monkeypatch, django_capture_on_commit_callbacks):
-    monkeypatch.setattr(purging, "JOBS_PER_TRANSACTION", 1)
+    monkeypatch.setattr(operations, "JOBS_PER_TRANSACTION", 1)
     holder = rows.a_message(constraints=rows.constraints(limit="printer", unique="order-17"))
     rows.a_limit(), rows.a_slot(holder.pk), rows.a_lock(holder.pk)
     parked = rows.a_parked()
@@ -79,7 +79,7 @@ def test_a_job_claimed_after_it_was_found_is_not_asked_to_stop(monkeypatch):
 
 
 def test_a_purge_can_stop_and_continue_and_a_failed_record_undoes_its_batch(monkeypatch):
-    monkeypatch.setattr(purging, "JOBS_PER_TRANSACTION", 2)
+    monkeypatch.setattr(operations, "JOBS_PER_TRANSACTION", 2)
     ids = [make().pk for make in (rows.a_delayed, rows.a_message, rows.a_message, rows.a_delayed, rows.a_message)]
     seen_at = queue_contents("default").seen_at
     first = next(purge_queue("default", seen_at))
@@ -93,7 +93,7 @@ def test_a_purge_can_stop_and_continue_and_a_failed_record_undoes_its_batch(monk
 
 
 def test_counts_say_when_they_were_cut_short(monkeypatch):
-    monkeypatch.setattr(purging, "MAX_COUNTED_ROWS", 1)
+    monkeypatch.setattr(operations, "MAX_COUNTED_ROWS", 1)
     for make in (rows.a_message, rows.a_delayed, rows.a_parked) * 2:
         make()
     seen = queue_contents("default")

@@ -35,10 +35,10 @@ from django_pgbus.jobs import document as job_options
 from django_pgbus.jobs import end
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot, UniquenessKey
 from django_pgbus.queues import heartbeat
+from django_pgbus.queues.message import current_job
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.execution import outcomes
-from django_pgbus.tasks.execution.current import current_job
 from django_pgbus.tasks.execution.runnable import Call
 from django_pgbus.testing import deliver_published, run_enqueued
 from tests.queueing import LEASE, claim, holding

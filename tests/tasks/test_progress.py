@@ -13,7 +13,7 @@ from django_pgbus import aget_progress, areport_progress, get_progress, report_p
 from django_pgbus.jobs import recover
 from django_pgbus.models import StoredProgress
 from django_pgbus.progress import reporting as writing
-from django_pgbus.progress import store, sweeps
+from django_pgbus.progress import sweeps
 from django_pgbus.progress.reporting import MAX_MESSAGE_LENGTH
 from django_pgbus.queues.message import ProgressReport
 from django_pgbus.tasks import lifecycle
@@ -77,7 +77,7 @@ def shown(job):
 
 
 def report(delivery, done):
-    store.write({delivery: ProgressReport(done, 10, "")})
+    writing.write({delivery: ProgressReport(done, 10, "")})
 
 
 @pytest.mark.django_db
@@ -100,13 +100,13 @@ class TestReporting:
 
     def test_a_loop_of_reports_is_written_once(self):
         counts.enqueue(10_000)
-        with mock.patch.object(store, "write", wraps=store.write) as write:
+        with mock.patch.object(writing, "write", wraps=writing.write) as write:
             run_enqueued()
         assert write.call_count == 1
 
     def test_a_job_without_reports_writes_nothing(self):
         counts.enqueue(0)
-        with mock.patch.object(store, "write") as write:
+        with mock.patch.object(writing, "write") as write:
             run_enqueued()
         assert not write.called
 
@@ -144,7 +144,7 @@ class TestReporting:
 
     @pytest.mark.parametrize(("done", "total", "percent"), [(0, 0, 100), (999, 1000, 99), (5, 4, 100), (0, 4, 0)])
     def test_percent_is_computed_from_current_and_total(self, done, total, percent):
-        assert store.JobProgress(done=done, total=total, message="", updated_at=None).percent == percent
+        assert writing.JobProgress(done=done, total=total, message="", updated_at=None).percent == percent
 
 
 @pytest.mark.django_db
@@ -170,7 +170,7 @@ class TestAttempts:
         report(first, 9)
         assert not StoredProgress.objects.exists()
         second = claim_one()
-        store.write({second: ProgressReport(2, 10, ""), first: ProgressReport(9, 10, "")})
+        writing.write({second: ProgressReport(2, 10, ""), first: ProgressReport(9, 10, "")})
         complete(second)
         report(first, 9)
         assert shown(id) == (2, 10, "")
@@ -256,7 +256,7 @@ class TestInAWorker:
     def test_a_failing_write_is_reported_and_does_not_harm_the_job(self):
         result = counts.enqueue(2)
         with (
-            mock.patch.object(store, "write", side_effect=lambda reports: execute("SELECT 1 / 0")),
+            mock.patch.object(writing, "write", side_effect=lambda reports: execute("SELECT 1 / 0")),
             mock.patch.object(signals.loop_failed, "send_robust") as reported,
         ):
             assert run_burst() == 0

@@ -13,7 +13,7 @@ from django.utils.translation import gettext
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.jobs.search_form import JobSearch
-from django_pgbus.progress.store import JobProgress
+from django_pgbus.progress.reporting import JobProgress
 from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot
 from django_pgbus.reporting.masking import Contents
 

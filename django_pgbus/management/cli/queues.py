@@ -9,7 +9,7 @@ from typing import Final
 from django.core.management.base import CommandError
 
 from django_pgbus.exceptions import InvalidQueue
-from django_pgbus.jobs.purging import purge_queue, queue_contents
+from django_pgbus.jobs.operations import purge_queue, queue_contents
 from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError

@@ -15,19 +15,19 @@ import contextlib
 import threading
 import time
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 from functools import partial
 from types import CoroutineType
 from typing import Any, Final
 
 from asgiref.sync import async_to_sync, sync_to_async
-from django.db import OperationalError, transaction
+from django.db import DatabaseError, OperationalError, connections, transaction
 
 from django_pgbus import signals
-from django_pgbus.batches import batch
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTimeout, WorkerLost
-from django_pgbus.jobs import constraints
-from django_pgbus.jobs.document import NO_OPTIONS, PLAIN_PREFIX, for_error_entry, options_in
+from django_pgbus.jobs import constraints, end, hooks
+from django_pgbus.jobs.document import NO_OPTIONS, PLAIN_PREFIX, for_error_entry, has_chain, options_in
 from django_pgbus.jobs.outcomes import Cancelled, DeadLettered, Success
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
@@ -41,15 +41,6 @@ from django_pgbus.tasks.execution.awaiting import (
     caught_cancellation,
 )
 from django_pgbus.tasks.execution.failures import FailureDescription, describe, path_of, while_handling
-from django_pgbus.tasks.execution.job_run import (
-    JobRun,
-    aencoded_result,
-    archived,
-    encoded_result,
-    forbids_retry,
-    scrub_of,
-    settled_before,
-)
 from django_pgbus.tasks.execution.outcomes import (
     Committed,
     Outcome,
@@ -66,12 +57,11 @@ from django_pgbus.tasks.execution.outcomes import (
 from django_pgbus.tasks.execution.reporting import (
     asend_safely,
     masked,
-    report_dead_letter,
     report_error,
-    report_failed_attempt,
+    report_failure,
     send_safely,
 )
-from django_pgbus.tasks.execution.runnable import Call, load
+from django_pgbus.tasks.execution.runnable import Call, Runnable, load
 from django_pgbus.tasks.execution.running_result import history
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS, TimeoutWatch
 from django_pgbus.tasks.masking import Masked
@@ -81,7 +71,6 @@ __all__ = ["START_RETRY_SECONDS", "Committed", "Executor", "JobRun", "Outcome", 
 # A stored traceback omits its leading frames in these modules, so that it starts in the project's code.
 _OWN_MODULES: Final = (
     __name__,
-    JobRun.__module__,
     wrapping.__name__,
     await_with_timeout.__module__,
     asend_safely.__module__,
@@ -90,6 +79,78 @@ _OWN_MODULES: Final = (
 MAX_CONFLICT_TRIES: Final = 3
 # Seconds to delay a job that could not start for a reason outside the job, such as a database error.
 START_RETRY_SECONDS: Final = 5.0
+
+
+@dataclass(slots=True)
+class JobRun:
+    """A job that is ready to be called."""
+
+    executor: Executor
+    delivery: Delivery
+    call: Call
+    # True if the function returned a result that cannot be stored. The job is then not retried, because a retry would
+    # repeat its effects.
+    returned: bool = False
+
+    @property
+    def runnable(self) -> Runnable:
+        """Return the task or handler. It must already be loaded."""
+        assert self.call.runnable is not None
+        return self.call.runnable
+
+    def sync(self) -> Outcome:
+        """Run the job in this thread, in a fresh context that holds no variables of earlier jobs."""
+        try:
+            return scope.fresh_context().run(self.executor.run, self)
+        except BaseException as error:  # A late timeout, or a bug in the executor, must not end the thread.
+            return self.executor.outcome_after_internal_error(self, error)
+
+    @property
+    def max_attempts(self) -> int:
+        """Return the job's limit on attempts, even if its function could not be imported."""
+        if self.call.runnable is not None:
+            return self.call.runnable.policy.max_attempts
+        return options_in(self.delivery.payload).max_attempts or get_settings().MAX_ATTEMPTS
+
+    @property
+    def is_link(self) -> bool:
+        """Return whether the job belongs to a chain."""
+        return self.delivery.topic is None and has_chain(self.delivery.payload)
+
+    def encode(self, value: Any) -> str:
+        """
+        Return the return value as JSON, and build the next link if the job is in a chain.
+
+        If the value cannot be stored or passed to that link, raise InvalidPayload and prevent a retry.
+        """
+        try:
+            text = "null" if value is None else self.runnable.encoded(value)
+            if self.is_link:
+                hooks.on_link_returned(self.delivery, text)
+            return text
+        except BaseException as error:
+            # Encoding a lazy value or a custom mapping runs the project's code, which may raise anything.
+            problem = outcomes.bad_result(error)
+        self.returned = True
+        raise problem
+
+    def forbids_retry(self, error: BaseException) -> bool:
+        """
+        Return whether `error` rules out a retry, because it is GiveUp or `retry_on` and `no_retry_on` exclude it.
+
+        An error that was raised before the job's function was called never rules out a retry.
+        """
+        return self.delivery.started and not self.runnable.policy.retries(error)
+
+    def archive(self, success: Success) -> bool:
+        """Archive a transactional job and return whether it still had its lease. Raises InvalidPayload like `encode`."""
+        try:
+            return bool(end.complete([success], success.ended))
+        except DatabaseError as error:
+            if not outcomes.is_refusal(error):
+                raise
+            self.returned = True
+            raise outcomes.refused_result(error) from None
 
 
 class Executor:
@@ -109,16 +170,13 @@ class Executor:
         try:
             runnable = load(delivery)
         except BaseException as error:
-            limit = options.max_attempts or get_settings().MAX_ATTEMPTS
-            if delivery.attempts > limit:
+            run = JobRun(self, delivery, Call(delivery, None, time.monotonic()))
+            if delivery.attempts > run.max_attempts:
                 return self._exhausted(delivery)
-            return self._failed_before_call(
-                JobRun(self, delivery, Call(delivery, None, time.monotonic())), error, limit
-            )
+            return self._failed_before_call(run, error)
         if options is not NO_OPTIONS:
             runnable = runnable.for_options(options)
-        limit = runnable.policy.max_attempts
-        if delivery.attempts > limit:
+        if delivery.attempts > runnable.policy.max_attempts:
             return self._exhausted(delivery)
         call = Call(delivery, runnable, time.monotonic())
         run = JobRun(self, delivery, call)
@@ -134,7 +192,7 @@ class Executor:
             if runnable.has_middleware:
                 wrapping.attach(call, runnable)
         except BaseException as error:
-            return self._failed_before_call(run, error, limit)
+            return self._failed_before_call(run, error)
         if options is not NO_OPTIONS and outcomes.expires_within(call, 0.0):
             return outcomes.expire(type(self), call)
         delivery.started_at = call.began
@@ -156,8 +214,6 @@ class Executor:
 
     def _run(self, run: JobRun) -> Outcome:
         runnable, call = run.runnable, run.call
-        if run.delivery.batch is not None:
-            batch.running.set(run.delivery.batch)
         runnable.enter(call)
         send_safely(runnable.send_started, call)
         call.began = time.monotonic()
@@ -183,7 +239,7 @@ class Executor:
             value = self._await_returned(run, value)
         if run.delivery.cancel_seen or run.delivery.halt is not None:
             raise run.delivery.halt or JobCancelled
-        return value, encoded_result(run, value)
+        return value, run.encode(value)
 
     async def arun(self, run: JobRun) -> Outcome:
         """Await an async function and return the outcome. Cancellation has no effect once the function has ended."""
@@ -200,8 +256,6 @@ class Executor:
 
     async def _arun(self, run: JobRun) -> Outcome:
         runnable, call = run.runnable, run.call
-        if run.delivery.batch is not None:
-            batch.running.set(run.delivery.batch)
         runnable.enter(call)
         try:
             await asend_safely(runnable.asend_started(call))
@@ -210,7 +264,8 @@ class Executor:
                 raise JobCancelled
             if run.delivery.halt is not None:
                 raise run.delivery.halt
-            encoded = await aencoded_result(run, value)
+            # A link uses a thread, because the next link's key functions may query the database.
+            encoded = await await_uncancelled(sync_to_async(run.encode)(value)) if run.is_link else run.encode(value)
         except BaseException as error:
             # Check for cancellation whatever the exception is: a cancelled job's cleanup can fail, or a library can wrap
             # the error.
@@ -220,7 +275,7 @@ class Executor:
         ended = time.monotonic()
         with contextlib.suppress(asyncio.CancelledError):
             await asend_safely(runnable.asend_succeeded(call, value))
-        return Success(delivery=run.delivery, result=encoded, ran_for=ended - run.began, ended=ended)
+        return Success(delivery=run.delivery, result=encoded, ran_for=ended - run.call.began, ended=ended)
 
     # --- calling --------------------------------------------------------------------------------------
 
@@ -276,7 +331,7 @@ class Executor:
         The coroutine's ORM calls run in this thread, and so inside the transaction of a transactional task.
         """
         timeout = run.runnable.policy.timeout
-        remaining = None if timeout is None else max(0.0, run.began + timeout - time.monotonic())
+        remaining = None if timeout is None else max(0.0, run.call.began + timeout - time.monotonic())
         with self._watch.awaiting(run.delivery, remaining, self._on_armed):
             return async_to_sync(await_while_leased)(
                 run.delivery, await_with_timeout(remaining, coroutine, declared=timeout)
@@ -292,24 +347,26 @@ class Executor:
         for tries in range(1, MAX_CONFLICT_TRIES + 1):
             committed = threading.Event()
             try:
-                with contextlib.ExitStack() as hooks, transaction.atomic(using=database()):
-                    transaction.on_commit(partial(self._on_commit, run, committed, hooks), using=database())
+                with contextlib.ExitStack() as limits, transaction.atomic(using=database()):
+                    transaction.on_commit(partial(self._on_commit, run, committed, limits), using=database())
                     with restore_connections(database()):
                         value = self._call(run)
                         if type(value) is CoroutineType:
                             value = self._await_returned(run, value)
                     if run.delivery.cancel_seen:
                         raise JobCancelled
-                    encoded = encoded_result(run, value)
+                    encoded = run.encode(value)
                     ended = time.monotonic()
-                    success = Success(delivery=run.delivery, result=encoded, ran_for=ended - run.began, ended=ended)
-                    if not archived(run, success):
+                    success = Success(
+                        delivery=run.delivery, result=encoded, ran_for=ended - run.call.began, ended=ended
+                    )
+                    if not run.archive(success):
                         raise TaskSuperseded("The job lost its lease, so its transaction is rolled back.")
                     # The job's row was archived on purpose: the heartbeat must not report a lost lease.
                     run.delivery.ended = True
             except BaseException as error:
                 if committed.is_set():
-                    report_error(f"on_commit() of {run.delivery.task}", describe(error, scrub=scrub_of(run)).exc_info)
+                    report_error(f"on_commit() of {run.delivery.task}", describe(error, scrub=run.call.scrub).exc_info)
                     break
                 if not isinstance(error, OperationalError):
                     raise
@@ -321,14 +378,24 @@ class Executor:
                 raise
             break
         send_safely(run.runnable.send_succeeded, run.call, value)
-        return Committed(delivery=run.delivery, ran_for=time.monotonic() - run.began)
+        return Committed(delivery=run.delivery, ran_for=time.monotonic() - run.call.began)
 
-    _settled_before = staticmethod(settled_before)  # The test helpers override it.
+    def _settled_before(self, run: JobRun) -> bool:
+        """Reconnect and return whether the job was archived before the connection was lost."""
+        for _ in range(10):
+            connections[database()].close()
+            try:
+                return bool(end.settled_before([run.delivery]))
+            except OperationalError:
+                # Wait for the database to come back. The tries are limited, because the answer no longer matters once the
+                # job's lease has expired.
+                time.sleep(1.0)
+        return False
 
-    def _on_commit(self, run: JobRun, committed: threading.Event, hooks: contextlib.ExitStack) -> None:
+    def _on_commit(self, run: JobRun, committed: threading.Event, limits: contextlib.ExitStack) -> None:
         """Record the commit, and restart the timeout for the task's on_commit hooks, which run after this one."""
         committed.set()
-        hooks.enter_context(self._watch.awaiting(run.delivery, run.runnable.policy.timeout, self._on_armed))
+        limits.enter_context(self._watch.awaiting(run.delivery, run.runnable.policy.timeout, self._on_armed))
 
     def _reload_arguments(self, run: JobRun) -> None:
         """Decode the arguments again for a rerun after a rollback, because the function may have mutated them."""
@@ -344,37 +411,36 @@ class Executor:
         if run.delivery.halt is not None:
             error = run.delivery.halt
         if isinstance(error, TaskSuperseded):
-            return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.began)
+            return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.call.began)
         if run.delivery.discard and (run.delivery.cancel_seen or isinstance(error, JobCancelled)):
             # The job was cancelled. Once it has been told so, treat any exception as the cancellation rather than as a
             # failure, because a library can wrap JobCancelled in another exception.
-            return Cancelled(delivery=run.delivery, ran_for=time.monotonic() - run.began)
+            return Cancelled(delivery=run.delivery, ran_for=time.monotonic() - run.call.began)
         if (seconds := backoff.snooze_seconds(error, run.delivery.delivery)) is not None:
             return snoozed(type(self), run.call, seconds)
         if isinstance(error, StepPending):
             return snoozed(type(self), run.call, error.seconds, error.wait)
         if isinstance(error, WorkerStopping):
             return outcome_if_cancelled(run.call) or Requeued(
-                delivery=run.delivery, ran_for=time.monotonic() - run.began
+                delivery=run.delivery, ran_for=time.monotonic() - run.call.began
             )
         if isinstance(error, TaskTimeout):
             send_safely(signals.task_timed_out.send_robust, sender=type(self), delivery=run.delivery, hard=False)
-        return self._failed(run, error, run.runnable.policy.max_attempts)
+        return self._failed(run, error)
 
-    def _failed_before_call(self, run: JobRun, error: BaseException, limit: int) -> Outcome:
+    def _failed_before_call(self, run: JobRun, error: BaseException) -> Outcome:
         """Return the outcome of an attempt that failed before its function could be called."""
         if not tracing.hooks:
-            return self._failed(run, error, limit)
+            return self._failed(run, error)
         with tracing.running_delivery(run.delivery) as trace:
-            return record_for_tracing(trace, self._failed(run, error, limit))
+            return record_for_tracing(trace, self._failed(run, error))
 
-    def _failed(self, run: JobRun, error: BaseException, limit: int) -> Outcome:
+    def _failed(self, run: JobRun, error: BaseException) -> Outcome:
         """Return a retry or a dead letter for a failed attempt, even if handling the failure raises too."""
         try:
-            scrub = scrub_of(run)
-            failure = describe(error, *_OWN_MODULES, scrub=scrub)
+            failure = describe(error, *_OWN_MODULES, scrub=run.call.scrub)
             # Django logs sys.exc_info(), both for a failed task and for a receiver that raises.
-            return while_handling(failure.exc_info, partial(self._retry_or_dead_letter, run, error, failure, limit))
+            return while_handling(failure.exc_info, partial(self._retry_or_dead_letter, run, error, failure))
         except BaseException as second_error:
             # Formatting an exception or an argument runs the project's code, which may raise.
             shown = masked(second_error, run.delivery)
@@ -383,45 +449,33 @@ class Executor:
             failure = FailureDescription(path_of(error), _omitted(error), stand_in)
             return while_handling(stand_in, partial(self._failed_with_defaults, run, error, failure))
 
-    def _retry_or_dead_letter(
-        self, run: JobRun, error: BaseException, failure: FailureDescription, limit: int
-    ) -> Outcome:
+    def _retry_or_dead_letter(self, run: JobRun, error: BaseException, failure: FailureDescription) -> Outcome:
         """Choose between a retry and a dead letter using the job's backoff function, and send the signals."""
-        ended = time.monotonic()
-        delivery, runnable, call = run.delivery, run.call.runnable, run.call
-        if runnable is not None:
-            runnable.remember(call, failure.path, failure.traceback)
-        delay: float | None = None
-        reason = "exhausted"
-        if forbids_retry(run, error):
-            reason = "gave_up"
-        elif delivery.attempts < limit:
-            delay = None if run.returned else self._retry_delay(run, error)
-            reason = "retry" if delay is not None else "gave_up"
+        ended, call = time.monotonic(), run.call
+        if call.runnable is not None:
+            call.runnable.remember(call, failure.path, failure.traceback)
+        forbidden, is_last = run.forbids_retry(error), run.delivery.attempts >= run.max_attempts
+        delay = None if forbidden or is_last or run.returned else self._retry_delay(run, error)
+        reason = "retry" if delay is not None else "exhausted" if is_last and not forbidden else "gave_up"
+        entry = self._error_entry(run, error, failure.traceback)
         if delay is not None and outcomes.expires_within(call, delay):
-            return outcomes.expire(type(self), call, failure, self._error_entry(run, error, failure.traceback))
-        if delay is not None:
-            report_failed_attempt(type(self), call, error, failure, delay)
-        else:
-            report_dead_letter(type(self), call, error, failure, reason)
-        return outcome_of_failure(run.call, self._error_entry(run, error, failure.traceback), delay, reason, ended)
+            return outcomes.expire(type(self), call, failure, entry)
+        report_failure(type(self), call, error, failure, delay, reason)
+        return outcome_of_failure(call, entry, delay, reason, ended)
 
     def _failed_with_defaults(
         self, run: JobRun, error: BaseException, failure: FailureDescription | None = None
     ) -> Outcome:
         """Choose between a retry and a dead letter using the default backoff. Send the signals if given a `failure`."""
         delivery, runnable = run.delivery, run.call.runnable
-        limit = runnable.policy.max_attempts if runnable is not None else get_settings().MAX_ATTEMPTS
+        limit = run.max_attempts
         delay, reason = None, "exhausted" if delivery.attempts >= limit else "gave_up"
-        if not (delivery.attempts >= limit or run.returned or forbids_retry(run, error)):
+        if not (delivery.attempts >= limit or run.returned or run.forbids_retry(error)):
             delay, reason = backoff.default_delay(delivery.attempts), "retry"
         if failure is not None:
             if runnable is not None:
                 send_safely(runnable.remember, run.call, failure.path, failure.traceback)
-            if delay is not None:
-                send_safely(report_failed_attempt, type(self), run.call, error, failure, delay)
-            else:
-                send_safely(report_dead_letter, type(self), run.call, error, failure, reason)
+            send_safely(report_failure, type(self), run.call, error, failure, delay, reason)
         entry = self._error_entry(run, error, _omitted(error))
         return outcome_of_failure(run.call, entry, delay, reason, time.monotonic())
 
@@ -438,7 +492,7 @@ class Executor:
         """Return the outcome for a run in which `error` escaped the normal error handling."""
         report_error("end of a run", masked(error, run.delivery))
         if isinstance(error, TaskSuperseded):
-            return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.began)
+            return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.call.began)
         return outcome_if_cancelled(run.call) or self._failed_with_defaults(run, error)
 
     @staticmethod
@@ -448,7 +502,7 @@ class Executor:
         failures = run.delivery.attempts
         try:
             subject = runnable.subject_of(run.call) if declared is not None and runnable is not None else None
-            return backoff.delay(declared, error, subject, failures, path=run.delivery.task, scrub=scrub_of(run))
+            return backoff.delay(declared, error, subject, failures, path=run.delivery.task, scrub=run.call.scrub)
         except BaseException as receiver_error:  # A receiver of the `backoff_broken` signal raised SystemExit.
             report_error(signals.RECEIVER, receiver_error)
             return backoff.default_delay(failures)

@@ -12,8 +12,7 @@ from typing import Any, Final
 from asgiref.sync import sync_to_async
 
 from django_pgbus import signals
-from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks.execution.current import current_job
+from django_pgbus.queues.message import Delivery, current_job
 from django_pgbus.tasks.execution.failures import FailureDescription, describe, path_of, rewritten_copy
 from django_pgbus.tasks.execution.runnable import Call, load
 from django_pgbus.tasks.masking import MASK, Masked
@@ -80,7 +79,7 @@ async def asend_safely(sending: Awaitable[None]) -> None:
         await sync_to_async(report_error)(signals.RECEIVER, await sync_to_async(masked)(error, current_job.get()))
 
 
-def report_failed_attempt(
+def _report_attempt(
     sender: type, call: Call, error: BaseException, failure: FailureDescription, delay: float | None
 ) -> None:
     """Send `event_failed` for a handler, or `attempt_failed` for a task that will be retried after `delay` seconds."""
@@ -97,13 +96,15 @@ def report_failed_attempt(
         send_safely(signals.attempt_failed.send_robust, sender=sender, **arguments)
 
 
-def report_dead_letter(
-    sender: type, call: Call, error: BaseException, failure: FailureDescription, reason: str
+def report_failure(
+    sender: type, call: Call, error: BaseException, failure: FailureDescription, delay: float | None, reason: str
 ) -> None:
-    """Send the signals for a job's final failure, so that it is logged once and reaches Sentry once."""
+    """Send the signals for a failed attempt. The final one, without a `delay`, is logged once and reaches Sentry once."""
+    if delay is not None:
+        return _report_attempt(sender, call, error, failure, delay)
     delivery, runnable = call.delivery, call.runnable
     with reported_once(failure.exc_info, about_job(delivery)):
-        report_failed_attempt(sender, call, error, failure, None)
+        _report_attempt(sender, call, error, failure, None)
         logged_by_django = runnable is not None and bool(send_safely(runnable.send_final_failure, call))
         send_safely(
             signals.task_dead_lettered.send_robust,

@@ -14,6 +14,7 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
+from functools import partial
 from typing import Any, Final, cast
 
 from django.core.signals import setting_changed
@@ -25,7 +26,7 @@ from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
 from django_pgbus.jobs.document import JobOptions
 from django_pgbus.postgres.values import first_missing, server_encoding
-from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.message import Delivery, current_job
 from django_pgbus.signals import asend_to_each, send_to_each
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.compat import (
@@ -38,7 +39,6 @@ from django_pgbus.tasks.compat import (
     task_started,
 )
 from django_pgbus.tasks.execution import running_result
-from django_pgbus.tasks.execution.current import current_job
 from django_pgbus.tasks.listeners import has_effect, only_django_listens
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import secrets_of, without
@@ -67,6 +67,12 @@ class Call:
     worker: str | None = None
     layers: Sequence[tuple[Any, Any]] = field(default=(), repr=False)
     entered_in: float = 0.0
+
+    @property
+    def scrub(self) -> Callable[[str], str] | None:
+        """Return the function that masks the secrets of the call, or None if it declares none."""
+        runnable = self.runnable
+        return partial(runnable.scrubbed, call=self) if runnable is not None and runnable.policy.sensitive else None
 
 
 class Runnable:

@@ -19,9 +19,8 @@ from typing import Any, Final, TypeVar
 
 from django_pgbus import signals
 from django_pgbus.postgres import cancelling
-from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.message import Delivery, current_job
 from django_pgbus.tasks.execution import programs
-from django_pgbus.tasks.execution.current import current_job
 
 T = TypeVar("T")
 

@@ -20,9 +20,8 @@ from functools import partial, wraps
 from multiprocessing.pool import ApplyResult, Pool, ThreadPool
 from typing import Any, Final, NamedTuple
 
-from django_pgbus.queues.message import Delivery, Token
+from django_pgbus.queues.message import Delivery, Token, current_job
 from django_pgbus.tasks.execution import scope
-from django_pgbus.tasks.execution.current import current_job
 
 
 class _Origin(NamedTuple):

@@ -80,8 +80,7 @@ def run_inside(call: Call, attempt: Callable[[], T], watch: TimeoutWatch, on_arm
     except BaseException as error:
         if not isinstance(result, Committed):
             raise
-        scrub = partial(runnable.scrubbed, call=call) if runnable.policy.sensitive else None
-        report_error(f"middleware of {call.delivery.task}", describe(error, scrub=scrub).exc_info)
+        report_error(f"middleware of {call.delivery.task}", describe(error, scrub=call.scrub).exc_info)
     return result
 
 

@@ -16,7 +16,7 @@ from django_pgbus.jobs.stats import DiscardReason
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.observability.mcp.payloads import REDACTED
-from django_pgbus.progress import store as progress
+from django_pgbus.progress import reporting as progress
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job import JobView, ShownStep, read_job
 from django_pgbus.reporting.job_status import SystemSnapshot
