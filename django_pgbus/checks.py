@@ -57,6 +57,7 @@ from django.core.checks import CheckMessage, Error, Info, Tags, Warning, registe
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connections, router
 
+from django_pgbus import features
 from django_pgbus.conf import database, get_settings, problems
 
 OLDEST_POSTGRES: Final = 15
@@ -80,8 +81,7 @@ def check_project(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
             *_routing(),
             *_listening(),
             *_connections(database()),
-            *_handlers(),
-            *_declared_tasks(),
+            *_declarations(),
             *_middleware(),
         ]
     return found
@@ -127,32 +127,21 @@ def _tasks_api() -> Iterator[CheckMessage]:
         )
 
 
-def _handlers() -> Iterator[CheckMessage]:
-    """Import the modules that a worker would import. Checks of the tasks and handlers in them must run afterwards."""
-    if django.VERSION >= (6, 0) or find_spec("django_tasks") is not None:
-        from django_pgbus.tasks.lookup import autodiscover
+def _declarations() -> Iterator[CheckMessage]:
+    """Import the modules that a worker would import. Then check what they declare, with each feature's `CHECKS`."""
+    if django.VERSION < (6, 0) and find_spec("django_tasks") is None:
+        return
+    from django_pgbus.tasks.checks import check_transactional
+    from django_pgbus.tasks.lookup import autodiscover
 
-        for module, error in autodiscover(send_signal=False).items():
-            yield Error(
-                f"{module} cannot be imported: {type(error).__name__}: {error}",
-                hint="Fix the import error. Until then, `migrate`, `runworker` and other management commands will fail.",
-                id="pgbus.E015",
-            )
-
-
-def _declared_tasks() -> Iterator[CheckMessage]:
-    if django.VERSION >= (6, 0) or find_spec("django_tasks") is not None:
-        from django_pgbus.brokers.checks import check_brokers
-        from django_pgbus.schedules.checks import check_recurring, check_schedulable_tasks
-        from django_pgbus.tasks.checks import check_limits, check_rates, check_transactional, check_workflows
-
-        yield from check_transactional()
-        yield from check_limits()
-        yield from check_rates()
-        yield from check_workflows()
-        yield from check_recurring()
-        yield from check_schedulable_tasks()
-        yield from check_brokers()
+    for module, error in autodiscover(send_signal=False).items():
+        yield Error(
+            f"{module} cannot be imported: {type(error).__name__}: {error}",
+            hint="Fix the import error. Until then, `migrate`, `runworker` and other management commands will fail.",
+            id="pgbus.E015",
+        )
+    for check in (check_transactional, *features.collect("checks", "CHECKS")):
+        yield from check()
 
 
 def _middleware() -> Iterator[CheckMessage]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import reprlib
 import unicodedata
+from collections.abc import Sequence
 from typing import Final
 
 MAX_LENGTH: Final = 100
@@ -47,3 +48,8 @@ def escaped(text: str) -> str:
         else char
         for char in text
     )
+
+
+def first_few(names: Sequence[str], most: int = 3) -> str:
+    """Return the first names separated by commas, and how many more there are."""
+    return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")

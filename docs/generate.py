@@ -903,7 +903,7 @@ def layers() -> str:
     """Return the layers, from the contract of import-linter in `pyproject.toml`."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
     contract = next(c for c in project["tool"]["importlinter"]["contracts"] if c["id"] == "layers")
-    rows = [(", ".join(f"`{name.strip(' ()')}`" for name in layer.split("|")),) for layer in contract["layers"]]
+    rows = [(", ".join(f"`{name.strip(' ()')}`" for name in re.split("[|:]", layer)),) for layer in contract["layers"]]
     return _table(("Layer (imports only from the rows below it)",), rows)
 
 

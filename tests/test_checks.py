@@ -15,12 +15,12 @@ from django.conf import settings as django_settings
 from django.core.checks import Tags, run_checks
 from django.db import connection, connections
 
-from django_pgbus import Limit, Rate, checks, limits_rate, task, workflows
-from django_pgbus.brokers import checks as broker_checks
-from django_pgbus.schedules import checks as schedule_checks
+from django_pgbus import Limit, Rate, checks, features, limits_rate, task, workflows
+from django_pgbus.limits import checks as limit_checks
 from django_pgbus.tasks import checks as task_checks
 from django_pgbus.tasks import rules
 from django_pgbus.tasks.compat import task_backends
+from django_pgbus.workflows import checks as workflow_checks
 from django_pgbus.workflows import step
 
 
@@ -28,8 +28,9 @@ from django_pgbus.workflows import step
 def no_declared_tasks(monkeypatch):
     """What other tests have declared does not count here."""
     monkeypatch.setattr(task_checks, "transactional_paths", set())
-    monkeypatch.setattr(task_checks, "limits", {})
-    monkeypatch.setattr(task_checks, "rates", {})
+    monkeypatch.setattr(workflow_checks, "transactional_paths", task_checks.transactional_paths)
+    monkeypatch.setattr(limit_checks, "limits", {})
+    monkeypatch.setattr(limit_checks, "rates", {})
 
 
 def found(**kwargs) -> dict[str, str]:
@@ -277,7 +278,7 @@ async def _awaits(order_id):
 )
 def test_a_key_shared_by_parking_and_refusing_tasks_is_reported(monkeypatch, waiting, other, shared, refused):
     declared = {"shop.tasks.parks": Limit(to=4, key=waiting), "shop.tasks.asks": Limit(to=4, key=other)}
-    monkeypatch.setattr(task_checks, "limits", declared)
+    monkeypatch.setattr(limit_checks, "limits", declared)
     assert found() == {}  # both park
     declared["shop.tasks.asks"] = Limit(to=4, key=other, on_conflict=refused)
     said = found()
@@ -290,7 +291,7 @@ def test_a_key_shared_by_parking_and_refusing_tasks_is_reported(monkeypatch, wai
 
 def test_tasks_that_are_all_refused_may_share_a_key(monkeypatch):
     both = [Limit(to=1, key=lambda order_id: "gateway", on_conflict=policy) for policy in ("discard", "raise")]
-    monkeypatch.setattr(task_checks, "limits", dict(zip(("shop.tasks.a", "shop.tasks.b"), both, strict=True)))
+    monkeypatch.setattr(limit_checks, "limits", dict(zip(("shop.tasks.a", "shop.tasks.b"), both, strict=True)))
     assert found() == {}
 
 
@@ -309,7 +310,7 @@ def test_tasks_that_are_all_refused_may_share_a_key(monkeypatch):
 )
 def test_tasks_that_share_a_rate_key_need_the_same_limit(other, warns):
     options = {"to": 10, "per": 60, "key": _gateway}
-    task_checks.rates.update({"shop.tasks.pay": Rate(**options), "shop.tasks.refund": Rate(**options | other)})
+    limit_checks.rates.update({"shop.tasks.pay": Rate(**options), "shop.tasks.refund": Rate(**options | other)})
     messages = found()
     assert list(messages) == (["pgbus.W015"] if warns else [])
     if warns:
@@ -317,7 +318,7 @@ def test_tasks_that_share_a_rate_key_need_the_same_limit(other, warns):
 
 
 def test_declared_rate_limits_are_checked(monkeypatch):
-    monkeypatch.setitem(rules.declared, "rate", task_checks.rates)
+    monkeypatch.setitem(rules.declared, "rate", limit_checks.rates)
     task(limits_rate(to=1, per=1, key=lambda order_id: "gateway")(_pay))
     assert found() == {}
     limits_rate(to=2, per=1, key=lambda order_id: "gateway")(task(_refund))
@@ -366,7 +367,7 @@ def test_a_server_that_is_too_old_is_reported(monkeypatch):
 def test_the_table_of_checks_is_complete():
     used = re.findall(
         r'id="pgbus\.([EWI]\d{3})"',
-        "".join(map(inspect.getsource, (checks, task_checks, schedule_checks, broker_checks))),
+        "".join(map(inspect.getsource, (checks, task_checks, *features.modules("checks")))),
     )
     listed = re.findall(r"\b([EWI]\d{3})\b", checks.__doc__)
     assert sorted(set(used)) == sorted(listed)

@@ -126,3 +126,6 @@ def _loops(inbox: InboxConfig) -> Iterator[CheckMessage]:
                 hint="Send the stream to another database, or remove it from the inbox's STREAMS.",
                 id="pgbus.E019",
             )
+
+
+CHECKS = (check_brokers,)

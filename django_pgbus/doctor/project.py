@@ -13,6 +13,7 @@ from django.db import connections, router
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.doctor.findings import Finding, Findings, Grade
+from django_pgbus.reprs import first_few
 from django_pgbus.schedules import registry
 
 # System check warnings that the doctor reports as failures. Missing migrations (W010) are only a warning in the system
@@ -57,11 +58,10 @@ def _misrouted_models() -> Findings:
         if (route := _route(model)) not in {first, (alias, alias)}:
             elsewhere[route].append(model._meta.object_name or "")
     for (reads, writes), models in sorted(elsewhere.items()):
-        more = f" and {len(models) - MAX_MODELS_LISTED} more" if len(models) > MAX_MODELS_LISTED else ""
         yield Finding(
             Grade.FAIL,
             "routing",
-            f"{', '.join(models[:MAX_MODELS_LISTED])}{more} are read on {reads!r} and written on {writes!r}, "
+            f"{first_few(models, MAX_MODELS_LISTED)} are read on {reads!r} and written on {writes!r}, "
             f"the others on {alias!r}",
             "Put 'django_pgbus.routers.PgbusRouter' first in DATABASE_ROUTERS. All pgbus tables must be in one "
             "database.",

@@ -12,6 +12,7 @@ from django_pgbus.doctor.findings import Finding, Findings, Grade, first_line
 from django_pgbus.limits import parked
 from django_pgbus.queues import requirements
 from django_pgbus.queues import stats as queue_stats
+from django_pgbus.reprs import first_few
 from django_pgbus.tasks.execution.runnable import kind_of, load_path
 from django_pgbus.worker import stats as worker_stats
 from django_pgbus.worker.config import QueueGroupSpec, parse_queues
@@ -44,7 +45,7 @@ def workers() -> Findings:
         names[worker.version].add(worker.name)
     mixed = len(names) > 1 or (names and django_pgbus.__version__ not in names)
     if mixed:
-        found = ", ".join(f"{version} ({_abbreviated_list(sorted(names[version]))})" for version in sorted(names))
+        found = ", ".join(f"{version} ({first_few(sorted(names[version]), 5)})" for version in sorted(names))
         yield Finding(
             Grade.WARN,
             "workers",
@@ -68,7 +69,7 @@ def heartbeats() -> Findings:
     yield Finding(
         Grade.WARN,
         "heartbeats",
-        f"{len(dead)} worker(s) stopped sending heartbeats: {_abbreviated_list(names)}",
+        f"{len(dead)} worker(s) stopped sending heartbeats: {first_few(names, 5)}",
         "Check whether the process was killed, hangs or lost its database connection. Running workers requeue its jobs, "
         "and remove it from the list after an hour.",
         dead[0].name,
@@ -146,7 +147,7 @@ def dead_letters() -> Findings:
         yield Finding(Grade.OK, "dead letters", "none")
         return
     recent = queue_stats.recent_dead_letters(RECENT_SECONDS)
-    by_queue = _abbreviated_list([f"{queue.dead} in {queue.name!r}" for queue in found])
+    by_queue = first_few([f"{queue.dead} in {queue.name!r}" for queue in found], 5)
     text = f"{queue_stats.totals(found).dead} in total ({by_queue}), {recent if recent else 'none'} from the last hour"
     if recent:
         remedy = "Read their errors on the admin's Dead letters page, fix the cause, then redrive or discard them."
@@ -219,7 +220,3 @@ def tasks() -> Findings:
 
 def _bounded(jobs: int) -> str:
     return " or more" if jobs >= TASK_SAMPLE_ROWS else ""
-
-
-def _abbreviated_list(names: list[str], most: int = 5) -> str:
-    return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")

@@ -12,7 +12,6 @@ from uuid import UUID
 
 from django_pgbus.conf import get_settings
 from django_pgbus.events import sql
-from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Delivery, token_arrays
 
 # Identifies an idempotency claim: (event id, dotted path of the handler).
@@ -153,9 +152,6 @@ def renew_leases(deliveries: Sequence[Delivery]) -> None:
     """
     if running := [d for d in deliveries if d.event is not None and not d.ended]:
         sql.RENEW_LEASES.count(**token_arrays(running), lease=_lease())
-
-
-heartbeat.on_renewed.append(renew_leases)
 
 
 def count_skipped(skipped: Iterable[tuple[str, str]]) -> None:

@@ -30,3 +30,6 @@ def on_end(jobs: Sequence[EndedJob]) -> Callable[[], None] | None:
             claims.completed.add(handled)
 
     return remember if handled else None
+
+
+on_renewed = claims.renew_leases

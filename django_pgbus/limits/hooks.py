@@ -84,3 +84,6 @@ def make_due_now(ids: Sequence[int]) -> set[int]:
     due, semaphores, unique_keys = parked.make_due_now(ids)
     let_in_after_commit(semaphores, unique_keys)
     return due
+
+
+on_renewed = slots.renew_leases

@@ -8,12 +8,9 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
+from django_pgbus import features
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, token_arrays
-
-# Callbacks that renew the other leases that a job can hold, such as those of concurrency slots and event claims. After
-# each heartbeat they receive the renewed jobs whose `constraints` column is set.
-on_renewed: list[Callable[[Sequence[Delivery]], None]] = []
 
 
 class HeldDeliveries:
@@ -77,8 +74,8 @@ def renew(held: HeldDeliveries, lease: float) -> RenewalResult:
     Renew all leases of this process, and return the jobs that lost their lease or have a discard request.
 
     The renewal skips locked rows, so jobs that were not renewed are read again without a lock. Such a job counts as lost
-    (`superseded`) only if its row is gone, has been claimed again, or has no lease. The `on_renewed` callbacks run after
-    the job leases are renewed.
+    (`superseded`) only if its row is gone, has been claimed again, or has no lease. The features' `on_renewed` hooks run
+    after the job leases are renewed.
 
     Locks: messages.
     """
@@ -97,15 +94,15 @@ def renew(held: HeldDeliveries, lease: float) -> RenewalResult:
     for delivery in deliveries:
         if delivery.id in renewed:
             delivery.claim_sent_at = min(delivery.claim_sent_at, delivery.confirmed_at)
-            # Record the renewal before the `on_renewed` callbacks run, since they may fail. The job's lease alone
+            # Record the renewal before the `on_renewed` hooks run, since they may fail. The job's lease alone
             # decides who may run the job.
             delivery.confirmed_at = sent
     constrained = [d for d in deliveries if d.constraints is not None and d.id in renewed]
-    # Run the `on_renewed` callbacks before marking jobs as discarded or as having lost their lease. Each such job is
+    # Run the `on_renewed` hooks before marking jobs as discarded or as having lost their lease. Each such job is
     # returned to the caller only once, so the caller would never learn of it if a callback raised an exception
     # afterwards.
     if constrained:
-        for renew_more in on_renewed:
+        for renew_more in features.attributes("hooks", "on_renewed"):
             renew_more(constrained)
     missing = []
     for delivery in deliveries:

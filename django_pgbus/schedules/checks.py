@@ -63,3 +63,6 @@ def _unsuitable_backend(task: AnyTask) -> str | None:
     if issubclass(backend, PgbusBackend) or any(base.__name__ in DEVELOPMENT_BACKENDS for base in backend.__mro__):
         return None
     return backend.__name__
+
+
+CHECKS: Final = (check_recurring, check_schedulable_tasks)

@@ -19,7 +19,7 @@ from itertools import accumulate
 from pathlib import Path
 from typing import Any, Final
 
-from django_pgbus import signals
+from django_pgbus import features, signals
 from django_pgbus.brokers.inbox.loop import InboxLoop
 from django_pgbus.conf import get_settings
 from django_pgbus.events import handlers, subscriptions
@@ -66,6 +66,11 @@ def main(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID | None, rep
     if reports is not None:
         shutdown.install(supervised=True)
     watch_supervisor(lambda: shutdown.ask(ShutdownStage.DRAIN))
+    for module in (
+        "hooks",
+        "running",
+    ):  # Import them now, because a deployment may replace the files under this process.
+        features.modules(module)
     handlers.autodiscover()
     schedules.autodiscover()
     schedules.registry.in_use_by_worker = True

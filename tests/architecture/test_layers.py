@@ -6,9 +6,10 @@ import re
 import shutil
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
-import pytest
+from django_pgbus.features import FEATURES
 
 ROOT = Path(__file__).parents[2]
 LINT_IMPORTS = "from importlinter.cli import lint_imports_command; lint_imports_command()"
@@ -26,56 +27,48 @@ def lint(folder: Path) -> tuple[int, str]:
     return done.returncode, re.sub(r"\s+", " ", done.stdout + done.stderr)
 
 
-@pytest.fixture
-def house(tmp_path: Path) -> Path:
-    """A copy of the package and its contracts, to break."""
-    shutil.copy(ROOT / "pyproject.toml", tmp_path)
-    shutil.copytree(ROOT / "django_pgbus", tmp_path / "django_pgbus", ignore=shutil.ignore_patterns("__pycache__"))
-    return tmp_path
-
-
-def add(house: Path, file: str, line: str) -> None:
-    path = house / "django_pgbus" / file
-    path.parent.mkdir(exist_ok=True)
-    with path.open("a") as out:
-        out.write(f"\n{line}\n")
-
-
 def test_imports_point_downward():
     code, report = lint(ROOT)
     assert code == 0, report
-    assert "2 kept, 0 broken" in report
+    assert "3 kept, 0 broken" in report
 
 
-@pytest.mark.parametrize(
-    ("file", "line", "complaint"),
-    [
-        (
-            "queues/queue.py",
-            "import django_pgbus.worker",
-            "django_pgbus.queues is not allowed to import django_pgbus.worker",
-        ),
-        (
-            "conf.py",
-            "import django_pgbus.exceptions",
-            "django_pgbus.conf is not allowed to import django_pgbus.exceptions",
-        ),
-        ("services/__init__.py", "", "not listed as layers: - django_pgbus.services"),
-        (
-            "queues/queue.py",
-            "import django_pgbus.queues.models",
-            "django_pgbus.queues.queue is not allowed to import django_pgbus.queues.models",
-        ),
-        (
-            "exceptions.py",
-            "def late():\n    import django_pgbus.worker.models",
-            "django_pgbus.tasks is not allowed to import django_pgbus.worker.models",
-        ),
-    ],
-    ids=["upward", "sideways", "no place", "verb imports models", "verb imports models by a detour"],
-)
-def test_a_layer_violation_is_detected(house, file, line, complaint):
-    add(house, file, line)
-    code, report = lint(house)
+def test_the_contracts_list_every_feature():
+    contracts = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"]
+    (core,) = (contract for contract in contracts if contract["id"] == "core")
+    assert core["forbidden_modules"] == [f"django_pgbus.{feature}" for feature in FEATURES]
+
+
+# (file, added line, part of the report)
+VIOLATIONS = [
+    ("queues/queue.py", "import django_pgbus.worker", "queues is not allowed to import django_pgbus.worker"),
+    ("conf.py", "import django_pgbus.exceptions", "conf is not allowed to import django_pgbus.exceptions"),
+    ("services/__init__.py", "", "not listed as layers: - django_pgbus.services"),
+    ("jobs/end.py", "import django_pgbus.progress.sql", "jobs is not allowed to import django_pgbus.progress"),
+    ("events/topics.py", "import django_pgbus.streams", "events is not allowed to import django_pgbus.streams"),
+    (
+        "progress/store.py",
+        "import django_pgbus.doctor.findings",
+        "progress is not allowed to import django_pgbus.doctor",
+    ),
+    ("queues/wake.py", "import django_pgbus.queues.models", "wake is not allowed to import django_pgbus.queues.models"),
+    (
+        "exceptions.py",
+        "def late():\n    import django_pgbus.worker.models",
+        "tasks is not allowed to import django_pgbus.worker.models",
+    ),
+]
+
+
+def test_each_kind_of_violation_is_detected(tmp_path):
+    shutil.copy(ROOT / "pyproject.toml", tmp_path)
+    shutil.copytree(ROOT / "django_pgbus", tmp_path / "django_pgbus", ignore=shutil.ignore_patterns("__pycache__"))
+    for file, line, _ in VIOLATIONS:
+        path = tmp_path / "django_pgbus" / file
+        path.parent.mkdir(exist_ok=True)
+        with path.open("a") as out:
+            out.write(f"\n{line}\n")
+    code, report = lint(tmp_path)
     assert code == 1
-    assert complaint in report
+    assert "0 kept, 3 broken" in report
+    assert [complaint for _, _, complaint in VIOLATIONS if complaint not in report] == []

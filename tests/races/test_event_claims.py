@@ -234,7 +234,7 @@ def what_has_ended_is_stamped(monkeypatch):
             lease=f"{LEASE} seconds",
         )
 
-    monkeypatch.setattr(heartbeat, "on_renewed", [stamp])
+    monkeypatch.setattr("django_pgbus.events.hooks.on_renewed", stamp)
 
 
 def pending_ones_are_remembered(monkeypatch):

@@ -176,7 +176,7 @@ def test_a_renewed_job_is_confirmed_even_if_its_claim_could_not_be_renewed(monke
     def fails(deliveries):
         raise RuntimeError("the table of the claims is locked")
 
-    monkeypatch.setattr(heartbeat, "on_renewed", [fails])
+    monkeypatch.setattr("django_pgbus.events.hooks.on_renewed", fails)
     with pytest.raises(RuntimeError):
         heartbeat.renew(holding(delivery), LEASE)
     assert delivery.confirmed_at > before

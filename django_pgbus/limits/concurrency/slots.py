@@ -22,7 +22,6 @@ from django_pgbus.limits import sql
 from django_pgbus.limits.concurrency.policy import DEFAULT_DURATION, BoundLimit
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.timeouts import all_or_each
-from django_pgbus.queues import heartbeat
 from django_pgbus.queues.message import Delivery, token_arrays
 from django_pgbus.tasks.rules import as_declared_now
 
@@ -331,11 +330,6 @@ def renew_leases(deliveries: Sequence[Delivery]) -> None:
     tasks = [delivery for delivery in deliveries if delivery.event is None]  # Event handlers never hold slots.
     if tasks:
         sql.RENEW.count(**token_arrays(tasks), least=min_lease_seconds())
-
-
-# Make every heartbeat renew slot leases along with job leases. This is a callback, registered at import, because `queues`
-# is a lower layer and must not import `concurrency`.
-heartbeat.on_renewed.append(renew_leases)
 
 
 def stop_leases(ids: Sequence[int]) -> None:

@@ -1,0 +1,87 @@
+"""System checks of tasks that share a concurrency key or a rate key."""
+
+from __future__ import annotations
+
+import dis
+import inspect
+from collections.abc import Iterator
+from types import FunctionType
+from typing import Final
+
+from django.core.checks import CheckMessage, Error, Warning
+
+from django_pgbus.limits.concurrency.policy import Limit
+from django_pgbus.limits.rate.policy import Rate
+from django_pgbus.reprs import first_few
+from django_pgbus.tasks import rules
+
+limits: dict[str, Limit] = rules.declared["limit"]
+rates: dict[str, Rate] = rules.declared["rate"]
+
+# Opcodes that read variables, import or define functions. A key function without them always returns the same key. They
+# are matched as substrings, since new Python versions add variants.
+NON_CONSTANT_OPCODES: Final = ("LOAD_FAST", "LOAD_DEREF", "LOAD_GLOBAL", "LOAD_NAME", "IMPORT_NAME", "MAKE_FUNCTION")
+GENERATOR_OR_ASYNC_FLAGS: Final = inspect.CO_COROUTINE | inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
+
+
+def check_limits() -> Iterator[CheckMessage]:
+    """
+    Yield an error for each concurrency key that tasks share with incompatible `on_conflict` options.
+
+    With `discard` or `raise`, an enqueue locks the key until the caller's transaction ends. Jobs that use the same key with
+    `block` would be held up by that lock. Only keys that do not depend on the arguments can be checked.
+    """
+    by_key: dict[str, dict[str, list[str]]] = {}
+    for path, limit in sorted(limits.items()):
+        if (key := _constant_key(path, limit)) is not None:
+            by_key.setdefault(key, {}).setdefault(limit.on_conflict, []).append(path)
+    for key, paths in by_key.items():
+        waiting = paths.pop("block", [])
+        if waiting and paths:
+            refused = [path for others in paths.values() for path in others]
+            yield Error(
+                f"The concurrency key {key!r} is shared by tasks that wait at the limit ({first_few(waiting)}) "
+                f"and tasks that are rejected ({first_few(refused)}). While a transaction that enqueued one of the "
+                "latter is open, no waiting job with this key can start.",
+                hint="Give these tasks the same on_conflict, or different keys.",
+                id="pgbus.E014",
+            )
+
+
+def check_rates() -> Iterator[CheckMessage]:
+    """Yield a warning for each rate key that tasks share with different limits. Only constant keys can be checked."""
+    by_key: dict[str, dict[tuple[int, float, int], str]] = {}  # the first task that declares each limit
+    for path, rate in sorted(rates.items()):
+        if (key := _constant_key(path, rate)) is not None:
+            by_key.setdefault(key, {}).setdefault((rate.to, rate.seconds, rate.burst), path)
+    for key, paths in by_key.items():
+        if len(paths) > 1:
+            declared = [f"{path} (to={to}, per={per:.10g}, burst={burst})" for (to, per, burst), path in paths.items()]
+            yield Warning(
+                f"The rate key {key!r} is shared by tasks with different limits: {first_few(declared)}. Each job "
+                "applies the limit of its own task, so together they can exceed the lowest limit.",
+                hint="Give these tasks the same to, per and burst, or different keys.",
+                id="pgbus.W015",
+            )
+
+
+def _constant_key(path: str, limit: Limit | Rate) -> str | None:
+    """Return the key of the task's limit if it is the same for all arguments, otherwise None."""
+    if limit.key is None:
+        return path
+    if not isinstance(limit.key, FunctionType) or limit.key.__code__.co_flags & GENERATOR_OR_ASYNC_FLAGS:
+        return None
+    if any(name in step.opname for step in dis.get_instructions(limit.key) for name in NON_CONSTANT_OPCODES):
+        return None
+    parameters = inspect.signature(limit.key, follow_wrapped=False).parameters.values()
+    needed = [parameter for parameter in parameters if parameter.default is parameter.empty]
+    by_name = {parameter.name: None for parameter in needed if parameter.kind is parameter.KEYWORD_ONLY}
+    positional = [p for p in needed if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
+    try:
+        key: object = limit.key(*[None] * len(positional), **by_name)
+    except Exception:  # The key function always raises; enqueue() will report that.
+        return None
+    return key if isinstance(key, str) else None
+
+
+CHECKS: Final = (check_limits, check_rates)
