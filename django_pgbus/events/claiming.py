@@ -28,8 +28,11 @@ from django_pgbus.conf import database
 from django_pgbus.events import claims as claim_table
 from django_pgbus.events.claims import EventClaim, Key, completed, key_of
 from django_pgbus.jobs import constraints
+from django_pgbus.jobs.claim import lock_leased
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob, PickedUp
+from django_pgbus.jobs.recover import requeue_holders
+from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, token_arrays
 
@@ -155,3 +158,26 @@ def _store(decisions: EventDecisions) -> None:
             ran_for=[0.0] * len(waiting),
             ended_ago=[0.0] * len(waiting),
         )
+
+
+def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
+    """Let each job of an idempotent handler claim its event, be skipped, or wait. Locks: messages, processed_events."""
+    if not (deliveries := list(filter(claims, deliveries))):
+        return PickedUp()
+    known = find_existing(deliveries)
+
+    def requeue_unresponsive(holders: Sequence[tuple[int, int]], lock_timeout: str | None) -> set[int]:
+        set_lock_timeout(lock_timeout)
+        return requeue_holders(holders)
+
+    def transition(subset: Sequence[Delivery], lock_timeout: str | None) -> EventDecisions:
+        return decide(subset, lock_leased(subset, lock_timeout), known)
+
+    if unresponsive := sorted({(claim.message, claim.delivery) for claim in known.values() if claim.silent}):
+        # Requeue the jobs that claimed these events but whose workers stopped responding. A job whose row is locked is
+        # skipped, and keeps its claim on the event for now.
+        list(all_or_each(unresponsive, requeue_unresponsive))
+    picked = PickedUp()
+    for subset, decisions in all_or_each(deliveries, transition):
+        picked.add(PickedUp(contested=list(subset)) if decisions is None else decisions.send_signals())
+    return picked

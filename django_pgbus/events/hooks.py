@@ -8,6 +8,7 @@ from django.db import connections
 
 from django_pgbus.conf import database
 from django_pgbus.events import claiming, claims
+from django_pgbus.events.claiming import acquire as acquire
 from django_pgbus.jobs.end import OutcomesRefused
 from django_pgbus.jobs.outcomes import EndedJob
 

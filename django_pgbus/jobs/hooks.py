@@ -18,7 +18,7 @@ from collections.abc import Callable, Collection, Sequence
 from typing import Generic, ParamSpec, TypeVar
 
 from django_pgbus import features
-from django_pgbus.jobs.outcomes import AdmissionResult, EndedJob, NewJob, Rescheduled
+from django_pgbus.jobs.outcomes import AdmissionResult, EndedJob, NewJob, PickedUp, Rescheduled
 from django_pgbus.queues.message import Delivery
 
 P = ParamSpec("P")
@@ -68,6 +68,15 @@ def admit(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
 
 
 @Hook
+def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
+    """
+    Acquire what newly claimed jobs need before they run, and return those that must not run now. `taken` is ignored.
+
+    `deliveries` are the jobs with constraints that the earlier features have let through.
+    """
+
+
+@Hook
 def on_link_returned(delivery: Delivery, result: str) -> None:
     """Handle the encoded result of a link of a chain, in the job's thread. If this raises, the job is not retried."""
 
@@ -90,28 +99,23 @@ def on_cancel_requested(ids: Collection[int], *, force: bool) -> None:
     """React to the cancellation of running jobs, in the transaction that requests it. The jobs end later."""
 
 
-# --- Jobs that wait in a feature's own table ----------------------------------------------------------------
+# --- Parked jobs ----------------------------------------------------------------------------------------------
 
 
 @Hook
 def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:
-    """Store the snoozes of jobs that must wait in the feature's table, pass the jobs to `end.end`, and return them."""
+    """Store the snoozes of jobs that must be parked, pass the jobs to `end.end`, and return them."""
 
 
 @Hook
-def cancel_parked(ids: Sequence[int], queued: Sequence[EndedJob]) -> list[EndedJob]:
+def before_cancel_parked(queued: Sequence[EndedJob]) -> None:
+    """Take the locks for jobs that were just archived, if they precede parked jobs in the lock order. `on_end` follows."""
+
+
+@Hook
+def promote(awaited: Collection[tuple[str, str]], *, eager: bool = False) -> int:
     """
-    Archive those of the jobs that wait in the feature's table as discarded, and return them for the core to end.
+    Move parked jobs to their queues if their rule now allows it, and return the count.
 
-    This transaction has already archived `queued`, and ends them afterwards.
+    `awaited` holds (`waits_for`, key) pairs. With `eager`, also do the work that is normally left to running workers.
     """
-
-
-@Hook
-def make_due(queues: Sequence[str]) -> None:
-    """Let the jobs of these queues continue if they wait in the feature's table and their time has come."""
-
-
-@Hook
-def make_due_now(ids: Sequence[int]) -> set[int]:
-    """Make those of the jobs that wait for a time in the feature's table due now, and return their ids."""

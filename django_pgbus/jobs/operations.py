@@ -12,7 +12,7 @@ from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.jobs import hooks
+from django_pgbus.jobs import hooks, parked
 from django_pgbus.jobs import sql as jobs_sql
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import Discarded, DiscardedRow, EndedJob, FoundJobRow, ReadyRow, RunNow, notify_ready
@@ -43,7 +43,9 @@ def run_now(ids: Iterable[int]) -> RunNow:
     def transition() -> tuple[list[ReadyRow], set[int]]:
         with transaction.atomic(using=database()):
             moved: list[ReadyRow] = sql.RUN_NOW.rows(ids=wanted)
-            return moved, {id for due in hooks.make_due_now(wanted) for id in due}
+            due = parked.make_due_now(wanted)
+            parked.promote_after_commit(due.values())
+            return moved, set(due)
 
     moved, candidates = retrying(transition)
     notify_ready(moved)
@@ -104,7 +106,8 @@ def _cancel_once(wanted: list[int], *, force: bool, children: bool) -> tuple[lis
                 hooks.on_cancel_requested(marked, force=force)
         if rest := [id for id in wanted if id not in marked]:
             jobs += map(EndedJob.from_row, sql.DISCARD_DELAYED.rows(ids=rest))
-            jobs += [job for parked in hooks.cancel_parked(rest, jobs) for job in parked]
+            hooks.before_cancel_parked(jobs)
+            jobs += parked.discard(rest)
         end(replace(job, is_parent=children, force=force) if job.is_parent else job for job in jobs)
         return jobs, marked
 

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from django.db import transaction
 
 from django_pgbus.conf import database, get_settings
-from django_pgbus.jobs import hooks
+from django_pgbus.jobs import parked
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import (
     DiscardedRow,
@@ -45,7 +45,7 @@ def move_due(queues: Sequence[str]) -> list[tuple[str, int, bool, int]]:
     Locks: delayed (skipping), blocked_executions (skipping).
     """
     moved = retrying(lambda: delayed.move_due(queues))
-    hooks.make_due(queues)
+    parked.promote_after_commit(parked.make_due(queues))
     return moved
 
 

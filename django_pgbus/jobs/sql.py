@@ -1,8 +1,255 @@
 """The statements that read or write several job tables."""
 
-from django_pgbus.limits.sql import FIRST_PARKED_JOBS
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import SERVER_IDENTITY, lease_expired
+from django_pgbus.queues.fragments import JOB, SERVER_IDENTITY, job, lease_expired, same_claim
+
+# --- Parked jobs (see `parked.py`) ----------------------------------------------------------------------------
+
+# Move claimed jobs to `pgbus_blocked_executions`, to wait for a slot or a uniqueness key. No attempt is counted. A job
+# is archived as discarded instead if an operator asked to discard it, or if `dropped` gives a reason to drop it.
+PARK = Statement(
+    sql=f"""
+    WITH mine AS (
+        SELECT message.id, held.waits_for, held.key, held.semaphore, held.due_in, held.raised, held.dropped,
+               held.deadline
+        FROM pgbus_messages AS message
+        JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(waits_for)s::text[],
+                    %(keys)s::text[], %(semaphores)s::text[], %(due_in)s::float8[], %(raised)s::int[],
+                    %(dropped)s::text[], %(deadlines)s::float8[])
+             AS held (id, delivery, claimed_at, waits_for, key, semaphore, due_in, raised, dropped, deadline)
+             ON held.id = message.id
+        WHERE message.id = ANY (%(ids)s::bigint[])
+          AND {same_claim("held")}
+          AND message.leased_until IS NOT NULL
+        ORDER BY message.id
+        FOR UPDATE OF message
+    ), gone AS (
+        DELETE FROM pgbus_messages AS message
+        USING mine
+        WHERE message.id = ANY (ARRAY[mine.id])
+        RETURNING {job("message", attempts="message.attempts - 1")},
+                  message.suspect, message.worker, message.claimed_at,
+                  message.discard_requested OR mine.dropped <> '' AS discarded,
+                  mine.waits_for, mine.key, mine.semaphore, mine.due_in, mine.raised, mine.dropped, mine.deadline
+    ), parked AS (
+        INSERT INTO pgbus_blocked_executions ({JOB}, suspect, waits_for, key, semaphore, due_at, deadline)
+        SELECT {job(delivery="delivery + raised")}, suspect AND due_in IS NULL, waits_for, key, semaphore,
+               statement_timestamp() + make_interval(secs => due_in), deadline
+        FROM gone
+        WHERE NOT discarded
+    ), settled AS (
+        INSERT INTO pgbus_archive ({JOB}, outcome, note, worker, started_at)
+        SELECT {JOB}, 'discarded', dropped, worker, claimed_at
+        FROM gone
+        WHERE discarded
+    )
+    SELECT id, discarded, batch_id
+    FROM gone
+    """,
+    locks=("messages",),
+    again=("messages",),
+)
+
+# Move jobs that waited for a slot or a uniqueness key to the messages table, and create a slot for each job that is
+# given a slot number. `constraints` replaces the stored constraints of a job whose task no longer declares a limit.
+PROMOTE = Statement(
+    sql=f"""
+    WITH gone AS (
+        DELETE FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.id = ANY (%(ids)s::bigint[])
+        RETURNING {job("blocked")}, blocked.suspect, blocked.key, array_position(%(ids)s::bigint[], blocked.id) AS nth
+    ), slot AS (
+        INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration)
+        SELECT id, key, (%(ordinals)s::int[])[nth], (%(durations)s::float8[])[nth]
+        FROM gone
+        WHERE (%(ordinals)s::int[])[nth] IS NOT NULL
+        ON CONFLICT DO NOTHING -- above READ COMMITTED, a conflict then raises a serialization failure (40001)
+    )
+    INSERT INTO pgbus_messages ({JOB}, suspect)
+    SELECT {job(constraints="coalesce((%(constraints)s::text[])[nth]::json, constraints)")}, suspect
+    FROM gone
+    ORDER BY nth
+    RETURNING id, queue, priority, suspect, position
+    """,
+    locks=("blocked_executions",),
+)
+
+# List the distinct keys that due jobs wait for, using a loose index scan. The collation and the condition on the length
+# select the index `pgbus_blocked_awaited`.
+AWAITED_KEYS = Statement(
+    sql="""
+    WITH RECURSIVE waited AS (
+        (
+            SELECT blocked.key, 1 AS nth
+            FROM pgbus_blocked_executions AS blocked
+            WHERE blocked.waits_for = %(waits_for)s::text
+              AND blocked.key COLLATE "C" > %(after)s::text
+              AND blocked.due_at IS NULL
+              AND length(blocked.key) > 0
+            ORDER BY blocked.key COLLATE "C"
+            LIMIT 1
+        )
+        UNION ALL
+        SELECT following.key, waited.nth + 1
+        FROM waited
+        CROSS JOIN LATERAL (
+            SELECT blocked.key
+            FROM pgbus_blocked_executions AS blocked
+            WHERE blocked.waits_for = %(waits_for)s::text
+              AND blocked.key COLLATE "C" > waited.key
+              AND blocked.due_at IS NULL
+              AND length(blocked.key) > 0
+            ORDER BY blocked.key COLLATE "C"
+            LIMIT 1
+        ) AS following
+        WHERE waited.nth < %(limit)s::int
+    )
+    SELECT waited.key
+    FROM waited
+    ORDER BY waited.key COLLATE "C"
+    LIMIT %(limit)s::int
+    """
+)
+
+# Mark waiting jobs as due once their scheduled time has passed, so that they can get a slot or a uniqueness key. Their
+# waiting time is measured from the scheduled time. Only the returned rows are locked.
+MAKE_DUE = Statement(
+    sql="""
+    WITH due AS (
+        SELECT candidate.id
+        FROM unnest(%(queues)s::text[]) AS mine (queue)
+        CROSS JOIN LATERAL (
+            SELECT waiting.id
+            FROM pgbus_blocked_executions AS waiting
+            WHERE waiting.queue = mine.queue
+              AND waiting.due_at <= statement_timestamp()
+            ORDER BY waiting.due_at
+            LIMIT %(limit)s::int
+            FOR UPDATE SKIP LOCKED
+        ) AS candidate
+        LIMIT %(limit)s::int
+    )
+    UPDATE pgbus_blocked_executions AS blocked
+    SET due_at = NULL,
+        parked_at = blocked.due_at
+    WHERE blocked.id = ANY (ARRAY(SELECT id FROM due))
+    RETURNING blocked.waits_for, blocked.key
+    """,
+    locks=("blocked_executions",),
+)
+
+# Mark jobs that wait for a slot or a uniqueness key as due ahead of their scheduled time, at an operator's request.
+MAKE_DUE_NOW = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT waiting.id
+        FROM pgbus_blocked_executions AS waiting
+        WHERE waiting.id = ANY (%(ids)s::bigint[])
+          AND waiting.due_at IS NOT NULL
+        ORDER BY waiting.id
+        FOR UPDATE OF waiting
+    )
+    UPDATE pgbus_blocked_executions AS blocked
+    SET due_at = NULL,
+        parked_at = statement_timestamp()
+    WHERE blocked.id = ANY (ARRAY(SELECT id FROM mine))
+    RETURNING blocked.id, blocked.waits_for, blocked.key
+    """,
+    locks=("blocked_executions",),
+)
+
+FIND_DUE_QUEUES = Statement(
+    sql="""
+    WITH RECURSIVE used AS (
+        (
+            SELECT queue
+            FROM pgbus_blocked_executions
+            WHERE due_at IS NOT NULL
+            ORDER BY queue
+            LIMIT 1
+        )
+        UNION ALL
+        SELECT following.queue
+        FROM used
+        CROSS JOIN LATERAL (
+            SELECT blocked.queue
+            FROM pgbus_blocked_executions AS blocked
+            WHERE blocked.queue > used.queue
+              AND blocked.due_at IS NOT NULL
+            ORDER BY blocked.queue
+            LIMIT 1
+        ) AS following
+    )
+    SELECT queue
+    FROM used
+    LIMIT 10000
+    """
+)
+
+# Lock the jobs that wait for one concurrency or uniqueness key, so that an operator can discard them. `up_to` and
+# `seen_at` exclude jobs that began to wait after the operator saw the confirmation page.
+PARKED_OF_KEY = Statement(
+    sql="""
+    SELECT blocked.id
+    FROM pgbus_blocked_executions AS blocked
+    WHERE blocked.waits_for = %(waits_for)s::text
+      AND blocked.key = %(key)s::text
+      AND blocked.id <= %(up_to)s::bigint
+      AND (%(seen_at)s::timestamptz IS NULL OR blocked.parked_at <= %(seen_at)s::timestamptz)
+    ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
+    LIMIT %(limit)s::int
+    FOR UPDATE SKIP LOCKED
+    """,
+    locks=("blocked_executions",),
+)
+
+DISCARD_PARKED = Statement(
+    sql=f"""
+    WITH mine AS (
+        SELECT blocked.id
+        FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.id = ANY (%(ids)s::bigint[])
+        ORDER BY blocked.id
+        FOR UPDATE OF blocked
+    ), gone AS (
+        DELETE FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.id = ANY (ARRAY(SELECT id FROM mine))
+        RETURNING {job("blocked")}
+    )
+    INSERT INTO pgbus_archive ({JOB}, outcome)
+    SELECT {JOB}, 'discarded'
+    FROM gone
+    RETURNING id, batch_id,
+              EXISTS (
+                  SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
+              ) AS is_parent
+    """,
+    locks=("blocked_executions",),
+)
+
+# Two queries for a WITH RECURSIVE clause. Together they tell whether any parked job is due, without reading the others.
+FIRST_PARKED_JOBS = """scheduled AS ( -- the first scheduled parked job of each queue, by a loose index scan
+        (SELECT queue, due_at FROM pgbus_blocked_executions WHERE due_at IS NOT NULL ORDER BY queue, due_at LIMIT 1)
+        UNION ALL
+        SELECT following.queue, following.due_at
+        FROM scheduled
+        CROSS JOIN LATERAL (
+            SELECT blocked.queue, blocked.due_at
+            FROM pgbus_blocked_executions AS blocked
+            WHERE blocked.queue > scheduled.queue
+              AND blocked.due_at IS NOT NULL
+            ORDER BY blocked.queue, blocked.due_at
+            LIMIT 1
+        ) AS following
+    ), awaited AS ( -- the first entry of the index pgbus_blocked_awaited
+        SELECT key
+        FROM pgbus_blocked_executions
+        WHERE due_at IS NULL
+          AND length(key) > 0
+        ORDER BY waits_for, key COLLATE "C"
+        LIMIT 1
+    )"""
+
 
 # ------------------------------------------------------------------------------------------------------------
 # Job statements that span several tables, such as finding a job, or inserting one with a uniqueness key or a limit.
@@ -52,105 +299,6 @@ FIND = Statement(
            letter.event_id, letter.topic
     FROM pgbus_dead_letters AS letter
     WHERE letter.id = %(id)s::bigint
-    """
-)
-
-# Inserts unique and limited jobs. A job whose uniqueness key is already held is not inserted. A limited job gets the
-# slot that was reserved for it (`ordinal`), or is parked (stored to wait for a slot) if it has none. Keys are taken in
-# ascending order, so two callers that take many keys cannot deadlock. A re-enqueued dead letter keeps its id, error
-# history, enqueue time and count of claims (`delivery`). A rate-limited job that would be ready is parked to wait for
-# its token (`paced`).
-ADMIT = Statement(
-    sql="""
-    WITH asked AS (
-        SELECT one.nth,
-               coalesce(one.id, nextval('pgbus_task_id')) AS id,
-               one.queue, one.priority, one.task, one.backend, one.payload, one.constraints, one.delivery, one.errors,
-               coalesce(one.enqueued_at, statement_timestamp()) AS enqueued_at,
-               one.batch_id, one.unique_key, one.unique_name, one.semaphore, one.ordinal, one.duration, one.rate,
-               one.expires,
-               one.semaphore IS NOT NULL AND one.ordinal IS NULL AS parks,
-               coalesce(%(due_at)s::timestamptz, statement_timestamp() + %(due_in)s::interval) AS due_at
-        FROM unnest(%(ids)s::bigint[], %(queues)s::text[], %(priorities)s::smallint[], %(tasks)s::text[],
-                    %(backends)s::text[], %(payloads)s::text[], %(constraints)s::text[], %(deliveries)s::int[],
-                    %(errors)s::text[], %(enqueued_at)s::timestamptz[], %(batches)s::bigint[],
-                    %(unique_keys)s::text[], %(unique_names)s::text[], %(semaphores)s::text[], %(ordinals)s::int[],
-                    %(durations)s::float8[], %(rates)s::text[], %(expires)s::float8[])
-             WITH ORDINALITY AS one (id, queue, priority, task, backend, payload, constraints, delivery, errors,
-                                     enqueued_at, batch_id, unique_key, unique_name, semaphore, ordinal, duration, rate,
-                                     expires, nth)
-        ORDER BY one.nth
-    ), taken AS (
-        INSERT INTO pgbus_uniqueness_keys (key, name, message_id, strategy, queue)
-        SELECT unique_key, unique_name, id, 'until_executed', queue
-        FROM asked
-        WHERE unique_key IS NOT NULL
-        ORDER BY unique_key, nth
-        ON CONFLICT (key) DO NOTHING
-        RETURNING message_id
-    ), entering AS (
-        SELECT asked.*, asked.due_at > statement_timestamp() AS later,
-               asked.rate IS NOT NULL AND NOT asked.parks AND (asked.due_at > statement_timestamp()) IS NOT TRUE AS paced
-        FROM asked
-        -- A join, because a subquery under the OR is rescanned for each row once it exceeds work_mem.
-        LEFT JOIN taken ON taken.message_id = asked.id
-        WHERE asked.unique_key IS NULL
-           OR taken.message_id IS NOT NULL
-    ), slot AS (
-        INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration)
-        SELECT id, semaphore, ordinal, duration
-        FROM entering
-        WHERE ordinal IS NOT NULL
-        ON CONFLICT DO NOTHING -- conflicts only above READ COMMITTED, where PostgreSQL then raises 40001
-    ), parked AS (
-        INSERT INTO pgbus_blocked_executions (id, queue, priority, task, backend, payload, delivery, errors,
-                                              constraints, batch_id, enqueued_at, waits_for, key, semaphore, due_at,
-                                              deadline)
-        SELECT id, queue, priority, task, backend, payload::json, delivery, errors::jsonb, constraints::json,
-               batch_id, enqueued_at, CASE WHEN paced THEN 'rate' ELSE 'semaphore' END,
-               CASE WHEN paced THEN rate ELSE semaphore END, semaphore, CASE WHEN later THEN due_at END,
-               CASE WHEN paced THEN extract(epoch FROM enqueued_at)::float8 + expires END
-        FROM entering
-        WHERE parks
-           OR paced
-        ORDER BY nth
-    ), delayed AS (
-        INSERT INTO pgbus_delayed (id, queue, priority, task, backend, payload, delivery, errors, constraints,
-                                   batch_id, enqueued_at, due_at, reason)
-        SELECT id, queue, priority, task, backend, payload::json, delivery, errors::jsonb, constraints::json,
-               batch_id, enqueued_at, due_at, 'scheduled'
-        FROM entering
-        WHERE NOT parks
-          AND later
-        ORDER BY nth
-    ), ready AS (
-        INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, delivery, errors, constraints,
-                                    batch_id, enqueued_at)
-        SELECT id, queue, priority, task, backend, payload::json, delivery, errors::jsonb, constraints::json,
-               batch_id, enqueued_at
-        FROM entering
-        WHERE NOT parks
-          AND NOT paced
-          AND later IS NOT TRUE
-        ORDER BY nth
-        RETURNING id, position
-    )
-    SELECT entering.nth,
-           entering.id,
-           entering.queue,
-           entering.priority,
-           entering.enqueued_at,
-           entering.parks,
-           entering.paced,
-           entering.queue = ANY (ARRAY(
-               SELECT queue FROM pgbus_queue_states WHERE paused_at IS NOT NULL OR paused_until > statement_timestamp()
-           )) AS is_paused,
-           ready.position,
-           CASE WHEN entering.later THEN extract(epoch FROM entering.due_at - statement_timestamp())::float8 END
-               AS due_in
-    FROM entering
-    LEFT JOIN ready ON ready.id = entering.id
-    ORDER BY entering.nth
     """
 )
 
@@ -472,7 +620,7 @@ JOBS = Statement(
 )
 
 # All stored data of one job, from whichever table holds it. Columns that this table lacks are empty.
-JOB = Statement(
+ONE_JOB = Statement(
     sql="""
     SELECT 'line' AS place, CASE WHEN message.leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
            message.id, message.queue, message.priority, message.task, message.backend, message.delivery,

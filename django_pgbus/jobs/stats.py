@@ -198,7 +198,7 @@ def jobs(ids: Sequence[int], places: Sequence[str] = PLACES) -> list[ListedJob]:
 
 def job(id: int) -> JobDetails | None:
     """Return the details of one job, or None if it does not exist."""
-    row = sql.JOB.row(id=id)
+    row = sql.ONE_JOB.row(id=id)
     return None if row is None else JobDetails(**row._asdict())
 
 

@@ -14,13 +14,12 @@ from typing import Any, Final
 from django.db import transaction
 
 from django_pgbus.conf import database
-from django_pgbus.jobs import sql
+from django_pgbus.jobs import parked
 from django_pgbus.jobs.document import options_in
 from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, KeyConflict, LimitReached, NewJob
+from django_pgbus.limits import sql
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
-from django_pgbus.limits.promoting import let_in_after_commit
-from django_pgbus.limits.rate.pacing import release_after_commit
 from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.limits.uniqueness.policy import BoundKey, until_executed
@@ -49,8 +48,7 @@ def admit(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
     """
     admission = Admission([Candidate(job) for job in jobs])
     outcomes = admission.decide()
-    let_in_after_commit(admission.semaphores)
-    release_after_commit(admission.rates)
+    parked.promote_after_commit(admission.awaited)
     return outcomes
 
 
@@ -84,9 +82,8 @@ class Admission:
     def __init__(self, candidates: Sequence[Candidate]) -> None:
         self._candidates = candidates
         self._keys = {one: key for one in candidates if (key := one.key)}
-        self.semaphores: set[str] = set()  # concurrency keys whose free slots must be assigned after the commit
-        # Rate limit keys whose waiting jobs must be considered for queueing after the commit.
-        self.rates: set[str] = set()
+        # The keys whose parked jobs may be promoted after the commit. A rate limit's row is never locked before that.
+        self.awaited: set[parked.Awaited] = set()
 
     def decide(self) -> list[AdmissionResult]:
         """Enqueue or reject each job, and return the outcomes in the order of the jobs."""
@@ -163,7 +160,7 @@ class Admission:
             return {}
         # Remember to assign these keys' free slots to waiting jobs after the commit. Other processes skip the keys while
         # this transaction has them locked.
-        self.semaphores |= {limit.key for limit in limits}
+        self.awaited |= {(limit.waits_for, limit.key) for limit in limits}
         return slots.reserve([limit.key for limit in limits], {limit.key: slots.terms_of(limit) for limit in limits})
 
     def _store(self, candidates: Sequence[Candidate]) -> None:
@@ -198,14 +195,11 @@ class Admission:
             candidate = candidates[row.nth - 1]
             candidate.outcome = Enqueued(row.id, row.enqueued_at)
             level = Level(row.queue, row.priority)
-            if row.paced:
-                if not row.is_paused and candidate.rate:
-                    self.rates.add(candidate.rate.key)
-            elif row.parks and row.due_in is None:
-                # The job waits for a slot, so look for a free one after the commit, unless its queue is paused. Jobs of
-                # a paused queue get no slots, and the search would read all of them for nothing.
-                if not row.is_paused and candidate.limit:
-                    self.semaphores.add(candidate.limit.key)
+            if row.paced or (row.parks and row.due_in is None):
+                # Try to promote the job after the commit. If its queue is paused, the search would read all of that
+                # queue's parked jobs for nothing.
+                if not row.is_paused and (rule := candidate.rate if row.paced else candidate.limit):
+                    self.awaited.add((rule.waits_for, rule.key))
             elif row.due_in is not None:
                 soonest[row.queue] = min(row.due_in, soonest.get(row.queue, row.due_in))
                 lowest.setdefault(level, 0)

@@ -7,16 +7,17 @@ from collections.abc import Sequence
 from django.db import transaction
 
 from django_pgbus.conf import database
-from django_pgbus.jobs import constraints
-from django_pgbus.jobs.claim import _lock_leased, _park_request
+from django_pgbus.jobs import constraints, parked
+from django_pgbus.jobs.claim import lock_leased
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob, Rescheduled
-from django_pgbus.limits import parked
+from django_pgbus.limits.acquiring import acquire as acquire
 from django_pgbus.limits.admission import admit as admit
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.debounce.storing import merge_calls as merge_calls
 from django_pgbus.limits.promoting import let_in_after_commit
+from django_pgbus.limits.promoting import promote as promote
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.limits.uniqueness.policy import BoundKey
 from django_pgbus.postgres import retrying
@@ -51,10 +52,9 @@ def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:
 
     def transition() -> list[EndedJob]:
         with transaction.atomic(using=database()):
-            _lock_leased([one.delivery for one, _ in limited], None)
+            lock_leased([one.delivery for one, _ in limited], None)
             gone = parked.park(
-                _park_request(one.delivery, "semaphore", limit.key, limit, due_in=one.delay, fenced=False)
-                for one, limit in limited
+                parked.ParkRequest(one.delivery, limit, limit, due_in=one.delay, fenced=False) for one, limit in limited
             )
             jobs = [
                 EndedJob.from_outcome(one, "discarded" if gone[one.delivery.id].discarded else "waiting")
@@ -67,23 +67,9 @@ def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:
     return retrying(transition) if limited else []
 
 
-def cancel_parked(ids: Sequence[int], queued: Sequence[EndedJob]) -> list[EndedJob]:
-    """Archive those of the jobs that are parked."""
-    # Slots come before parked jobs in the lock order, so those of the queued jobs cannot wait for `on_end`.
+def before_cancel_parked(queued: Sequence[EndedJob]) -> None:
+    """Free the slots of the jobs. Slots come before parked jobs in the lock order, so this cannot wait for `on_end`."""
     let_in_after_commit(slots.free(sorted(job.id for job in queued if job.constrained)))
-    return parked.discard(ids)
-
-
-def make_due(queues: Sequence[str]) -> None:
-    """Let parked jobs whose time has come compete for their slots and keys."""
-    let_in_after_commit(*retrying(lambda: parked.make_due(queues)))
-
-
-def make_due_now(ids: Sequence[int]) -> set[int]:
-    """Let parked jobs compete for their slots and keys ahead of their time."""
-    due, semaphores, unique_keys = parked.make_due_now(ids)
-    let_in_after_commit(semaphores, unique_keys)
-    return due
 
 
 on_renewed = slots.renew_leases

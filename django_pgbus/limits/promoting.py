@@ -3,22 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from typing import Final, NamedTuple
+from itertools import product
+from typing import Any, Final
 
 from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
-from django_pgbus.jobs import operations
+from django_pgbus.jobs import operations, parked
 from django_pgbus.jobs.end import end
-from django_pgbus.jobs.outcomes import LeaseStateRow, ReadyRow, notify_ready
+from django_pgbus.jobs.outcomes import LeaseStateRow, ReadyRow
 from django_pgbus.jobs.recover import RequeueRequest, requeue_holders, requeue_runs
-from django_pgbus.limits import parked
+from django_pgbus.limits import sql as limits_sql
 from django_pgbus.limits.concurrency import slots
+from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.concurrency.slots import SlotSnapshot
+from django_pgbus.limits.rate import pacing
+from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness import keys
+from django_pgbus.limits.uniqueness.policy import BoundKey
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.after_commit import collect
 from django_pgbus.postgres.keys import stored
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
 from django_pgbus.queues import queue, sql
@@ -31,25 +35,26 @@ MAX_WAITERS_PER_KEY: Final = 100
 MAX_SLOTS_PER_RELEASE: Final = 10_000  # the most concurrency slots that one call frees for a key
 
 
-class _KeyPromotion(NamedTuple):
-    """The result of giving free uniqueness keys to waiting jobs: the jobs now ready, and those that still need a slot."""
-
-    ready: list[ReadyRow]
-    # {uniqueness key: (id of its next job, the concurrency key whose slot that job now waits for)}
-    needs_slot: dict[str, tuple[int, str]]
-
-
 def let_in_after_commit(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> None:
     """
     After the caller's transaction commits, queue the jobs that wait for these concurrency or uniqueness keys, if free.
 
     Locks: none.
     """
-    collect(_let_in_collected, [*(("semaphore", key) for key in semaphores), *(("key", key) for key in unique_keys)])
+    parked.promote_after_commit(
+        [*product([BoundLimit.waits_for], semaphores), *product([BoundKey.waits_for], unique_keys)]
+    )
 
 
-def _let_in_collected(awaited: Collection[tuple[str, str]]) -> None:
-    let_in({key for kind, key in awaited if kind == "semaphore"}, {key for kind, key in awaited if kind == "key"})
+def promote(awaited: Collection[parked.Awaited], *, eager: bool = False) -> int:
+    """Promote the jobs that wait for these keys, as far as their rules allow, and return the count."""
+    semaphores, unique_keys, rates = (
+        {key for waits_for, key in awaited if waits_for == kind.waits_for} for kind in (BoundLimit, BoundKey, BoundRate)
+    )
+    count = let_in(semaphores, unique_keys) if semaphores or unique_keys else 0
+    if rates and eager:
+        count += pacing.release_expired()
+    return count + pacing.release_keys(rates, even_planned=eager)
 
 
 def let_in(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> int:
@@ -61,58 +66,55 @@ def let_in(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> int:
 
     Locks: semaphores (skipping), blocked_executions (skipping).
     """
-    rows: list[ReadyRow] = slots.promote_until_full(list(semaphores)[:MAX_KEYS_PER_CALL])
-    rows += _promote_key_waiters(set(list(unique_keys)[:MAX_KEYS_PER_CALL]))
-    if rows:
-        notify_ready(rows)
-        signals.jobs_promoted.send_robust(sender=None, count=len(rows))
-    return len(rows)
+    rows = slots.promote_until_full(list(semaphores)[:MAX_KEYS_PER_CALL])
+    return parked.announce(rows + _promote_key_waiters(set(list(unique_keys)[:MAX_KEYS_PER_CALL])))
 
 
 def _promote_key_waiters(wanted: set[str]) -> list[ReadyRow]:
     """Move one waiting job to its queue for each of these uniqueness keys that is free, and return the new rows."""
     rows: list[ReadyRow] = []
     for _ in range(MAX_WAITERS_PER_KEY):
-        if not (wanted := set(parked.awaited_keys_among(wanted))):
+        wanted = {key for (key,) in limits_sql.HAS_WAITERS.tuples(keys=sorted(wanted))} if wanted else wanted
+        if not wanted:
             break
-        held = keys.holders(sorted(wanted))
-        if held:
-            _free_expired_keys(sorted(held))
+        if held := keys.holders(sorted(wanted)):
+            free_expired_keys(sorted(held))
             held = keys.holders(sorted(held))
         if not (free := wanted - held.keys()):
             break
-        moved, needs_slot = _promote_for_free_keys(sorted(free))
-        rows += moved
-        got_slot: list[ReadyRow] = slots.promote_until_full({semaphore for _, semaphore in needs_slot.values()})
+        needs_slot = []
+        # A key that an open transaction has taken meanwhile is skipped. It is checked again after that transaction.
+        for _, done in all_or_each(sorted(free), _promote_for_free_keys):
+            moved, limited = done or ([], [])
+            rows += moved
+            needs_slot += limited
+        got_slot = slots.promote_until_full({waiter.semaphore for waiter in needs_slot})
         rows += got_slot
         got_slot_ids = {row.id for row in got_slot}
         # A job that found no free slot keeps waiting for one, so offer its uniqueness key to the next waiting job.
-        wanted = {key for key, (id, _) in needs_slot.items() if id not in got_slot_ids}
+        wanted = {waiter.key for waiter in needs_slot if waiter.id not in got_slot_ids}
     return rows
 
 
-def _promote_for_free_keys(free: Sequence[str]) -> _KeyPromotion:
+def _promote_for_free_keys(free: Sequence[str], lock_timeout: str | None) -> tuple[list[ReadyRow], list[Any]]:
     """
     Move the next waiting job for each free uniqueness key to its queue, or make it wait for a slot if it needs one.
 
-    If an open transaction has taken a key meanwhile, skip that key. It is checked again after that transaction, or by
-    the periodic sweep.
+    Return the new rows, and the rows of NEXT_FOR_KEY for the jobs that now wait for a slot. Call this inside a transaction.
+
+    Locks: blocked_executions (skipping).
     """
-
-    def transition(subset: Sequence[str], lock_timeout: str | None) -> _KeyPromotion:
-        set_lock_timeout(lock_timeout)
-        moved, needs_slot, waiters = parked.promote_for_keys(subset)
-        keys.reserve(waiters)
-        return _KeyPromotion(moved, needs_slot)
-
-    each = [done for _, done in all_or_each(free, transition) if done is not None]
-    return _KeyPromotion(
-        ready=[row for done in each for row in done.ready],
-        needs_slot={key: waiter for done in each for key, waiter in done.needs_slot.items()},
-    )
+    set_lock_timeout(lock_timeout)
+    waiters = limits_sql.NEXT_FOR_KEY.rows(keys=sorted(free))
+    if limited := [waiter for waiter in waiters if waiter.semaphore is not None]:
+        limits_sql.POINT_TO_SEMAPHORE.count(ids=[waiter.id for waiter in limited])
+    others = [(waiter.key, waiter.id) for waiter in waiters if waiter.semaphore is None]
+    moved = parked.promote([id for _, id in others])
+    keys.reserve(others)
+    return moved, limited
 
 
-def _free_expired_keys(wanted: Sequence[str]) -> None:
+def free_expired_keys(wanted: Sequence[str]) -> None:
     """
     Free those of the given uniqueness keys that are held by a job without a valid lease. Requeue each such job first.
 

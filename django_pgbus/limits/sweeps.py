@@ -12,13 +12,13 @@ from __future__ import annotations
 from typing import Final
 
 from django_pgbus.conf import get_settings
+from django_pgbus.jobs import parked
 from django_pgbus.jobs import sql as tasks_sql
-from django_pgbus.limits import parked, promoting, sql
+from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.slots import delete_unused_semaphores, reap_slots
 from django_pgbus.limits.rate import tokens
 from django_pgbus.limits.uniqueness.keys import reap_keys
-from django_pgbus.postgres import retrying
 from django_pgbus.queues.sweeps import Sweep, move_overdue
 from django_pgbus.tasks import lifecycle
 
@@ -58,8 +58,8 @@ class PromotionSweep:
 
     @staticmethod
     def _make_due() -> None:
-        queues = [row.queue for row in sql.FIND_DUE_QUEUES.rows()]
-        lifecycle.let_in(*retrying(lambda: parked.make_due(queues)))
+        queues = [row.queue for row in tasks_sql.FIND_DUE_QUEUES.rows()]
+        promoting.promote(parked.make_due(queues))
 
     def _promote(self, waits_for: str) -> int:
         count = 0

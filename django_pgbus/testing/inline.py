@@ -17,7 +17,8 @@ from psycopg.pq import TransactionStatus
 from django_pgbus.batches import counts, finish
 from django_pgbus.conf import ANY_QUEUE, EVENT_QUEUE, database, get_settings
 from django_pgbus.jobs import end, outcomes, recover
-from django_pgbus.limits import sql as limits_sql
+from django_pgbus.jobs.hooks import promote
+from django_pgbus.jobs.sql import FIND_DUE_QUEUES
 from django_pgbus.progress.reporting import store_reports
 from django_pgbus.queues import requirements
 from django_pgbus.queues import sql as queues_sql
@@ -147,9 +148,7 @@ def _move_due_jobs(wanted: QueueGroupSpec, *, include_delayed: bool) -> bool:
     Return whether any of the queues had delayed jobs.
     """
     paused = {row.queue for row in sql.PAUSED.rows()}
-    waiting = {
-        row.queue for find in (queues_sql.FIND_DELAYED_QUEUES, limits_sql.FIND_DUE_QUEUES) for row in find.rows()
-    }
+    waiting = {row.queue for find in (queues_sql.FIND_DELAYED_QUEUES, FIND_DUE_QUEUES) for row in find.rows()}
     queues = [queue for queue in wanted.choose(sorted(waiting)) if queue not in paused]
     if not queues:
         return False
@@ -180,11 +179,7 @@ def _promote_and_finish_batches() -> None:
         finish.finish_batches(batches)
     waking.wake_missed()
     if waited_for := sql.AWAITED_KEYS.rows():
-        semaphores, keys = ([row.key for row in waited_for if row.waits_for == kind] for kind in ("semaphore", "key"))
-        lifecycle.let_in(semaphores, keys)
-        if any(row.waits_for == "rate" for row in waited_for):
-            lifecycle.release_expired()
-        lifecycle.release_keys((row.key for row in waited_for if row.waits_for == "rate"), even_planned=True)
+        promote({(row.waits_for, row.key) for row in waited_for}, eager=True)
 
 
 # --- running ------------------------------------------------------------------------------------------

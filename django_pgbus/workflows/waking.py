@@ -16,11 +16,9 @@ from typing import Final
 
 from django.db import transaction
 
-from django_pgbus import signals
 from django_pgbus.conf import database
+from django_pgbus.jobs import hooks, parked
 from django_pgbus.jobs.outcomes import ReadyRow, Rescheduled, notify_ready
-from django_pgbus.limits import parked
-from django_pgbus.limits.concurrency import slots
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.after_commit import collect
 from django_pgbus.queues import sql, wake
@@ -110,18 +108,16 @@ def _wake(sleepers: Sequence[Sleeper]) -> int:
         return 0
     waits = mailbox.arrays(sleepers)
 
-    def transition() -> tuple[list[ReadyRow], set[str], int]:
+    def transition() -> tuple[list[ReadyRow], set[parked.Awaited], int]:
         with transaction.atomic(using=database()):
             delayed = [id for (id,) in mailbox_sql.LOCK_DELAYED.tuples(**waits)]
             ready: list[ReadyRow] = sql.RUN_NOW.rows(ids=delayed) if delayed else []
             limited = mailbox_sql.LOCK_PARKED.tuples(**waits) if len(delayed) < len(sleepers) else []
-            _, semaphores, _ = parked.make_due_now([id for (id,) in limited])
-            return ready, semaphores, mailbox_sql.END_WAITS.count(**waits)
+            awaited = set(parked.make_due_now([id for (id,) in limited]).values())
+            return ready, awaited, mailbox_sql.END_WAITS.count(**waits)
 
-    ready, semaphores, ended = retrying(transition)
+    ready, awaited, ended = retrying(transition)
     notify_ready(ready)
-    # A sleeping job with a concurrency limit waits for a slot, never for a uniqueness key.
-    if semaphores and (promoted := slots.promote_until_full(semaphores)):
-        notify_ready(promoted)
-        signals.jobs_promoted.send_robust(sender=None, count=len(promoted))
+    if awaited:
+        hooks.promote(awaited)
     return ended

@@ -9,6 +9,7 @@ from django.db import connection, transaction
 
 from django_pgbus import concurrency, enqueue_many
 from django_pgbus.jobs import operations
+from django_pgbus.jobs import sql as jobs_sql
 from django_pgbus.limits import promoting, sql
 from django_pgbus.limits import sweeps as tasks_sweeps
 from django_pgbus.limits.concurrency import slots as slots_module
@@ -35,8 +36,8 @@ def undeclared(key: str, *args: Any) -> None: ...
 def counted(monkeypatch):
     """Yield a function that counts the runs of a statement, with how many rows or keys each was given."""
 
-    def count(name: str, parameter: str) -> list[int]:
-        statement: Statement = getattr(sql, name)
+    def count(name: str, parameter: str, module: Any = sql) -> list[int]:
+        statement: Statement = getattr(module, name)
         sizes: list[int] = []
 
         class Counted:
@@ -47,7 +48,7 @@ def counted(monkeypatch):
 
                 return run
 
-        monkeypatch.setattr(sql, name, Counted())
+        monkeypatch.setattr(module, name, Counted())
         return sizes
 
     return count
@@ -65,7 +66,7 @@ def test_a_removed_limit_promotes_all_jobs_in_bounded_steps(monkeypatch, counted
     remove_the_limit(monkeypatch)
     monkeypatch.setattr(slots_module, "MAX_JOBS_PER_KEY", 2)
     monkeypatch.setattr(slots_module, "MAX_ROUNDS", 2)
-    promoted = counted("PROMOTE", "ids")
+    promoted = counted("PROMOTE", "ids", jobs_sql)
     assert lifecycle.let_in(["a"]) == 4
     assert promoted == [2, 2]
     while PromotionSweep().sweep():
@@ -126,7 +127,7 @@ def test_discard_parked_takes_a_batch_at_a_time(monkeypatch, counted):
             ids.append(enqueue(unique_and_one, f"{number}"))
         BlockedExecution.objects.update(key="limit-a", semaphore="limit-a")
     monkeypatch.setattr(operations, "MAX_DISCARDS_PER_TRANSACTION", 2)
-    sizes = counted("DISCARD", "ids")
+    sizes = counted("DISCARD_PARKED", "ids", jobs_sql)
     assert concurrency.discard_parked("limit-a") == 5
     assert sizes == [2, 2, 1]
     assert {state(id) for id in ids} == {"discarded"}

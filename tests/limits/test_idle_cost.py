@@ -6,7 +6,8 @@ import pytest
 from django.db import connection
 
 from django_pgbus.jobs import sql as tasks_sql
-from django_pgbus.limits import sql, sweeps
+from django_pgbus.jobs.sql import AWAITED_KEYS
+from django_pgbus.limits import sweeps
 from django_pgbus.models import Semaphore
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.own_connection import BY_INDEX
@@ -88,7 +89,7 @@ def test_the_sweep_does_not_read_future_parked_jobs(rows):
     cases = {
         "IN_USE": (worker_sql.IN_USE, None),
         "ANY_WAITING": (tasks_sql.ANY_WAITING, {"lease": "30 seconds"}),
-        "AWAITED_KEYS": (sql.AWAITED_KEYS, {"waits_for": "semaphore", "after": "", "limit": 1000}),
+        "AWAITED_KEYS": (AWAITED_KEYS, {"waits_for": "semaphore", "after": "", "limit": 1000}),
     }
     table, read = "pgbus_blocked_executions", {}
     with sessions() as planner:

@@ -11,6 +11,7 @@ from django.db import transaction
 from django_pgbus import Batch, Rate, enqueue_many, ensures_uniqueness, limits_concurrency, limits_rate, task
 from django_pgbus.jobs import recover
 from django_pgbus.limits.rate import tokens as rate_state
+from django_pgbus.limits.rate.starts import replace_missed_token
 from django_pgbus.limits.rate.tokens import delete_idle
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import Archived, BlockedExecution, Message, RateLimit, Slot
@@ -20,7 +21,6 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.execution.outcomes import Requeued, outcome_if_skipped
 from django_pgbus.testing import run_enqueued
-from django_pgbus.worker.pools.late_starts import replace_missed_token
 from tests.limits.constrained import claim_and_pick_up, enqueue, keys, parked, slots
 from tests.queueing import claim, complete, fail, make_due, state
 from tests.running import a_worker
@@ -222,7 +222,7 @@ def test_an_open_enqueue_does_not_block_workers():
 
 def test_the_sweep_releases_jobs_whose_producer_died_after_its_commit(monkeypatch):
     with monkeypatch.context() as patch:
-        patch.setattr("django_pgbus.jobs.create.release_after_commit", lambda keys: None)
+        patch.setattr("django_pgbus.jobs.parked.promote_after_commit", lambda awaited: None)
         id = enqueue(hourly)
     assert parked() == [id]
     PromotionSweep().sweep()

@@ -11,16 +11,16 @@ from typing import Any
 import pytest
 
 from django_pgbus.batches import finish
-from django_pgbus.jobs import claim, constraints, create, end, operations, recover
+from django_pgbus.jobs import claim, constraints, create, end, operations, parked, recover
+from django_pgbus.limits import acquiring, promoting
 from django_pgbus.limits import hooks as limit_hooks
-from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import claim_and_pick_up, enqueue
 from tests.sessions import TIMEOUT_SECONDS, Session
 
-LIFECYCLE_MODULES = (lifecycle, claim, end, create, operations, recover, promoting, limit_hooks)
+LIFECYCLE_MODULES = (lifecycle, claim, end, create, operations, recover, promoting, limit_hooks, acquiring)
 
 
 def patch_lifecycle(monkeypatch: pytest.MonkeyPatch, name: str, replacement: Any) -> None:
@@ -39,7 +39,7 @@ def long_lock_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def without_promotion_check(monkeypatch: pytest.MonkeyPatch) -> None:
     """without the promotion check after commit"""
-    monkeypatch.setattr(promoting, "_let_in_collected", lambda awaited: None)
+    monkeypatch.setattr(parked, "_promote_collected", lambda awaited: None)
     monkeypatch.setattr(finish, "finish_after_commit", lambda ids: None)
 
 

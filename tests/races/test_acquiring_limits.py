@@ -88,7 +88,7 @@ def test_a_requeue_between_claim_and_acquisition_keeps_the_slot():
 
 def every_delivery_is_still_leased(monkeypatch):
     """if the pick-up does not ask for the lease"""
-    patch_lifecycle(monkeypatch, "_lock_leased", lambda deliveries, lock_timeout: set(deliveries))
+    patch_lifecycle(monkeypatch, "lock_leased", lambda deliveries, lock_timeout: set(deliveries))
 
 
 @fails_if(every_delivery_is_still_leased)
@@ -165,7 +165,7 @@ def test_a_slot_is_freed_by_the_transaction_of_a_transactional_job():
     assert slots("a") == {waiting: 1}
 
 
-@fails_if(without("limits.DISCARD", ("WHERE blocked.id = ANY", "WHERE false AND blocked.id = ANY")))
+@fails_if(without("jobs.DISCARD_PARKED", ("WHERE blocked.id = ANY", "WHERE false AND blocked.id = ANY")))
 def test_a_discard_that_races_with_parking_at_acquisition_settles_the_parked_row():
     """It waits for the message and finds it gone; it looks among the parked after that, in a statement of its own."""
     started(alone, "k")

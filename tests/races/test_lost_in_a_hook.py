@@ -44,7 +44,7 @@ def test_a_session_lost_during_acquisition_costs_no_attempt(worker, monkeypatch)
     enqueue(alone, "k")
     w = worker()
     with monkeypatch.context() as patch:
-        patch_lifecycle(patch, "_free_expired_keys", lambda keys: transaction.on_commit(lose_the_session, robust=True))
+        patch_lifecycle(patch, "free_expired_keys", lambda keys: transaction.on_commit(lose_the_session, robust=True))
         with pytest.raises(DatabaseError):
             w.settle()
     w.settle()

@@ -17,6 +17,7 @@ from django.db import connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
+from django_pgbus.jobs import sql as jobs_sql
 from django_pgbus.jobs.constraints import readable
 from django_pgbus.limits import sql
 from django_pgbus.limits.concurrency.policy import DEFAULT_DURATION, BoundLimit
@@ -29,7 +30,7 @@ from django_pgbus.tasks.rules import as_declared_now
 MAX_KEYS_PER_PROMOTION: Final = 500
 # The most waiting jobs that one transaction moves to their queues for each concurrency key.
 MAX_JOBS_PER_KEY: Final = 100
-# The most jobs that one sql.PROMOTE statement moves. It is small because the statement searches its arrays for every job.
+# The most jobs that one PROMOTE statement moves. It is small because the statement searches its arrays for every job.
 MAX_ROWS_PER_STATEMENT: Final = 500
 # A transaction takes advisory locks to show other transactions which concurrency keys it is inserting rows for. It takes
 # at most this many, because PostgreSQL's lock table is small, and all sessions share it.
@@ -234,7 +235,7 @@ def _promote_locked(locked: dict[str, int], promotable: Mapping[str, PromotableK
         ids, ordinals, durations, constraints = map(
             list, zip(*chosen[start : start + MAX_ROWS_PER_STATEMENT], strict=True)
         )
-        rows += sql.PROMOTE.rows(ids=ids, ordinals=ordinals, durations=durations, constraints=constraints)
+        rows += jobs_sql.PROMOTE.rows(ids=ids, ordinals=ordinals, durations=durations, constraints=constraints)
     return rows
 
 

@@ -8,16 +8,14 @@ from typing import Final
 
 from django.db import transaction
 
-from django_pgbus import signals
 from django_pgbus.conf import database
+from django_pgbus.jobs import parked
 from django_pgbus.jobs.document import options_in
-from django_pgbus.jobs.outcomes import ReadyRow, notify_ready
-from django_pgbus.limits import parked
+from django_pgbus.jobs.outcomes import ReadyRow
 from django_pgbus.limits.rate import policy as rate_limits
 from django_pgbus.limits.rate import tokens
 from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.postgres import retrying
-from django_pgbus.postgres.after_commit import collect
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery, StartWindow
@@ -45,9 +43,9 @@ class TokenRequests:
         }
         self._states = tokens.lock(one.key for one, _ in self._wanted.values())
 
-    def take(self, deliveries: Iterable[Delivery], lead: float) -> dict[Delivery, str]:
+    def take(self, deliveries: Iterable[Delivery], lead: float) -> dict[Delivery, BoundRate]:
         """
-        Give each job a start time (token) in `start` if its rate limit allows. Return the keys of the jobs that must wait.
+        Give each job a start time (token) in `start` if its rate limit allows. Return the jobs that must wait.
 
         A job that would expire before it starts takes no token and does not wait. It is marked as `too_late`.
         """
@@ -62,7 +60,7 @@ class TokenRequests:
                     continue
                 delivery.start = tokens.take(self._states[one.key], rate, delivery.id, lead)
                 if delivery.start is None:
-                    refused[delivery] = one.key
+                    refused[delivery] = one
         tokens.save(self._states.values())
         return refused
 
@@ -115,7 +113,7 @@ def release_due() -> float:
 
     if (seconds := tokens.next_release_in()) > 0:  # Usually another worker has been faster.
         return seconds
-    _report_promoted(retrying(transition))
+    parked.announce(retrying(transition))
     return tokens.next_release_in()
 
 
@@ -132,9 +130,7 @@ def release_expired() -> int:
         with transaction.atomic(using=database()):
             return parked.promote(tokens.lock_expired())
 
-    rows = retrying(transition)
-    _report_promoted(rows)
-    return len(rows)
+    return parked.announce(retrying(transition))
 
 
 def release_keys(keys: Iterable[str], *, even_planned: bool = False) -> int:
@@ -157,23 +153,7 @@ def release_keys(keys: Iterable[str], *, even_planned: bool = False) -> int:
     for start in range(0, len(wanted), tokens.MAX_KEYS):
         for _, done in all_or_each(wanted[start : start + tokens.MAX_KEYS], transition):
             rows, planned = done or ([], False)
-            _report_promoted(rows)
-            count += len(rows)
+            count += parked.announce(rows)
             if planned:
                 wake.once_committed(lambda: wake.notify([["rate"]]))
     return count
-
-
-def _report_promoted(rows: Sequence[ReadyRow]) -> None:
-    if rows:
-        notify_ready(rows)
-        signals.jobs_promoted.send_robust(sender=None, count=len(rows))
-
-
-def release_after_commit(keys: set[str]) -> None:
-    """
-    After the caller's transaction commits, start queueing the jobs that wait for these rate limit keys.
-
-    This is deferred so that the caller's transaction never locks a rate limit's row. Locks: none.
-    """
-    collect(release_keys, keys)

@@ -1,26 +1,18 @@
-"""Take and free uniqueness keys. `tasks.lifecycle` calls these thin wrappers around `sql.py`."""
+"""Take and free uniqueness keys."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from django.db import transaction
 
 from django_pgbus.conf import database
+from django_pgbus.jobs.constraints import Bound
 from django_pgbus.limits.uniqueness import sql
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.keys import stored
-
-
-class KeyRequest(NamedTuple):
-    """A request for the uniqueness key that a claimed job needs before it can run."""
-
-    key: str
-    name: str
-    message: int
-    delivery: int
-    queue: str
+from django_pgbus.queues.message import Delivery
 
 
 class KeyHolder(NamedTuple):
@@ -31,7 +23,7 @@ class KeyHolder(NamedTuple):
     delivery: int | None  # None if the key is reserved for a job that has not started yet
 
 
-def take(wanted: Iterable[KeyRequest]) -> set[int]:
+def take(wanted: Mapping[Delivery, Bound]) -> set[int]:
     """
     Take the keys for jobs that are about to run, and return the ids of the jobs that got their key.
 
@@ -40,15 +32,14 @@ def take(wanted: Iterable[KeyRequest]) -> set[int]:
 
     Locks: uniqueness_keys.
     """
-    rows = list(wanted)
-    if not rows:
+    if not wanted:
         return set()
     taken = sql.TAKE.tuples(
-        keys=[one.key for one in rows],
-        names=[one.name for one in rows],
-        ids=[one.message for one in rows],
-        deliveries=[one.delivery for one in rows],
-        queues=[one.queue for one in rows],
+        keys=[key.key for key in wanted.values()],
+        names=[key.name for key in wanted.values()],
+        ids=[job.id for job in wanted],
+        deliveries=[job.delivery for job in wanted],
+        queues=[job.queue for job in wanted],
     )
     return {id for (id,) in taken}
 

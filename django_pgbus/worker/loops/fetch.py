@@ -20,6 +20,7 @@ from django_pgbus import signals
 from django_pgbus.events import claims
 from django_pgbus.events.subscriptions import SubscriptionWriter
 from django_pgbus.jobs import recover
+from django_pgbus.limits.rate.starts import PacedJobs
 from django_pgbus.postgres.listen import Calm
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import is_connection_loss
@@ -32,7 +33,6 @@ from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.loops.base import ConnectedLoop
 from django_pgbus.worker.loops.fast_poll import FastPoll, NotifiedJobs
 from django_pgbus.worker.loops.fetch_state import Cancellations, ContendedJobs, SuspectGate, try_acquire
-from django_pgbus.worker.loops.paced import PacedJobs
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.reports import Reporter
 

@@ -7,12 +7,12 @@ from collections.abc import Callable
 from itertools import groupby
 from typing import Any, Final
 
+from django_pgbus.limits.rate.starts import replace_missed_token
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks.execution.executor import START_RETRY_SECONDS, Executor, JobRun, Outcome
 from django_pgbus.tasks.execution.runnable import known
 from django_pgbus.worker import config
 from django_pgbus.worker.pools.coroutines import CoroutinePool
-from django_pgbus.worker.pools.late_starts import replace_missed_token
 from django_pgbus.worker.pools.threads import ThreadPool
 from django_pgbus.worker.shared_memory import COROUTINES_PER_THREAD, MAX_BUFFERED_JOBS, Scoreboard, coroutine_cells
 

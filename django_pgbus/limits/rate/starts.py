@@ -1,8 +1,4 @@
-"""
-Move rate-limited jobs back to their queue on time, and hold claimed ones until their limit lets them start.
-
-A job that exceeds its rate limit waits outside its queue. To release the job is to move it back to the queue.
-"""
+"""Start rate-limited jobs on time in a worker: release them to their queue, and hold claimed ones until their turn."""
 
 from __future__ import annotations
 
@@ -10,13 +6,13 @@ import threading
 import time
 from bisect import insort
 from collections.abc import Callable, Container, Sequence
-from typing import Final
+from typing import Final, Protocol
 
 from django_pgbus.jobs import constraints
+from django_pgbus.limits.rate import pacing
+from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.reporting import report_error
-from django_pgbus.worker.pools.queue_group import QueueGroup
 
 # The minimum time between two tries to move rate-limited jobs back to their queues. A rate limit key that another process
 # has locked stays due, and would otherwise be retried in a tight loop.
@@ -25,6 +21,13 @@ TIMER_IDLE_SECONDS: Final = 1.0
 # The minimum time between two calls of `on_capacity`, which tells the fetch loop that it may be able to claim more
 # jobs.
 CAPACITY_REPORT_SECONDS: Final = 0.05
+
+
+class QueueGroup(Protocol):
+    """The worker's queue group that a job was claimed for."""
+
+    def put_first(self, delivery: Delivery) -> None:
+        """Run the job next."""
 
 
 class PacedJobs:
@@ -39,11 +42,11 @@ class PacedJobs:
         self._changed = threading.Condition()
         self._has_timer = False
         self._jobs: list[tuple[float, QueueGroup, Delivery]] = []
-        self._next_release = float("inf")
+        self.next_release = float("inf")  # the monotonic time at which waiting jobs are next released
 
     def release_in(self, seconds: float) -> None:
         """Record that jobs waiting for a rate limit must be moved back to their queues within `seconds`."""
-        self._next_release = min(self._next_release, time.monotonic() + seconds)
+        self.next_release = min(self.next_release, time.monotonic() + seconds)
 
     def on_parked(self, deliveries: Sequence[Delivery]) -> None:
         """
@@ -53,7 +56,7 @@ class PacedJobs:
 
         This process must do that itself, because no other process knows that the jobs are waiting.
         """
-        if any(constraints.readable(delivery.constraints).rate for delivery in deliveries):
+        if any(constraints.readable(delivery.constraints).get(BoundRate) for delivery in deliveries):
             self.release_in(0.0)
 
     def release_if_due(self) -> None:
@@ -62,14 +65,9 @@ class PacedJobs:
 
         If this fails, the next poll schedules another release.
         """
-        if time.monotonic() >= self._next_release:
-            self._next_release = float("inf")
-            self.release_in(max(MIN_RELEASE_SECONDS, lifecycle.release_due()))
-
-    @property
-    def next_release(self) -> float:
-        """Return the monotonic time at which rate-limited jobs are next moved back to their queues, or infinity."""
-        return self._next_release
+        if time.monotonic() >= self.next_release:
+            self.next_release = float("inf")
+            self.release_in(max(MIN_RELEASE_SECONDS, pacing.release_due()))
 
     def hold(self, group: QueueGroup, deliveries: Sequence[Delivery]) -> list[Delivery]:
         """Hold back the jobs whose rate limit has given them a start time, and return the others."""
@@ -123,3 +121,27 @@ class PacedJobs:
                     reported_at = now
                     self._on_capacity()
             self._has_timer = False
+
+
+def replace_missed_token(delivery: Delivery) -> None:
+    """
+    If the job has missed its start time, get a new one from the rate limit and sleep until then (under half a second).
+
+    Requeueing would not help on a worker whose threads are always busy, because the job would be late again. If the
+    rate limit allows no start that soon, the job keeps its missed start time and the executor requeues it.
+    """
+    if delivery.start is None:
+        return
+    if (now := time.monotonic()) <= delivery.start.latest:
+        if now < delivery.start.earliest:  # This happens only if the timer thread could not be started.
+            time.sleep(delivery.start.earliest - now)
+        return
+    bound = constraints.readable(delivery.constraints).get(BoundRate)
+    try:
+        window = pacing.replace_token(delivery, bound) if bound is not None else None
+    except Exception as error:
+        report_error("replacement of a rate limit's token", error)
+        return
+    if window is not None:
+        delivery.start = window
+        time.sleep(max(0.0, window.earliest - time.monotonic()))

@@ -1,0 +1,141 @@
+"""
+Parked jobs: jobs that wait outside their queue, in `pgbus_blocked_executions`, for one of their rules or for a newer worker.
+
+The columns `waits_for` and `key` tell what a job waits for. To promote the job is to move it to its queue. The feature whose
+rule parked a job decides when to do that, in its `promote` hook.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+
+from django_pgbus import signals
+from django_pgbus.jobs import hooks, sql
+from django_pgbus.jobs.constraints import Bound
+from django_pgbus.jobs.outcomes import EndedJob, ReadyRow, notify_ready
+from django_pgbus.postgres import retrying
+from django_pgbus.postgres.after_commit import collect
+from django_pgbus.queues.message import Delivery, token_arrays
+
+MAX_ROWS: Final = 1000
+
+Awaited = tuple[str, str]  # the `waits_for` and `key` of some parked jobs
+
+
+@dataclass(frozen=True, slots=True)
+class ParkRequest:
+    """A request to take a claimed job out of its queue until `rule` lets it run."""
+
+    delivery: Delivery
+    rule: Bound
+    limit: Bound | None  # the job's concurrency limit, whose key is stored too
+    due_in: float | None = None  # seconds until the job may run, or None if it may run now
+    fenced: bool = True  # whether to raise the delivery number, so that the current run can no longer store an outcome
+    dropped: str = ""  # if not empty, the job is discarded instead of parked, for this reason
+    deadline: float | None = None  # when the job expires, in seconds since 1970, if it must be promoted then
+
+
+class ParkResult(NamedTuple):
+    """The result of `park()` for one job: its batch id, and whether the job was discarded rather than set aside to wait."""
+
+    discarded: bool
+    batch: int | None
+
+
+def park(parks: Iterable[ParkRequest]) -> dict[int, ParkResult]:
+    """
+    Take claimed jobs out of their queue to wait, and return the results by job id.
+
+    No attempt is counted. A job that has been requeued or claimed again since the caller claimed it is left unchanged
+    and is missing from the result.
+
+    Locks: messages.
+    """
+    rows = sorted(parks, key=lambda one: one.delivery.id)
+    if not rows:
+        return {}
+    gone = sql.PARK.tuples(
+        **token_arrays([one.delivery for one in rows]),
+        waits_for=[one.rule.waits_for for one in rows],
+        keys=[one.rule.key for one in rows],
+        semaphores=[one.limit and one.limit.key for one in rows],
+        due_in=[one.due_in for one in rows],
+        raised=[int(one.fenced) for one in rows],
+        dropped=[one.dropped for one in rows],
+        deadlines=[one.deadline for one in rows],
+    )
+    return {id: ParkResult(discarded, batch) for id, discarded, batch in gone}
+
+
+def make_due(queues: Sequence[str], limit: int = MAX_ROWS) -> set[Awaited]:
+    """
+    Mark the parked jobs of these queues as due if their scheduled time has passed, and return what they now wait for.
+
+    Locks: blocked_executions (skipping).
+    """
+    return set(retrying(lambda: sql.MAKE_DUE.tuples(queues=list(queues), limit=limit))) if queues else set()
+
+
+def make_due_now(ids: Sequence[int]) -> dict[int, Awaited]:
+    """
+    Mark parked jobs as due ahead of their scheduled time, and return what each changed job now waits for.
+
+    Locks: blocked_executions.
+    """
+    return {id: (waits_for, key) for id, waits_for, key in sql.MAKE_DUE_NOW.tuples(ids=list(ids))} if ids else {}
+
+
+def promote_after_commit(awaited: Iterable[Awaited]) -> None:
+    """After the caller's transaction commits, let the features promote the jobs that wait for these keys. Locks: none."""
+    collect(_promote_collected, awaited)
+
+
+def _promote_collected(awaited: Collection[Awaited]) -> None:
+    hooks.promote(awaited)
+
+
+def announce(promoted: Sequence[ReadyRow]) -> int:
+    """Notify workers of jobs that were promoted, send `jobs_promoted`, and return the count."""
+    if promoted:
+        notify_ready(promoted)
+        signals.jobs_promoted.send_robust(sender=None, count=len(promoted))
+    return len(promoted)
+
+
+def promote(ids: list[int]) -> list[ReadyRow]:
+    """
+    Move these waiting jobs to their queues without assigning slots, and return the new rows.
+
+    The caller must have locked the jobs.
+    """
+    nothing: list[None] = [None] * len(ids)
+    return sql.PROMOTE.rows(ids=ids, ordinals=nothing, durations=nothing, constraints=nothing) if ids else []
+
+
+def of_key(waits_for: str, key: str, up_to: int, limit: int, seen_at: str | None = None) -> list[int]:
+    """
+    Lock the jobs that wait for a key, and return their ids, next to run first.
+
+    Only jobs with an id up to `up_to` that were already waiting at the time `seen_at` are included.
+
+    Locks: blocked_executions (SKIP LOCKED).
+    """
+    rows = sql.PARKED_OF_KEY.tuples(waits_for=waits_for, key=key, up_to=up_to, seen_at=seen_at, limit=limit)
+    return [id for (id,) in rows]
+
+
+def discard(ids: Sequence[int]) -> list[EndedJob]:
+    """
+    Archive those of the jobs that are parked as discarded, and return them. The caller must pass them to `end.end`.
+
+    Locks: blocked_executions.
+    """
+    rows = sql.DISCARD_PARKED.rows(ids=list(ids)) if ids else []
+    return [EndedJob(row.id, "discarded", row.batch_id, constrained=True, is_parent=row.is_parent) for row in rows]
+
+
+def awaited_keys(waits_for: str, after: str, limit: int) -> list[str]:
+    """Return up to `limit` keys that due jobs are waiting for, in byte order, starting after `after`."""
+    return [key for (key,) in sql.AWAITED_KEYS.tuples(waits_for=waits_for, after=after, limit=limit)]

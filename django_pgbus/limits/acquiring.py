@@ -1,0 +1,122 @@
+"""
+Check the limits of claimed jobs: take the slot, the uniqueness key and the rate token that each needs before it runs.
+
+`admission.py` has the first check, at enqueue.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from django_pgbus import signals
+from django_pgbus.jobs import constraints, parked
+from django_pgbus.jobs.claim import lock_leased
+from django_pgbus.jobs.end import end
+from django_pgbus.jobs.outcomes import EndedJob, KeyConflict, PickedUp
+from django_pgbus.jobs.parked import ParkRequest
+from django_pgbus.limits.concurrency import slots
+from django_pgbus.limits.concurrency.policy import BoundLimit
+from django_pgbus.limits.promoting import free_expired_keys, let_in_after_commit
+from django_pgbus.limits.rate import pacing
+from django_pgbus.limits.rate.policy import BoundRate
+from django_pgbus.limits.uniqueness import keys
+from django_pgbus.limits.uniqueness.policy import BoundKey, while_executing
+from django_pgbus.postgres.timeouts import all_or_each
+from django_pgbus.queues import wake
+from django_pgbus.queues.message import Delivery
+
+
+class _Needs(NamedTuple):
+    """The rules that are checked before a job runs. An `until_executed` key was already taken by the enqueue."""
+
+    limit: BoundLimit | None
+    key: BoundKey | None
+    rate: BoundRate | None
+
+    @classmethod
+    def of(cls, delivery: Delivery) -> _Needs:
+        bound = constraints.readable(delivery.constraints)
+        return cls(bound.get(BoundLimit), while_executing(bound), bound.get(BoundRate))
+
+
+def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
+    """
+    Acquire the slots, uniqueness keys and rate tokens that newly claimed jobs need.
+
+    A job that needs both a slot and a key gets both or neither. If its slot is gone, the job is parked. If its key is
+    held, the job is parked or discarded, depending on `on_conflict`. Neither case counts as an attempt. A rate-limited job
+    also takes a token, an exact start time that is stored in its `start`. Without a token it is parked, and keeps its slot.
+
+    Keys held by unresponsive workers are freed first, in an earlier transaction.
+
+    Locks: messages, rate_limits, semaphore_slots, uniqueness_keys.
+    """
+    result = PickedUp()
+    if not (needs := {delivery: needed for delivery in deliveries if any(needed := _Needs.of(delivery))}):
+        return result
+    free_expired_keys(sorted({needed.key.key for needed in needs.values() if needed.key}))
+    for subset, done in all_or_each(list(needs), lambda some, timeout: _acquire_slot_and_key(some, needs, timeout)):
+        picked, semaphores, unique_keys = done or (PickedUp(contested=list(subset)), (), ())
+        _mark_ended(picked)
+        # Check for free slots and keys again. Another transaction may have freed one before this commit, when it could
+        # not yet see that these jobs are waiting.
+        let_in_after_commit(semaphores, unique_keys)
+        result.add(picked)
+    if result.parked:
+        signals.jobs_parked.send_robust(sender=None, count=len(result.parked))
+    for delivery in result.dropped:
+        if key := needs[delivery].key:
+            KeyConflict(key=key.label, holder=None, on_conflict=key.on_conflict).report(delivery.task)
+    return result
+
+
+def _acquire_slot_and_key(
+    deliveries: Sequence[Delivery], needs: Mapping[Delivery, _Needs], lock_timeout: str | None
+) -> tuple[PickedUp, set[str], set[str]]:
+    """
+    Give each claimed job both its concurrency slot and its uniqueness key, or else park or discard it.
+
+    Also return the concurrency keys and the uniqueness keys that may now be free. Call this inside a transaction.
+    """
+    began = time.monotonic()
+    locked = lock_leased(deliveries, lock_timeout)
+    lead = pacing.lead_after(time.monotonic() - began)
+    picked = PickedUp(lost=[delivery for delivery in deliveries if delivery not in locked])
+    leased = {delivery: needs[delivery] for delivery in deliveries if delivery in locked}
+    tokens = pacing.TokenRequests({d: needed.rate for d, needed in leased.items() if needed.rate})
+    has_slot = slots.start_leases(sorted(d.id for d, needed in leased.items() if needed.limit))
+    wanted = {d: key for d, (limit, key, _) in leased.items() if key and (not limit or d.id in has_slot)}
+    has_key = keys.take(wanted)
+    waits_for_key = {d.id: key.key for d, key in wanted.items() if d.id not in has_key}
+    semaphores = set(slots.free(sorted(waits_for_key.keys() & has_slot)))
+    parks = []
+    for delivery, (limit, key, _) in leased.items():
+        if key and delivery.id in waits_for_key:
+            dropped = "" if key.on_conflict == "reject" else "Another job held its key."
+            parks.append(ParkRequest(delivery, key, limit, dropped=dropped))
+        elif limit and delivery.id not in has_slot:
+            parks.append(ParkRequest(delivery, limit, limit))
+            semaphores.add(limit.key)
+        else:
+            picked.taken.append(delivery)
+    refused = tokens.take(picked.taken, lead)
+    parks += [ParkRequest(d, rate, needs[d].limit, deadline=pacing.deadline_of(d)) for d, rate in refused.items()]
+    for request in parks:
+        (picked.dropped if request.dropped else picked.parked).append(request.delivery)
+    gone = parked.park(parks)
+    if keep_slot := sorted(has_slot.intersection(delivery.id for delivery in refused)):
+        slots.stop_leases(keep_slot)
+        semaphores.update(slots.free([id for id in keep_slot if gone[id].discarded]))
+    # Release the keys that were reserved for these jobs, so that a job that waits for a slot does not block its key.
+    freed = keys.free([id for id, one in gone.items() if one.discarded], sorted(gone))
+    if discarded := [EndedJob(id, "discarded", one.batch) for id, one in gone.items() if one.discarded]:
+        wake.once_committed(lambda: _mark_ended(picked))  # before the commit hooks of the features, which may take long
+        end(discarded)
+    return picked, semaphores, {*freed, *waits_for_key.values()}
+
+
+def _mark_ended(picked: PickedUp) -> None:
+    for delivery in picked.gone:
+        delivery.ended = True  # The job's row was removed on purpose: the heartbeat must not report a lost lease.
