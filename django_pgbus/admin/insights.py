@@ -95,8 +95,8 @@ class InsightsAdmin(SinglePageAdmin):
             "charts": _charts(points, filters.window) if overall.number else [],
             "nothing": not overall.number,
             "orders": {name: filters.url(order=name) for name in stats.ORDERS},
-            "tasks": _table(tasks, MAX_TASKS, filters, "task", errors_url),
-            "queues": _table(queues, MAX_QUEUES, filters, "queue", errors_url),
+            "tasks": formatting.first_rows([_row(runs, filters, "task", errors_url) for runs in tasks], MAX_TASKS),
+            "queues": formatting.first_rows([_row(runs, filters, "queue", errors_url) for runs in queues], MAX_QUEUES),
         }
 
 
@@ -135,11 +135,6 @@ def _cards(runs: Runs, window: Window) -> Iterator[dict[str, Any]]:
             yield {"label": ended, "number": formatting.number(number)}
 
 
-def _table(found: Sequence[Runs], limit: int, filters: InsightFilters, by: str, errors_url: str) -> dict[str, Any]:
-    return {
-        "rows": [_row(runs, filters, by, errors_url) for runs in found[:limit]],
-        "most": formatting.number(limit) if len(found) > limit else "",
-    }
 
 
 def _row(runs: Runs, filters: InsightFilters, by: str, errors_url: str) -> dict[str, Any]:

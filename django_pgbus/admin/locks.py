@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from functools import partial
 from typing import Any, Final
 
@@ -20,63 +20,21 @@ from django_pgbus.admin.common.objects import AdminLog, ObjectAction, ObjectActi
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.batches.models import Batch
 from django_pgbus.conf import database
-from django_pgbus.limits import secret_keys
 from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.limits.concurrency.stats import ConcurrencyTotals, KeyStats
-from django_pgbus.limits.rate import stats
+from django_pgbus.limits.secret_keys import ListedKey
 from django_pgbus.limits.uniqueness import keys as unique_keys
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.limits.uniqueness.models import UniquenessKey
 from django_pgbus.limits.uniqueness.stats import LockStats
-from django_pgbus.postgres import retrying
-from django_pgbus.postgres.keys import StoredKey, key_problem, stored
+from django_pgbus.postgres.keys import StoredKey
 from django_pgbus.queues.models import Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import keys as key_names
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.results import parsed_id
-
-# --- The section of the locks page that lists rate limits ---------------------------------------------------
-
-
-def section(search: str, parked_url: Callable[[str], str], max_key_characters: int) -> dict[str, Any]:
-    """Return the template context of the section. `parked_url` builds the link to the jobs waiting for a key."""
-    wanted = None
-    if search:
-        resolved = secret_keys.resolve(search)
-        wanted = [] if key_problem(resolved) else sorted({resolved, stored(resolved)})
-    keys = stats.keys(wanted)
-    masked = key_names.names_of([key.sample for key in keys if key.sample is not None])
-    rows = []
-    for key in keys:
-        name = masked.get(key.key, key.name)
-        if not (key.rate or key.waiting) or key_names.confirms_guess(search, name):
-            continue
-        rows.append(
-            {
-                "key": formatting.shortened(name or key.key, max_key_characters),
-                "limit": formatting.rate_in_words(key.rate) if key.rate else "",
-                "next": _next_start(key.next_in),
-                "waiting": formatting.count(key.waiting),
-                "waiting_url": parked_url(secret_keys.reference(key.key, name)) if key.waiting else "",
-            }
-        )
-    return {"rows": rows, "most": formatting.number(stats.MAX_KEYS) if len(rows) >= stats.MAX_KEYS else ""}
-
-
-def _next_start(seconds: float) -> str:
-    if seconds < 1:
-        return gettext("within a second")
-    return gettext("in %(age)s") % {"age": formatting.age(seconds)}
-
-
-# ------------------------------------------------------------------------------------------------------------
-# Admin actions on one key: release its concurrency slots, discard the jobs waiting for them, or free a uniqueness key.
-#
-# A key may contain any character, so it is passed in the confirmation page's query string instead of its path. Hidden
-# form fields record what the operator saw, so that jobs that arrive later are not affected.
 
 
 class KeyAction(ObjectAction):
@@ -89,7 +47,7 @@ class KeyAction(ObjectAction):
 
     def key(self, found: Any) -> str:
         """Return the key's masked name."""
-        return str(found.name or found.key)
+        return str(found.label)
 
 
 class Release(KeyAction):
@@ -106,7 +64,7 @@ class Release(KeyAction):
 
     def find(self, query: QueryDict) -> KeyStats | None:
         """Return the key's statistics if any of its slots is held."""
-        found = _concurrency_key(query)
+        found = key_names.concurrency_key(query.get("key", ""))
         return found if found and found.slots else None
 
     def ask(self, found: KeyStats) -> dict[str, Any]:
@@ -153,18 +111,11 @@ class Release(KeyAction):
         """Release the slots and report the count. Runs that the confirmation page did not show keep their slots."""
         shown = _parse_deliveries(form.get("running", ""))
         kept = [run for run in _parse_deliveries(",".join(found.leased)) if run not in shown]
-
-        def transition() -> int:
-            with transaction.atomic(using=database()):
-                freed: int = concurrency.release(StoredKey(found.key), even_running=bool(shown), only=shown)
-                if freed:
-                    log(
-                        Semaphore(key=secret_keys.reference(found.key, found.name), name=found.name),
-                        _released_message(freed),
-                    )
-                return freed
-
-        freed = retrying(transition)
+        freed = log.change(
+            Semaphore(key=found.reference, name=found.name),
+            lambda: concurrency.release(StoredKey(found.key), even_running=bool(shown), only=shown),
+            _released_message,
+        )
         if freed or not kept:
             yield _released_message(freed), messages.SUCCESS if freed else messages.WARNING
         if kept:
@@ -186,7 +137,7 @@ class DiscardParked(KeyAction):
 
     def find(self, query: QueryDict) -> KeyStats | None:
         """Return the key's statistics if any job is waiting for one of its slots."""
-        found = _concurrency_key(query)
+        found = key_names.concurrency_key(query.get("key", ""))
         return found if found and found.parked else None
 
     def ask(self, found: KeyStats) -> dict[str, Any]:
@@ -214,10 +165,10 @@ class DiscardParked(KeyAction):
 
     def carry_out(self, found: KeyStats, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
         """Discard the jobs. That takes several transactions, so write one admin log entry before and one after."""
-        up_to, seen_at = parsed_id(form.get("up_to", "")), _time(form.get("seen_at", ""))
-        about = Semaphore(key=secret_keys.reference(found.key, found.name), name=found.name)
+        up_to, seen_at = parsed_id(form.get("up_to", "")), parse_timestamp(form.get("seen_at", ""))
+        about = Semaphore(key=found.reference, name=found.name)
         log(about, gettext("Started discarding the parked jobs up to job %(id)s.") % {"id": up_to})
-        done = concurrency.discard_parked(StoredKey(found.key), up_to=up_to, seen_at=seen_at)
+        done = concurrency.discard_parked(StoredKey(found.key), up_to=up_to, seen_at=seen_at.isoformat() if seen_at else None)
         text = ngettext("%(number)s parked job was discarded.", "%(number)s parked jobs were discarded.", done)
         text %= {"number": formatting.number(done)}
         log(about, text)
@@ -234,10 +185,8 @@ class DiscardLock(KeyAction):
 
     def find(self, query: QueryDict) -> LockStats | None:
         """Return the lock if the job or batch named in the query string still holds it."""
-        key = secret_keys.resolve(query.get("key", ""))
-        found = None if key_problem(key) else uniqueness_stats.lock(key)
-        held = [found] if found and str(found.message) == query.get("job") else []
-        return next(iter(key_names.masked_locks(held, query.get("key", ""))), None)
+        found = key_names.unique_key(query.get("key", ""))
+        return found if found and str(found.message) == query.get("job") else None
 
     def ask(self, found: LockStats) -> dict[str, Any]:
         """Return the confirmation texts, which warn that the work may be done twice."""
@@ -277,18 +226,12 @@ class DiscardLock(KeyAction):
             done = gettext("The lock of batch %(id)s was discarded.")
             gone = gettext("Batch %(id)s did not hold the lock any more.")
 
-        def transition() -> bool:
-            with transaction.atomic(using=database()):
-                held = unique_keys.discard_lock(StoredKey(found.key), found.message)
-                if held:
-                    log(
-                        UniquenessKey(key=secret_keys.reference(found.key, found.name), name=found.name), log_text % job
-                    )
-                    let_in = partial(lifecycle.let_in, (), [found.key])
-                    transaction.on_commit(let_in, using=database(), robust=True)
-                return held
+        def discard() -> bool:
+            if held := unique_keys.discard_lock(StoredKey(found.key), found.message):
+                transaction.on_commit(partial(lifecycle.let_in, (), [found.key]), using=database(), robust=True)
+            return held
 
-        if retrying(transition):
+        if log.change(UniquenessKey(key=found.reference, name=found.name), discard, log_text % job):
             yield done % job, messages.SUCCESS
         else:
             yield gone % job, messages.WARNING
@@ -297,13 +240,8 @@ class DiscardLock(KeyAction):
 RELEASE: Final = Release()
 DISCARD_PARKED: Final = DiscardParked()
 DISCARD_LOCK: Final = DiscardLock()
-LOCK_ACTIONS: Final[tuple[ObjectAction, ...]] = (RELEASE, DISCARD_PARKED, DISCARD_LOCK)
 
 
-def _concurrency_key(query: QueryDict) -> KeyStats | None:
-    key = secret_keys.resolve(query.get("key", ""))
-    found = None if key_problem(key) else concurrency_stats.key(key)
-    return next(iter(key_names.masked_limits([found] if found else [], query.get("key", ""))), None)
 
 
 def _parse_deliveries(text: str) -> frozenset[tuple[int, int]]:
@@ -312,10 +250,6 @@ def _parse_deliveries(text: str) -> frozenset[tuple[int, int]]:
     return frozenset((int(id), int(delivery)) for id, _, delivery in pairs if parsed_id(id) and parsed_id(delivery))
 
 
-def _time(text: str) -> str | None:
-    """Normalize a timestamp string for PostgreSQL, or return None if it is invalid."""
-    found = parse_timestamp(text)
-    return None if found is None else found.isoformat()
 
 
 def _released_message(number: int) -> str:
@@ -323,7 +257,6 @@ def _released_message(number: int) -> str:
     return text % {"number": formatting.number(number)}
 
 
-# --- The locks page: uniqueness, concurrency and rate keys, the jobs that hold or wait for them, and action buttons
 
 MAX_KEY_CHARACTERS: Final = 120  # The tables truncate longer keys. Confirmation pages show the whole key.
 VIEW_LIMITED: Final = "pgbus.view_semaphore"
@@ -342,7 +275,7 @@ class LocksAdmin(ObjectActionAdmin):
     """A single page for uniqueness keys and limits. Each of the two sections requires its own view permission."""
 
     page_template = "locks.html"
-    object_actions = LOCK_ACTIONS
+    object_actions = (RELEASE, DISCARD_PARKED, DISCARD_LOCK)
 
     def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         """Return whether the user may view at least one of the sections."""
@@ -360,31 +293,24 @@ class LocksAdmin(ObjectActionAdmin):
             "rates": self._rates(request, search) if self.has_all(request, VIEW_LIMITED) else None,
         }
 
-    # --- uniqueness ---------------------------------------------------------------------------------------
 
     def _unique(self, request: HttpRequest, search: str) -> dict[str, Any]:
-        locks = key_names.masked_locks(uniqueness_stats.locks(secret_keys.resolve(search)), search)
+        rows = [self._unique_row(request, lock, waiting) for lock, waiting in key_names.unique_keys(search)]
         total = uniqueness_stats.total()
-        waiting = concurrency_stats.waiting_for([lock.key for lock in locks])
-        may_discard = self.may(request, DISCARD_LOCK)
         return {
             "total": formatting.count(total),
-            "rows": [
-                self._unique_row(request, lock, waiting.get(lock.key, Count(0)), may_discard=may_discard)
-                for lock in locks
-            ],
-            "may_discard": may_discard,
-            "most": formatting.number(len(locks)) if not search and total.number > len(locks) else "",
+            "rows": rows,
+            "may_discard": self.may(request, DISCARD_LOCK),
+            "most": formatting.number(len(rows)) if not search and total.number > len(rows) else "",
         }
 
     def _unique_row(
-        self, request: HttpRequest, lock: LockStats, waiting: Count, *, may_discard: bool
+        self, request: HttpRequest, lock: LockStats, waiting: Count
     ) -> dict[str, Any]:
         model, place = HOLDER_STATES[lock.place]
-        reference = secret_keys.reference(lock.key, lock.name)
         return {
-            "key": formatting.shortened(lock.name or lock.key, MAX_KEY_CHARACTERS),
-            "strategy": _label(lock.strategy),
+            "key": formatting.shortened(lock.label, MAX_KEY_CHARACTERS),
+            "strategy": str(dict(UniquenessKey.Strategy.choices).get(lock.strategy, lock.strategy)),
             "queue": formatting.printable(lock.queue),
             "job": lock.message,
             "holder": (gettext("batch %(id)s") if lock.of_batch else gettext("job %(id)s")) % {"id": lock.message},
@@ -393,58 +319,42 @@ class LocksAdmin(ObjectActionAdmin):
             "age": formatting.age(lock.held_for),
             "since": formatting.timestamp(lock.created_at),
             "waiting": formatting.count(waiting) if waiting else "",
-            "waiting_url": self._parked_url(request, "key", reference) if waiting else "",
-            "discard_url": self.action_url(DISCARD_LOCK, key=reference, job=lock.message) if may_discard else "",
+            "waiting_url": self._parked_url(request, "key", lock) if waiting else "",
+            "discard_url": self._action_url(request, DISCARD_LOCK, lock, job=lock.message),
         }
 
-    # --- concurrency --------------------------------------------------------------------------------------
 
     def _limited(self, request: HttpRequest, search: str) -> dict[str, Any]:
-        totals = concurrency_stats.totals()
-        if not search:
-            keys = concurrency_stats.busiest()
-        else:
-            resolved = secret_keys.resolve(search)
-            wanted = [] if key_problem(resolved) else sorted({resolved, stored(resolved)})
-            keys = [key for key in concurrency_stats.describe_keys(wanted) if key.slots or key.parked]
-        keys = key_names.masked_limits(keys, search)
-        may_release, may_discard = self.may(request, RELEASE), self.may(request, DISCARD_PARKED)
-        rows = [self._limited_row(request, key, release=may_release, discard=may_discard) for key in keys]
-        most = concurrency_stats.MAX_KEYS
+        rows = [self._limited_row(request, key) for key in key_names.concurrency_keys(search)]
         return {
-            "cards": list(self._cards(request, totals)),
-            "rows": rows,
-            "may_decide": may_release or may_discard,
-            "most": formatting.number(most) if len(rows) >= most else "",
+            "cards": self._cards(request, concurrency_stats.totals()),
+            "may_decide": self.may(request, RELEASE) or self.may(request, DISCARD_PARKED),
+            **formatting.table(rows, key_names.MAX_KEYS),
         }
 
-    def _cards(self, request: HttpRequest, totals: ConcurrencyTotals) -> Iterator[dict[str, Any]]:
-        oldest = totals.parked.oldest
-        for_keys = totals.parked_for_keys.number
-        note = ""
-        if for_keys:
-            note = gettext("and %(number)s waiting for a uniqueness key") % {"number": formatting.count(for_keys)}
-        yield {
-            "number": formatting.count(totals.parked.number),
-            "label": ngettext("parked job", "parked jobs", totals.parked.number.number),
-            "note": note,
-            "url": self.link(request, BlockedExecution, waits_for="semaphore") if totals.parked.number else "",
-        }
-        yield {"number": "" if oldest is None else formatting.age(oldest), "label": _("oldest wait")}
-        yield {
-            "number": formatting.count(totals.slots),
-            "label": ngettext("slot held", "slots held", totals.slots.number),
-        }
-        at_limit = ngettext("key at its limit", "keys at their limit", totals.at_limit.number)
-        yield {"number": formatting.count(totals.at_limit), "label": at_limit}
+    def _cards(self, request: HttpRequest, totals: ConcurrencyTotals) -> list[dict[str, Any]]:
+        parked, oldest, for_keys = totals.parked.number, totals.parked.oldest, totals.parked_for_keys.number
+        note = gettext("and %(number)s waiting for a uniqueness key") % {"number": formatting.count(for_keys)}
+        return [
+            {
+                "number": formatting.count(parked),
+                "label": ngettext("parked job", "parked jobs", parked.number),
+                "note": note if for_keys else "",
+                "url": self.link(request, BlockedExecution, waits_for="semaphore") if parked else "",
+            },
+            {"number": "" if oldest is None else formatting.age(oldest), "label": _("oldest wait")},
+            {"number": formatting.count(totals.slots), "label": ngettext("slot held", "slots held", totals.slots.number)},
+            {
+                "number": formatting.count(totals.at_limit),
+                "label": ngettext("key at its limit", "keys at their limit", totals.at_limit.number),
+            },
+        ]
 
-    def _limited_row(self, request: HttpRequest, key: KeyStats, *, release: bool, discard: bool) -> dict[str, Any]:
-        """Return the template row for a concurrency key. `release` and `discard` say which actions the user may run."""
-        reference = secret_keys.reference(key.key, key.name)
-        of_key = {"key": reference}
+    def _limited_row(self, request: HttpRequest, key: KeyStats) -> dict[str, Any]:
+        """Return the template row for a concurrency key."""
         more = key.slots.number - len(key.holders)
         return {
-            "key": formatting.shortened(key.name or key.key, MAX_KEY_CHARACTERS),
+            "key": formatting.shortened(key.label, MAX_KEY_CHARACTERS),
             "slots": formatting.count(key.slots),
             "capacity": "?" if key.capacity is None else formatting.number(key.capacity),
             "at_limit": key.at_limit,
@@ -459,22 +369,34 @@ class LocksAdmin(ObjectActionAdmin):
             "more": formatting.number(more) if more > 0 else "",
             "locked": _locked(key),
             "parked": formatting.count(key.parked),
-            "parked_url": self._parked_url(request, "semaphore", reference) if key.parked else "",
+            "parked_url": self._parked_url(request, "semaphore", key) if key.parked else "",
             "not_due": formatting.number(key.not_due) if key.not_due else "",
             "oldest": "" if key.oldest is None else formatting.age(key.oldest),
-            "release_url": self.action_url(RELEASE, **of_key) if release and key.slots else "",
-            "discard_url": self.action_url(DISCARD_PARKED, **of_key) if discard and key.parked else "",
+            "release_url": self._action_url(request, RELEASE, key) if key.slots else "",
+            "discard_url": self._action_url(request, DISCARD_PARKED, key) if key.parked else "",
         }
 
     def _rates(self, request: HttpRequest, search: str) -> dict[str, Any]:
-        return section(search, lambda key: self._parked_url(request, "rate", key), MAX_KEY_CHARACTERS)
+        rows = [
+            {
+                "key": formatting.shortened(key.label, MAX_KEY_CHARACTERS),
+                "limit": formatting.rate_in_words(key.rate) if key.rate else "",
+                "next": gettext("within a second") if key.next_in < 1 else gettext("in %(age)s") % {"age": formatting.age(key.next_in)},
+                "waiting": formatting.count(key.waiting),
+                "waiting_url": self._parked_url(request, "rate", key) if key.waiting else "",
+            }
+            for key in key_names.rate_keys(search)
+        ]
+        return formatting.table(rows, key_names.MAX_KEYS)
 
-    def _parked_url(self, request: HttpRequest, waits_for: str, key: str) -> str:
-        return self.link(request, BlockedExecution, waits_for=waits_for, key=key)
+    def _parked_url(self, request: HttpRequest, waits_for: str, key: ListedKey) -> str:
+        return self.link(request, BlockedExecution, waits_for=waits_for, key=key.reference)
+
+    def _action_url(self, request: HttpRequest, action: KeyAction, key: ListedKey, **query: Any) -> str:
+        return self.action_url(action, key=key.reference, **query) if self.may(request, action) else ""
 
 
-def _label(strategy: str) -> str:
-    return str(dict(UniquenessKey.Strategy.choices).get(strategy, strategy))
+
 
 
 def _leases(key: KeyStats) -> Iterator[dict[str, Any]]:

@@ -42,12 +42,9 @@ class WorkerAdmin(SinglePageAdmin):
     def page_context(self, request: HttpRequest) -> dict[str, Any]:
         """Return the context for the list of workers."""
         now, held = job_status.read_snapshot(), running_jobs()
-        workers, jobs_url = now.workers, self.link(request, Message)
-        return {
-            "title": _("Workers"),
-            "rows": [_row(worker, held.get(worker.id, NO_JOBS), now, jobs_url) for worker in workers],
-            "most": formatting.number(stats.MAX_WORKERS) if len(workers) >= stats.MAX_WORKERS else "",
-        }
+        jobs_url = self.link(request, Message)
+        rows = [_row(worker, held.get(worker.id, NO_JOBS), now, jobs_url) for worker in now.workers]
+        return {"title": _("Workers"), **formatting.table(rows, stats.MAX_WORKERS)}
 
 
 def worker_row(worker: WorkerStats, most_characters: int | None = None) -> dict[str, Any]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import base64
 import hashlib
+from dataclasses import dataclass
 from typing import Final
 
 from django.utils.crypto import constant_time_compare, salted_hmac
@@ -28,6 +29,24 @@ def reference(key: str, name: str) -> str:
     If the key's display `name` masks a secret, this is the encrypted key. Otherwise it is the key itself.
     """
     return _encrypt(key) if MASK in name else key
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ListedKey:
+    """The base of a key's statistics. `key` is the stored form. `name` is the original or masked form, or empty."""
+
+    key: str
+    name: str
+
+    @property
+    def label(self) -> str:
+        """Return the text to show for the key."""
+        return self.name or self.key
+
+    @property
+    def reference(self) -> str:
+        """Return the key's `reference()`."""
+        return reference(self.key, self.name)
 
 
 def for_log(key: str) -> str:

@@ -8,9 +8,11 @@ the MCP server's is always English.
 from __future__ import annotations
 
 from enum import Enum, auto
+from typing import Any
 
 from django_pgbus.reporting.job_status import SystemSnapshot
-from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByGap, HeldByLease, Hold, StreamState
+from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByGap, HeldByLease, Hold, StreamState, Writer
+from django_pgbus.worker.stats import is_consumed
 
 
 class GroupStatus(Enum):
@@ -51,8 +53,7 @@ class Blocker(Enum):
 
 def is_followed(stream: StreamState, group: GroupState, situation: SystemSnapshot) -> bool:
     """Return True if a running worker is configured to consume the group."""
-    name = f", {stream.name}/{group.name}, "
-    return any(worker.takes_jobs and name in f", {worker.streams}, " for worker in situation.workers)
+    return is_consumed(f"{stream.name}/{group.name}", situation.workers)
 
 
 def status_of(group: GroupState, *, followed: bool) -> GroupStatus:
@@ -87,6 +88,26 @@ def blockers(group: GroupState) -> list[tuple[Blocker, Hold]]:
     found = [(_blocker(hold), hold) for hold in group.holds]
     # Entries that were handed back after TryLater are stored as an expired lease, but no worker has failed.
     return [(blocker, hold) for blocker, hold in found if group.backoff is None or blocker is not Blocker.EXPIRED_LEASE]
+
+
+def blocker_values(hold: Hold, situation: SystemSnapshot) -> dict[str, Any]:
+    """Return the unformatted values that a sentence about a blocker can mention. Positions are the only integers."""
+    match hold:
+        case HeldByLease():
+            worker = situation.name_of(hold.worker)
+            return {"low": hold.low, "high": hold.high, "worker": worker, "time": hold.claimed_at, "until": hold.until}
+        case HeldByEntry():
+            return {"position": hold.position, "time": hold.due_at}
+        case HeldByGap(writer=Writer() as writer):
+            return {
+                "position": hold.position,
+                "name": writer.gid,
+                "pid": str(writer.pid),
+                "database": writer.database or "",
+                "who": writer.application or writer.role,
+                "age": writer.seconds,
+            }
+    return {"position": hold.position}
 
 
 def _blocker(hold: Hold) -> Blocker:

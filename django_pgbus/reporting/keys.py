@@ -7,7 +7,7 @@ declared the argument sensitive, have no masked name. This module computes it fr
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar
@@ -18,8 +18,15 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.jobs import constraints
 from django_pgbus.limits import secret_keys
+from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.limits.concurrency.stats import KeyStats
+from django_pgbus.limits.rate import stats as rate_stats
+from django_pgbus.limits.rate.stats import RateStats
+from django_pgbus.limits.secret_keys import ListedKey
+from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.limits.uniqueness.stats import LockStats
+from django_pgbus.postgres.keys import key_problem, stored
+from django_pgbus.queues.stats import Count
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK, secrets_of
@@ -105,33 +112,66 @@ def _masked(part: Any, secrets: list[Any] | None) -> Any:
     return part if masked == name else replace(part, name=masked)
 
 
-# --- Mask sensitive arguments in uniqueness and concurrency keys before the admin or the MCP server shows them
+# --- The keys in use, as the admin, the command line and the MCP server show them ---------------------------
+
+# Each function takes the user's text: a key in its original or stored form, or its encrypted reference. Names are
+# masked, and only the reference finds a key that contains a sensitive value.
+
+K = TypeVar("K", bound=ListedKey)
+MAX_KEYS: Final = rate_stats.MAX_KEYS
+
+
+def unique_keys(search: str = "", limit: int = MAX_KEYS) -> list[tuple[LockStats, Count]]:
+    """Return the uniqueness keys that have been held longest, each with the number of jobs that wait for it."""
+    locks = _masked_keys(uniqueness_stats.locks(secret_keys.resolve(search), limit), _holder, search)
+    waiting = concurrency_stats.waiting_for([lock.key for lock in locks])
+    return [(lock, waiting.get(lock.key, Count(0))) for lock in locks]
+
+
+def concurrency_keys(search: str = "", limit: int = MAX_KEYS) -> list[KeyStats]:
+    """Return the busiest concurrency keys."""
+    found = concurrency_stats.describe_keys(_stored_forms(search)) if search else concurrency_stats.busiest(limit)
+    return _masked_keys([key for key in found if key.slots or key.parked], _first_and_last, search)
+
+
+def rate_keys(search: str = "") -> list[RateStats]:
+    """Return the rate keys with the most waiting jobs."""
+    found = rate_stats.keys(_stored_forms(search) if search else None)
+    return _masked_keys([key for key in found if key.rate or key.waiting], lambda key: [key.sample], search)
+
+
+def unique_key(text: str) -> LockStats | None:
+    """Return the uniqueness key with this stored form or reference, if it is held."""
+    found = None if key_problem(key := secret_keys.resolve(text)) else uniqueness_stats.lock(key)
+    return next(iter(_masked_keys([found], _holder, text)), None) if found else None
+
+
+def concurrency_key(text: str) -> KeyStats | None:
+    """Return the concurrency key with this stored form or reference, with all its slots, if it is in use."""
+    found = None if key_problem(key := secret_keys.resolve(text)) else concurrency_stats.key(key)
+    return next(iter(_masked_keys([found], _first_and_last, text)), None) if found else None
 
 
 def confirms_guess(search: str, name: str) -> bool:
-    """
-    Return whether showing the key called `name` as a result for the user's text `search` would confirm a guessed secret.
-
-    Only the encrypted reference may find a key that contains a sensitive value.
-    """
+    """Return whether showing the key called `name` as a result for `search` would confirm a guessed secret."""
     return bool(search) and MASK in name and secret_keys.resolve(search) == search
 
 
-def masked_locks(locks: Sequence[LockStats], search: str = "") -> list[LockStats]:
-    """Return the uniqueness keys with sensitive arguments masked, except those that would confirm `search` as a guess."""
-    names = names_of([lock.message for lock in locks if not lock.of_batch and MASK not in lock.name])
-    masked = [replace(lock, name=names.get(lock.key, lock.name)) for lock in locks]
-    return [lock for lock in masked if not confirms_guess(search, lock.name)]
-
-
-def masked_limits(keys: Sequence[KeyStats], search: str = "") -> list[KeyStats]:
-    """
-    Return the concurrency keys with sensitive arguments masked, except those that would confirm `search` as a guess.
-
-    The values to mask come from two jobs per key: the first that holds a slot, and the last that waits for one.
-    """
-    unmasked = [key for key in keys if MASK not in key.name]
-    ids = [key.holders[0].message for key in unmasked if key.holders] + [key.highest for key in unmasked if key.highest]
-    names = names_of(ids)
+def _masked_keys(keys: Sequence[K], jobs_of: Callable[[K], list[int | None]], search: str) -> list[K]:
+    """Mask each key with the sensitive arguments of the jobs that `jobs_of` returns for it."""
+    names = names_of([job for key in keys for job in jobs_of(key) if job])
     masked = [replace(key, name=names.get(key.key, key.name)) for key in keys]
     return [key for key in masked if not confirms_guess(search, key.name)]
+
+
+def _holder(lock: LockStats) -> list[int | None]:
+    return [] if lock.of_batch or MASK in lock.name else [lock.message]
+
+
+def _first_and_last(key: KeyStats) -> list[int | None]:
+    return [] if MASK in key.name else [key.holders[0].message if key.holders else None, key.highest]
+
+
+def _stored_forms(search: str) -> list[str]:
+    key = secret_keys.resolve(search)
+    return [] if key_problem(key) else sorted({key, stored(key)})

@@ -99,8 +99,8 @@ class GroupState:
 
     Entries up to `committed` are finished. Entries up to `claimed` are finished, leased or waiting for a retry. `lag`
     counts positions, so it includes appends that were rolled back. `lag_seconds` is the age of the oldest unfinished
-    entry, and `waiting_seconds` is the age of the oldest unclaimed entry. `holds` lists what blocks the group's
-    progress, lowest position first, so the first item is the one that blocks `committed`.
+    entry. `holds` lists what blocks the group's progress, lowest position first, so the first item is the one that
+    blocks `committed`.
     """
 
     id: int
@@ -110,13 +110,11 @@ class GroupState:
     keyed: bool
     routes: bool
     paused_at: datetime | None
-    declared_at: datetime
     begun: bool
     claimed: int
     committed: int
     head: int
     lag_seconds: float | None
-    waiting_seconds: float | None
     leases: Count
     has_expired_lease: bool
     ready: Count
@@ -157,7 +155,6 @@ class StreamState:
     partitions: Count
     bytes: int
     oldest: int | None
-    oldest_at: datetime | None
     oldest_seconds: float | None
     groups: tuple[GroupState, ...]
     more_groups: bool
@@ -213,7 +210,7 @@ class LeaseState:
     """A range of positions (low, high] that a worker has claimed. Any worker may reclaim it once the lease expires."""
 
     id: int
-    group: int
+    group_id: int
     low: int
     high: int
     worker: UUID
@@ -228,7 +225,7 @@ class FailedEntrySummary:
     """A retry entry or dead letter as shown in lists. `traceback` holds only the end of the traceback."""
 
     id: int
-    group: int
+    group_id: int
     position: int
     status: str
     attempts: int
@@ -241,23 +238,12 @@ class FailedEntrySummary:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class FailedEntryDetail:
-    """The details of one retry entry or dead letter, without its payload."""
+class FailedEntryDetail(FailedEntrySummary):
+    """One retry entry or dead letter, with its whole traceback and its group's name, but without its payload."""
 
-    id: int
-    group_id: int
     group: str
     handler: str
-    position: int
-    status: str
-    attempts: int
-    due_at: datetime
-    until: datetime | None
-    failed_at: datetime | None
     created_at: datetime
-    key: str | None
-    exception: str
-    traceback: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -9,7 +9,6 @@ entries in a stream is an estimate. Each function runs a fixed number of queries
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
@@ -124,21 +123,7 @@ def pins(stream: StreamState, among: Sequence[PartitionState]) -> list[Pin]:
 
 def leases(groups: Iterable[int], limit: int = MAX_LISTED) -> list[LeaseState]:
     """Return the ranges of entries that workers have leased for these groups, ordered by group and position."""
-    rows = stats_sql.LEASES.rows(groups=list(groups), most=limit)
-    return [
-        LeaseState(
-            id=row.id,
-            group=row.group_id,
-            low=row.low,
-            high=row.high,
-            worker=row.worker,
-            claimed_at=row.claimed_at,
-            until=row.until,
-            reclaims=row.reclaims,
-            expired=row.expired,
-        )
-        for row in rows
-    ]
+    return [LeaseState(**row._asdict()) for row in stats_sql.LEASES.rows(groups=list(groups), most=limit)]
 
 
 def exceptions(
@@ -146,22 +131,7 @@ def exceptions(
 ) -> list[FailedEntrySummary]:
     """Return the dead letters and retry entries of these groups, ordered by status (dead first) and then by due time."""
     rows = stats_sql.RETRY_ENTRIES.rows(groups=list(groups), statuses=list(statuses), most=limit)
-    return [
-        FailedEntrySummary(
-            id=row.id,
-            group=row.group_id,
-            position=row.position,
-            status=row.status,
-            attempts=row.attempts,
-            due_at=row.due_at,
-            until=row.until,
-            failed_at=row.failed_at,
-            key=row.key,
-            exception=row.exception,
-            traceback=row.traceback,
-        )
-        for row in rows
-    ]
+    return [FailedEntrySummary(**row._asdict()) for row in rows]
 
 
 def failed(stream: int, ids: Iterable[int], limit: int = MAX_COUNT) -> list[FailedEntryDetail]:
@@ -250,7 +220,6 @@ def _stream(
         partitions=Count.capped(row.partitions, MAX_PARTITIONS),
         bytes=row.bytes,
         oldest=oldest.position if oldest else None,
-        oldest_at=oldest.appended_at if oldest else None,
         oldest_seconds=oldest.seconds if oldest else None,
         groups=tuple(_group(group, next_entries, limit, writer) for group in shown),
         more_groups=len(found) > each,
@@ -260,8 +229,7 @@ def _stream(
 def _group(row: Any, next_entries: dict[int, Any], limit: int, writer: Writer | None) -> GroupState:
     """Build a `GroupState` from the group's row. `next_entries` maps a position to the first entry after it."""
     oldest, waiting = next_entries.get(row.committed), next_entries.get(row.claimed)
-    has_expired_lease = row.lease_low is not None and row.lease_expired
-    state = GroupState(
+    return GroupState(
         id=row.id,
         stream=row.stream_id,
         name=row.name,
@@ -269,23 +237,20 @@ def _group(row: Any, next_entries: dict[int, Any], limit: int, writer: Writer | 
         keyed=row.keyed,
         routes=row.routes,
         paused_at=row.paused_at,
-        declared_at=row.declared_at,
         begun=row.has_cursor,
         claimed=row.claimed,
         committed=row.committed,
         head=row.head,
         lag_seconds=oldest.seconds if oldest else None,
-        waiting_seconds=waiting.seconds if waiting else None,
         leases=Count.capped(row.leases, limit),
-        has_expired_lease=has_expired_lease,
+        has_expired_lease=row.lease_low is not None and row.lease_expired,
         ready=Count.capped(row.ready, limit),
         running=Count.capped(row.running, limit),
         dead=Count.capped(row.dead, limit),
         refusal=_refusal(row),
-        holds=(),
+        holds=tuple(_holds(row, waiting, writer)),
         backoff=_backoff(row),
     )
-    return replace(state, holds=tuple(_holds(row, waiting, writer)))
 
 
 def _backoff(row: Any) -> GroupBackoff | None:

@@ -141,6 +141,16 @@ def paused_by(person: str, at: datetime | None) -> str:
     }
 
 
+def table(rows: list[Any], most: int) -> dict[str, Any]:
+    """Return the context of a table whose query stopped at `most` rows. The template mentions a limit that was reached."""
+    return {"rows": rows, "most": number(most) if len(rows) >= most else ""}
+
+
+def first_rows(rows: list[Any], most: int) -> dict[str, Any]:
+    """Return the context of a table that shows the first `most` rows. The template mentions that there are more."""
+    return {"rows": rows[:most], "most": number(most) if len(rows) > most else ""}
+
+
 def between(start: datetime | None, end: datetime | None) -> str:
     """Format the duration between two timestamps, or return "" if either is missing."""
     return age((end - start).total_seconds()) if start and end else ""

@@ -12,12 +12,15 @@ from urllib.parse import urlencode
 from django.contrib import messages
 from django.contrib.admin.models import CHANGE, LogEntry
 from django.core.exceptions import PermissionDenied
+from django.db import transaction
 from django.db.models import Model
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect, QueryDict
 from django.urls import URLPattern
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import SinglePageAdmin, with_statement_timeout
+from django_pgbus.admin.common.base import METHODS, SinglePageAdmin, with_statement_timeout
+from django_pgbus.conf import database
+from django_pgbus.postgres import retrying
 from django_pgbus.reporting.job_status import Text
 
 UserMessage = tuple[str, int]  # A message for the user, and its django.contrib.messages level.
@@ -38,6 +41,21 @@ class AdminLog:
         """Write one log entry about the object."""
         LogEntry.objects.log_actions(self.user.pk, [about], CHANGE, text)
 
+    def change(self, about: Model, apply: Callable[[], int], text: str | Callable[[int], str]) -> int:
+        """
+        Call `apply` and, if it changed anything, write a log entry in the same transaction. Return its result.
+
+        `apply` returns how many things it changed. `text` may be a function of that number.
+        """
+
+        def transition() -> int:
+            with transaction.atomic(using=database()):
+                if done := apply():
+                    self(about, text(done) if callable(text) else text)
+                return done
+
+        return retrying(transition)
+
 
 class ObjectAction(ABC):
     """
@@ -47,9 +65,9 @@ class ObjectAction(ABC):
     view checks the form with `confirmed` and calls `carry_out`.
     """
 
-    name: ClassVar[str]
-    permissions: ClassVar[tuple[str, ...]]
-    label: ClassVar[Text]
+    name: str
+    permissions: tuple[str, ...]
+    label: Text
     gone: ClassVar[Text]  # The message shown when `find` returns None.
 
     @abstractmethod
@@ -110,8 +128,8 @@ class ObjectActionAdmin(SinglePageAdmin):
     def _handle_action(self, request: HttpRequest, action: ObjectAction) -> HttpResponse:
         if not self.may(request, action):
             raise PermissionDenied
-        if request.method not in {"GET", "HEAD", "POST"}:
-            return HttpResponseNotAllowed(["GET", "HEAD", "POST"])
+        if request.method not in METHODS:
+            return HttpResponseNotAllowed(METHODS)
         found = action.find(request.GET)
         if found is None:
             self.message_user(request, str(action.gone), messages.WARNING)
@@ -119,14 +137,7 @@ class ObjectActionAdmin(SinglePageAdmin):
             for text, level in action.carry_out(found, request.POST, AdminLog(request.user)):
                 self.message_user(request, text, level)
         else:
-            return self._confirmation_page(request, action, found)
+            context = {"crumb": action.label, "key": formatting.printable(action.key(found)), "back": self.home(request)}
+            return self.page(request, action.template(found), {**context, **action.ask(found)})
         return HttpResponseRedirect(self.home(request))
 
-    def _confirmation_page(self, request: HttpRequest, action: ObjectAction, found: Any) -> HttpResponse:
-        context = {
-            "crumb": action.label,
-            "key": formatting.printable(action.key(found)),
-            "back": self.home(request),
-            **action.ask(found),
-        }
-        return self.page(request, action.template(found), context)

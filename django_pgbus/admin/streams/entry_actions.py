@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, ClassVar, Final
+from functools import partial
+from typing import Any, Final
 
 from django.contrib import messages
-from django.db import transaction
 from django.http import QueryDict
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
@@ -23,14 +23,11 @@ from django_pgbus.admin.common.objects import AdminLog, ObjectAction, UserMessag
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.admin.streams.group_actions import (
     VIEW,
-    GroupAction,
     SelectedGroup,
     find_group,
     find_stream,
-    log_stream_change,
+    logged_as,
 )
-from django_pgbus.conf import database
-from django_pgbus.postgres import retrying
 from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.streams import retry_entries, stats
@@ -49,10 +46,55 @@ class SelectedEntries:
     entries: tuple[FailedEntryDetail, ...]
 
 
-class EntryAction(ObjectAction):
-    """Base class for actions on individually selected failed entries."""
 
-    gone: ClassVar[Text] = _("Nothing was changed: no failed entries were selected, or they no longer exist.")
+
+
+
+
+
+
+
+
+
+
+
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EntryChange:
+    """
+    Redriving or discarding, and its texts.
+
+    `apply` takes entry ids and the user's name, and returns how many entries it changed. `done` and `dead_log` take that
+    number, and return the format of the user's message and of the log entry about a group's dead letters.
+    """
+
+    name: str
+    permission: str
+    apply: Callable[..., int]
+    applies_to: Callable[[FailedEntryDetail], bool]
+    confirmation: Callable[[Count, str], dict[str, Any]]
+    done: Callable[[int], str]
+    selection_log: Text
+    dead_log: Callable[[int], str]
+
+    def run(self, stream: StreamState, ids: Sequence[int], log: AdminLog, text: Callable[[Sequence[int], int], str]) -> UserMessage:
+        """Change the entries in batches, each with its own log entry, and return the message for the user."""
+        done = 0
+        for start in range(0, len(ids), JOBS_PER_TRANSACTION):
+            batch = ids[start : start + JOBS_PER_TRANSACTION]
+            done += log.change(logged_as(stream), partial(self.apply, batch, by=log.by), partial(text, batch))
+        return self.done(done) % {"number": formatting.number(done)}, messages.SUCCESS if done else messages.WARNING
+
+
+class SelectionAction(ObjectAction):
+    """Redrive or discard individually selected failed entries."""
+
+    gone = _("Nothing was changed: no failed entries were selected, or they no longer exist.")
+
+    def __init__(self, change: EntryChange, label: Text) -> None:
+        self.change, self.name, self.label = change, change.name, label
+        self.permissions = (VIEW, change.permission)
 
     def find(self, query: QueryDict) -> SelectedEntries | None:
         """Return the selected entries that this action applies to, or None if there are none."""
@@ -60,95 +102,37 @@ class EntryAction(ObjectAction):
         stream = find_stream(query) if ids else None
         if stream is None:
             return None
-        entries = tuple(entry for entry in stats.failed(stream.id, ids) if self.applies_to(entry))
+        entries = tuple(filter(self.change.applies_to, stats.failed(stream.id, ids)))
         return SelectedEntries(stream=stream, entries=entries) if entries else None
 
-    def applies_to(self, entry: FailedEntryDetail) -> bool:
-        """Return True if this action can be applied to `entry`."""
-        raise NotImplementedError
-
-    def list_context(self, found: SelectedEntries) -> dict[str, Any]:
-        """Return the context that lists the entries on the confirmation page."""
-        shown = found.entries[:MAX_LISTED_JOBS]
-        left = len(found.entries) - len(shown)
+    def ask(self, found: SelectedEntries) -> dict[str, Any]:
+        """Return the context of the confirmation page, which lists the first entries."""
+        left = len(found.entries) - MAX_LISTED_JOBS
         return {
-            "rows": [_ConfirmationRow(entry) for entry in shown],
-            "not_listed": formatting.number(left) if left else "",
+            **self.change.confirmation(Count(len(found.entries)), ""),
+            "rows": [_ConfirmationRow(entry) for entry in found.entries[:MAX_LISTED_JOBS]],
+            "not_listed": formatting.number(left) if left > 0 else "",
         }
 
-    def apply_in_batches(self, found: SelectedEntries, log: AdminLog, text: str) -> int:
-        """Apply the action in batches, with one admin log entry per batch. Return the number of entries changed."""
-        return _in_batches([entry.id for entry in found.entries], lambda ids: self._transaction(found, ids, log, text))
-
-    def _transaction(self, found: SelectedEntries, ids: Sequence[int], log: AdminLog, text: str) -> int:
-        with transaction.atomic(using=database()):
-            done = self.apply(ids, log)
-            if done:
-                chosen = frozenset(ids)
-                log_stream_change(
-                    log, found.stream, text % _log_params([one for one in found.entries if one.id in chosen], done)
-                )
-            return done
-
-    def apply(self, ids: Sequence[int], log: AdminLog) -> int:
-        """Apply the action to these entries and return the number changed."""
-        raise NotImplementedError
-
-
-class RedriveEntries(EntryAction):
-    """Retry the selected dead letters."""
-
-    name = "redrive"
-    permissions = (VIEW, "pgbus.redrive_entry")
-    label = _("Redrive")
-
-    def applies_to(self, entry: FailedEntryDetail) -> bool:
-        """Return True if the entry is a dead letter."""
-        return entry.status == "dead"
-
-    def apply(self, ids: Sequence[int], log: AdminLog) -> int:
-        """Redrive the entries."""
-        return retry_entries.redrive(ids, by=log.by)
-
-    def ask(self, found: SelectedEntries) -> dict[str, Any]:
-        """Return the context of the confirmation page."""
-        return {**_redrive_confirmation(Count(len(found.entries))), **self.list_context(found)}
-
     def carry_out(self, found: SelectedEntries, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
-        """Redrive the entries and yield a message with their number."""
-        yield _redrive_message(
-            self.apply_in_batches(found, log, gettext("Redrove %(number)s of %(groups)s: %(positions)s."))
+        """Change the entries and yield a message with their number."""
+        entries = {entry.id: entry for entry in found.entries}
+        yield self.change.run(
+            found.stream,
+            list(entries),
+            log,
+            lambda ids, done: self.change.selection_log % _log_params([entries[id] for id in ids], done),
         )
 
 
-class DiscardEntries(EntryAction):
-    """Discard the selected failed entries, so that their consumer group treats them as handled."""
+class DeadLettersAction(ObjectAction):
+    """Redrive or discard all dead letters that a group had when the confirmation page was shown."""
 
-    name = "discard"
-    permissions = (VIEW, "pgbus.discard_entry")
-    label = _("Discard")
+    gone = _("Nothing was changed: this group no longer has any dead letters.")
 
-    def applies_to(self, entry: FailedEntryDetail) -> bool:
-        """Return True unless a worker is currently handling the entry."""
-        return entry.status != "running"
-
-    def apply(self, ids: Sequence[int], log: AdminLog) -> int:
-        """Discard the entries."""
-        return retry_entries.discard(ids, by=log.by)
-
-    def ask(self, found: SelectedEntries) -> dict[str, Any]:
-        """Return the context of the confirmation page."""
-        return {**_discard_confirmation(Count(len(found.entries))), **self.list_context(found)}
-
-    def carry_out(self, found: SelectedEntries, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
-        """Discard the entries and yield a message with their number."""
-        yield _discard_message(
-            self.apply_in_batches(found, log, gettext("Discarded %(number)s of %(groups)s: %(positions)s."))
-        )
-
-
-class DeadLettersAction(GroupAction):
-    """Base class for actions on all dead letters that a group had when the confirmation page was shown."""
+    def __init__(self, change: EntryChange, label: Text) -> None:
+        self.change, self.name, self.label = change, f"{change.name}_dead", label
+        self.permissions = (VIEW, change.permission)
 
     def find(self, query: QueryDict) -> SelectedGroup | None:
         """Return the group, or None if it does not exist or has no dead letters."""
@@ -159,80 +143,24 @@ class DeadLettersAction(GroupAction):
         """Also require the form to carry the time at which the confirmation page was shown."""
         return super().confirmed(form) and _shown_at(form) is not None
 
-    def list_context(self, found: SelectedGroup) -> dict[str, Any]:
-        """Return the form's hidden timestamp and, if the group has more dead letters than one action handles, that limit."""
+    def ask(self, found: SelectedGroup) -> dict[str, Any]:
+        """Return the context of the confirmation page. It names the limit if the group has more dead letters than that."""
         return {
+            **self.change.confirmation(found.state.dead, found.names["group"]),
             "hidden": [("seen", found.stream.now.isoformat())],
             "most": formatting.number(MAX_COUNT) if found.state.dead.more else "",
         }
 
-    def apply_in_batches(self, found: SelectedGroup, form: QueryDict, log: AdminLog, text: Callable[[int], str]) -> int:
-        """Apply the action in batches, with one admin log entry per batch. Return the number of entries changed."""
+    def carry_out(self, found: SelectedGroup, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
+        """Change the dead letters and yield a message with their number."""
         seen = _shown_at(form)
         assert seen is not None
-
-        def transition(ids: Sequence[int]) -> int:
-            with transaction.atomic(using=database()):
-                done = self.apply(ids, log)
-                if done:
-                    log_stream_change(
-                        log, found.stream, text(done) % {**found.names, "number": formatting.number(done)}
-                    )
-                return done
-
-        return _in_batches(stats.dead_ids(found.state.id, seen), transition)
-
-    def apply(self, ids: Sequence[int], log: AdminLog) -> int:
-        """Apply the action to these entries and return the number changed."""
-        raise NotImplementedError
-
-
-class RedriveDead(DeadLettersAction):
-    """Retry all dead letters of a group."""
-
-    name = "redrive_dead"
-    permissions = (VIEW, "pgbus.redrive_entry")
-    label = _("Redrive dead letters")
-    gone = _("Nothing was changed: this group no longer has any dead letters.")
-
-    def apply(self, ids: Sequence[int], log: AdminLog) -> int:
-        """Redrive the entries."""
-        return retry_entries.redrive(ids, by=log.by)
-
-    def ask(self, found: SelectedGroup) -> dict[str, Any]:
-        """Return the context of the confirmation page."""
-        return {**_redrive_confirmation(found.state.dead, found.names["group"]), **self.list_context(found)}
-
-    def carry_out(self, found: SelectedGroup, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
-        """Redrive the dead letters and yield a message with their number."""
-        yield _redrive_message(self.apply_in_batches(found, form, log, _redrive_log_format))
-
-
-class DiscardDead(DeadLettersAction):
-    """Discard all dead letters of a group."""
-
-    name = "discard_dead"
-    permissions = (VIEW, "pgbus.discard_entry")
-    label = _("Discard dead letters")
-    gone = _("Nothing was changed: this group no longer has any dead letters.")
-
-    def apply(self, ids: Sequence[int], log: AdminLog) -> int:
-        """Discard the entries."""
-        return retry_entries.discard(ids, by=log.by)
-
-    def ask(self, found: SelectedGroup) -> dict[str, Any]:
-        """Return the context of the confirmation page."""
-        return {**_discard_confirmation(found.state.dead, found.names["group"]), **self.list_context(found)}
-
-    def carry_out(self, found: SelectedGroup, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
-        """Discard the dead letters and yield a message with their number."""
-        yield _discard_message(self.apply_in_batches(found, form, log, _discard_log_format))
-
-
-REDRIVE: Final = RedriveEntries()
-DISCARD: Final = DiscardEntries()
-REDRIVE_DEAD: Final = RedriveDead()
-DISCARD_DEAD: Final = DiscardDead()
+        yield self.change.run(
+            found.stream,
+            stats.dead_ids(found.state.id, seen),
+            log,
+            lambda ids, done: self.change.dead_log(done) % {**found.names, "number": formatting.number(done)},
+        )
 
 
 def _shown_at(form: QueryDict) -> datetime | None:
@@ -255,7 +183,7 @@ class _ConfirmationRow:
         return gettext("entry %(position)s of group %(group)s") % params
 
 
-def _redrive_confirmation(count: Count, group: str = "") -> dict[str, Any]:
+def _redrive_confirmation(count: Count, group: str) -> dict[str, Any]:
     number = {"number": formatting.count(count), "group": group}
     title = ngettext("Redrive %(number)s dead letter?", "Redrive %(number)s dead letters?", count.number)
     if group:
@@ -276,7 +204,7 @@ def _redrive_confirmation(count: Count, group: str = "") -> dict[str, Any]:
     }
 
 
-def _discard_confirmation(count: Count, group: str = "") -> dict[str, Any]:
+def _discard_confirmation(count: Count, group: str) -> dict[str, Any]:
     """Return the confirmation texts for discarding selected entries or, with `group`, that group's dead letters."""
     number = {"number": formatting.count(count), "group": group}
     title = ngettext("Discard %(number)s failed entry?", "Discard %(number)s failed entries?", count.number)
@@ -299,32 +227,12 @@ def _discard_confirmation(count: Count, group: str = "") -> dict[str, Any]:
     }
 
 
-def _redrive_message(number: int) -> UserMessage:
-    text = ngettext("%(number)s dead letter was redriven.", "%(number)s dead letters were redriven.", number)
-    return text % {"number": formatting.number(number)}, messages.SUCCESS if number else messages.WARNING
 
 
-def _discard_message(number: int) -> UserMessage:
-    text = ngettext("%(number)s failed entry was discarded.", "%(number)s failed entries were discarded.", number)
-    return text % {"number": formatting.number(number)}, messages.SUCCESS if number else messages.WARNING
 
 
-def _redrive_log_format(number: int) -> str:
-    """Return the format string of the admin log entry for redriving a group's dead letters."""
-    return ngettext(
-        "Redrove %(number)s dead letter of group %(group)s.",
-        "Redrove %(number)s dead letters of group %(group)s.",
-        number,
-    )
 
 
-def _discard_log_format(number: int) -> str:
-    """Return the format string of the admin log entry for discarding a group's dead letters."""
-    return ngettext(
-        "Discarded %(number)s dead letter of group %(group)s.",
-        "Discarded %(number)s dead letters of group %(group)s.",
-        number,
-    )
 
 
 def _log_params(entries: Sequence[FailedEntryDetail], done: int) -> dict[str, str]:
@@ -339,6 +247,33 @@ def _log_params(entries: Sequence[FailedEntryDetail], done: int) -> dict[str, st
     }
 
 
-def _in_batches(ids: Sequence[int], transition: Any) -> int:
-    starts = range(0, len(ids), JOBS_PER_TRANSACTION)
-    return sum(retrying(lambda: transition(ids[start : start + JOBS_PER_TRANSACTION])) for start in starts)  # noqa: B023
+
+
+REDRIVING: Final = EntryChange(
+    name="redrive",
+    permission="pgbus.redrive_entry",
+    apply=retry_entries.redrive,
+    applies_to=lambda entry: entry.status == "dead",
+    confirmation=_redrive_confirmation,
+    done=lambda n: ngettext("%(number)s dead letter was redriven.", "%(number)s dead letters were redriven.", n),
+    selection_log=_("Redrove %(number)s of %(groups)s: %(positions)s."),
+    dead_log=lambda n: ngettext(
+        "Redrove %(number)s dead letter of group %(group)s.", "Redrove %(number)s dead letters of group %(group)s.", n
+    ),
+)
+DISCARDING: Final = EntryChange(
+    name="discard",
+    permission="pgbus.discard_entry",
+    apply=retry_entries.discard,
+    applies_to=lambda entry: entry.status != "running",
+    confirmation=_discard_confirmation,
+    done=lambda n: ngettext("%(number)s failed entry was discarded.", "%(number)s failed entries were discarded.", n),
+    selection_log=_("Discarded %(number)s of %(groups)s: %(positions)s."),
+    dead_log=lambda n: ngettext(
+        "Discarded %(number)s dead letter of group %(group)s.", "Discarded %(number)s dead letters of group %(group)s.", n
+    ),
+)
+REDRIVE: Final = SelectionAction(REDRIVING, _("Redrive"))
+DISCARD: Final = SelectionAction(DISCARDING, _("Discard"))
+REDRIVE_DEAD: Final = DeadLettersAction(REDRIVING, _("Redrive dead letters"))
+DISCARD_DEAD: Final = DeadLettersAction(DISCARDING, _("Discard dead letters"))

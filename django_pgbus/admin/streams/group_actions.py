@@ -7,8 +7,9 @@ Every action is logged against the stream, so the stream's history page lists th
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, ClassVar, Final
 
 from django.contrib import messages
@@ -22,7 +23,6 @@ from django_pgbus.admin.common.objects import AdminLog, ObjectAction, UserMessag
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.conf import database
 from django_pgbus.exceptions import StreamDoesNotExist
-from django_pgbus.postgres import retrying
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.streams import groups, retention_lock, stats
 from django_pgbus.streams.models import StreamLog
@@ -57,12 +57,33 @@ class GroupAction(ObjectAction):
         return find_group(query)
 
 
-class PauseGroup(GroupAction):
+class SwitchGroup(GroupAction):
+    """Base class for pausing and resuming. `switch` returns whether it changed the group."""
+
+    permissions = (VIEW, "pgbus.pause_group")
+    switch: Callable[..., bool]
+    logged: Text
+    done: Text
+
+    def carry_out(self, found: SelectedGroup, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
+        """Switch the group and write the admin log entry in one transaction."""
+        switch = partial(self.switch, found.stream.name, found.state.name, by=log.by)
+        try:
+            log.change(logged_as(found.stream), switch, self.logged % found.names)
+        except StreamDoesNotExist:
+            yield str(self.gone), messages.WARNING
+        else:
+            yield self.done % found.names, messages.SUCCESS
+
+
+class PauseGroup(SwitchGroup):
     """Stop workers from claiming stream entries for a consumer group."""
 
     name = "pause"
-    permissions = (VIEW, "pgbus.pause_group")
     label = _("Pause")
+    switch = staticmethod(groups.pause)
+    logged = _("Group %(group)s was paused.")
+    done = _("Group %(group)s is paused.")
 
     def ask(self, found: SelectedGroup) -> dict[str, Any]:
         """Return the context of the confirmation page."""
@@ -75,24 +96,16 @@ class PauseGroup(GroupAction):
             "button": _("Pause group"),
         }
 
-    def carry_out(self, found: SelectedGroup, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
-        """Pause the group and write the admin log entry in one transaction."""
-        try:
-            with transaction.atomic(using=database()):
-                if groups.pause(found.stream.name, found.state.name, by=log.by):
-                    log_stream_change(log, found.stream, gettext("Group %(group)s was paused.") % found.names)
-        except StreamDoesNotExist:
-            yield str(self.gone), messages.WARNING
-            return
-        yield gettext("Group %(group)s is paused.") % found.names, messages.SUCCESS
 
 
-class ResumeGroup(GroupAction):
+class ResumeGroup(SwitchGroup):
     """Let workers claim entries again for a group that is paused or backing off."""
 
     name = "resume"
-    permissions = (VIEW, "pgbus.pause_group")
     label = _("Resume")
+    switch = staticmethod(groups.resume)
+    logged = _("Group %(group)s was resumed.")
+    done = _("Group %(group)s has been resumed.")
 
     def ask(self, found: SelectedGroup) -> dict[str, Any]:
         """Return the context of the confirmation page."""
@@ -105,16 +118,6 @@ class ResumeGroup(GroupAction):
             "button": _("Resume group"),
         }
 
-    def carry_out(self, found: SelectedGroup, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
-        """Resume the group and write the admin log entry in one transaction."""
-        try:
-            with transaction.atomic(using=database()):
-                if groups.resume(found.stream.name, found.state.name, by=log.by):
-                    log_stream_change(log, found.stream, gettext("Group %(group)s was resumed.") % found.names)
-        except StreamDoesNotExist:
-            yield str(self.gone), messages.WARNING
-            return
-        yield gettext("Group %(group)s has been resumed.") % found.names, messages.SUCCESS
 
 
 class OverrideRetention(ObjectAction):
@@ -173,7 +176,7 @@ class OverrideRetention(ObjectAction):
                 .update(drops_unhandled=drops)
             ):
                 retention_lock.keep_entries(found.id)
-                log_stream_change(log, found, text)
+                log(logged_as(found), text)
         yield text, messages.SUCCESS
 
 
@@ -195,9 +198,9 @@ def find_group(query: QueryDict) -> SelectedGroup | None:
     return SelectedGroup(stream=stream, state=stream.groups[0]) if stream and stream.groups else None
 
 
-def log_stream_change(log: AdminLog, stream: StreamState, text: str) -> None:
-    """Add an entry to the stream's history in the admin log."""
-    log(StreamLog(id=stream.id, name=stream.name), text)
+def logged_as(stream: StreamState) -> StreamLog:
+    """Return the object whose history in the admin log lists the changes to a stream."""
+    return StreamLog(id=stream.id, name=stream.name)
 
 
 def _lagging_groups_text(lagging: Sequence[GroupState]) -> str:
@@ -311,16 +314,9 @@ class Rewind(GroupAction):
             change = gettext("Group %(group)s was rewound by force to position %(position)s.")
         else:
             change = gettext("Group %(group)s was rewound to position %(position)s.")
-
-        def transition() -> int:
-            with transaction.atomic(using=database()):
-                done = groups.rewind(group.stream.name, group.state.name, position, by=log.by, force=found.needs_force)
-                if done:
-                    log_stream_change(log, group.stream, change % params)
-                return done
-
+        rewind = partial(groups.rewind, group.stream.name, group.state.name, position, by=log.by, force=found.needs_force)
         try:
-            done = retrying(transition)
+            done = log.change(logged_as(group.stream), rewind, change % params)
         except (StreamDoesNotExist, ValueError) as error:
             yield formatting.printable(str(error)), messages.ERROR
             return

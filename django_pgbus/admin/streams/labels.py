@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Final
+from collections.abc import Callable, Iterator
+from datetime import datetime
+from typing import Any, Final
 
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.reporting.group_status import Blocker, GroupStatus, blockers, is_followed, status_of
+from django_pgbus.reporting.group_status import Blocker, GroupStatus, blocker_values, blockers, is_followed, status_of
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
-from django_pgbus.streams.states import GroupState, HaltReason, HeldByEntry, HeldByGap, HeldByLease, Hold, StreamState
+from django_pgbus.streams.states import GroupState, HaltReason, HeldByGap, Hold, StreamState
 
 KIB: Final = 1024
 UNITS: Final = (_("B"), _("kB"), _("MB"), _("GB"), _("TB"))
+FORMATS: Final[dict[type, Callable[[Any], str]]] = {int: formatting.number, datetime: formatting.clock}
 MAX_LISTED_GROUPS: Final = 3
 # Warn if a consumer group has waited this long for an open transaction that may still commit an earlier entry. Shorter
 # waits are normal.
@@ -168,10 +170,8 @@ def _backoff_sentences(group: GroupState) -> Iterator[str]:
         yield gettext("Reason: %(reason)s") % {"reason": formatting.printable(backoff.reason)}
 
 
-def lag(group: GroupState | None) -> str:
+def lag(group: GroupState) -> str:
     """Format the number of entries by which the group is behind."""
-    if group is None:
-        return ""
     return ngettext("%(number)s entry", "%(number)s entries", group.lag) % {"number": formatting.number(group.lag)}
 
 
@@ -195,30 +195,12 @@ def rounded(number: int) -> str:
 
 def _blocker_params(hold: Hold, situation: SystemSnapshot) -> dict[str, str]:
     """Return the placeholder values for the matching sentence in `BLOCKER_TEXTS`."""
-    match hold:
-        case HeldByLease():
-            return {
-                "low": formatting.number(hold.low),
-                "high": formatting.number(hold.high),
-                "worker": formatting.printable(situation.name_of(hold.worker)),
-                "time": formatting.clock(hold.claimed_at),
-                "until": formatting.clock(hold.until),
-            }
-        case HeldByEntry():
-            return {"position": formatting.number(hold.position), "time": formatting.clock(hold.due_at)}
-        case HeldByGap():
-            return {"position": formatting.number(hold.position), **_transaction_params(hold)}
-
-
-def _transaction_params(hold: HeldByGap) -> dict[str, str]:
-    if (writer := hold.writer) is None:
-        return {}
-    who = writer.application or writer.role
-    age = "" if writer.seconds is None else gettext(", open for %(age)s") % {"age": formatting.age(writer.seconds)}
+    values = blocker_values(hold, situation)
+    who, age = values.pop("who", None), values.pop("age", None)
     return {
-        "name": formatting.printable(writer.gid),
-        "pid": str(writer.pid),
-        "database": formatting.printable(writer.database or ""),
+        **{name: FORMATS.get(type(value), formatting.printable)(value) for name, value in values.items()},
         "who": gettext(" (%(name)s)") % {"name": formatting.printable(who)} if who else "",
-        "age": age,
+        "age": "" if age is None else gettext(", open for %(age)s") % {"age": formatting.age(age)},
     }
+
+

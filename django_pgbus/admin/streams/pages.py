@@ -79,14 +79,12 @@ class StreamsAdmin(ObjectActionAdmin):
         """Return the context for the list of streams."""
         search = clean_parameter(request.GET, "q", MAX_SEARCH_LENGTH)
         found = stats.overview(stats.MAX_STREAMS + 1, search)
-        shown = found[: stats.MAX_STREAMS]
         situation = job_status.read_snapshot()
         return {
             "title": _("Streams"),
-            "rows": [self._row(stream, situation) for stream in shown],
+            **formatting.first_rows([self._row(stream, situation) for stream in found], stats.MAX_STREAMS),
             "search": formatting.printable(search),
             "all_url": self.url("changelist"),
-            "most": formatting.number(len(shown)) if len(found) > len(shown) else "",
         }
 
     def _row(self, stream: StreamState, situation: SystemSnapshot) -> dict[str, Any]:
@@ -130,7 +128,7 @@ class StreamsAdmin(ObjectActionAdmin):
             "groups": self._groups(request, stream, situation),
             "chosen": formatting.printable(chosen.name) if chosen else "",
             "failed": self._failed(request, stream, groups),
-            "leases": self._leases(stream, groups, situation),
+            "leases": self._leases(groups, situation),
             "retention": self._retention(request, stream, parts),
             "partitions": _partitions(stream, parts),
         }
@@ -196,7 +194,7 @@ class StreamsAdmin(ObjectActionAdmin):
         # If the consumer declares sensitive fields, mask the entry's whole key. The list does not load payloads, so it
         # cannot work out which part of the key is sensitive.
         shown = [
-            replace(entry, key=MASK) if entry.key and entry.group in sensitive else entry
+            replace(entry, key=MASK) if entry.key and entry.group_id in sensitive else entry
             for entry in found[: stats.MAX_LISTED]
         ]
         decisions = [
@@ -205,7 +203,7 @@ class StreamsAdmin(ObjectActionAdmin):
             if self.may(request, action)
         ]
         return {
-            "rows": [self._failed_row(stream, entry, names[entry.group]) for entry in shown],
+            "rows": [self._failed_row(stream, entry, names[entry.group_id]) for entry in shown],
             "most": formatting.number(len(shown)) if len(found) > len(shown) else "",
             "stream": stream.id,
             "decisions": decisions,
@@ -226,14 +224,10 @@ class StreamsAdmin(ObjectActionAdmin):
             "key": "" if entry.key is None else formatting.shortened(entry.key, MAX_KEY_LENGTH),
         }
 
-    def _leases(self, stream: StreamState, groups: Sequence[GroupState], situation: SystemSnapshot) -> dict[str, Any]:
+    def _leases(self, groups: Sequence[GroupState], situation: SystemSnapshot) -> dict[str, Any]:
         names = {group.id: group.name for group in groups}
-        found = stats.leases(names, stats.MAX_LISTED + 1)
-        shown = found[: stats.MAX_LISTED]
-        return {
-            "rows": [_lease(lease, names[lease.group], situation) for lease in shown],
-            "most": formatting.number(len(shown)) if len(found) > len(shown) else "",
-        }
+        rows = [_lease(lease, names[lease.group_id], situation) for lease in stats.leases(names, stats.MAX_LISTED + 1)]
+        return formatting.first_rows(rows, stats.MAX_LISTED)
 
     def _retention(self, request: HttpRequest, stream: StreamState, parts: Sequence[PartitionState]) -> dict[str, Any]:
         """Return the context for the retention section: how long entries are kept, and which groups delay deletion."""
@@ -284,7 +278,7 @@ class StreamsAdmin(ObjectActionAdmin):
                     "destroys": action is DISCARD,
                 }
                 for action in (REDRIVE, DISCARD)
-                if self.may(request, action) and action.applies_to(found)
+                if self.may(request, action) and action.change.applies_to(found)
             ],
             **self._entry(stream, found),
         }
@@ -347,7 +341,7 @@ def _cards(stream: StreamState) -> Iterator[dict[str, Any]]:
     }
 
 
-def _state(entry: FailedEntrySummary | FailedEntryDetail) -> tuple[StatusKind, Text]:
+def _state(entry: FailedEntrySummary) -> tuple[StatusKind, Text]:
     """Return the entry's status category and label."""
     if entry.status == "ready" and not entry.attempts and not entry.failed_at:
         return StatusKind.WAITING, _("waiting") if entry.key is None else _(
@@ -356,7 +350,7 @@ def _state(entry: FailedEntrySummary | FailedEntryDetail) -> tuple[StatusKind, T
     return ENTRY_LABELS.get(entry.status, (StatusKind.WAITING, entry.status))
 
 
-def _when(entry: FailedEntrySummary | FailedEntryDetail) -> str:
+def _when(entry: FailedEntrySummary) -> str:
     """Return when the entry became a dead letter, when its lease expires, or when its retry is due."""
     match entry.status:
         case "dead":

@@ -19,6 +19,7 @@ from typing import Any, Final, NamedTuple
 from django_pgbus.conf import get_settings
 from django_pgbus.limits.concurrency import stats_sql
 from django_pgbus.limits.concurrency.policy import MAX_LIMIT
+from django_pgbus.limits.secret_keys import ListedKey
 from django_pgbus.queues.stats import Count
 
 MAX_COUNT: Final = 1_000_000
@@ -83,7 +84,7 @@ class Backend:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class KeyStats:
+class KeyStats(ListedKey):
     """
     The current state of one concurrency key: its slots, the jobs that hold them, and the jobs waiting ("parked") for one.
 
@@ -96,8 +97,6 @@ class KeyStats:
     seen_at: the database time of this snapshot, as a PostgreSQL timestamp string.
     """
 
-    key: str
-    name: str
     capacity: int | None
     slots: Count
     beating: int
@@ -212,9 +211,6 @@ def ahead(waits_for: str, key: str, priority: int, id: int) -> Count:
 
 
 def _key(row: Any, holders: Sequence[SlotHolder]) -> KeyStats:
-    locked = None
-    if row.pid is not None:
-        locked = Backend(pid=row.pid, application=row.application_name or "", since=row.xact_start)
     return KeyStats(
         key=row.key,
         name=row.name,
@@ -232,5 +228,5 @@ def _key(row: Any, holders: Sequence[SlotHolder]) -> KeyStats:
         oldest=row.oldest,
         seen_at=row.seen_at,
         holders=tuple(holders),
-        backend=locked,
+        backend=None if row.pid is None else Backend(pid=row.pid, application=row.application_name or "", since=row.xact_start),
     )

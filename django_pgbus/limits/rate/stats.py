@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from django_pgbus.limits.rate import sql
 from django_pgbus.limits.rate.policy import Rate
+from django_pgbus.limits.secret_keys import ListedKey
 from django_pgbus.queues.stats import Count
 
 MAX_KEYS: Final = 100
@@ -15,7 +16,7 @@ MAX_COUNTED_PER_KEY: Final = 10_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RateStats:
+class RateStats(ListedKey):
     """
     The current state of one rate limit key.
 
@@ -24,8 +25,6 @@ class RateStats:
     sample: the id of a waiting job, whose arguments tell which parts of the key are sensitive.
     """
 
-    key: str
-    name: str
     rate: Rate | None
     next_in: float
     waiting: Count
@@ -35,17 +34,16 @@ class RateStats:
 def keys(wanted: Sequence[str] | None = None) -> list[RateStats]:
     """Return the given rate keys, or up to `MAX_KEYS` keys in use. Those with the most waiting jobs come first."""
     rows = sql.KEYS.rows(keys=None if wanted is None else list(wanted), limit=MAX_KEYS, each=MAX_COUNTED_PER_KEY)
-    found = []
-    for row in rows:
-        rate = None if row.starts is None else Rate(to=row.starts, per=row.period, burst=row.burst)
-        found.append(
-            RateStats(
-                key=row.key,
-                name=row.name,
-                rate=rate,
-                next_in=0.0 if rate is None else rate.token_at(row.next_in, 0.0),
-                waiting=Count.capped(row.number, MAX_COUNTED_PER_KEY),
-                sample=row.sample,
-            )
-        )
-    return found
+    return [_rate_stats(row) for row in rows]
+
+
+def _rate_stats(row: Any) -> RateStats:
+    rate = None if row.starts is None else Rate(to=row.starts, per=row.period, burst=row.burst)
+    return RateStats(
+        key=row.key,
+        name=row.name,
+        rate=rate,
+        next_in=0.0 if rate is None else rate.token_at(row.next_in, 0.0),
+        waiting=Count.capped(row.number, MAX_COUNTED_PER_KEY),
+        sample=row.sample,
+    )

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 
+from django_pgbus.limits.secret_keys import ListedKey
 from django_pgbus.limits.uniqueness import sql
 from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.queues.stats import Count
@@ -22,7 +23,7 @@ UNTIL_FINISHED: Final = "until_finished"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class LockStats:
+class LockStats(ListedKey):
     """
     A uniqueness key and the job or batch that currently holds it.
 
@@ -32,8 +33,6 @@ class LockStats:
         batch). It is empty if the holder no longer exists. A sweep frees such a key within a minute.
     """
 
-    key: str
-    name: str
     strategy: str
     queue: str
     message: int

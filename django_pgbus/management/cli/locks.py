@@ -5,19 +5,13 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Final
 
-from django_pgbus.limits import secret_keys
-from django_pgbus.limits.concurrency import stats as concurrency_stats
-from django_pgbus.limits.rate import stats as rate_stats
-from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand
 from django_pgbus.management.cli.console import Terminal
-from django_pgbus.postgres.keys import stored
-from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import keys as key_names
+from django_pgbus.reporting.keys import MAX_KEYS
 
-MAX_KEYS: Final = rate_stats.MAX_KEYS
 HOLDERS_SHOWN: Final = 5
 
 
@@ -27,59 +21,47 @@ def _declare(parser: ArgumentParser) -> None:
 
 def _run(terminal: Terminal, options: Options) -> None:
     search = shared.string(options, "key")
-    key = secret_keys.resolve(search)
-    found = {
-        kind: [row for row in read(key) if not key_names.confirms_guess(search, row["key"])]
-        for kind, read in (("unique", _unique), ("concurrency", _concurrency), ("rates", _rates))
+    found: dict[str, list[Document]] = {
+        "unique": [
+            {
+                "key": lock.label,
+                "strategy": lock.strategy,
+                "job": None if lock.of_batch else lock.message,
+                "batch": lock.message if lock.of_batch else None,
+                "held_seconds": lock.held_for,
+                "parked": waiting,
+            }
+            for lock, waiting in key_names.unique_keys(search)
+        ],
+        "concurrency": [
+            {
+                "key": one.label,
+                "limit": one.capacity,
+                "slots": one.slots,
+                "jobs": [holder.message for holder in one.holders],
+                "parked": one.parked,
+                "longest_wait_seconds": one.oldest,
+            }
+            for one in key_names.concurrency_keys(search)
+        ],
+        "rates": [
+            {
+                "key": one.label,
+                "limit": one.rate.to if one.rate else None,
+                "per_seconds": one.rate.seconds if one.rate else None,
+                "next_start_seconds": max(0.0, one.next_in),
+                "parked": one.waiting,
+            }
+            for one in key_names.rate_keys(search)
+        ],
     }
     terminal.result({**found, "more": any(len(rows) >= MAX_KEYS for rows in found.values())}, _render)
 
 
-def _unique(key: str) -> list[Document]:
-    locks = key_names.masked_locks(uniqueness_stats.locks(key, MAX_KEYS))
-    waiting = concurrency_stats.waiting_for([lock.key for lock in locks])
-    return [
-        {
-            "key": lock.name or lock.key,
-            "strategy": lock.strategy,
-            "job": None if lock.of_batch else lock.message,
-            "batch": lock.message if lock.of_batch else None,
-            "held_seconds": lock.held_for,
-            "parked": waiting.get(lock.key, Count(0)),
-        }
-        for lock in locks
-    ]
 
 
-def _concurrency(key: str) -> list[Document]:
-    keys = concurrency_stats.describe_keys(sorted({key, stored(key)})) if key else concurrency_stats.busiest(MAX_KEYS)
-    return [
-        {
-            "key": one.name or one.key,
-            "limit": one.capacity,
-            "slots": one.slots,
-            "jobs": [holder.message for holder in one.holders],
-            "parked": one.parked,
-            "longest_wait_seconds": one.oldest,
-        }
-        for one in key_names.masked_limits([one for one in keys if one.slots or one.parked])
-    ]
 
 
-def _rates(key: str) -> list[Document]:
-    keys = rate_stats.keys(sorted({key, stored(key)}) if key else None)
-    masked = key_names.names_of([one.sample for one in keys if one.sample is not None])
-    return [
-        {
-            "key": masked.get(one.key, one.name) or one.key,
-            "limit": one.rate.to if one.rate else None,
-            "per_seconds": one.rate.seconds if one.rate else None,
-            "next_start_seconds": max(0.0, one.next_in),
-            "parked": one.waiting,
-        }
-        for one in keys
-        if one.rate or one.waiting
-    ]
 
 
 def _render(terminal: Terminal, locks: Document) -> None:

@@ -8,14 +8,12 @@ from typing import Annotated
 
 from pydantic import Field
 
-from django_pgbus.limits import secret_keys
 from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.limits.concurrency.stats import KeyStats
 from django_pgbus.limits.concurrency.stats import Lease as LeaseOf
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.limits.uniqueness.stats import LockStats
 from django_pgbus.observability.mcp import formatting, inputs
-from django_pgbus.postgres.keys import stored
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import keys as key_names
 
@@ -115,11 +113,7 @@ class Concurrency:
 
 def pgbus_locks(key: Key = "", limit: inputs.Limit = 50) -> Locks:
     """List the uniqueness keys that are held: by which job or batch, since when, and how many jobs wait for each."""
-    found = key_names.masked_locks(uniqueness_stats.locks(secret_keys.resolve(key), limit), key)
-    waiting = concurrency_stats.waiting_for([lock.key for lock in found])
-    return Locks(
-        total=uniqueness_stats.total(), locks=[lock_of(lock, waiting.get(lock.key, Count(0))) for lock in found]
-    )
+    return Locks(total=uniqueness_stats.total(), locks=[lock_of(*one) for one in key_names.unique_keys(key, limit)])
 
 
 def pgbus_concurrency(key: Key = "", limit: inputs.Limit = 50) -> Concurrency:
@@ -130,26 +124,21 @@ def pgbus_concurrency(key: Key = "", limit: inputs.Limit = 50) -> Concurrency:
     waiting jobs.
     """
     totals = concurrency_stats.totals()
-    if resolved := secret_keys.resolve(key):
-        wanted = concurrency_stats.describe_keys(sorted({resolved, stored(resolved)}))
-        found = [one for one in wanted if one.slots or one.parked]
-    else:
-        found = concurrency_stats.busiest(limit)
     return Concurrency(
         parked_total=totals.parked.number,
         oldest_parked_seconds=formatting.rounded(totals.parked.oldest),
         parked_for_uniqueness_keys=totals.parked_for_keys.number,
         slots_held=totals.slots,
         keys_at_limit=totals.at_limit,
-        keys=[limited_key(one) for one in key_names.masked_limits(found, key)],
+        keys=[limited_key(one) for one in key_names.concurrency_keys(key, limit)],
     )
 
 
 def lock_of(lock: LockStats, waiting: Count) -> Lock:
     """Convert the statistics of a uniqueness key to its MCP response."""
     return Lock(
-        key=formatting.name(lock.name or lock.key),
-        stored_key=secret_keys.reference(lock.key, lock.name),
+        key=formatting.name(lock.label),
+        stored_key=lock.reference,
         strategy=lock.strategy,
         queue=formatting.name(lock.queue),
         holder=lock.message,
@@ -164,8 +153,8 @@ def lock_of(lock: LockStats, waiting: Count) -> Lock:
 def limited_key(key: KeyStats) -> LimitedKey:
     """Convert the statistics of a concurrency key to its MCP response."""
     return LimitedKey(
-        key=formatting.name(key.name or key.key),
-        stored_key=secret_keys.reference(key.key, key.name),
+        key=formatting.name(key.label),
+        stored_key=key.reference,
         value=key.slots,
         limit=key.capacity,
         at_limit=key.at_limit,

@@ -12,8 +12,7 @@ from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
-from django_pgbus.reporting.group_status import Blocker, GroupStatus, blockers, status_of
-from django_pgbus.reporting.group_status import is_followed as is_followed
+from django_pgbus.reporting.group_status import Blocker, GroupStatus, blocker_values, blockers, is_followed, status_of
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
@@ -21,9 +20,6 @@ from django_pgbus.streams.states import (
     FailedEntrySummary,
     GroupState,
     HaltReason,
-    HeldByEntry,
-    HeldByGap,
-    HeldByLease,
     Hold,
     LeaseState,
     StreamState,
@@ -176,7 +172,7 @@ def pgbus_stream(
         stream=_stream(stream, situation),
         leases=[_lease(lease, names, situation) for lease in stats.leases(names, MAX_ITEMS)],
         failed=[
-            _failed(stream, failed, names[failed.group], show_payload=show_payload)
+            _failed(stream, failed, names[failed.group_id], show_payload=show_payload)
             for failed in stats.exceptions(names, MAX_ITEMS)
         ],
         kept_for=[
@@ -210,7 +206,7 @@ def _group(stream: StreamState, group: GroupState, situation: SystemSnapshot) ->
     return GroupInfo(
         name=formatting.name(group.name),
         handler=formatting.name(group.handler),
-        standing=standing(group, followed=followed),
+        standing=STATUS_LABELS[status_of(group, followed=followed)],
         lag=group.lag,
         lag_seconds=formatting.rounded(group.lag_seconds),
         claimed=group.claimed,
@@ -232,7 +228,7 @@ def _group(stream: StreamState, group: GroupState, situation: SystemSnapshot) ->
 
 def _lease(lease: LeaseState, groups: dict[int, GroupState], situation: SystemSnapshot) -> RangeInfo:
     return RangeInfo(
-        group=formatting.name(groups[lease.group].name),
+        group=formatting.name(groups[lease.group_id].name),
         low=lease.low,
         high=lease.high,
         worker=formatting.name(situation.name_of(lease.worker)),
@@ -318,9 +314,6 @@ BLOCKER_TEXTS: Final[dict[Blocker, str]] = {
 }
 
 
-def standing(group: GroupState, *, followed: bool) -> str:
-    """Return a short label for a consumer group's status. `followed` is True if a running worker consumes for the group."""
-    return STATUS_LABELS[status_of(group, followed=followed)]
 
 
 def holds(group: GroupState, situation: SystemSnapshot) -> list[str]:
@@ -341,26 +334,9 @@ def holds(group: GroupState, situation: SystemSnapshot) -> list[str]:
 
 def _blocker_params(hold: Hold, situation: SystemSnapshot) -> dict[str, object]:
     """Return the placeholder values for the matching sentence in `BLOCKER_TEXTS`."""
-    match hold:
-        case HeldByLease():
-            return {
-                "low": hold.low,
-                "high": hold.high,
-                "worker": situation.name_of(hold.worker),
-                "time": formatting.format_timestamp(hold.claimed_at),
-                "until": formatting.format_timestamp(hold.until),
-            }
-        case HeldByEntry():
-            return {"position": hold.position, "time": formatting.format_timestamp(hold.due_at)}
-        case HeldByGap():
-            if (writer := hold.writer) is None:
-                return {"position": hold.position}
-            who = writer.application or writer.role
-            return {
-                "position": hold.position,
-                "name": writer.gid,
-                "pid": writer.pid,
-                "database": writer.database,
-                "who": f" ({who})" if who else "",
-                "age": "" if writer.seconds is None else f", open for {formatting.age(writer.seconds)}",
-            }
+    values = blocker_values(hold, situation)
+    return {
+        **{name: formatting.format_timestamp(one) if isinstance(one, datetime) else one for name, one in values.items()},
+        "who": f" ({values['who']})" if values.get("who") else "",
+        "age": "" if values.get("age") is None else f", open for {formatting.age(values['age'])}",
+    }
