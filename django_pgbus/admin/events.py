@@ -47,7 +47,7 @@ class Unbind(ObjectAction):
 
     name = "unbind"
     permissions = ("pgbus.view_subscription", "pgbus.unbind_subscription")
-    label: ClassVar[Text] = _("Unbind")
+    label = _("Unbind")
     gone: ClassVar[Text] = _("Nothing was changed: this handler is no longer subscribed to this pattern.")
 
     def find(self, query: QueryDict) -> Subscription | None:

@@ -135,8 +135,6 @@ def _cards(runs: Runs, window: Window) -> Iterator[dict[str, Any]]:
             yield {"label": ended, "number": formatting.number(number)}
 
 
-
-
 def _row(runs: Runs, filters: InsightFilters, by: str, errors_url: str) -> dict[str, Any]:
     name = runs.task if by == "task" else runs.queue
     failed = ngettext("%(number)s attempt", "%(number)s attempts", runs.failed + runs.dead)

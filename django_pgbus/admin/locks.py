@@ -168,7 +168,9 @@ class DiscardParked(KeyAction):
         up_to, seen_at = parsed_id(form.get("up_to", "")), parse_timestamp(form.get("seen_at", ""))
         about = Semaphore(key=found.reference, name=found.name)
         log(about, gettext("Started discarding the parked jobs up to job %(id)s.") % {"id": up_to})
-        done = concurrency.discard_parked(StoredKey(found.key), up_to=up_to, seen_at=seen_at.isoformat() if seen_at else None)
+        done = concurrency.discard_parked(
+            StoredKey(found.key), up_to=up_to, seen_at=seen_at.isoformat() if seen_at else None
+        )
         text = ngettext("%(number)s parked job was discarded.", "%(number)s parked jobs were discarded.", done)
         text %= {"number": formatting.number(done)}
         log(about, text)
@@ -242,20 +244,15 @@ DISCARD_PARKED: Final = DiscardParked()
 DISCARD_LOCK: Final = DiscardLock()
 
 
-
-
 def _parse_deliveries(text: str) -> frozenset[tuple[int, int]]:
     """Parse "id:delivery,..." into pairs, skipping invalid items. The delivery number identifies one run of the job."""
     pairs = (part.partition(":") for part in text.split(","))
     return frozenset((int(id), int(delivery)) for id, _, delivery in pairs if parsed_id(id) and parsed_id(delivery))
 
 
-
-
 def _released_message(number: int) -> str:
     text = ngettext("%(number)s slot was released.", "%(number)s slots were released.", number)
     return text % {"number": formatting.number(number)}
-
 
 
 MAX_KEY_CHARACTERS: Final = 120  # The tables truncate longer keys. Confirmation pages show the whole key.
@@ -293,7 +290,6 @@ class LocksAdmin(ObjectActionAdmin):
             "rates": self._rates(request, search) if self.has_all(request, VIEW_LIMITED) else None,
         }
 
-
     def _unique(self, request: HttpRequest, search: str) -> dict[str, Any]:
         rows = [self._unique_row(request, lock, waiting) for lock, waiting in key_names.unique_keys(search)]
         total = uniqueness_stats.total()
@@ -304,9 +300,7 @@ class LocksAdmin(ObjectActionAdmin):
             "most": formatting.number(len(rows)) if not search and total.number > len(rows) else "",
         }
 
-    def _unique_row(
-        self, request: HttpRequest, lock: LockStats, waiting: Count
-    ) -> dict[str, Any]:
+    def _unique_row(self, request: HttpRequest, lock: LockStats, waiting: Count) -> dict[str, Any]:
         model, place = HOLDER_STATES[lock.place]
         return {
             "key": formatting.shortened(lock.label, MAX_KEY_CHARACTERS),
@@ -322,7 +316,6 @@ class LocksAdmin(ObjectActionAdmin):
             "waiting_url": self._parked_url(request, "key", lock) if waiting else "",
             "discard_url": self._action_url(request, DISCARD_LOCK, lock, job=lock.message),
         }
-
 
     def _limited(self, request: HttpRequest, search: str) -> dict[str, Any]:
         rows = [self._limited_row(request, key) for key in key_names.concurrency_keys(search)]
@@ -343,7 +336,10 @@ class LocksAdmin(ObjectActionAdmin):
                 "url": self.link(request, BlockedExecution, waits_for="semaphore") if parked else "",
             },
             {"number": "" if oldest is None else formatting.age(oldest), "label": _("oldest wait")},
-            {"number": formatting.count(totals.slots), "label": ngettext("slot held", "slots held", totals.slots.number)},
+            {
+                "number": formatting.count(totals.slots),
+                "label": ngettext("slot held", "slots held", totals.slots.number),
+            },
             {
                 "number": formatting.count(totals.at_limit),
                 "label": ngettext("key at its limit", "keys at their limit", totals.at_limit.number),
@@ -381,7 +377,9 @@ class LocksAdmin(ObjectActionAdmin):
             {
                 "key": formatting.shortened(key.label, MAX_KEY_CHARACTERS),
                 "limit": formatting.rate_in_words(key.rate) if key.rate else "",
-                "next": gettext("within a second") if key.next_in < 1 else gettext("in %(age)s") % {"age": formatting.age(key.next_in)},
+                "next": gettext("within a second")
+                if key.next_in < 1
+                else gettext("in %(age)s") % {"age": formatting.age(key.next_in)},
                 "waiting": formatting.count(key.waiting),
                 "waiting_url": self._parked_url(request, "rate", key) if key.waiting else "",
             }
@@ -394,9 +392,6 @@ class LocksAdmin(ObjectActionAdmin):
 
     def _action_url(self, request: HttpRequest, action: KeyAction, key: ListedKey, **query: Any) -> str:
         return self.action_url(action, key=key.reference, **query) if self.may(request, action) else ""
-
-
-
 
 
 def _leases(key: KeyStats) -> Iterator[dict[str, Any]]:

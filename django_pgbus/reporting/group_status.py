@@ -1,5 +1,5 @@
 """
-Decide what state a consumer group is in, and what blocks it.
+Decide what state a consumer group is in and what blocks it, and mask its failed entries.
 
 The admin and the MCP server both use these decisions. Each supplies its own wording: the admin's is translated, and
 the MCP server's is always English.
@@ -7,12 +7,28 @@ the MCP server's is always English.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from enum import Enum, auto
-from typing import Any
+from typing import Any, TypeVar
 
 from django_pgbus.reporting.job_status import SystemSnapshot
-from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByGap, HeldByLease, Hold, StreamState, Writer
+from django_pgbus.reporting.masking import Code, Contents
+from django_pgbus.streams.consumers import Consumer
+from django_pgbus.streams.states import (
+    FailedEntrySummary,
+    GroupState,
+    HeldByEntry,
+    HeldByGap,
+    HeldByLease,
+    Hold,
+    StreamState,
+    Writer,
+)
+from django_pgbus.tasks.masking import MASK
+from django_pgbus.tasks.scrubbing import masked_key
 from django_pgbus.worker.stats import is_consumed
+
+E = TypeVar("E", bound=FailedEntrySummary)
 
 
 class GroupStatus(Enum):
@@ -124,3 +140,14 @@ def _blocker(hold: Hold) -> Blocker:
             if hold.proven or hold.writer is None:
                 return Blocker.ROLLED_BACK
             return Blocker.PREPARED_TRANSACTION if hold.writer.gid else Blocker.OPEN_TRANSACTION
+
+
+def masked_entry(entry: E, consumer: Consumer | None, payload: str | None = None) -> tuple[E, Any]:
+    """
+    Return a failed entry with the consumer's sensitive values masked in its key and traceback, and its masked payload.
+
+    If those values cannot be told, because the consumer or the payload is missing, all three are masked entirely.
+    """
+    contents = Contents(Code("entry", consumer), payload)
+    key = entry.key and (MASK if contents.secrets is None else masked_key(entry.key, contents.secrets))
+    return replace(entry, key=key, traceback=contents.text(entry.traceback)), contents.document

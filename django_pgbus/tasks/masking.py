@@ -8,7 +8,6 @@ cannot be imported, its `sensitive` option is unknown, so all of its arguments a
 from __future__ import annotations
 
 import inspect
-import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
@@ -19,7 +18,7 @@ from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
 from django_pgbus.tasks.lookup import is_missing
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.scrubbing import MASK as MASK
-from django_pgbus.tasks.scrubbing import Scrubber, masked_key
+from django_pgbus.tasks.scrubbing import Scrubber
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, repr=False)
@@ -139,16 +138,6 @@ def secrets_in(body: Any, names: tuple[str, ...]) -> list[Any]:
         case list():
             return [secret for value in body for secret in secrets_in(value, names)]
     return []
-
-
-def masked_entry_key(key: str, payload: str | None, names: tuple[str, ...]) -> str:
-    """Return a stream entry's ordering key with sensitive values masked. Without the payload, mask the whole key."""
-    if not (key and names):
-        return key
-    try:
-        return MASK if payload is None else masked_key(key, secrets_in(json.loads(payload), names))
-    except (ValueError, RecursionError):
-        return MASK
 
 
 def masked_by_key(body: Any, names: tuple[str, ...]) -> Any:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+from dataclasses import fields
+from types import SimpleNamespace
 from unittest import mock
 
 import pytest
@@ -13,7 +15,9 @@ from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, Limit, Unique, 
 from django_pgbus.jobs import constraints
 from django_pgbus.limits import secret_keys
 from django_pgbus.models import BlockedExecution, Slot, UniquenessKey
-from django_pgbus.tasks.masking import MASK, masked_entry_key
+from django_pgbus.reporting.group_status import masked_entry
+from django_pgbus.streams.states import FailedEntrySummary
+from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.scrubbing import masked_key
 from tests.admin.crawling import crawl
 from tests.observability.mcp.asking import ask
@@ -102,9 +106,16 @@ def test_secrets_in_a_key_are_masked(key, secret, shown):
 
 
 def test_the_key_of_a_stream_entry_is_masked():
-    assert masked_entry_key(f"api-{TOKEN}", json.dumps({"token": TOKEN}), ("token",)) == f"api-{MASK}"
-    assert masked_entry_key(f"api-{TOKEN}", None, ("token",)) == MASK
-    assert masked_entry_key("order-1", None, ()) == "order-1"
+    def shown(text: str, payload: str | None, sensitive: tuple[str, ...] | None) -> set[str | None]:
+        values = {field.name: None for field in fields(FailedEntrySummary)} | {"key": text, "traceback": text}
+        consumer = None if sensitive is None else SimpleNamespace(sensitive=sensitive)
+        entry, _document = masked_entry(FailedEntrySummary(**values), consumer, payload)
+        return {entry.key, entry.traceback}
+
+    assert shown(f"api-{TOKEN}", json.dumps({"token": TOKEN}), ("token",)) == {f"api-{MASK}"}
+    assert shown(f"api-{TOKEN}", None, ("token",)) == {MASK}
+    assert shown(f"api-{TOKEN}", json.dumps({"token": TOKEN}), None) == {MASK}
+    assert shown("order-1", None, ()) == {"order-1"}
 
 
 def test_only_an_intact_reference_of_this_project_resolves(settings):

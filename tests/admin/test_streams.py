@@ -505,13 +505,14 @@ def test_sensitive_keys_are_masked_and_scrubbed(admin_client: Client) -> None:
 
 
 @pytest.mark.parametrize("path", [GONE_CONSUMER, "", "nowhere", "tests.admin.exits.on_import"])
-def test_for_an_unknown_consumer_only_the_payload_structure_is_shown(path: str, admin_client: Client) -> None:
+def test_for_an_unknown_consumer_the_payload_and_traceback_are_hidden(path: str, admin_client: Client) -> None:
     stream = a_stream(entries=2)
     group = a_group(stream, "old", claimed=2, handler=path)
-    said = entry_page(admin_client, a_dead(group, 1, {"token": SECRET, "cents": 1999}))
+    said = entry_page(admin_client, a_dead(group, 1, {"token": SECRET, "cents": 1999}, traceback=SECRET))
     assert SECRET not in said
     assert "1999" not in said
-    assert '"token": "********"' in said
+    assert "cents" not in said
+    assert MASK in said
     assert "values are hidden because" in said
 
 

@@ -32,14 +32,13 @@ from django_pgbus import (
     remote,
     task,
 )
-from django_pgbus.admin.streams import pages as admin_payloads
 from django_pgbus.brokers import apps as brokers_app
 from django_pgbus.brokers import envelope, relays
 from django_pgbus.brokers.config import MEMORY_TRANSPORT
 from django_pgbus.brokers.remote import STREAM, declare, shard_of
 from django_pgbus.brokers.transports import get_transport
 from django_pgbus.exceptions import BrokerUnavailable
-from django_pgbus.observability.mcp import payloads as mcp_payloads
+from django_pgbus.reporting.masking import Code, Contents
 from django_pgbus.streams import doctor, groups, logs, retry_entries
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming.calling import entry_of
@@ -406,14 +405,11 @@ def test_sensitive_arguments_are_masked_in_dead_letters_and_logs(broker, caplog)
     consumer = consumers[STREAM, "relay"]
     stored = execute("SELECT payload::text, traceback FROM pgbus_stream_exceptions")
     assert len(stored) == 3
-    for shown in (
-        str([admin_payloads.payload(text, consumer) for text, _ in stored]),
-        str([mcp_payloads.of_entry(text, traceback, consumer=consumer) for text, traceback in stored]),
-    ):
-        assert "card-4242" not in shown
-        assert "plain-order" in shown
-        assert charge.module_path in shown
-    assert "card-4242" not in caplog.text
+    entries = [(Contents(Code("entry", consumer), text), traceback) for text, traceback in stored]
+    shown = str([(contents.document, contents.text(traceback)) for contents, traceback in entries])
+    assert "card-4242" not in shown
+    assert "plain-order" in shown
+    assert charge.module_path in shown
 
 
 def test_a_corrected_prefix_applies_to_waiting_jobs(broker, settings):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, ClassVar
@@ -137,7 +137,10 @@ class ObjectActionAdmin(SinglePageAdmin):
             for text, level in action.carry_out(found, request.POST, AdminLog(request.user)):
                 self.message_user(request, text, level)
         else:
-            context = {"crumb": action.label, "key": formatting.printable(action.key(found)), "back": self.home(request)}
+            context = {
+                "crumb": action.label,
+                "key": formatting.printable(action.key(found)),
+                "back": self.home(request),
+            }
             return self.page(request, action.template(found), {**context, **action.ask(found)})
         return HttpResponseRedirect(self.home(request))
-

@@ -257,7 +257,7 @@ def _buttons(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> list[dic
     return buttons
 
 
-# --- The view that adds or edits a schedule that is created at run time rather than declared in code --------
+# --- Adding and editing a schedule that is created at run time ----------------------------------------------
 
 OPTIONS: Final = ("cron", "every", "timezone", "args", "kwargs", "missed", "max_missed", "overlap")
 

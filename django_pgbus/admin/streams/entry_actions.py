@@ -46,20 +46,6 @@ class SelectedEntries:
     entries: tuple[FailedEntryDetail, ...]
 
 
-
-
-
-
-
-
-
-
-
-
-
-
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EntryChange:
     """
@@ -78,7 +64,9 @@ class EntryChange:
     selection_log: Text
     dead_log: Callable[[int], str]
 
-    def run(self, stream: StreamState, ids: Sequence[int], log: AdminLog, text: Callable[[Sequence[int], int], str]) -> UserMessage:
+    def run(
+        self, stream: StreamState, ids: Sequence[int], log: AdminLog, text: Callable[[Sequence[int], int], str]
+    ) -> UserMessage:
         """Change the entries in batches, each with its own log entry, and return the message for the user."""
         done = 0
         for start in range(0, len(ids), JOBS_PER_TRANSACTION):
@@ -227,14 +215,6 @@ def _discard_confirmation(count: Count, group: str) -> dict[str, Any]:
     }
 
 
-
-
-
-
-
-
-
-
 def _log_params(entries: Sequence[FailedEntryDetail], done: int) -> dict[str, str]:
     """Return the placeholder values for an admin log entry. Only the first few positions and groups are named."""
     positions = ", ".join(formatting.number(entry.position) for entry in entries[:MAX_LOGGED_NAMES])
@@ -245,8 +225,6 @@ def _log_params(entries: Sequence[FailedEntryDetail], done: int) -> dict[str, st
         "positions": positions + (" …" if len(entries) > MAX_LOGGED_NAMES else ""),
         "groups": ngettext("group %(names)s", "groups %(names)s", len(named)) % {"names": ", ".join(named)},
     }
-
-
 
 
 REDRIVING: Final = EntryChange(
@@ -270,7 +248,9 @@ DISCARDING: Final = EntryChange(
     done=lambda n: ngettext("%(number)s failed entry was discarded.", "%(number)s failed entries were discarded.", n),
     selection_log=_("Discarded %(number)s of %(groups)s: %(positions)s."),
     dead_log=lambda n: ngettext(
-        "Discarded %(number)s dead letter of group %(group)s.", "Discarded %(number)s dead letters of group %(group)s.", n
+        "Discarded %(number)s dead letter of group %(group)s.",
+        "Discarded %(number)s dead letters of group %(group)s.",
+        n,
     ),
 )
 REDRIVE: Final = SelectionAction(REDRIVING, _("Redrive"))

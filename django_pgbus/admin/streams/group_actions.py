@@ -97,7 +97,6 @@ class PauseGroup(SwitchGroup):
         }
 
 
-
 class ResumeGroup(SwitchGroup):
     """Let workers claim entries again for a group that is paused or backing off."""
 
@@ -117,7 +116,6 @@ class ResumeGroup(SwitchGroup):
             "stands": gettext("The group is behind by %(entries)s.") % {"entries": stream_labels.lag(found.state)},
             "button": _("Resume group"),
         }
-
 
 
 class OverrideRetention(ObjectAction):
@@ -314,7 +312,9 @@ class Rewind(GroupAction):
             change = gettext("Group %(group)s was rewound by force to position %(position)s.")
         else:
             change = gettext("Group %(group)s was rewound to position %(position)s.")
-        rewind = partial(groups.rewind, group.stream.name, group.state.name, position, by=log.by, force=found.needs_force)
+        rewind = partial(
+            groups.rewind, group.stream.name, group.state.name, position, by=log.by, force=found.needs_force
+        )
         try:
             done = log.change(logged_as(group.stream), rewind, change % params)
         except (StreamDoesNotExist, ValueError) as error:

@@ -202,5 +202,3 @@ def _blocker_params(hold: Hold, situation: SystemSnapshot) -> dict[str, str]:
         "who": gettext(" (%(name)s)") % {"name": formatting.printable(who)} if who else "",
         "age": "" if age is None else gettext(", open for %(age)s") % {"age": formatting.age(age)},
     }
-
-

@@ -6,9 +6,7 @@ A stream's page shows its consumer groups, failed entries, leases, retention and
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from typing import Any, Final
 from urllib.parse import urlencode
 
@@ -28,9 +26,10 @@ from django_pgbus.admin.streams.entry_actions import DISCARD, DISCARD_DEAD, REDR
 from django_pgbus.admin.streams.group_actions import OVERRIDE, PAUSE, RESUME, REWIND
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
+from django_pgbus.reporting.group_status import masked_entry
 from django_pgbus.reporting.job_status import StatusKind, SystemSnapshot, Text
 from django_pgbus.streams import stats
-from django_pgbus.streams.consumers import Consumer, consumer_of
+from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.states import (
     EntryContent,
     FailedEntryDetail,
@@ -40,7 +39,6 @@ from django_pgbus.streams.states import (
     PartitionState,
     StreamState,
 )
-from django_pgbus.tasks.masking import MASK, masked_by_key, masked_entry_key, secrets_in, without
 from django_pgbus.tasks.results import parsed_id
 
 MAX_SEARCH_LENGTH: Final = 100
@@ -188,14 +186,10 @@ class StreamsAdmin(ObjectActionAdmin):
     def _failed(self, request: HttpRequest, stream: StreamState, groups: Sequence[GroupState]) -> dict[str, Any]:
         """Return the context for the table of these groups' failed entries, with the actions that the user may run."""
         names = {group.id: group.name for group in groups}
-        found = stats.exceptions(names, stats.MAX_LISTED + 1)
         consumers = {group.id: consumer_of(stream.name, group.name, group.handler) for group in groups}
-        sensitive = {id for id, consumer in consumers.items() if consumer and consumer.sensitive}
-        # If the consumer declares sensitive fields, mask the entry's whole key. The list does not load payloads, so it
-        # cannot work out which part of the key is sensitive.
-        shown = [
-            replace(entry, key=MASK) if entry.key and entry.group_id in sensitive else entry
-            for entry in found[: stats.MAX_LISTED]
+        rows = [
+            self._failed_row(stream, masked_entry(entry, consumers[entry.group_id])[0], names[entry.group_id])
+            for entry in stats.exceptions(names, stats.MAX_LISTED + 1)
         ]
         decisions = [
             {"label": text, "url": self.url(action.name), "destroys": action is DISCARD}
@@ -203,8 +197,7 @@ class StreamsAdmin(ObjectActionAdmin):
             if self.may(request, action)
         ]
         return {
-            "rows": [self._failed_row(stream, entry, names[entry.group_id]) for entry in shown],
-            "most": formatting.number(len(shown)) if len(found) > len(shown) else "",
+            **formatting.first_rows(rows, stats.MAX_LISTED),
             "stream": stream.id,
             "decisions": decisions,
         }
@@ -289,8 +282,8 @@ class StreamsAdmin(ObjectActionAdmin):
         consumer = consumer_of(stream.name, entry.group, entry.handler)
         content = stats.content(stream.id, entry) if stream.has_log else EntryContent(payload=None, appended_at=None)
         kind, state = _state(entry)
-        sensitive = consumer.sensitive if consumer else ()
-        traceback = shown_traceback(entry.traceback, content.payload, consumer)
+        entry, document = masked_entry(entry, consumer, content.payload)
+        traceback = formatting.printable(entry.traceback, MAX_CHARACTERS)
         return {
             "kind": kind.value,
             "state": state,
@@ -299,13 +292,11 @@ class StreamsAdmin(ObjectActionAdmin):
             "importable": consumer is not None,
             "position": formatting.number(entry.position),
             "attempts": formatting.number(entry.attempts),
-            "key": None
-            if entry.key is None
-            else formatting.printable(masked_entry_key(entry.key, content.payload, sensitive)),
+            "key": None if entry.key is None else formatting.printable(entry.key),
             "appended": formatting.timestamp(content.appended_at),
             "since": formatting.timestamp(entry.created_at),
             "failed_at": formatting.timestamp(entry.failed_at),
-            "payload": None if content.payload is None else payload(content.payload, consumer),
+            "payload": None if content.payload is None else pretty(document),
             "error": error_summary(entry.exception, traceback),
             "exception": formatting.printable(entry.exception),
             "traceback": traceback,
@@ -401,39 +392,3 @@ def _partitions(stream: StreamState, parts: Sequence[PartitionState]) -> dict[st
         "most": formatting.number(len(shown)) if len(parts) > len(shown) else "",
         "all": f"{formatting.number(len(parts))}{'+' if stream.partitions.more else ''}",
     }
-
-
-# --- Format the payload and traceback of a stream entry for display -----------------------------------------
-# The values of keys that the consumer declares as sensitive are masked at any depth. If this process cannot import the
-# consumer, its sensitive keys are unknown, so every value is masked and only the structure is shown.
-
-
-def payload(stored: str, consumer: Consumer | None) -> str:
-    """Return a payload with the values of sensitive keys masked."""
-    try:
-        body = json.loads(stored)
-        return pretty(mask_all_values(body) if consumer is None else masked_by_key(body, consumer.sensitive))
-    except (ValueError, RecursionError):
-        # Mask an unparsable payload entirely if it may contain sensitive values, because they cannot be located.
-        return MASK if consumer is None or consumer.sensitive else formatting.printable(stored, MAX_CHARACTERS)
-
-
-def shown_traceback(text: str, stored: str | None, consumer: Consumer | None) -> str:
-    """Return the traceback with the entry's sensitive values masked, since exception messages often quote them."""
-    if consumer is None or not consumer.sensitive or stored is None:
-        # No sensitive values are known, so show the traceback as stored. The worker masked secrets before storing it.
-        return formatting.printable(text, MAX_CHARACTERS)
-    try:
-        return formatting.printable(without(text, secrets_in(json.loads(stored), consumer.sensitive)), MAX_CHARACTERS)
-    except (ValueError, RecursionError):
-        return MASK
-
-
-def mask_all_values(value: Any) -> Any:
-    """Return a copy of the value with its keys and structure kept and every other value masked."""
-    match value:
-        case dict():
-            return {key: mask_all_values(inner) for key, inner in value.items()}
-        case list():
-            return [mask_all_values(inner) for inner in value]
-    return MASK

@@ -228,5 +228,7 @@ def _key(row: Any, holders: Sequence[SlotHolder]) -> KeyStats:
         oldest=row.oldest,
         seen_at=row.seen_at,
         holders=tuple(holders),
-        backend=None if row.pid is None else Backend(pid=row.pid, application=row.application_name or "", since=row.xact_start),
+        backend=None
+        if row.pid is None
+        else Backend(pid=row.pid, application=row.application_name or "", since=row.xact_start),
     )

@@ -58,12 +58,6 @@ def _run(terminal: Terminal, options: Options) -> None:
     terminal.result({**found, "more": any(len(rows) >= MAX_KEYS for rows in found.values())}, _render)
 
 
-
-
-
-
-
-
 def _render(terminal: Terminal, locks: Document) -> None:
     tables = {
         ("~unique key", "strategy", "held by", ">held for", ">parked"): [

@@ -6,17 +6,13 @@ What is included was masked by `reporting/masking.py`. Payloads are returned as 
 
 from __future__ import annotations
 
-import json
 from typing import Any, Final
 
 from django_pgbus.conf import get_settings
 from django_pgbus.observability.mcp import formatting
 from django_pgbus.reporting import masking
-from django_pgbus.reporting.masking import UNREADABLE, Contents, as_json
-from django_pgbus.streams.consumers import Consumer
+from django_pgbus.reporting.masking import Contents, as_json
 from django_pgbus.tasks.masking import MASK as MASK
-from django_pgbus.tasks.masking import masked_by_key as masked_keys
-from django_pgbus.tasks.masking import secrets_in, without
 
 REDACTED: Final = "[redacted]"
 
@@ -33,24 +29,6 @@ def why_redacted(include_payload: bool) -> str:  # noqa: FBT001
     if include_payload:
         return 'Payloads are redacted: this server does not allow them (PGBUS["MCP_PAYLOADS"] is False).'
     return "Payloads are redacted. Pass include_payload=true to see them, if this server allows it."
-
-
-def of_entry(payload: str | None, traceback: str, *, consumer: Consumer | None) -> tuple[str, str]:
-    """Return the masked payload of a stream entry and the masked traceback of its last failure."""
-    if consumer is None:
-        return MASK, MASK if traceback else ""
-    if payload is None:
-        return "", MASK if consumer.sensitive and traceback else formatting.safe_text(traceback)
-    try:
-        body = json.loads(payload)
-        shown = as_json(masked_keys(body, consumer.sensitive))
-        return formatting.safe_text(shown), formatting.safe_text(
-            without(traceback, secrets_in(body, consumer.sensitive))
-        )
-    except UNREADABLE:
-        if consumer.sensitive:
-            return MASK, MASK if traceback else ""
-        return formatting.safe_text(payload), formatting.safe_text(traceback)
 
 
 def document(contents: Contents, stored: str, *, show: bool) -> str:

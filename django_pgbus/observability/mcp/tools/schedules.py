@@ -11,7 +11,6 @@ from pydantic import Field
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.reporting.masking import Code, Contents
 from django_pgbus.schedules import stats
-from django_pgbus.schedules.missed import Skip
 from django_pgbus.schedules.stats import ScheduleStats, State
 from django_pgbus.tasks.lookup import task_at
 
@@ -115,11 +114,10 @@ def _schedule(stored: ScheduleStats, *, show_payload: bool) -> ScheduleInfo:
         late_seconds=round(stored.late_seconds, 3),
         last_slot=stored.last_slot,
         last_job_id=stored.last_job_id,
-        skips=[_skipped(skip) for skip in stored.skips],
+        skips=[
+            SkippedSlots(first=skip.first, last=skip.last, count=skip.count, reason=skip.reason, job_id=skip.job_id)
+            for skip in stored.skips
+        ],
         error=payloads.text(contents.text(stored.error), show=show_payload),
         error_at=stored.error_at,
     )
-
-
-def _skipped(skip: Skip) -> SkippedSlots:
-    return SkippedSlots(first=skip.first, last=skip.last, count=skip.count, reason=skip.reason, job_id=skip.job_id)

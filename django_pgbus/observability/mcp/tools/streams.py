@@ -12,8 +12,17 @@ from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
-from django_pgbus.reporting.group_status import Blocker, GroupStatus, blocker_values, blockers, is_followed, status_of
+from django_pgbus.reporting.group_status import (
+    Blocker,
+    GroupStatus,
+    blocker_values,
+    blockers,
+    is_followed,
+    masked_entry,
+    status_of,
+)
 from django_pgbus.reporting.job_status import SystemSnapshot
+from django_pgbus.reporting.masking import as_json
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.streams.states import (
@@ -24,7 +33,6 @@ from django_pgbus.streams.states import (
     LeaseState,
     StreamState,
 )
-from django_pgbus.tasks.masking import masked_entry_key
 
 MAX_ITEMS: Final = 20  # The most leased ranges of entries, and the most failed entries, returned for one stream.
 
@@ -242,17 +250,11 @@ def _failed(
     stream: StreamState, failed: FailedEntrySummary, group: GroupState, *, show_payload: bool
 ) -> FailedEntryInfo:
     """Convert a failed stream entry to its MCP response. Its payload and traceback are redacted unless `show_payload`."""
-    payload, traceback = payloads.REDACTED, payloads.REDACTED if failed.traceback else ""
-    consumer, carried = consumer_of(stream.name, group.name, group.handler), None
-    if show_payload:
-        entry = next(iter(stats.failed(stream.id, [failed.id], 1)), None)
-        carried = None if entry is None else stats.content(stream.id, entry)
-        payload, traceback = payloads.of_entry(
-            None if carried is None else carried.payload,
-            failed.traceback if entry is None else entry.traceback,
-            consumer=consumer,
-        )
-    sensitive = consumer.sensitive if consumer else ()
+    stored = None
+    if show_payload and (detail := next(iter(stats.failed(stream.id, [failed.id], 1)), None)):
+        failed, stored = detail, stats.content(stream.id, detail).payload
+    failed, document = masked_entry(failed, consumer_of(stream.name, group.name, group.handler), stored)
+    payload = "" if stored is None else formatting.safe_text(as_json(document))
     return FailedEntryInfo(
         id=failed.id,
         group=formatting.name(group.name),
@@ -261,14 +263,14 @@ def _failed(
         attempts=failed.attempts,
         due_at=formatting.known_utc(failed.due_at),
         failed_at=formatting.utc(failed.failed_at),
-        key=formatting.name(masked_entry_key(failed.key or "", carried.payload if carried else None, sensitive)),
+        key=formatting.name(failed.key or ""),
         exception=payloads.exception_class(failed.exception),
-        payload=payload,
-        traceback=traceback,
+        payload=payload if show_payload else payloads.REDACTED,
+        traceback=payloads.text(failed.traceback, show=show_payload),
     )
 
 
-# --- Describe a consumer group's status in English for MCP clients ------------------------------------------
+# --- English wording ----------------------------------------------------------------------------------------
 # `reporting/group_status.py` decides the status.
 
 HALT_REASON_TEXTS: Final[dict[HaltReason, str]] = {
@@ -314,8 +316,6 @@ BLOCKER_TEXTS: Final[dict[Blocker, str]] = {
 }
 
 
-
-
 def holds(group: GroupState, situation: SystemSnapshot) -> list[str]:
     """
     Return a sentence for each thing that holds a consumer group back, or one that says why the group is halted.
@@ -336,7 +336,9 @@ def _blocker_params(hold: Hold, situation: SystemSnapshot) -> dict[str, object]:
     """Return the placeholder values for the matching sentence in `BLOCKER_TEXTS`."""
     values = blocker_values(hold, situation)
     return {
-        **{name: formatting.format_timestamp(one) if isinstance(one, datetime) else one for name, one in values.items()},
+        **{
+            name: formatting.format_timestamp(one) if isinstance(one, datetime) else one for name, one in values.items()
+        },
         "who": f" ({values['who']})" if values.get("who") else "",
         "age": "" if values.get("age") is None else f", open for {formatting.age(values['age'])}",
     }
