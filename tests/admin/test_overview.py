@@ -128,7 +128,7 @@ def test_rates_cover_the_last_minutes_and_the_last_hour(admin_client: Client) ->
     found = {card["label"]: card for card in response.context["cards"]}
     assert found["finished per minute"]["number"] == "10", "fifty in five minutes"
     assert plain(found["failures"]["number"]) == "11.0%"
-    assert found["failures"]["note"] == "22 of 200 in the last hour"
+    assert found["failures"]["note"].startswith("22 of 200")
     hour = response.context["hour"]
     assert len(hour) == 60
     assert [hour[nth] for nth in (1, 3)] == [

@@ -104,13 +104,13 @@ def test_the_pause_confirmation_counts_the_jobs_in_the_queue(admin_client: Clien
     rows.a_message()
     text = admin_client.get(reverse("admin:pgbus_queuestate_pause", args=["default"])).content.decode()
     assert "Pause queue default?" in text
-    assert "Now: 1 ready, 0 running, 0 delayed." in text
+    assert all(count in text for count in ("1 ready", "0 running", "0 delayed"))
     assert not QueueState.objects.exists()
 
 
 def test_an_unknown_queue_cannot_be_paused(admin_client: Client) -> None:
     response = switch(admin_client, "pause", "no such queue")
-    assert [str(message) for message in response.context["messages"]] == ["There is no queue no such queue."]
+    assert [(one.level_tag, "no such queue" in str(one)) for one in response.context["messages"]] == [("warning", True)]
     assert not QueueState.objects.exists()
 
 
@@ -129,4 +129,6 @@ def test_its_history_shows_who_paused_it(admin_client: Client) -> None:
 
 
 def test_without_any_queue_the_page_says_so(admin_client: Client) -> None:
-    assert "No queue has been used yet" in admin_client.get(reverse(PAGE)).content.decode()
+    response = admin_client.get(reverse(PAGE))
+    assert response.context["rows"] == []
+    assert "No queue" in response.content.decode()

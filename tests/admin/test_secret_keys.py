@@ -12,7 +12,6 @@ from django.contrib.admin.models import LogEntry
 from django.urls import reverse
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, Limit, Unique, task
-from django_pgbus.jobs import constraints
 from django_pgbus.limits import secret_keys
 from django_pgbus.models import BlockedExecution, Slot, UniquenessKey
 from django_pgbus.reporting.group_status import masked_entry
@@ -40,7 +39,7 @@ def unique(token): ...
 
 def as_version_0_1_0():
     """That version stored no masked names."""
-    return mock.patch.object(constraints, "secrets_of", return_value=[])
+    return mock.patch("django_pgbus.tasks.rules.secrets_of", return_value=[])
 
 
 @pytest.mark.django_db(transaction=True)

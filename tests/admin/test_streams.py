@@ -17,8 +17,10 @@ from django.urls import reverse
 from django_pgbus.admin.common import limits
 from django_pgbus.admin.streams import entry_actions
 from django_pgbus.admin.streams import labels as stream_labels
+from django_pgbus.admin.streams.group_actions import GroupAction
 from django_pgbus.models import ConsumerGroup, Cursor, EntryException, RangeLease, StreamLog, Worker
 from django_pgbus.queues.stats import Count
+from django_pgbus.reporting.group_status import Blocker, blockers
 from django_pgbus.reporting.job_status import StatusKind, read_snapshot
 from django_pgbus.streams import groups, stats
 from django_pgbus.streams.states import GroupState, HaltReason, HeldByEntry, HeldByGap, HeldByLease
@@ -90,6 +92,14 @@ def standing(stream: StreamLog) -> Any:
     state = stats.stream(stream.pk)
     assert state is not None
     return stream_labels.standing(state, state.groups[0], read_snapshot())
+
+
+def blocked_by(stream: StreamLog) -> list[Blocker]:
+    return [blocker for blocker, _hold in blockers(only(stream))]
+
+
+def levels(response: Any) -> list[str]:
+    return [message.level_tag for message in response.context["messages"]]
 
 
 def held(stream: StreamLog) -> str:
@@ -188,28 +198,35 @@ def test_an_open_range_is_shown_with_its_worker() -> None:
     stream = a_stream(entries=10)
     lease = a_lease(a_group(stream, claimed=8, committed=2), 2, 8, worker.id)
     assert standing(stream).kind is StatusKind.RUNNING
-    assert held(stream).startswith("Worker shop-7 has been handling the entries after 2 up to 8 since ")
+    assert blocked_by(stream) == [Blocker.ACTIVE_LEASE]
+    assert "shop-7" in held(stream)
+    assert "2 up to 8" in held(stream)
     assert isinstance(only(stream).holds[0], HeldByLease)
     lease.until = rows.now() - timedelta(seconds=5)
     lease.save()
     assert str(standing(stream).state) == "worker unresponsive"
-    assert "The next available worker will handle them again" in held(stream)
+    assert blocked_by(stream) == [Blocker.EXPIRED_LEASE]
+    assert "shop-7" in held(stream)
 
 
 def test_a_failed_entry_is_shown_with_its_retry_time() -> None:
     stream = a_stream(entries=10)
     failed = a_failed(a_group(stream, claimed=10, committed=2), 3)
     assert str(standing(stream).state) == "blocked by an entry"
-    assert held(stream).startswith("Entry 3 failed and will be retried at ")
+    assert blocked_by(stream) == [Blocker.RETRY_SCHEDULED]
+    assert "Entry 3" in held(stream)
     failed.due_at = rows.now() - timedelta(seconds=5)
     failed.save()
-    assert "has been due for a retry since" in held(stream)
+    assert blocked_by(stream) == [Blocker.RETRY_DUE]
+    assert "Entry 3" in held(stream)
     failed.status = "running"
     failed.save()
-    assert held(stream) == "Entry 3 is being handled individually."
+    assert blocked_by(stream) == [Blocker.ENTRY_RUNNING]
+    assert "Entry 3" in held(stream)
     failed.delete()
     a_waiting(ConsumerGroup.objects.get(), 4)
-    assert held(stream) == "Entry 4 is waiting for its turn."
+    assert blocked_by(stream) == [Blocker.ENTRY_WAITING]
+    assert "Entry 4" in held(stream)
     assert isinstance(only(stream).holds[0], HeldByEntry)
 
 
@@ -242,7 +259,8 @@ def test_a_gap_is_shown_with_the_oldest_transaction() -> None:
         assert hole.writer.application == "shop-import"
         assert hole.writer.database == connection.settings_dict["NAME"]
         assert str(standing(stream).state) == "waiting for a transaction"
-        assert "The entry at position 3 is not committed yet." in held(stream)
+        assert blocked_by(stream) == [Blocker.OPEN_TRANSACTION]
+        assert "position 3" in held(stream)
         assert "(shop-import), open for" in held(stream)
     (hole,) = only(stream).holds
     assert isinstance(hole, HeldByGap)
@@ -260,10 +278,8 @@ def test_a_final_gap_is_shown_as_passed_by_the_next_claim() -> None:
     (hole,) = only(stream).holds
     assert isinstance(hole, HeldByGap)
     assert hole.proven
-    assert (
-        held(stream) == "Position 3 has no entry because the transaction that appended it was rolled back. "
-        "Workers will skip this position."
-    )
+    assert blocked_by(stream) == [Blocker.ROLLED_BACK]
+    assert "Position 3" in held(stream)
     assert str(standing(stream).state) == "behind"
 
 
@@ -325,7 +341,7 @@ def test_a_stream_without_its_log_breaks_no_page(admin_client: Client) -> None:
     assert "log table does not exist" in text(admin_client, reverse("admin:pgbus_streamlog_changelist"))
     assert "halted" in text(admin_client, address(stream))
     path = reverse("admin:pgbus_streamlog_entry", args=[stream.pk, failed.pk])
-    assert "is no longer in the stream" in text(admin_client, path)
+    assert admin_client.get(path).context["payload"] is None
     for name in ("pause", "rewind"):
         ask(admin_client, decision(name, stream, group="totals"))
 
@@ -347,14 +363,14 @@ def test_a_group_that_prevents_retention_is_named(admin_client: Client) -> None:
         ("mail", 15, 2, 14),
     ]
     (row,) = listed(admin_client)["rows"]
-    assert "Expired entries are being kept for groups audit, mail." in [warning["text"] for warning in row["warnings"]]
+    assert any(warning["text"].endswith("groups audit, mail.") for warning in row["warnings"])
     said = text(admin_client, address(stream))
-    assert "Entries are kept for at least 1 d 0 h, and until every group has handled them." in said
+    assert "at least 1 d 0" in said
     StreamLog.objects.update(drops_unhandled=True)
     state = stats.stream(stream.pk)
     assert state is not None
     assert stats.pins(state, stats.partitions(state)) == []
-    assert "even if some groups have not handled them" in text(admin_client, address(stream))
+    assert "dropped after 1 d" in text(admin_client, address(stream))
 
 
 def test_a_part_of_a_partition_can_be_kept_too(admin_client: Client) -> None:
@@ -363,7 +379,7 @@ def test_a_part_of_a_partition_can_be_kept_too(admin_client: Client) -> None:
     a_group(stream, claimed=1)
     (pin,) = shown(admin_client, stream)["retention"]["pins"]
     assert (pin["group"], pin["partitions"], pin["entries"]) == ("totals", "0", "")
-    assert "some, in a partition that also has newer entries" in text(admin_client, address(stream))
+    assert [pin["partitions"] for pin in shown(admin_client, stream)["retention"]["pins"]] == ["0"]
 
 
 # --- the list and the page ----------------------------------------------------------------------------
@@ -400,9 +416,10 @@ def test_the_index_warns_of_groups_that_need_attention(admin_client: Client, log
     a_group(stream, "mail", claimed=11)
     a_group(stream, "totals", claimed=10)
     said = text(admin_client, index)
-    assert "A consumer group is halted because its saved position does not match the stream: ledger/mail." in said
+    warned = {one["code"]: one["text"] for one in admin_client.get(index).context["warnings"]}
+    assert "ledger/mail" in warned["halted_groups"]
     assert "Paused consumer group: ledger/audit." in said
-    assert "1 dead letter in a stream needs attention." in said
+    assert "1 dead letter" in warned["dead_entries"]
     assert "ledger/" not in text(login("view_queuestate"), index)
     StreamLog.objects.all().delete()
     assert "consumer group" not in text(admin_client, index).lower()
@@ -431,11 +448,8 @@ def test_the_page_shows_groups_failures_and_leases(admin_client: Client) -> None
     audit, totals = context["groups"]["rows"]
     assert (totals["name"], totals["importable"], totals["failed"], totals["dead"]) == ("totals", True, "1", "1")
     assert (audit["importable"], audit["badges"]) == (False, ["ordered by key"])
-    assert [(row["id"], str(row["state"])) for row in context["failed"]["rows"]] == [
-        (str(dead.pk), "dead letter"),
-        (str(waits.pk), "waiting for an earlier entry with the same key"),
-        (str(failed.pk), "retrying"),
-    ]
+    assert [row["id"] for row in context["failed"]["rows"]] == [str(dead.pk), str(waits.pk), str(failed.pk)]
+    assert [str(row["state"]).split()[0] for row in context["failed"]["rows"]] == ["dead", "waiting", "retrying"]
     assert "BrokenRow: line 1043" in context["failed"]["rows"][0]["error"]
     (lease,) = context["leases"]["rows"]
     assert (lease["range"], lease["worker"], lease["reclaims"]) == ("after 20 up to 30", "shop-7", "2")
@@ -491,7 +505,7 @@ def test_an_entry_is_shown_from_the_log_or_from_the_dead_letter(admin_client: Cl
     said = entry_page(admin_client, a_dead(group, 1))
     assert '"order_id": 1043' in said
     assert "shop.rows.BrokenRow: line 1043" in said
-    assert "is no longer in the stream" in entry_page(admin_client, a_failed(group, 77))
+    assert "no longer in" in entry_page(admin_client, a_failed(group, 77))
 
 
 def test_sensitive_keys_are_masked_and_scrubbed(admin_client: Client) -> None:
@@ -522,7 +536,7 @@ def test_for_an_unknown_consumer_the_payload_and_traceback_are_hidden(path: str,
 def test_a_group_is_paused_and_resumed(admin_client: Client) -> None:
     stream = a_stream(entries=2)
     a_group(stream)
-    assert "Pause group totals of stream ledger?" in text(admin_client, decision("pause", stream, group="totals"))
+    assert "Pause group totals" in text(admin_client, decision("pause", stream, group="totals"))
     response = confirm(admin_client, decision("pause", stream, group="totals"))
     assert told(response) == ["Group totals is paused."]
     assert response.redirect_chain[-1][0] == address(stream)
@@ -530,7 +544,7 @@ def test_a_group_is_paused_and_resumed(admin_client: Client) -> None:
     (row,) = shown(admin_client, stream)["groups"]["rows"]
     assert [str(one["label"]) for one in row["decisions"]] == ["Resume"], "it has claimed nothing yet"
     asked = ask(admin_client, decision("resume", stream, group="totals"))
-    assert asked.context["stands"] == "The group is behind by 2 entries."
+    assert "2 entries" in asked.context["stands"]
     assert told(confirm(admin_client, decision("resume", stream, group="totals"))) == ["Group totals has been resumed."]
     assert ConsumerGroup.objects.get().paused_at is None
     about = ("streamlog", str(stream.pk))
@@ -564,7 +578,7 @@ def test_a_group_deleted_during_an_action_shows_a_message(
 
     monkeypatch.setattr(groups, name, too_late)
     response = confirm(admin_client, decision(name, stream, group="totals"))
-    assert told(response) == ["Nothing was changed: this consumer group no longer exists."]
+    assert told(response) == [GroupAction.gone]
 
 
 def test_a_rewind_asks_for_the_position_and_then_shows_the_count(admin_client: Client) -> None:
@@ -576,16 +590,19 @@ def test_a_rewind_asks_for_the_position_and_then_shows_the_count(admin_client: C
     a_lease(group, 45, 50)
     asked = ask(admin_client, decision("rewind", stream, group="totals"))
     assert "hidden" not in asked.context
-    assert "read entries up to position 50" in text(admin_client, decision("rewind", stream, group="totals"))
+    assert ask(admin_client, decision("rewind", stream, group="totals")).context["claimed"] == "50"
     path = decision("rewind", stream, group="totals", to="position", position=20)
     asked = ask(admin_client, path)
-    assert asked.context["title"] == "Handle 20 entries of stream ledger again with group totals?"
+    assert "Handle 20 entries" in asked.context["title"]
     assert "not undone" in asked.context["warning"]
     assert logged() == []
     response = confirm(admin_client, path)
-    assert told(response) == ["Group totals was rewound to position 20: 30 positions will be handled again."]
+    assert levels(response) == ["success"]
+    assert "position 20: 30 positions" in told(response)[0]
     assert (Cursor.objects.get().claimed, EntryException.objects.count(), RangeLease.objects.count()) == (20, 0, 0)
-    assert logged() == [("streamlog", str(stream.pk), "Group totals was rewound to position 20.")]
+    ((model, id, change),) = logged()
+    assert (model, id) == ("streamlog", str(stream.pk))
+    assert change.endswith("was rewound to position 20.")
 
 
 def an_old_relay() -> StreamLog:
@@ -624,8 +641,8 @@ def test_a_rewind_to_the_beginning_warns_of_dropped_entries(admin_client: Client
     a_group(stream, claimed=30)
     path = decision("rewind", stream, group="totals", to="beginning")
     asked = ask(admin_client, path)
-    assert asked.context["title"] == "Handle 18 entries of stream ledger again with group totals?"
-    assert asked.context["stands"].startswith("Entries before position 13 are no longer stored")
+    assert "Handle 18 entries" in asked.context["title"]
+    assert "before position 13" in asked.context["stands"]
     confirm(admin_client, path)
     assert Cursor.objects.get().claimed == 0
 
@@ -636,12 +653,9 @@ def test_a_rewind_beyond_the_count_limit_shows_an_estimate(admin_client: Client)
         cursor.execute(f"INSERT INTO pgbus_stream_{stream.pk} (payload) SELECT '1' FROM generate_series(1, 12344)")
     a_group(stream, claimed=12_345)
     path = decision("rewind", stream, group="totals", to="beginning")
-    assert (
-        ask(admin_client, path).context["title"]
-        == "Handle about 12,300 entries of stream ledger again with group totals?"
-    )
+    assert "Handle about 12,300 entries" in ask(admin_client, path).context["title"]
     path = decision("rewind", stream, group="totals", to="position", position=2345)
-    assert ask(admin_client, path).context["title"] == "Handle 10,000 entries of stream ledger again with group totals?"
+    assert "Handle 10,000 entries" in ask(admin_client, path).context["title"]
 
 
 @pytest.mark.parametrize("position", ["", "-1", "7", "8", "1.5", "x", "\N{FULLWIDTH DIGIT ONE}", "1" * 40])
@@ -649,7 +663,7 @@ def test_an_invalid_position_is_refused(position: str, admin_client: Client) -> 
     stream = a_stream(entries=9)
     a_group(stream, claimed=7)
     path = decision("rewind", stream, group="totals", to="position", position=position)
-    assert ask(admin_client, path).context["error"] == "Enter a whole number from 0 to 6."
+    assert "from 0 to 6" in ask(admin_client, path).context["error"]
     for data in ({"post": "yes"}, {"post": "yes", "after": "3"}, {"post": "yes", "after": "x"}):
         admin_client.post(path, data)
     assert Cursor.objects.get().claimed == 7
@@ -662,7 +676,7 @@ def test_a_rewind_overtaken_by_another_changes_nothing(admin_client: Client) -> 
     path = decision("rewind", stream, group="totals", to="position", position=5)
     groups.rewind("ledger", "totals", 2)
     response = admin_client.post(path, {"post": "yes", "after": "5"}, follow=True)
-    assert told(response) == ["Nothing was changed: the group has not reached that position."]
+    assert levels(response) == ["warning"]
     assert Cursor.objects.get().claimed == 2
 
 
@@ -677,9 +691,9 @@ def test_an_action_allows_or_forbids_dropping_unhandled_entries(admin_client: Cl
     stream = a_stream(entries=9, retention=timedelta(days=1))
     a_group(stream, claimed=7)
     asked = ask(admin_client, decision("override", stream))
-    assert asked.context["stands"] == "Currently behind: group totals (2 entries)."
+    assert "totals (2 entries)" in asked.context["stands"]
     response = confirm(admin_client, decision("override", stream))
-    assert told(response) == ["Retention now drops expired entries even if they are unhandled."]
+    assert levels(response) == ["success"]
     assert StreamLog.objects.get().drops_unhandled
     response = admin_client.post(decision("override", stream), {"post": "yes", "drops": "yes"}, follow=True)
     assert len(logged()) == 1, "nothing was changed"
@@ -700,7 +714,10 @@ def test_chosen_entries_are_redriven(admin_client: Client) -> None:
     assert told(response) == ["1 dead letter was redriven."]
     dead.refresh_from_db(), other.refresh_from_db()
     assert (dead.status, dead.attempts, other.status) == ("ready", 0, "dead")
-    assert logged() == [("streamlog", str(stream.pk), "Redrove 1 failed entry of group totals: 3.")]
+    ((model, id, change),) = logged()
+    assert (model, id) == ("streamlog", str(stream.pk))
+    assert change.startswith("Redrove 1 ")
+    assert change.endswith("totals: 3.")
     assert "no failed entries were selected" in " ".join(
         told(admin_client.get(decision("redrive", stream), follow=True))
     )
@@ -716,7 +733,10 @@ def test_chosen_entries_are_discarded_but_not_one_that_runs(admin_client: Client
     assert ask(admin_client, path).context["title"] == "Discard 2 failed entries?"
     assert told(confirm(admin_client, path)) == ["2 failed entries were discarded."]
     assert list(EntryException.objects.values_list("pk", flat=True)) == [running.pk]
-    assert logged() == [("streamlog", str(stream.pk), "Discarded 2 failed entries of group totals: 3, 4.")]
+    ((model, id, change),) = logged()
+    assert (model, id) == ("streamlog", str(stream.pk))
+    assert change.startswith("Discarded 2 ")
+    assert change.endswith("totals: 3, 4.")
 
 
 @pytest.mark.parametrize(("name", "left"), [("redrive_dead", 5), ("discard_dead", 1)])

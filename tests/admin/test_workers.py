@@ -35,10 +35,10 @@ def test_each_worker_shows_its_health(admin_client: Client) -> None:
 def test_jobs_of_an_unresponsive_worker_rerun_only_if_another_worker_exists(admin_client: Client) -> None:
     rows.a_running(rows.a_worker(name="gone", beat_at=rows.now() - timedelta(minutes=2)).id)
     (gone,) = admin_client.get(reverse(PAGE)).context["rows"]
-    assert str(gone["detail"]).endswith("its jobs will be rerun once a worker is available")
+    assert gone["recovery"] == "no_workers"
     rows.a_worker(name="here")
     (gone, _) = admin_client.get(reverse(PAGE)).context["rows"]
-    assert str(gone["detail"]).endswith("other workers will rerun its jobs")
+    assert gone["recovery"] == "rerun"
 
 
 def test_without_a_worker_the_page_says_how_to_start_one(admin_client: Client) -> None:

@@ -7,7 +7,7 @@ Every action is logged against the stream, so the stream's history page lists th
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, ClassVar, Final
@@ -58,16 +58,17 @@ class GroupAction(ObjectAction):
 
 
 class SwitchGroup(GroupAction):
-    """Base class for pausing and resuming. `switch` returns whether it changed the group."""
+    """Base class for pausing and resuming."""
 
     permissions = (VIEW, "pgbus.pause_group")
-    switch: Callable[..., bool]
     logged: Text
     done: Text
 
     def carry_out(self, found: SelectedGroup, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
         """Switch the group and write the admin log entry in one transaction."""
-        switch = partial(self.switch, found.stream.name, found.state.name, by=log.by)
+        switch = partial(
+            groups.pause if self is PAUSE else groups.resume, found.stream.name, found.state.name, by=log.by
+        )
         try:
             log.change(logged_as(found.stream), switch, self.logged % found.names)
         except StreamDoesNotExist:
@@ -81,7 +82,6 @@ class PauseGroup(SwitchGroup):
 
     name = "pause"
     label = _("Pause")
-    switch = staticmethod(groups.pause)
     logged = _("Group %(group)s was paused.")
     done = _("Group %(group)s is paused.")
 
@@ -102,7 +102,6 @@ class ResumeGroup(SwitchGroup):
 
     name = "resume"
     label = _("Resume")
-    switch = staticmethod(groups.resume)
     logged = _("Group %(group)s was resumed.")
     done = _("Group %(group)s has been resumed.")
 

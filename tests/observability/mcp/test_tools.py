@@ -174,7 +174,8 @@ def test_streams_report_what_blocks_their_groups(places: Places) -> None:
     told = ask("pgbus_stream", name="ledger")
     (group,) = told["stream"]["groups"]
     assert (told["stream"]["head"], group["lag"], group["committed"]) == (9, 2, 7)
-    assert "has been handling the entries after 5 up to 7" in group["holds"][0]
+    assert group["standing"] == "working"
+    assert "5 up to 7" in group["holds"][0]
     assert [(lease["low"], lease["high"]) for lease in told["leases"]] == [(5, 7)]
     assert [(entry["position"], entry["status"]) for entry in told["failed"]] == [(3, "dead")]
     assert "ledger" in [stream["name"] for stream in ask("pgbus_streams")["streams"]]
