@@ -17,9 +17,8 @@ Where each page is:
 Only schedules can be added and edited. Every other change is an admin action with a permission, a confirmation page and
 a log entry. To add an action:
 
-- On jobs: define a `JobAction` (see `common/actions.py`) in `jobs/actions.py`. List it in the ModelAdmin's `job_actions`
-  and `actions`, and add a `has_<name>_permission` method. To offer it in the combined list, also add its name to
-  `ACTION_ORDER` and `ACTION_LABELS` in `jobs/selection.py`.
+- On jobs: define a `JobAction` (see `common/actions.py`) in `jobs/actions.py`. List it in the ModelAdmin's `job_actions`.
+  To offer it in the combined list, also add its name to `ACTION_LABELS` in `jobs/selection.py`.
 - On a key, subscription or consumer group: subclass `object_actions.ObjectAction` from `common/` (`admin/locks.py` has
   examples). List an instance in the page's `object_actions`, and link to it with `action_url`.
 

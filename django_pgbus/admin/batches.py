@@ -22,18 +22,19 @@ from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.common.formatting import MAX_CHARACTERS, dead_letter_summary, path_html, status_html
 from django_pgbus.admin.common.lists import ChoiceFilter
 from django_pgbus.admin.jobs.base import MAX_DESCRIPTION_CHARACTERS
-from django_pgbus.admin.jobs.labels import last_error
+from django_pgbus.admin.jobs.labels import MODELS, last_error
 from django_pgbus.batches import stats
-from django_pgbus.batches.stats import MAX_MEMBERS, BatchStats, Member, Places
+from django_pgbus.batches.stats import MAX_MEMBERS, BatchStats, Places
 from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
-from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
+from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, Text
 from django_pgbus.reporting.masking import listed_contents
 from django_pgbus.tasks.results import parsed_id
 
-TABLES: Final[dict[str, type[Model]]] = {"line": Message, "delayed": Delayed, "parked": BlockedExecution}
+MAX_CALLBACKS: Final = 20  # The most callbacks that a batch's page lists. Only a manually edited batch has more.
+MAX_DELAY_SECONDS: Final = 10**9
 
 
 class BatchStateFilter(ChoiceFilter):
@@ -247,10 +248,10 @@ class BatchAdmin(PgbusAdmin):
         rows = [
             {
                 "job": str(member.id),
-                "url": self.link(request, TABLES[member.place], "change", quote(member.id)),
+                "url": self.link(request, MODELS[member.place], "change", quote(member.id)),
                 "path": path_html(member.task),
                 "queue": formatting.printable(member.queue),
-                "standing": member_standing(member, situation),
+                "standing": job_status.describe_job(member, situation),
                 "due": formatting.clock(situation.due_at(member)),
                 "attempts": formatting.number(member.attempts),
             }
@@ -282,12 +283,6 @@ def _stats_from_row(row: Any) -> BatchStats:
     return BatchStats(id=row.pk, total=Count(row.total), succeeded=Count(row.succeeded), failed=Count(row.failed))
 
 
-# --- Labels that describe the status of a batch, of the jobs in it (its members) and of its callbacks -------
-
-MAX_CALLBACKS: Final = 20  # The most callbacks that a batch's page lists. Only a manually edited batch has more.
-MAX_DELAY_SECONDS: Final = 10**9
-
-
 def standing(batch: Any) -> DisplayStatus:
     """Return the status of a batch: finished, about to finish, or how many of its jobs are unfinished."""
     total, failed, outstanding = batch.stats.total, batch.stats.failed, batch.stats.outstanding
@@ -307,17 +302,6 @@ def standing(batch: Any) -> DisplayStatus:
     return DisplayStatus(
         kind=StatusKind.RUNNING, state=state % {"number": formatting.count(outstanding)}, reason=reason
     )
-
-
-def member_standing(member: Member, situation: SystemSnapshot) -> DisplayStatus:
-    """Return the status of an unfinished job in a batch."""
-    row: Any = member
-    match member.place:
-        case "delayed":
-            return job_status.describe_delayed(row, situation)
-        case "parked":
-            return job_status.describe_parked(row, situation)
-    return job_status.describe_queued(row, situation)
 
 
 def missing_members_notice(found: BatchStats, places: Places) -> str:

@@ -13,15 +13,13 @@ from uuid import UUID
 
 from django.contrib import messages
 from django.contrib.admin.utils import quote
-from django.core.exceptions import PermissionDenied
 from django.db import transaction
 from django.db.models import Model
-from django.http import HttpRequest, HttpResponse, QueryDict
+from django.http import HttpRequest, QueryDict
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import with_statement_timeout
 from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.common.objects import AdminLog, ObjectAction, ObjectActionAdmin, UserMessage
 from django_pgbus.admin.common.params import clean_parameter
@@ -39,8 +37,6 @@ from django_pgbus.reporting.job_status import SystemSnapshot, Text
 from django_pgbus.reporting.masking import listed_contents
 from django_pgbus.worker import stats as worker_stats
 
-# --- The admin action that unsubscribes a handler from one topic pattern ------------------------------------
-
 
 class Unbind(ObjectAction):
     """Remove the subscription of one handler to one pattern."""
@@ -57,10 +53,6 @@ class Unbind(ObjectAction):
             return None
         rows = Subscription.objects.using(database())
         return rows.filter(handler=handler, pattern=pattern).first()
-
-    def key(self, found: Any) -> str:
-        """Return an empty string, because the confirmation's title already names the handler and pattern."""
-        return ""
 
     def ask(self, found: Subscription) -> dict[str, Any]:
         """Return the context of the confirmation page."""
@@ -97,8 +89,6 @@ def _named(found: Subscription) -> dict[str, str]:
     return {"handler": formatting.printable(found.handler), "pattern": formatting.printable(found.pattern)}
 
 
-# --- The Events page ----------------------------------------------------------------------------------------
-
 MAX_ROWS: Final = 15  # The most rows in each table of this page. The job lists show the rest.
 MAX_SEARCH_LENGTH: Final = 300
 VIEW_CLAIMS: Final = "pgbus.view_processedevent"
@@ -113,24 +103,21 @@ class EventsAdmin(ObjectActionAdmin):
     """The Events page. A section that lists jobs is shown only to users who may view the matching job lists."""
 
     object_actions = (UNBIND,)
+    page_template = "events.html"
 
-    @with_statement_timeout
-    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
+    def page_context(self, request: HttpRequest) -> dict[str, Any]:
         """Show all events, the results of a search, or a single event if the search term is an event id."""
-        if not self.has_view_permission(request):
-            raise PermissionDenied
         search = clean_parameter(request.GET, "q", MAX_SEARCH_LENGTH)
         now = job_status.read_snapshot()
         event = parse_event_id(search)
         found = self._list_context(request, search, now) if event is None else self._event_context(request, event, now)
-        context = {
+        return {
             "title": _("Events"),
             "search": formatting.printable(search),
             "all_url": self.url("changelist"),
             "reach": formatting.number(stats.MAX_SEARCHED_ROWS) if search and event is None else "",
             **found,
         }
-        return self.page(request, "events.html", {**context, **(extra_context or {})})
 
     def _event_context(self, request: HttpRequest, event: UUID, now: SystemSnapshot) -> dict[str, Any]:
         """

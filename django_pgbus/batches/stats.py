@@ -85,6 +85,11 @@ class Member:
     reason: str
     waits_for: str
 
+    @property
+    def state(self) -> str:
+        """Return "ready", "running", "delayed" or "parked"."""
+        return self.place if self.place != "line" else "running" if self.leased_until else "ready"
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeadMember:

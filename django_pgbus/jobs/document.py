@@ -18,14 +18,12 @@ Workers ignore members and options that they do not know.
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, NamedTuple
 
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.tasks.payload import decode_value
-from django_pgbus.tasks.scrubbing import MASK
 
 PLAIN_PREFIX: Final = '{"args"'  # A payload that starts like this has no slot, options or chain.
 # The most characters allowed in all header names and values together. W3C Baggage requires support for this size.
@@ -36,7 +34,6 @@ _OPTIONS: Final = '"options":'
 _CHAIN: Final = '"chain":'
 _CONTEXT: Final = '"context"'
 _TRACE: Final = ',"trace":'
-_NEVER_SHOWN: Final = re.compile(f'{_CONTEXT}|"chain"')
 _MAX_NUMBER: Final = 1e12  # above any timestamp up to the year 9999
 _LATEST: Final = datetime(9999, 12, 30, tzinfo=UTC).timestamp()  # later dates overflow in other time zones
 _decode: Final = json.JSONDecoder().raw_decode
@@ -225,12 +222,6 @@ def context_in(document: str) -> dict[str, Any]:
     if not isinstance(found, dict):
         raise InvalidPayload("The stored middleware context is malformed: expected a JSON object.")
     return found
-
-
-def without_context(document: str) -> str:
-    """Return a malformed payload for display, masked from where the middleware context or a chain's links could begin."""
-    found = _NEVER_SHOWN.search(document)
-    return f"{document[: found.end()]}:{MASK}" if found else document
 
 
 def headers_in(document: str) -> dict[str, str]:

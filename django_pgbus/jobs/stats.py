@@ -1,5 +1,5 @@
 """
-Read-only queries that list and count jobs in every state. Filters and text search are in `django_pgbus.reporting.search`.
+Read-only queries that list and count jobs in every state. Filters and text search are in `reporting.search`.
 
 Each function runs a fixed number of queries and reads a bounded number of rows. Pages are keyed by id, so they do not
 shift when jobs are added or removed. A *place* is the table that holds a job: `line` (ready or running), `delayed`,
@@ -46,14 +46,12 @@ MAX_RECENT_ROWS: Final = 50_000  # archive rows that `recently_discarded()` scan
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ListedJob:
+class JobRow:
     """
-    One row of a job list, with the fields needed to describe the job's status.
+    The fields that describe the status of a job in any table.
 
     since: when the job entered its current state; None for a delayed job.
     reason: why the job is delayed or was dead-lettered, or the note that was archived with it.
-    exception, traceback: the class path and the end of the traceback of the last failed attempt; None for an archived job.
-    own_max_attempts: the attempt limit that `using()` set, if the job is delayed and has failed before.
     """
 
     id: int
@@ -77,6 +75,17 @@ class ListedJob:
     discard_requested: bool
     leased_until: datetime | None
     worker: UUID | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ListedJob(JobRow):
+    """
+    One row of a job list.
+
+    exception, traceback: the class path and the end of the traceback of the last failed attempt; None for an archived job.
+    own_max_attempts: the attempt limit that `using()` set, if the job is delayed and has failed before.
+    """
+
     exception: str | None
     traceback: str | None = field(repr=False)
     own_max_attempts: str | None = None
@@ -86,14 +95,7 @@ class ListedJob:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class SearchResult:
-    """The ids of the jobs that were found, in descending order."""
-
-    ids: Sequence[int] = ()
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class JobDetails:
+class JobDetails(JobRow):
     """
     All stored data of one job. `place` is `line`, `delayed`, `parked`, `done` or `dead`.
 
@@ -101,42 +103,16 @@ class JobDetails:
     current time.
     """
 
-    place: str
-    state: str
-    id: int
-    queue: str
-    priority: int
-    task: str
     backend: str
     delivery: int
-    attempts: int
-    batch_id: int | None
-    event_id: UUID | None
-    topic: str | None
-    enqueued_at: datetime
     payload: str = field(repr=False)
-    constraints: str | None
     errors: str | None = field(repr=False)
     position: int
-    suspect: bool
-    discard_requested: bool
-    leased_until: datetime | None
-    worker: UUID | None
-    since: datetime | None
-    due_at: datetime | None
-    reason: str
-    waits_for: str
-    key: str
     semaphore: str | None
     result: str | None = field(repr=False)
     started_at: datetime | None
     ended_at: datetime | None
     now: datetime
-
-    @property
-    def of_event(self) -> bool:
-        """Return whether the job handles an event or a stream entry, rather than running a task."""
-        return self.event_id is not None or self.topic is not None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -167,9 +143,9 @@ class JobCounts:
     finished: Count
 
 
-def newest(places: Sequence[str], limit: int, below: int = MAX_JOB_ID) -> SearchResult:
-    """Find the newest `limit` jobs in these tables (`places`) whose ids are less than `below`."""
-    return SearchResult(ids=[id for (id,) in sql.NEWEST.tuples(places=list(places), below=below, limit=limit)])
+def newest(places: Sequence[str], limit: int, below: int = MAX_JOB_ID) -> list[int]:
+    """Return the ids of the newest `limit` jobs in these tables (`places`) whose ids are less than `below`."""
+    return [id for (id,) in sql.NEWEST.tuples(places=list(places), below=below, limit=limit)]
 
 
 def at_key(key: str, limit: int) -> KeyUsers:

@@ -22,12 +22,12 @@ from django_pgbus.jobs.stats import MAX_JOB_ID
 from django_pgbus.postgres.values import first_missing
 from django_pgbus.reporting import sql
 from django_pgbus.reporting.filters import JobFilter
-from django_pgbus.reporting.masking import Code, Codes, masked_payload
-from django_pgbus.tasks.masking import MASK, without
+from django_pgbus.reporting.masking import Codes, Contents, exception_class
 
 GroupState = Literal["dead", "retrying"]
 
 MAX_GROUPS: Final = 1_000  # The most groups that one call returns.
+MAX_MESSAGE_CHARACTERS: Final = 300
 MAX_ROUNDS: Final = 3  # The most statements per table in one scan.
 MAX_READ_ROWS: Final = 50_000  # The most rows that one statement reads.
 MAX_PARSED_ROWS: Final = 30_000  # The most tracebacks that one statement parses.
@@ -211,7 +211,7 @@ def state_of(group_id: str) -> GroupState:
 
 
 def job_state_of(group_id: str) -> str | None:
-    """Return the state in `tasks.stats.STATES` that a group's jobs have, or None if the id is invalid."""
+    """Return the state in `jobs.stats.STATES` that a group's jobs have, or None if the id is invalid."""
     try:
         return JOB_STATES[state_of(group_id)]
     except ValueError:
@@ -224,12 +224,19 @@ def check_cursor(cursor: str) -> None:
 
 
 def with_messages(groups: Sequence[ErrorGroup]) -> list[ErrorGroup]:
-    """Return the groups with the masked messages of their sample jobs, using at most two queries."""
-    messages = of_samples(
-        dead={group.sample_id: group.exception for group in groups if group.state == "dead"},
-        retrying={group.sample_id: group.exception for group in groups if group.state == "retrying"},
-    )
-    return [replace(group, message=messages.get(group.sample_id, "")) for group in groups]
+    """
+    Return the groups with the masked messages of their sample jobs, using at most two queries.
+
+    Workers mask a traceback before they store it, but an argument may have been declared sensitive since.
+    """
+    samples = {state: [group.sample_id for group in groups if group.state == state] for state in JOB_STATES}
+    jobs = [job for job in sql.SAMPLES.rows(**samples) if job.traceback] if groups else []
+    codes = Codes()
+    code_of = {job.id: codes.of(job.task, job.topic, job.event_id) for job in jobs}
+    sensitive = [id for id, code in code_of.items() if code.sensitive]
+    payloads = dict(sql.ERROR_PAYLOADS.tuples(ids=sensitive)) if sensitive else {}
+    masked = {job.id: Contents(code_of[job.id], payloads.get(job.id)).text(job.traceback) for job in jobs}
+    return [replace(group, message=message_in(masked.get(group.sample_id, ""), group.exception)) for group in groups]
 
 
 def _scanned(filter: JobFilter, cursor: str, seconds: float) -> list[TableScan]:
@@ -281,7 +288,7 @@ def _group(state: GroupState, row: Any) -> ErrorGroup:
         id=f"{ID_PREFIXES[state]}-{digest[:16]}",
         state=state,
         task=row.task,
-        exception=row.exception,
+        exception=exception_class(row.exception),
         location=row.location,
         count=len(row.ids),
         first=row.first,
@@ -300,34 +307,6 @@ def _combined(parts: Iterable[ErrorGroup]) -> list[ErrorGroup]:
             newer = part if part.last > known.last else known
             groups[part.id] = replace(newer, count=known.count + part.count, first=min(known.first, part.first))
     return sorted(groups.values(), key=lambda group: (-group.count, group.id))
-
-
-# --- Read the sample message of each error group, without the values of sensitive arguments -----------------
-# Workers mask a traceback before they store it. It is masked again here, because an argument may have been declared
-# sensitive since. If the job's code cannot be imported, its declarations are unknown, so the whole message is masked.
-
-MAX_MESSAGE_CHARACTERS: Final = 300
-
-
-def of_samples(*, dead: Mapping[int, str], retrying: Mapping[int, str]) -> dict[int, str]:
-    """Return the last error message of each job that still exists. The arguments map job ids to exception class paths."""
-    exceptions = {**dead, **retrying}
-    if not exceptions:
-        return {}
-    messages: dict[int, str] = {}
-    sensitive: dict[int, tuple[str, Code]] = {}
-    codes = Codes()
-    for job in sql.SAMPLES.rows(dead=list(dead), retrying=list(retrying)):
-        if job.traceback:
-            code = codes.of(job.task, job.topic, job.event_id)
-            messages[job.id] = message_in(job.traceback, exceptions[job.id]) if code.plain else MASK
-            if code.sensitive:
-                sensitive[job.id] = job.traceback, code
-    for id, payload in sql.ERROR_PAYLOADS.tuples(ids=list(sensitive)) if sensitive else ():
-        traceback, code = sensitive[id]
-        if shown := masked_payload(code, payload):
-            messages[id] = message_in(without(traceback, shown.secrets), exceptions[id])
-    return messages
 
 
 def message_in(traceback: str, exception: str) -> str:

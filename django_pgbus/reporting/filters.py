@@ -28,7 +28,7 @@ class JobFilter:
     """
     The conditions that a job must all meet. Empty fields match every job. Raises ValueError for invalid values.
 
-    states: any of `tasks.stats.STATES`.
+    states: any of `jobs.stats.STATES`.
     task, queue: the exact task path and queue name.
     exception: the class of the last failed attempt, as a dotted path or a bare class name.
     worker: the id of the worker that runs the job or that ended it.

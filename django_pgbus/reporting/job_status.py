@@ -2,7 +2,7 @@
 Describe the status of a job and explain why it is waiting.
 
 The admin, the command line and the MCP tools use these descriptions. They are computed from the job's row, the
-paused queues and the registered workers. A job is any object with the fields of `ListedJob` that its state uses.
+paused queues and the registered workers. A job is any object with the fields of `JobRow` that its state uses.
 """
 
 from __future__ import annotations
@@ -137,16 +137,6 @@ RERUN_IN_ISOLATION: Final = _(
     "The process running this job exited or stopped responding. The job will be rerun in isolation."
 )
 WAITING_FOR_WORKER: Final = _("The job is waiting for the next free worker.")
-SCHEDULED: Final = _("The job is scheduled for a later time.")
-RETRY: Final = _("The last attempt failed. The job will be retried when it is due.")
-SNOOZED: Final = _("The job asked to run later. Snoozing does not count as an attempt.")
-OWNED: Final = _(
-    "The handler may still be running for an earlier delivery of this event. The job waits until that "
-    "delivery's lease expires, which does not count as an attempt."
-)
-DEBOUNCED: Final = _(
-    "The job is debounced. Until it is due, another call with the same key replaces its arguments and may postpone it."
-)
 OVERDUE: Final = _("The job is due, but no worker is running to move it to its queue.")
 DUE: Final = _("The job is due and will be moved to its queue shortly.")
 
@@ -154,40 +144,56 @@ PARKED_IN_PAUSED_QUEUE: Final = _("Queue %(queue)s is paused. The job stays park
 PARKED_UNTIL_DUE: Final = _(
     "The job is parked until it is due. It will then request the concurrency slot or uniqueness key that it needs."
 )
-PARKED_FOR_RATE: Final = _(
-    "The rate limit for this job's key has been reached. Parked jobs start in order of priority, oldest first."
-)
-PARKED_FOR_SLOT: Final = _(
-    "The concurrency limit for this job's key has been reached. Parked jobs get free slots in order of "
-    "priority, oldest first."
-)
-PARKED_FOR_KEY: Final = _(
-    "A running job or a batch holds this job's uniqueness key. The job will run after the key is released."
-)
-PARKED_FOR_FEATURE: Final = _(
-    "The job requires a feature that a worker of its queue lacks. It will run on a newer worker, and has used no attempt."
-)
 
 TASK_NOT_FOUND: Final = _(
     "The task cannot be imported. It was renamed or removed, or is not deployed on this server yet. If the "
     "worker cannot import it either, each run counts as a failed attempt."
 )
 
-DELAY_REASONS: Final = {
-    "scheduled": SCHEDULED,
-    "retry": RETRY,
-    "snoozed": SNOOZED,
-    "owned": OWNED,
-    "debounced": DEBOUNCED,
+# These tables map what a job waits for to the label and the reason of its status.
+DELAYS: Final[dict[str, tuple[Text, Text]]] = {
+    "scheduled": (_("scheduled"), _("The job is scheduled for a later time.")),
+    "retry": (_("retrying"), _("The last attempt failed. The job will be retried when it is due.")),
+    "snoozed": (_("snoozed"), _("The job asked to run later. Snoozing does not count as an attempt.")),
+    "owned": (
+        _("waiting for an earlier delivery"),
+        _(
+            "The handler may still be running for an earlier delivery of this event. The job waits until that "
+            "delivery's lease expires, which does not count as an attempt."
+        ),
+    ),
+    "debounced": (
+        _("debounced"),
+        _(
+            "The job is debounced. Until it is due, another call with the same key replaces its arguments and "
+            "may postpone it."
+        ),
+    ),
 }
-DELAY_LABELS: Final = {
-    "scheduled": _("scheduled"),
-    "retry": _("retrying"),
-    "snoozed": _("snoozed"),
-    "owned": _("waiting for an earlier delivery"),
-    "debounced": _("debounced"),
+PARKED_WAITS: Final[dict[str, tuple[Text, Text]]] = {
+    "semaphore": (
+        _("waiting for a slot"),
+        _(
+            "The concurrency limit for this job's key has been reached. Parked jobs get free slots in order of "
+            "priority, oldest first."
+        ),
+    ),
+    "key": (
+        _("waiting for its key"),
+        _("A running job or a batch holds this job's uniqueness key. The job will run after the key is released."),
+    ),
+    "rate": (
+        _("waiting for its rate limit"),
+        _("The rate limit for this job's key has been reached. Parked jobs start in order of priority, oldest first."),
+    ),
+    "feature": (
+        _("waiting for a newer worker"),
+        _(
+            "The job requires a feature that a worker of its queue lacks. It will run on a newer worker, and "
+            "has used no attempt."
+        ),
+    ),
 }
-
 WORKFLOW_WAITS: Final[dict[str, tuple[Text, Text]]] = {
     "sleep": (_("sleeping"), _("The workflow is sleeping. It holds no thread and uses no attempt.")),
     "receive": (
@@ -283,8 +289,8 @@ def describe_delayed(job: Any, now: SystemSnapshot) -> DisplayStatus:
     if job.due_at > now.pauses.now:
         if suspended := _describe_suspended(job.id, now):
             return suspended
-        state = DELAY_LABELS.get(job.reason, job.reason)
-        return DisplayStatus(kind=StatusKind.WAITING, state=state, reason=DELAY_REASONS.get(job.reason, ""))
+        state, reason = DELAYS.get(job.reason, (job.reason, ""))
+        return DisplayStatus(kind=StatusKind.WAITING, state=state, reason=reason)
     return _describe_due(job, now)
 
 
@@ -307,13 +313,8 @@ def describe_parked(job: Any, now: SystemSnapshot) -> DisplayStatus:
         return DisplayStatus(
             kind=StatusKind.WAITING, state=_("queue paused"), reason=PARKED_IN_PAUSED_QUEUE % {"queue": job.queue}
         )
-    if job.waits_for == "feature":
-        return DisplayStatus(kind=StatusKind.WAITING, state=_("waiting for a newer worker"), reason=PARKED_FOR_FEATURE)
-    if job.waits_for == "rate":
-        return DisplayStatus(kind=StatusKind.WAITING, state=_("waiting for its rate limit"), reason=PARKED_FOR_RATE)
-    if job.waits_for == "key":
-        return DisplayStatus(kind=StatusKind.WAITING, state=_("waiting for its key"), reason=PARKED_FOR_KEY)
-    return DisplayStatus(kind=StatusKind.WAITING, state=_("waiting for a slot"), reason=PARKED_FOR_SLOT)
+    state, reason = PARKED_WAITS.get(job.waits_for, PARKED_WAITS["semaphore"])
+    return DisplayStatus(kind=StatusKind.WAITING, state=state, reason=reason)
 
 
 def flag_missing_task(standing: DisplayStatus, *, has_code: bool) -> DisplayStatus:

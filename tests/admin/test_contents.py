@@ -150,5 +150,5 @@ def test_attempts_are_listed_newest_first() -> None:
         (None, None, ""),
     ],
 )
-def test_the_line_that_says_what_went_wrong(exception: Any, traceback: Any, line: str) -> None:
+def test_the_error_summary_line_is_taken_from_the_traceback(exception: Any, traceback: Any, line: str) -> None:
     assert formatting.error_summary(exception, traceback) == line

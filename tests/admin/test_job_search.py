@@ -12,7 +12,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from django_pgbus.admin.common import limits
-from django_pgbus.admin.jobs import all_jobs, matching
+from django_pgbus.admin.jobs import all_jobs, selection
 from django_pgbus.admin.jobs.pages import DelayedAdmin
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count
@@ -148,7 +148,7 @@ def test_an_action_affects_the_jobs_that_matched_when_it_was_confirmed(admin_cli
 
 
 def test_a_large_action_runs_over_several_requests(admin_client, monkeypatch):
-    monkeypatch.setattr(matching, "MAX_COUNT", 2)
+    monkeypatch.setattr(selection, "MAX_COUNT", 2)
     for make in (rows.a_message, rows.a_delayed, rows.a_parked, rows.a_dead_letter, rows.a_delayed):
         make(queue="mail")
     kept = rows.a_delayed()
@@ -165,7 +165,7 @@ def test_an_action_is_refused_without_a_search_or_a_true_count(admin_client, mon
     job = rows.a_dead_letter()
     assert ask(admin_client, url(), "discard").status_code == 302
     admin_client.post(url(state="dead"), {"action": "discard", "select_across": 1, "post": "yes"})
-    monkeypatch.setattr(matching, "count", lambda *args, **options: Count(1, more=True))
+    monkeypatch.setattr(selection, "count", lambda *args, **options: Count(1, more=True))
     assert ask(admin_client, url(state="dead"), "discard").status_code == 302
     assert DeadLetter.objects.get().pk == job.pk
 

@@ -23,9 +23,9 @@ def mixed() -> list[Any]:
 
 def test_the_newest_jobs_come_from_the_given_tables(mixed: list[Any]) -> None:
     everything = [job.pk for job in reversed(mixed)]
-    assert stats.newest(stats.PLACES, 100).ids == everything
-    assert stats.newest(stats.PLACES, 4, below=everything[2]).ids == everything[3:7]
-    assert stats.newest([stats.DEAD], 100).ids == everything[:: len(MAKERS)]
+    assert stats.newest(stats.PLACES, 100) == everything
+    assert stats.newest(stats.PLACES, 4, below=everything[2]) == everything[3:7]
+    assert stats.newest([stats.DEAD], 100) == everything[:: len(MAKERS)]
 
 
 @pytest.mark.parametrize("make", MAKERS)

@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial, partialmethod
 from typing import Any, Final
 
 from django.contrib import messages
@@ -23,9 +24,9 @@ from django.contrib.admin.models import CHANGE, LogEntry
 from django.contrib.admin.utils import quote, unquote
 from django.core.exceptions import PermissionDenied
 from django.db import transaction
-from django.db.models import QuerySet
+from django.db.models import Model, QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect
-from django.urls import URLPattern, path
+from django.urls import URLPattern
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
@@ -50,14 +51,14 @@ class ActionOutcome:
     """
     The jobs for which an admin action had the same outcome.
 
-    `log` is the text of the admin log entry, and is empty if the jobs were not changed. `message` takes a job count and
-    returns the message for the operator, which is shown at `level`. Outcomes with the same `log` and `variant` are
-    reported in one message.
+    `log` is the text of the admin log entry, and is empty if the jobs were not changed. `message` is shown to the
+    operator at `level`: a string as it is, and a lazy plural with the job count (see `formatting.counted()`). Outcomes
+    with the same `log` and `variant` are reported in one message.
     """
 
     ids: frozenset[int]
     log: str
-    message: Callable[[int], str]
+    message: Text
     level: int = messages.SUCCESS
     variant: str = ""
 
@@ -88,6 +89,19 @@ class JobAction:
     destroys: bool = False
     applies_to: Callable[[Any], bool] = lambda row: True
 
+    def confirmation(self, jobs: Sequence[Any], number: int) -> dict[str, Any]:
+        """Return the context that every confirmation page of this action has. `jobs` are the first of `number` jobs."""
+        return {
+            "title": self.question(number),
+            "crumb": self.label,
+            "warning": self.warning,
+            "button": self.button(number),
+            "destroys": self.destroys,
+            "rows": selected_jobs(jobs),
+            "not_listed": formatting.number(number - len(jobs)) if jobs and number > len(jobs) else "",
+            "part": formatting.number(MAX_COUNT) if number > MAX_COUNT else "",
+        }
+
     def as_action(self) -> Callable[..., Any]:
         """Return a function that can be listed in `ModelAdmin.actions`."""
 
@@ -101,12 +115,20 @@ class JobAction:
 
 
 class JobActionAdmin(PgbusAdmin):
-    """An admin page with actions on its jobs. Each action needs a `has_<name>_permission` method."""
+    """An admin page with actions on its jobs."""
 
     job_actions: tuple[JobAction, ...] = ()
     # The column that records when a job entered this table. Actions skip jobs that entered it after the confirmation page
     # was rendered.
     arrival_field = "enqueued_at"
+
+    def __init_subclass__(cls, **kwargs: Any) -> None:
+        """Offer `job_actions` in the action menu, with the `has_<name>_permission` methods that Django asks for."""
+        super().__init_subclass__(**kwargs)
+        if "job_actions" in vars(cls):
+            cls.actions = tuple(action.as_action() for action in cls.job_actions)
+            for action in cls.job_actions:
+                setattr(cls, f"has_{action.name}_permission", partialmethod(cls.may, action=action))
 
     def may(self, request: HttpRequest, action: JobAction) -> bool:
         """Return whether the user has both the view permission and the action's permission."""
@@ -120,10 +142,8 @@ class JobActionAdmin(PgbusAdmin):
     def get_urls(self) -> list[URLPattern]:
         """Add a confirmation URL for each action to Django's URLs."""
         return [
-            path(
-                f"<path:object_id>/{action.name}/",
-                self.admin_site.admin_view(self._view(action)),
-                name=f"pgbus_{self.opts.model_name}_{action.name}",
+            self.route(
+                action.name, f"<path:object_id>/{action.name}/", partial(self._handle_object_action, action=action)
             )
             for action in self.job_actions
         ] + super().get_urls()
@@ -205,20 +225,13 @@ class JobActionAdmin(PgbusAdmin):
 
     # --- detail page --------------------------------------------------------------------------------------
 
-    def _view(self, action: JobAction) -> Callable[..., HttpResponse]:
-        def view(request: HttpRequest, object_id: str) -> HttpResponse:
-            return self._handle_object_action(request, action, object_id)
-
-        return view
-
     @with_statement_timeout
     def _handle_object_action(self, request: HttpRequest, action: JobAction, object_id: str) -> HttpResponse:
         if not self.may(request, action):
             raise PermissionDenied
         obj = self.get_object(request, unquote(object_id))
         if obj is None:
-            missing: HttpResponse = self._get_obj_does_not_exist_redirect(request, self.opts, object_id)  # type: ignore[attr-defined]
-            return missing
+            return self.not_found(request, object_id)
         match request.method:
             case "POST" if request.POST.get("post") == "yes":
                 seen = parse_timestamp(request.POST.get(SEEN_AT_FIELD, ""))
@@ -249,15 +262,8 @@ class JobActionAdmin(PgbusAdmin):
         holds the hidden form fields, and `back` is the URL to return to on cancelling.
         """
         context = {
-            "title": action.question(number),
-            "crumb": action.label,
-            "warning": action.warning,
-            "button": action.button(number),
-            "destroys": action.destroys,
+            **action.confirmation(rows, number),
             "criteria": criteria(request.GET) if hidden else [],
-            "rows": selected_jobs(rows),
-            "not_listed": formatting.number(number - len(rows)) if number > len(rows) else "",
-            "part": formatting.number(MAX_COUNT) if number > MAX_COUNT else "",
             "about": about,
             "hidden": [*hidden, (SEEN_AT_FIELD, stats.pauses().now.isoformat())],
             "back": back,
@@ -289,7 +295,8 @@ class JobActionAdmin(PgbusAdmin):
         """Show the user one message per outcome, with its job count."""
         for done, number in counts.values():
             if number:
-                self.message_user(request, done.message(number), done.level)
+                text = done.message if isinstance(done.message, str) else formatting.counted(done.message)(number)
+                self.message_user(request, text, done.level)
         if not any(number for _, number in counts.values()):
             self.message_user(
                 request, gettext("Nothing was changed. The selected jobs are no longer in this list."), messages.WARNING
@@ -328,6 +335,12 @@ def selected_jobs(jobs: Sequence[Any]) -> list[SelectedJob]:
     return [
         SelectedJob(formatting.printable(str(job)), found[job.id].code.found, found[job.id].preview) for job in jobs
     ]
+
+
+def jobs_page(page: PgbusAdmin, model: type[Model]) -> JobActionAdmin | None:
+    """Return the page of a job table on the same site as `page`, or None if the site does not have ours."""
+    found = page.admin_site.get_model_admin(model) if page.admin_site.is_registered(model) else None
+    return found if isinstance(found, JobActionAdmin) else None
 
 
 def count_changed(counts: OutcomeCounts) -> int:

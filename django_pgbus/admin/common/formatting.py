@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from datetime import datetime
 from typing import Any, Final
 
@@ -15,6 +16,7 @@ from django.utils.translation import gettext, ngettext, pgettext_lazy
 from django_pgbus.limits.rate.policy import Rate
 from django_pgbus.queues.models import DeadLetter
 from django_pgbus.queues.stats import Count
+from django_pgbus.reporting.errors import message_in
 from django_pgbus.reporting.job_status import DisplayStatus
 from django_pgbus.reporting.masking import as_json
 from django_pgbus.reprs import escaped
@@ -38,6 +40,11 @@ def number(value: int) -> str:
 def count(value: Count) -> str:
     """Format a count. A count that was cut off at its limit ends in "+"."""
     return f"{number(value.shown)}{'+' if value.more else ''}"
+
+
+def counted(text: Any) -> Callable[[int], str]:
+    """Return a function that puts a count into `ngettext_lazy(singular, plural, "count")`, as its `%(number)s`."""
+    return lambda value: str(text % {"count": value, "number": number(value)})
 
 
 def decimal(value: float) -> str:
@@ -167,6 +174,11 @@ def printable(text: str, most: int | None = None) -> str:
 # --- HTML fragments and labels shared by several admin pages ------------------------------------------------
 
 
+def link(url: str, text: Any) -> SafeString | str:
+    """Return the text as a link, or alone if `url` is empty because the user may not view the page."""
+    return format_html('<a href="{}">{}</a>', url, text) if url else str(text)
+
+
 def status_html(standing: DisplayStatus) -> SafeString:
     """Return a coloured status label, with the reason as its tooltip."""
     return format_html(
@@ -203,10 +215,7 @@ def pretty(value: Any) -> str:
 def error_summary(exception: Any, traceback: Any) -> str:
     """Return a one-line summary of an error, such as "ValueError: bad date", from its class name and traceback."""
     name = str(exception or "").rpartition(".")[2]
-    lines = [line for line in str(traceback or "").splitlines() if line.strip()]
-    # Find the line that starts with the exception's name. It is not the last line if the message has several lines.
-    named = next((line for line in reversed(lines) if name and line.lstrip().split(":")[0].endswith(name)), "")
-    summary = named.lstrip().partition(":")[2].strip() if named else lines[-1].strip() if lines else ""
+    summary = message_in(str(traceback or ""), name)
     text = f"{name}: {summary}" if name and summary else name or summary
     return shortened(text, MAX_SUMMARY_CHARACTERS)
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import groupby
 from typing import Any, Final
 
 from django.contrib.admin.models import CHANGE, LogEntry
@@ -128,13 +129,6 @@ def log_bulk_action(request: HttpRequest, rows: Sequence[Any], log: str) -> None
 
 def _id_ranges(ids: Iterable[int]) -> Iterator[str]:
     """Yield ascending ids as strings, with consecutive ids collapsed to "first-last"."""
-    first = last = None
-    for id in ids:
-        if first is not None and last is not None and id == last + 1:
-            last = id
-            continue
-        if first is not None:
-            yield str(first) if first == last else f"{first}-{last}"
-        first = last = id
-    if first is not None:
-        yield str(first) if first == last else f"{first}-{last}"
+    for _, run in groupby(enumerate(ids), key=lambda pair: pair[1] - pair[0]):
+        first, *rest = (id for _, id in run)
+        yield f"{first}-{rest[-1]}" if rest else str(first)

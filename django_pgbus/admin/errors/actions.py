@@ -9,18 +9,18 @@ the progress page.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Any, Final, cast
+from functools import partial
+from typing import Any, Final
 from urllib.parse import urlencode
 
 from django.contrib import messages
-from django.contrib.admin.exceptions import NotRegistered
 from django.core.exceptions import BadRequest, PermissionDenied
 from django.db.models import Model
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect, QueryDict
-from django.urls import URLPattern, path
+from django.urls import URLPattern
 from django.utils.timezone import is_aware, make_aware
 from django.utils.translation import gettext
 
@@ -33,15 +33,16 @@ from django_pgbus.admin.common.actions import (
     OutcomeCounts,
     count_changed,
     criteria,
+    jobs_page,
     selected_jobs,
 )
-from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.common.base import SinglePageAdmin, with_statement_timeout
 from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.common.params import clean_parameter, parse_timestamp
 from django_pgbus.admin.common.progress import ActionProgress
 from django_pgbus.admin.jobs import actions as job_actions
 from django_pgbus.admin.jobs import dead_letters
-from django_pgbus.admin.jobs.matching import MATCHING_LABELS
+from django_pgbus.admin.jobs.selection import MATCHING_LABELS
 from django_pgbus.jobs import stats as job_stats
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import DeadLetter, Delayed
@@ -53,6 +54,9 @@ from django_pgbus.reporting.search import JobFilter, parse_time
 COUNT_SECONDS: Final = 0.7  # How long the confirmation page counts the group's jobs.
 PART_SECONDS: Final = 2.0  # How long one request looks for jobs to change.
 PART_JOBS: Final = 4_000  # A request stops looking for more jobs once it has this many.
+FILTERS: Final = ("task", "queue", "exception", "since", "until")
+JOB_LIST_FILTERS: Final = ("q", "state", "worker", "error_group")  # Only the Jobs page has these.
+MAX_FILTER_LENGTH: Final = 1_000
 
 MODELS: Final[dict[GroupState, type[Model]]] = {"dead": DeadLetter, "retrying": Delayed}
 NAMES: Final = ("retry", "discard")  # in URLs
@@ -92,34 +96,18 @@ class GroupRequest:
         return [*((name, at.isoformat()) for name, at in times.items() if at), *progress.hidden()]
 
 
-class GroupActionAdmin(PgbusAdmin):
+class GroupActionAdmin(SinglePageAdmin):
     """A single page with a confirmation view for each action. The query string identifies the group."""
 
     def get_urls(self) -> list[URLPattern]:
         """Return the URLs of the page and its actions."""
-        wrap, model = self.admin_site.admin_view, self.opts.model_name
-        return [
-            path("", wrap(self.changelist_view), name=f"pgbus_{model}_changelist"),
-            *(path(f"{name}/", wrap(self._view(name)), name=f"pgbus_{model}_{name}") for name in NAMES),
-        ]
-
-    def jobs_page(self, state: GroupState) -> JobActionAdmin | None:
-        """Return the page that lists the jobs in this state, or None if this site does not have it."""
-        try:
-            return cast("JobActionAdmin", self.admin_site.get_model_admin(MODELS[state]))
-        except NotRegistered:
-            return None
+        actions = [self.route(name, f"{name}/", partial(self._handle_action, name=name)) for name in NAMES]
+        return super().get_urls() + actions
 
     def may(self, request: HttpRequest, state: GroupState, name: str) -> bool:
         """Return whether the user may run the action on jobs in this state."""
-        page = self.jobs_page(state)
+        page = jobs_page(self, MODELS[state])
         return page is not None and page.may(request, ACTIONS[state, name])
-
-    def _view(self, name: str) -> Callable[..., HttpResponse]:
-        def view(request: HttpRequest) -> HttpResponse:
-            return self._handle_action(request, name)
-
-        return view
 
     @with_statement_timeout
     def _handle_action(self, request: HttpRequest, name: str) -> HttpResponse:
@@ -149,9 +137,9 @@ class GroupActionAdmin(PgbusAdmin):
                 raise ValueError("Expected an error group, or a task and the states whose jobs to retry.")
         actions = {}
         for state in states:
-            if (jobs_page := self.jobs_page(state)) is None or not self.may(request, state, name):
+            if (page := jobs_page(self, MODELS[state])) is None or not self.may(request, state, name):
                 raise PermissionDenied
-            actions[state] = (jobs_page, ACTIONS[state, name])
+            actions[state] = (page, ACTIONS[state, name])
         job_states = tuple(errors.JOB_STATES[state] for state in states)
         filter = job_filter({**chosen, **chosen_filters(request.POST)}, states=job_states, group=group)
         seen = aware(parse_timestamp(request.POST.get(SEEN_AT_FIELD, "")) or stats.pauses().now)
@@ -178,7 +166,9 @@ class GroupActionAdmin(PgbusAdmin):
             if (count := len(found.by_state.get(state, ()))) or not exact
         ]
         group = errors.with_messages([found.group])[0] if found.group and asked.filter.error_group else None
-        rows = selected_jobs(job_stats.jobs(found.ids[:MAX_LISTED_JOBS], _places(asked.filter)))
+        rows = selected_jobs(
+            job_stats.jobs(found.ids[:MAX_LISTED_JOBS], [job_stats.STATES[state] for state in asked.filter.states])
+        )
         context = {
             "title": " ".join(action.question(count) for action, count in parts)
             if exact
@@ -213,11 +203,11 @@ class GroupActionAdmin(PgbusAdmin):
                 break
         at_once = first and not cursor
         counts: OutcomeCounts = {}
-        for state, (jobs_page, action) in asked.actions.items():
-            done = jobs_page.carry_out(request, action, sorted(by_state[state]), asked.seen, together=not at_once)
+        for state, (page, action) in asked.actions.items():
+            done = page.carry_out(request, action, sorted(by_state[state]), asked.seen, together=not at_once)
             counts |= {(log, f"{state} {variant}"): outcome for (log, variant), outcome in done.items()}
         if at_once:
-            jobs_page.show_messages(request, counts)
+            page.show_messages(request, counts)
             return HttpResponseRedirect(asked.back)
         progress = GroupProgress.of(request.POST) or GroupProgress(total=0, about=True)
         progress = progress.advance(ids, count_changed(counts), over=not cursor)
@@ -239,10 +229,6 @@ def label_for_all(states: Sequence[GroupState]) -> Text:
     return MATCHING_LABELS[ACTIONS[states[0], "retry"].name]
 
 
-def _places(filter: JobFilter) -> list[str]:
-    return [job_stats.STATES[state] for state in filter.states]
-
-
 def described(group: errors.ErrorGroup) -> dict[str, Any]:
     """Return the texts that the list and the confirmation page show for a group."""
     return {
@@ -259,13 +245,6 @@ def described(group: errors.ErrorGroup) -> dict[str, Any]:
     }
 
 
-# --- Read the filters of the Errors page from a request -----------------------------------------------------
-
-FILTERS: Final = ("task", "queue", "exception", "since", "until")
-JOB_LIST_FILTERS: Final = ("q", "state", "worker", "error_group")  # Only the Jobs page has these.
-MAX_FILTER_LENGTH: Final = 1_000
-
-
 def chosen_filters(query: QueryDict) -> dict[str, str]:
     """Return the filters that have a value, as the user typed them."""
     return {name: value for name in FILTERS if (value := clean_parameter(query, name, MAX_FILTER_LENGTH))}
@@ -279,7 +258,7 @@ def unsupported_filters(query: QueryDict) -> dict[str, str]:
 def job_filter(chosen: Mapping[str, str], *, states: tuple[str, ...] = (), group: str = "") -> JobFilter:
     """Return the filter for these values. Raise ValueError with a message for the user if one is invalid."""
     try:
-        since, until = (aware(parse_time(chosen[name])) if name in chosen else None for name in ("since", "until"))
+        since, until = (parse_time(chosen[name]) if name in chosen else None for name in ("since", "until"))
     except ValueError:
         raise ValueError(gettext("Enter a time such as 30m, 1h, 7d or 2025-01-31 14:00.")) from None
     if since and until and since > until:

@@ -7,13 +7,12 @@ from time import monotonic
 from typing import Any, Final
 from urllib.parse import urlencode
 
-from django.core.exceptions import PermissionDenied
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import with_statement_timeout
+from django_pgbus.admin.common.actions import jobs_page
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.errors.actions import (
     ACTIONS,
@@ -47,19 +46,21 @@ PERIODS: Final[dict[str, Text]] = {
 class ErrorsAdmin(GroupActionAdmin):
     """The admin page that answers "What is failing?"."""
 
+    page_template = "errors/groups.html"
+
     def visible_states(self, request: HttpRequest) -> list[GroupState]:
         """Return the states whose jobs the user may view."""
-        return [state for state in MODELS if (page := self.jobs_page(state)) and page.has_view_permission(request)]
+        return [
+            state for state in MODELS if (page := jobs_page(self, MODELS[state])) and page.has_view_permission(request)
+        ]
 
     def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         """Return whether the user may view dead letters or delayed jobs."""
         return bool(self.visible_states(request))
 
-    @with_statement_timeout
-    def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
+    def page_context(self, request: HttpRequest) -> dict[str, Any]:
         """Show the groups, largest first."""
-        if not (states := self.visible_states(request)):
-            raise PermissionDenied
+        states = self.visible_states(request)
         deadline = monotonic() + SCAN_SECONDS
         chosen, cursor = chosen_filters(request.GET), clean_parameter(request.GET, "cursor")
         context: dict[str, Any] = {
@@ -77,7 +78,7 @@ class ErrorsAdmin(GroupActionAdmin):
             jobs = self.link(request, Message)
             context["problem"] = text % {"names": ", ".join(unsupported)}
             context["jobs_url"] = jobs and jobs + JobSearch({**chosen, **unsupported}).query_string()
-            return self.page(request, "errors/groups.html", {**context, **(extra_context or {})})
+            return context
         try:
             errors.check_cursor(cursor)
         except ValueError:
@@ -99,7 +100,7 @@ class ErrorsAdmin(GroupActionAdmin):
                 **_coverage(found, chosen, cursor),
                 **_paging(found, chosen, cursor, offset),
             }
-        return self.page(request, "errors/groups.html", {**context, **(extra_context or {})})
+        return context
 
     def _retry_all(
         self, request: HttpRequest, found: ErrorGroups, chosen: Mapping[str, str], *, partial: bool

@@ -7,11 +7,11 @@ from datetime import datetime
 from typing import Any, Final
 
 from django.contrib import messages
-from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext, ngettext_lazy
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.actions import ActionOutcome, JobAction
+from django_pgbus.admin.common.formatting import counted
 from django_pgbus.reporting.running import abandoned_ids
 from django_pgbus.tasks import lifecycle
 
@@ -21,37 +21,33 @@ from django_pgbus.tasks import lifecycle
 def _run_now(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
     outcome = lifecycle.run_now(ids)
     return [
-        ActionOutcome(outcome.in_line, gettext("Run now."), _ready_message),
-        ActionOutcome(outcome.parked, gettext("Run now."), _parked_message, messages.INFO, "parked"),
-        ActionOutcome(outcome.left, "", _not_delayed_message, messages.WARNING),
+        ActionOutcome(
+            outcome.in_line,
+            gettext("Run now."),
+            ngettext_lazy("%(number)s job is now ready to run.", "%(number)s jobs are now ready to run.", "count"),
+        ),
+        ActionOutcome(
+            outcome.parked,
+            gettext("Run now."),
+            ngettext_lazy(
+                "%(number)s job is now due. It will run when its concurrency slot or uniqueness key is free.",
+                "%(number)s jobs are now due. Each will run when its concurrency slot or uniqueness key is free.",
+                "count",
+            ),
+            messages.INFO,
+            "parked",
+        ),
+        ActionOutcome(
+            outcome.left,
+            "",
+            ngettext_lazy(
+                "%(number)s job was not scheduled for later and was left unchanged.",
+                "%(number)s jobs were not scheduled for later and were left unchanged.",
+                "count",
+            ),
+            messages.WARNING,
+        ),
     ]
-
-
-def _ready_message(number: int) -> str:
-    text = ngettext(
-        "%(number)s job is now ready to run.",
-        "%(number)s jobs are now ready to run.",
-        number,
-    )
-    return text % {"number": formatting.number(number)}
-
-
-def _parked_message(number: int) -> str:
-    text = ngettext(
-        "%(number)s job is now due. It will run when its concurrency slot or uniqueness key is free.",
-        "%(number)s jobs are now due. Each will run when its concurrency slot or uniqueness key is free.",
-        number,
-    )
-    return text % {"number": formatting.number(number)}
-
-
-def _not_delayed_message(number: int) -> str:
-    text = ngettext(
-        "%(number)s job was not scheduled for later and was left unchanged.",
-        "%(number)s jobs were not scheduled for later and were left unchanged.",
-        number,
-    )
-    return text % {"number": formatting.number(number)}
 
 
 RUN_NOW: Final = JobAction(
@@ -59,12 +55,8 @@ RUN_NOW: Final = JobAction(
     permission="pgbus.run_job_now",
     label=_("Run now"),
     menu_label=_("Run selected %(verbose_name_plural)s now"),
-    question=lambda n: (
-        ngettext("Run %(number)s job now?", "Run %(number)s jobs now?", n) % {"number": formatting.number(n)}
-    ),
-    button=lambda n: (
-        ngettext("Run %(number)s job now", "Run %(number)s jobs now", n) % {"number": formatting.number(n)}
-    ),
+    question=counted(ngettext_lazy("Run %(number)s job now?", "Run %(number)s jobs now?", "count")),
+    button=counted(ngettext_lazy("Run %(number)s job now", "Run %(number)s jobs now", "count")),
     warning=_(
         "The job will become due now and join the end of its queue. Its attempt count and history are kept. "
         "Concurrency limits still apply, so the job may have to wait for a free slot. If its queue is paused,"
@@ -80,29 +72,28 @@ RUN_NOW: Final = JobAction(
 def _hand_back(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
     returned = frozenset(lifecycle.hand_back_running(ids, seen))
     return [
-        ActionOutcome(returned, gettext("Taken from its worker while running, and requeued."), _requeued_message),
-        ActionOutcome(frozenset(ids) - returned, "", _not_running_message, messages.WARNING),
+        ActionOutcome(
+            returned,
+            gettext("Taken from its worker while running, and requeued."),
+            ngettext_lazy(
+                "%(number)s job was taken from its worker and requeued.",
+                "%(number)s jobs were taken from their workers and requeued.",
+                "count",
+            ),
+        ),
+        ActionOutcome(
+            frozenset(ids) - returned,
+            "",
+            ngettext_lazy(
+                "%(number)s job was left unchanged: it was not running, had been picked up by a worker again, or is "
+                "being discarded.",
+                "%(number)s jobs were left unchanged: they were not running, had been picked up by a worker again, or "
+                "are being discarded.",
+                "count",
+            ),
+            messages.WARNING,
+        ),
     ]
-
-
-def _requeued_message(number: int) -> str:
-    text = ngettext(
-        "%(number)s job was taken from its worker and requeued.",
-        "%(number)s jobs were taken from their workers and requeued.",
-        number,
-    )
-    return text % {"number": formatting.number(number)}
-
-
-def _not_running_message(number: int) -> str:
-    text = ngettext(
-        "%(number)s job was left unchanged: it was not running, had been picked up by a worker again, or is "
-        "being discarded.",
-        "%(number)s jobs were left unchanged: they were not running, had been picked up by a worker again, or "
-        "are being discarded.",
-        number,
-    )
-    return text % {"number": formatting.number(number)}
 
 
 def _is_running(row: Any) -> bool:
@@ -114,13 +105,8 @@ HAND_BACK: Final = JobAction(
     permission="pgbus.hand_back_job",
     label=_("Hand back"),
     menu_label=_("Hand back selected %(verbose_name_plural)s"),
-    question=lambda n: (
-        ngettext("Hand back %(number)s running job?", "Hand back %(number)s running jobs?", n)
-        % {"number": formatting.number(n)}
-    ),
-    button=lambda n: (
-        ngettext("Hand back %(number)s job", "Hand back %(number)s jobs", n) % {"number": formatting.number(n)}
-    ),
+    question=counted(ngettext_lazy("Hand back %(number)s running job?", "Hand back %(number)s running jobs?", "count")),
+    button=counted(ngettext_lazy("Hand back %(number)s job", "Hand back %(number)s jobs", "count")),
     warning=_(
         "The job will be taken from its worker and requeued without counting an attempt. The result of the "
         "current run will be ignored, but that run will not stop immediately. It may overlap with the new run"
@@ -139,43 +125,43 @@ def _discard(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
     outcome = lifecycle.discard(ids)
     abandoned, requested = abandoned_ids(outcome.marked), gettext("Discard requested while the job was running.")
     return [
-        ActionOutcome(outcome.settled, gettext("Discarded."), _discarded_message),
-        ActionOutcome(outcome.marked - abandoned, requested, _discard_requested_message, messages.INFO),
-        ActionOutcome(abandoned, requested, _abandoned_message, messages.INFO, "abandoned"),
-        ActionOutcome(outcome.gone, "", _already_ended_message, messages.WARNING),
+        ActionOutcome(
+            outcome.settled,
+            gettext("Discarded."),
+            ngettext_lazy("%(number)s job was discarded.", "%(number)s jobs were discarded.", "count"),
+        ),
+        ActionOutcome(
+            outcome.marked - abandoned,
+            requested,
+            ngettext_lazy(
+                "%(number)s job is running. Its worker was asked to stop it.",
+                "%(number)s jobs are running. Their workers were asked to stop them.",
+                "count",
+            ),
+            messages.INFO,
+        ),
+        ActionOutcome(
+            abandoned,
+            requested,
+            ngettext_lazy(
+                "%(number)s job is held by an unresponsive worker. It will be discarded instead of running again.",
+                "%(number)s jobs are held by unresponsive workers. They will be discarded instead of running again.",
+                "count",
+            ),
+            messages.INFO,
+            "abandoned",
+        ),
+        ActionOutcome(
+            outcome.gone,
+            "",
+            ngettext_lazy(
+                "%(number)s job had already ended and was left unchanged.",
+                "%(number)s jobs had already ended and were left unchanged.",
+                "count",
+            ),
+            messages.WARNING,
+        ),
     ]
-
-
-def _discarded_message(number: int) -> str:
-    text = ngettext("%(number)s job was discarded.", "%(number)s jobs were discarded.", number)
-    return text % {"number": formatting.number(number)}
-
-
-def _discard_requested_message(number: int) -> str:
-    text = ngettext(
-        "%(number)s job is running. Its worker was asked to stop it.",
-        "%(number)s jobs are running. Their workers were asked to stop them.",
-        number,
-    )
-    return text % {"number": formatting.number(number)}
-
-
-def _abandoned_message(number: int) -> str:
-    text = ngettext(
-        "%(number)s job is held by an unresponsive worker. It will be discarded instead of running again.",
-        "%(number)s jobs are held by unresponsive workers. They will be discarded instead of running again.",
-        number,
-    )
-    return text % {"number": formatting.number(number)}
-
-
-def _already_ended_message(number: int) -> str:
-    text = ngettext(
-        "%(number)s job had already ended and was left unchanged.",
-        "%(number)s jobs had already ended and were left unchanged.",
-        number,
-    )
-    return text % {"number": formatting.number(number)}
 
 
 DISCARD: Final = JobAction(
@@ -183,12 +169,8 @@ DISCARD: Final = JobAction(
     permission="pgbus.discard_job",
     label=_("Discard"),
     menu_label=_("Discard selected %(verbose_name_plural)s"),
-    question=lambda n: (
-        ngettext("Discard %(number)s job?", "Discard %(number)s jobs?", n) % {"number": formatting.number(n)}
-    ),
-    button=lambda n: (
-        ngettext("Discard %(number)s job", "Discard %(number)s jobs", n) % {"number": formatting.number(n)}
-    ),
+    question=counted(ngettext_lazy("Discard %(number)s job?", "Discard %(number)s jobs?", "count")),
+    button=counted(ngettext_lazy("Discard %(number)s job", "Discard %(number)s jobs", "count")),
     warning=_(
         "A discarded job never runs again and is moved to the finished jobs. A running job is asked to stop; "
         "if it succeeds first, it counts as succeeded. A batch counts a discarded member as failed."

@@ -8,34 +8,31 @@ one table times out, the page names that table and shows the others. A search or
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from time import monotonic
 from typing import Any, Final
 
 from django.contrib.admin.utils import quote
-from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import with_statement_timeout
+from django_pgbus.admin.common.base import viewing
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.jobs import labels as job_labels
-from django_pgbus.admin.jobs.cells import arguments_html, progress_bar
 from django_pgbus.admin.jobs.event_copies import parse_event_id
-from django_pgbus.admin.jobs.list_base import MODELS
-from django_pgbus.admin.jobs.matching import MATCHING_LABELS, MatchingAdmin, count_matches
+from django_pgbus.admin.jobs.labels import MODELS, arguments_html, progress_bar
 from django_pgbus.admin.jobs.search_form import InvalidSearchError, JobSearch, is_for_combined_list, task_hint
-from django_pgbus.admin.jobs.selection import ACTION_LABELS, ACTION_ORDER
+from django_pgbus.admin.jobs.selection import ACTION_LABELS, MATCHING_LABELS, SelectionAdmin, count_matches
 from django_pgbus.admin.jobs.tabs import ALL, QUICK_TIMEOUT_MS, tabs
 from django_pgbus.batches.models import Batch
 from django_pgbus.events import stats as event_stats
 from django_pgbus.events.models import Subscription
 from django_pgbus.jobs import stats
-from django_pgbus.jobs.stats import KeyUsers, ListedJob, SearchResult
+from django_pgbus.jobs.stats import KeyUsers, ListedJob
 from django_pgbus.limits import secret_keys
 from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.postgres.keys import stored
@@ -87,22 +84,17 @@ class JobPage:
     matches: Count | None = None
 
 
-class AllJobsAdmin(MatchingAdmin):
+class AllJobsAdmin(SelectionAdmin):
     """Replace the unfiltered change list with the combined list of jobs in all states."""
-
-    def shows_all(self, request: HttpRequest) -> bool:
-        """Return whether the request is for the combined list, rather than Django's list of ready and running jobs."""
-        return is_for_combined_list(request.GET)
 
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
         """Render the combined list or, if a filter is set, Django's change list of ready and running jobs."""
-        return self.all_jobs(request) if self.shows_all(request) else super().changelist_view(request, extra_context)
+        combined = is_for_combined_list(request.GET)
+        return self.all_jobs(request) if combined else super().changelist_view(request, extra_context)
 
-    @with_statement_timeout
+    @viewing
     def all_jobs(self, request: HttpRequest) -> HttpResponse:
         """Render the combined list on GET, and handle an action on the selected jobs on POST."""
-        if not self.has_view_permission(request):
-            raise PermissionDenied
         match request.method:
             case "GET" | "HEAD":
                 return self._list(request)
@@ -148,9 +140,7 @@ class AllJobsAdmin(MatchingAdmin):
             "matching": _matches_text(found.matches) if found.matches and found.matches.number else "",
             "matching_actions": [(name, MATCHING_LABELS[name]) for name in offered],
             "actions": [
-                (name, ACTION_LABELS[name])
-                for name in ACTION_ORDER
-                if any(self._actions_by_table(request, name).values())
+                (name, label) for name, label in ACTION_LABELS.items() if self._actions_by_table(request, name)
             ],
             "now": formatting.clock(snapshot.pauses.now) if refreshes else "",
             "first_url": self.url("changelist") + (search.query_string() if search.values else ""),
@@ -161,8 +151,7 @@ class AllJobsAdmin(MatchingAdmin):
         return self.page(request, "jobs.html", context)
 
     def _newest(self, places: Sequence[str], below: int) -> JobPage:
-        result, notes = _query_tables(lambda some: stats.newest(some, PER_PAGE + 1, below), places)
-        ids = result.ids
+        ids, notes = _newest_ids(places, below)
         return JobPage(
             jobs=_load(ids[:PER_PAGE], places),
             notes=notes,
@@ -270,7 +259,7 @@ class AllJobsAdmin(MatchingAdmin):
                 "path": cells.task(job.task),
                 "arguments": arguments_html(contents.preview),
                 "found": code.importable,
-                "topic": _topic(job),
+                "topic": job_labels.topic(job),
                 "queue": cells.queue(job.queue),
                 "worker": cells.worker(None if job.state == "ready" else job.worker, now),
                 "standing": status,
@@ -304,13 +293,6 @@ def _coverage_text(found: Found) -> str:
     return text % {"time": formatting.timestamp(found.covered_to), "number": formatting.number(found.scanned)}
 
 
-def _topic(job: ListedJob) -> Text:
-    """Return the topic of the event that the job delivers, or "" if the job runs a task."""
-    if not job_labels.is_event_copy(job):
-        return ""
-    return _("without a topic") if job.topic is None else formatting.printable(job.topic)
-
-
 def _holds(job: ListedJob, key: KeyUsers) -> str:
     if job.id in key.slots:
         return gettext("Holds a concurrency slot of this key.")
@@ -321,9 +303,7 @@ def _capped_count(number: int) -> str:
     return f"{formatting.number(number)}{'+' if number >= PER_PAGE else ''}"
 
 
-def _query_tables(
-    read: Callable[[Sequence[str]], SearchResult], places: Sequence[str]
-) -> tuple[SearchResult, list[Note]]:
+def _newest_ids(places: Sequence[str], below: int) -> tuple[list[int], list[Note]]:
     """
     Query all job tables together or, if that times out, each separately.
 
@@ -331,16 +311,15 @@ def _query_tables(
     """
     try:
         with bounded(QUICK_TIMEOUT_MS):
-            return read(places), []
+            return stats.newest(places, PER_PAGE + 1, below), []
     except PageTimeoutError:
-        results: list[SearchResult] = []
+        ids: set[int] = set()
         notes: list[Note] = []
         for place in places:
             try:
                 with bounded(PER_TABLE_TIMEOUT_MS):
-                    results.append(read([place]))
+                    ids.update(stats.newest([place], PER_PAGE + 1, below))
             except PageTimeoutError:
                 text = gettext("Not shown because the query took too long: %(place)s.") % {"place": TABLE_LABELS[place]}
                 notes.append({"text": text, "url": ""})
-        ids = {id for result in results for id in result.ids}
-        return SearchResult(ids=sorted(ids, reverse=True)[: PER_PAGE + 1]), notes
+        return sorted(ids, reverse=True)[: PER_PAGE + 1], notes

@@ -21,14 +21,14 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.jobs.cells import progress_bar
 from django_pgbus.admin.jobs.holds import lock_rows
-from django_pgbus.admin.jobs.labels import is_event_copy
+from django_pgbus.admin.jobs.labels import is_event_copy, progress_bar
 from django_pgbus.admin.jobs.list_base import JobListAdmin
 from django_pgbus.admin.jobs.timeline import timeline
 from django_pgbus.admin.jobs.workflows import chain_context, first_step, steps_context
 from django_pgbus.batches.models import Batch
 from django_pgbus.conf import database
+from django_pgbus.events.models import Subscription
 from django_pgbus.limits.concurrency.models import BlockedExecution
 from django_pgbus.reporting.job import JobView
 from django_pgbus.worker.models import Worker
@@ -53,7 +53,7 @@ class BaseJobAdmin(JobListAdmin):
             obj.parent_url = self.current_url(request, obj.parent_id) if obj.parent_id else ""
             obj.view = JobView(obj, first_step(request))
             obj.workers_url = self.link(request, Worker)
-            obj.event_shown = self.event_link(request, obj.event_id)
+            obj.event_url = obj.event_id and self.link(request, Subscription, q=obj.event_id)
         return obj
 
     def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
@@ -106,8 +106,7 @@ class BaseJobAdmin(JobListAdmin):
     @admin.display(description=_("parent job"))
     def child_of(self, obj: Any) -> SafeString | str:
         """Return the workflow that gathers this job, as a link if the user may view it."""
-        text = gettext("Job %(id)s") % {"id": obj.parent_id}
-        return format_html('<a href="{}">{}</a>', obj.parent_url, text) if obj.parent_url else text
+        return formatting.link(obj.parent_url, gettext("Job %(id)s") % {"id": obj.parent_id})
 
     @admin.display(description=_("batch"))
     def member_of(self, obj: Any) -> SafeString | str:
@@ -152,6 +151,11 @@ class BaseJobAdmin(JobListAdmin):
             )
         return format_html("<pre>{}</pre>", text)
 
+    @admin.display(description=_("started at"))
+    def started(self, obj: Any) -> str:
+        """Return when the job's last run started."""
+        return formatting.timestamp(obj.started_at) or self.get_empty_value_display()
+
     @admin.display(description=_("worker"))
     def worker_name(self, obj: Any) -> str:
         """Return a link to the worker, or its id if the worker's row has been deleted."""
@@ -179,11 +183,9 @@ class BaseJobAdmin(JobListAdmin):
 
 def _worker_link(job: Any, worker: UUID | str) -> str:
     """Return the worker's name, as a link to its row if it is still registered and the user may view workers."""
-    name = formatting.printable(job.situation.name_of(worker))
     known = job.situation.worker(worker)
-    if known is None or not job.workers_url:
-        return name
-    return format_html('<a href="{}#worker-{}">{}</a>', job.workers_url, known.id, name)
+    url = f"{job.workers_url}#worker-{known.id}" if known and job.workers_url else ""
+    return formatting.link(url, formatting.printable(job.situation.name_of(worker)))
 
 
 def _key_html(key: Any, description: str) -> SafeString:

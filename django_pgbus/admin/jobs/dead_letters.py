@@ -8,15 +8,14 @@ from datetime import datetime
 from typing import Any, Final
 
 from django.contrib import admin, messages
-from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
-from django.utils.translation import gettext, ngettext, pgettext_lazy
+from django.utils.translation import gettext, ngettext, ngettext_lazy, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.actions import ActionOutcome, JobAction
-from django_pgbus.admin.common.formatting import dead_letter_summary
+from django_pgbus.admin.common.formatting import counted, dead_letter_summary
 from django_pgbus.admin.common.lists import QueueFilter, field_filter
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.base import BaseJobAdmin
@@ -24,7 +23,6 @@ from django_pgbus.admin.jobs.event_copies import EventFilter, EventsFilter
 from django_pgbus.admin.jobs.list_base import BatchFilter
 from django_pgbus.jobs.outcomes import AdmissionResult, KeyConflict, LimitReached
 from django_pgbus.postgres.keys import stored
-from django_pgbus.queues.models import DeadLetter
 from django_pgbus.reporting import job_status, keys
 from django_pgbus.reporting.job_status import DisplayStatus
 from django_pgbus.tasks import lifecycle
@@ -38,8 +36,24 @@ def _redrive(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
     redriven = lifecycle.redrive(ids)
     done, refused = frozenset(redriven.ids), frozenset(redriven.refused)
     return [
-        ActionOutcome(done, gettext("Redriven."), _redriven_message),
-        ActionOutcome(frozenset(redriven.members), "", _already_counted_message, messages.INFO, "members"),
+        ActionOutcome(
+            done,
+            gettext("Redriven."),
+            ngettext_lazy("%(number)s dead letter was redriven.", "%(number)s dead letters were redriven.", "count"),
+        ),
+        ActionOutcome(
+            frozenset(redriven.members),
+            "",
+            ngettext_lazy(
+                "%(number)s redriven job was already counted as failed by a batch. It will not be counted again, and "
+                "a finished batch will not be reopened.",
+                "%(number)s redriven jobs were already counted as failed by a batch. They will not be counted again, "
+                "and a finished batch will not be reopened.",
+                "count",
+            ),
+            messages.INFO,
+            "members",
+        ),
         *_rejection_outcomes(redriven.refused),
         _missing_outcome(ids, done | refused),
     ]
@@ -54,8 +68,20 @@ def _rejection_outcomes(refused: Mapping[int, AdmissionResult]) -> Iterator[Acti
         if isinstance(outcome, (KeyConflict, LimitReached)):
             outcome = replace(outcome, key=names.get(stored(outcome.key), outcome.key))
         why = _rejection_message(id, outcome)
-        yield ActionOutcome(frozenset([id]), "", lambda number, why=why: why, messages.WARNING, why)  # type: ignore[misc]
-    yield ActionOutcome(frozenset(refused) - {*named}, "", _more_rejections_message, messages.WARNING, "more")
+        yield ActionOutcome(frozenset([id]), "", why, messages.WARNING, why)
+    yield ActionOutcome(
+        frozenset(refused) - {*named},
+        "",
+        ngettext_lazy(
+            "%(number)s more dead letter was not redriven because of a uniqueness key that is in use or a "
+            "concurrency limit.",
+            "%(number)s more dead letters were not redriven because of a uniqueness key that is in use or a "
+            "concurrency limit.",
+            "count",
+        ),
+        messages.WARNING,
+        "more",
+    )
 
 
 def _rejection_message(id: int, refused: AdmissionResult) -> str:
@@ -78,54 +104,29 @@ def _rejection_message(id: int, refused: AdmissionResult) -> str:
     return gettext("Dead letter %(id)s was not redriven.") % {"id": id}
 
 
-def _more_rejections_message(number: int) -> str:
-    text = ngettext(
-        "%(number)s more dead letter was not redriven because of a uniqueness key that is in use or a "
-        "concurrency limit.",
-        "%(number)s more dead letters were not redriven because of a uniqueness key that is in use or a "
-        "concurrency limit.",
-        number,
-    )
-    return text % {"number": formatting.number(number)}
-
-
 def _discard(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
     done = frozenset(lifecycle.discard_dead(ids))
-    return [ActionOutcome(done, gettext("Discarded."), _discarded_message), _missing_outcome(ids, done)]
+    return [
+        ActionOutcome(
+            done,
+            gettext("Discarded."),
+            ngettext_lazy("%(number)s dead letter was discarded.", "%(number)s dead letters were discarded.", "count"),
+        ),
+        _missing_outcome(ids, done),
+    ]
 
 
 def _missing_outcome(ids: Sequence[int], done: frozenset[int]) -> ActionOutcome:
-    return ActionOutcome(frozenset(ids) - done, "", _missing_message, messages.WARNING)
-
-
-def _redriven_message(number: int) -> str:
-    text = ngettext("%(number)s dead letter was redriven.", "%(number)s dead letters were redriven.", number)
-    return text % {"number": formatting.number(number)}
-
-
-def _already_counted_message(number: int) -> str:
-    text = ngettext(
-        "%(number)s redriven job was already counted as failed by a batch. It will not be counted again, and "
-        "a finished batch will not be reopened.",
-        "%(number)s redriven jobs were already counted as failed by a batch. They will not be counted again, "
-        "and a finished batch will not be reopened.",
-        number,
+    return ActionOutcome(
+        frozenset(ids) - done,
+        "",
+        ngettext_lazy(
+            "%(number)s dead letter had already been redriven or removed.",
+            "%(number)s dead letters had already been redriven or removed.",
+            "count",
+        ),
+        messages.WARNING,
     )
-    return text % {"number": formatting.number(number)}
-
-
-def _discarded_message(number: int) -> str:
-    text = ngettext("%(number)s dead letter was discarded.", "%(number)s dead letters were discarded.", number)
-    return text % {"number": formatting.number(number)}
-
-
-def _missing_message(number: int) -> str:
-    text = ngettext(
-        "%(number)s dead letter had already been redriven or removed.",
-        "%(number)s dead letters had already been redriven or removed.",
-        number,
-    )
-    return text % {"number": formatting.number(number)}
 
 
 REDRIVE: Final = JobAction(
@@ -133,14 +134,8 @@ REDRIVE: Final = JobAction(
     permission="pgbus.redrive_dead_letter",
     label=_("Redrive"),
     menu_label=_("Redrive selected %(verbose_name_plural)s"),
-    question=lambda n: (
-        ngettext("Redrive %(number)s dead letter?", "Redrive %(number)s dead letters?", n)
-        % {"number": formatting.number(n)}
-    ),
-    button=lambda n: (
-        ngettext("Redrive %(number)s dead letter", "Redrive %(number)s dead letters", n)
-        % {"number": formatting.number(n)}
-    ),
+    question=counted(ngettext_lazy("Redrive %(number)s dead letter?", "Redrive %(number)s dead letters?", "count")),
+    button=counted(ngettext_lazy("Redrive %(number)s dead letter", "Redrive %(number)s dead letters", "count")),
     warning=_(
         "A redriven job is requeued with the same ID, and its attempt count is reset. Effects of earlier "
         "attempts outside the database are not undone. A job remains a dead letter if another job holds its "
@@ -156,14 +151,8 @@ DISCARD: Final = JobAction(
     permission="pgbus.discard_dead_letter",
     label=_("Discard"),
     menu_label=_("Discard selected %(verbose_name_plural)s"),
-    question=lambda n: (
-        ngettext("Discard %(number)s dead letter?", "Discard %(number)s dead letters?", n)
-        % {"number": formatting.number(n)}
-    ),
-    button=lambda n: (
-        ngettext("Discard %(number)s dead letter", "Discard %(number)s dead letters", n)
-        % {"number": formatting.number(n)}
-    ),
+    question=counted(ngettext_lazy("Discard %(number)s dead letter?", "Discard %(number)s dead letters?", "count")),
+    button=counted(ngettext_lazy("Discard %(number)s dead letter", "Discard %(number)s dead letters", "count")),
     warning=_(
         "A discarded job never runs again. It is moved to the finished jobs and kept for their retention period."
     ),
@@ -176,7 +165,6 @@ class DeadLetterAdmin(BaseJobAdmin):
     """The admin page for jobs that failed permanently."""
 
     job_actions = (REDRIVE, DISCARD)
-    actions = (REDRIVE.as_action(), DISCARD.as_action())
     may_hold_locks = False
     reach = "died_at"
     arrival_field = "died_at"
@@ -194,17 +182,10 @@ class DeadLetterAdmin(BaseJobAdmin):
         ),
     )
 
-    def has_redrive_permission(self, request: HttpRequest) -> bool:
-        """Return whether the user may redrive dead letters."""
-        return self.may(request, REDRIVE)
-
-    def has_discard_permission(self, request: HttpRequest) -> bool:
-        """Return whether the user may discard dead letters."""
-        return self.may(request, DISCARD)
-
     def standing(self, row: Any) -> DisplayStatus:
         """Return the dead letter's status, with the reason why it is not retried."""
-        return job_status.describe_finished("dead", _reason(row))
+        text = gettext("This job will not be retried automatically: %(reason)s.")
+        return job_status.describe_finished("dead", text % {"reason": row.get_reason_display()})
 
     @admin.display(description=_("reason"))
     def why(self, obj: Any) -> SafeString:
@@ -224,13 +205,3 @@ class DeadLetterAdmin(BaseJobAdmin):
     def died(self, obj: Any) -> str:
         """Return when the job became a dead letter."""
         return formatting.timestamp(obj.died_at)
-
-    @admin.display(description=_("started at"))
-    def started(self, obj: Any) -> str:
-        """Return when the job's last run started."""
-        return formatting.timestamp(obj.started_at) or self.get_empty_value_display()
-
-
-def _reason(letter: DeadLetter) -> str:
-    summary = {"reason": letter.get_reason_display()}
-    return gettext("This job will not be retried automatically: %(reason)s.") % summary

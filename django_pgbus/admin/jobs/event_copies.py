@@ -12,9 +12,8 @@ from typing import Any, Final
 from uuid import UUID
 
 from django.contrib import admin
-from django.contrib.admin.exceptions import NotRegistered
 from django.contrib.admin.utils import quote
-from django.db.models import Model, QuerySet
+from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
@@ -22,7 +21,7 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.actions import JobActionAdmin
+from django_pgbus.admin.common.actions import JobActionAdmin, jobs_page
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.common.formatting import path_html, topic_html
 from django_pgbus.admin.common.lists import ChoiceFilter, LinkedValueFilter
@@ -30,12 +29,10 @@ from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.events import stats
 from django_pgbus.events.models import Subscription
 from django_pgbus.events.stats import MAX_COPIES, Copy
-from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
-from django_pgbus.reporting import job_status
-from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot
+from django_pgbus.queues.models import Delayed
+from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import Code, Codes
 
-TABLES: Final[dict[str, type[Model]]] = {"line": Message, "delayed": Delayed, "dead": DeadLetter, "done": Archived}
 # Maps a field of the detail page to the fields shown instead if the job delivers an event. The result has no
 # replacement, because a handler's return value is not stored.
 EVENT_FIELD_REPLACEMENTS: Final[dict[str, tuple[str, ...]]] = {"enqueued": ("published",), "result_text": ()}
@@ -92,16 +89,9 @@ def selects_event_copies(request: HttpRequest) -> bool:
     return bool({"kind", "event"} & request.GET.keys()) or parse_event_id(request.GET.get("q", "")) is not None
 
 
-def standing(copy: Copy, situation: SystemSnapshot) -> DisplayStatus:
-    """Return the status of a job that delivers an event, whichever table it is in."""
-    if copy.place in {"dead", "done"}:
-        return job_labels.ended(copy.state, copy.reason, copy.attempts)
-    return job_status.describe_job(copy, situation)
-
-
 def visible(page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy]) -> list[Copy]:
     """Filter the jobs that deliver an event, keeping those in tables that the user may view."""
-    return [copy for copy in copies if page.link(request, TABLES[copy.place])]
+    return [copy for copy in copies if page.link(request, job_labels.MODELS[copy.place])]
 
 
 def copy_rows(
@@ -112,11 +102,11 @@ def copy_rows(
     rows = []
     for copy in copies:
         code = codes.of(copy.task, copy.topic, copy.event_id)
-        status = standing(copy, situation)
+        other = jobs_page(page, job_labels.MODELS[copy.place])
         rows.append(
             {
                 "job": str(copy.id),
-                "url": page.link(request, TABLES[copy.place], "change", quote(copy.id)),
+                "url": page.link(request, job_labels.MODELS[copy.place], "change", quote(copy.id)),
                 "topic": topic_html(copy.topic),
                 "path": path_html(copy.task),
                 "name": formatting.printable(copy.task),
@@ -124,14 +114,14 @@ def copy_rows(
                 "queue": formatting.printable(copy.queue),
                 "event": str(copy.event_id),
                 "event_url": page.link(request, Subscription, q=copy.event_id),
-                "standing": status,
+                "standing": job_labels.standing(copy, situation),
                 "due": _due(copy, code),
                 "error": "",
                 "published": gettext("%(age)s ago")
                 % {"age": formatting.between(copy.enqueued_at, situation.pauses.now)},
                 "ended": formatting.clock(copy.ended_at),
                 "ran_for": formatting.between(copy.started_at, copy.ended_at),
-                "decisions": _action_buttons(page, request, copy),
+                "decisions": other.buttons(request, copy.id, copy) if other else [],
             }
         )
     return rows
@@ -149,14 +139,6 @@ def _due(copy: Copy, code: Code) -> str:
     if code.max_attempts:
         attempt = ngettext("attempt %(number)s of %(most)s", "attempt %(number)s of %(most)s", code.max_attempts)
     return gettext("%(attempt)s, %(due)s") % {"attempt": attempt % numbers, "due": due}
-
-
-def _action_buttons(page: PgbusAdmin, request: HttpRequest, copy: Copy) -> list[dict[str, Any]]:
-    try:
-        other = page.admin_site.get_model_admin(TABLES[copy.place])
-    except NotRegistered:
-        return []
-    return other.buttons(request, copy.id, copy) if isinstance(other, JobActionAdmin) else []
 
 
 def _part(job: Any, name: str) -> Any:
@@ -212,7 +194,7 @@ class EventCopiesAdmin(JobActionAdmin):
     @admin.display(description=_("event"))
     def event_text(self, obj: Any) -> SafeString | str:
         """Return the event id, linked to the event's status on the events page."""
-        return obj.event_shown  # type: ignore[no-any-return]
+        return formatting.link(obj.event_url, obj.event_id or "")
 
     @admin.display(description=_("handler"))
     def handler_path(self, obj: Any) -> SafeString:
@@ -244,11 +226,3 @@ class EventCopiesAdmin(JobActionAdmin):
     def headers_text(self, obj: Any) -> SafeString:
         """Return the event's headers with sensitive values masked."""
         return format_html("<pre>{}</pre>", formatting.pretty(_part(obj, "headers")))
-
-    def event_link(self, request: HttpRequest, event: Any) -> SafeString | str:
-        """Return the event id, as a link if the user may view the events page. Return "" for None."""
-        if event is None:
-            return ""
-        if not (url := self.link(request, Subscription, q=event)):
-            return str(event)
-        return format_html('<a href="{}">{}</a>', url, event)

@@ -1,27 +1,44 @@
-"""The texts in one row of the combined job list: the job's status, the reason for it, and the relevant time."""
+"""The texts and cells that the job lists and pages share, such as a job's status, last error, key and progress."""
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Final
+from uuid import UUID
 
+from django.db.models import Model
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.formatting import dead_letter_summary
+from django_pgbus.admin.common.formatting import dead_letter_summary, path_html
+from django_pgbus.admin.jobs.search_form import JobSearch
 from django_pgbus.conf import get_settings
 from django_pgbus.jobs import constraints, stats
 from django_pgbus.jobs.outcomes import EXPIRED
 from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.limits import secret_keys
-from django_pgbus.queues.models import Archived, Delayed
+from django_pgbus.limits.concurrency.models import BlockedExecution
+from django_pgbus.progress.store import JobProgress
+from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
 from django_pgbus.reporting.masking import Code, Contents, exception_class
 
+MODELS: Final[dict[str, type[Model]]] = {
+    stats.MESSAGES: Message,
+    stats.DELAYED: Delayed,
+    stats.PARKED: BlockedExecution,
+    stats.DEAD: DeadLetter,
+    stats.DONE: Archived,
+}
+TABLES: Final = {state: MODELS[place] for state, place in stats.STATES.items()}
 MAX_KEY_CHARACTERS: Final = 60
+SHORT_ID_CHARACTERS: Final = 8
+MAX_LISTED_CHARACTERS: Final = 80  # A list of jobs truncates longer progress messages.
 JOB_CANCELLED: Final = _("The job was cancelled by code or discarded by an operator, and will not run again.")
 JOB_EXPIRED: Final = _("The job expired before it could run, or run again.")
 SKIP_REASONS: Final[dict[str, Text]] = {
@@ -31,7 +48,7 @@ SKIP_REASONS: Final[dict[str, Text]] = {
 }
 
 
-def standing(job: ListedJob, now: SystemSnapshot, *, has_code: bool) -> DisplayStatus:
+def standing(job: Any, now: SystemSnapshot, *, has_code: bool = True) -> DisplayStatus:
     """Return the status of a job in any table."""
     if job.place in {stats.DEAD, stats.DONE}:
         return ended(job.state, job.reason, job.attempts)
@@ -52,7 +69,7 @@ def ended(state: str, reason: str, attempts: int) -> DisplayStatus:
 
 def discarded(stored_note: str) -> DisplayStatus:
     """Return the status of a discarded job, which says whether the job was cancelled or has expired."""
-    status = job_status.describe_finished(Archived.Outcome.DISCARDED, note(stored_note))
+    status = job_status.describe_finished(Archived.Outcome.DISCARDED, note(Archived.Outcome.DISCARDED, stored_note))
     match stats.discard_reason(Archived.Outcome.DISCARDED, stored_note):
         case "cancelled":
             return replace(status, state=gettext("cancelled"), reason=JOB_CANCELLED)
@@ -61,8 +78,10 @@ def discarded(stored_note: str) -> DisplayStatus:
     return status
 
 
-def note(stored: str) -> str:
-    """Return the display text for the note stored with a finished job, such as why it was discarded."""
+def note(outcome: str, stored: str) -> str:
+    """Return the display text for the note stored with a finished job, such as why it was discarded or skipped."""
+    if outcome == Archived.Outcome.SKIPPED:
+        return str(why_skipped(stored))
     return str(JOB_EXPIRED) if stored == EXPIRED else formatting.printable(stored)
 
 
@@ -101,7 +120,7 @@ def next_attempt(job: Any, code: Code) -> str:
     return gettext("Attempt %(attempt)s of %(most)s at %(time)s.") % text_values
 
 
-def key(job: ListedJob) -> str:
+def key(job: Any) -> str:
     """Return the shortened name of the concurrency or uniqueness key that the job is waiting for."""
     return formatting.shortened(key_name(job.key, job), MAX_KEY_CHARACTERS) if job.key else ""
 
@@ -113,18 +132,33 @@ def error(job: ListedJob, contents: Contents) -> str:
     return formatting.error_summary(exception_class(job.exception), contents.text(job.traceback or ""))
 
 
+def topic(job: Any) -> Text:
+    """Return the topic of the event that the job delivers, or "" if the job runs a task."""
+    if not is_event_copy(job):
+        return ""
+    return _("without a topic") if job.topic is None else formatting.printable(job.topic)
+
+
 def last_error(contents: Contents) -> str:
     """Return a masked summary of the last error of a dead letter in a list."""
     return formatting.error_summary(contents.attempts[0].exception, contents.attempts[0].traceback)
 
 
+def relative(at: datetime, now: datetime) -> str:
+    """Return a due time relative to now, such as "in 5 min"."""
+    left = (at - now).total_seconds()
+    return (gettext("in %(age)s") if left > 0 else gettext("%(age)s ago")) % {"age": formatting.age(abs(left))}
+
+
+def since(at: datetime, now: datetime) -> str:
+    """Return when a state began, and how long ago that was."""
+    return gettext("%(time)s, for %(age)s") % {"time": formatting.timestamp(at), "age": formatting.between(at, now)}
+
+
 def when(job: ListedJob, now: datetime) -> tuple[str, str]:
     """Return the job's due time or last state change, both as a relative time and as a clock time."""
-    if job.place == stats.DELAYED or (job.place == stats.PARKED and job.due_at is not None and job.due_at > now):
-        assert job.due_at is not None
-        left = (job.due_at - now).total_seconds()
-        template = gettext("in %(age)s") if left > 0 else gettext("%(age)s ago")
-        return template % {"age": formatting.age(abs(left))}, formatting.clock(job.due_at)
+    if job.due_at is not None and (job.place == stats.DELAYED or job.due_at > now):
+        return relative(job.due_at, now), formatting.clock(job.due_at)
     if job.since is None:
         return "", ""
     template = gettext("%(age)s ago") if job.place in {stats.DEAD, stats.DONE} else gettext("for %(age)s")
@@ -154,3 +188,73 @@ def key_name(key: str, job: Any) -> str:
 def key_reference(key: str, job: Any) -> str:
     """Return the string that identifies one of a job's keys in a URL without exposing a secret."""
     return secret_keys.reference(key, constraints.readable(job.constraints).name_of(key))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Cells:
+    """Render the cells of one list. A URL is empty if the user may not view its page, and the cell then has no link."""
+
+    search: JobSearch
+    jobs_url: str
+    workers_url: str
+
+    def task(self, path: str) -> SafeString | str:
+        """Return the task's path."""
+        return self._filter_link(path_html(path), task=path)
+
+    def queue(self, name: str) -> SafeString | str:
+        """Return the queue's name."""
+        return self._filter_link(formatting.printable(name), queue=name)
+
+    def error(self, exception: str | None, summary: str) -> SafeString | str:
+        """Return the one-line summary of an error, which starts with the name of its class."""
+        name = formatting.printable((exception or "").rpartition(".")[2])
+        if not exception or not name or not summary.startswith(name):
+            return summary
+        return format_html("{}{}", self._filter_link(name, exception=exception), summary.removeprefix(name))
+
+    def worker(self, id: UUID | None, snapshot: SystemSnapshot) -> SafeString | str:
+        """Return the worker's name, linked to its row on the Workers page. A worker without a row links to its jobs."""
+        if id is None:
+            return ""
+        if (name := snapshot.name_of(id)) == str(id):
+            return self._filter_link(name[:SHORT_ID_CHARACTERS], worker=name)
+        name = formatting.printable(name)
+        return formatting.link(self.workers_url and f"{self.workers_url}#worker-{id}", name)
+
+    def _filter_link(self, content: SafeString | str, **change: str) -> SafeString | str:
+        if not self.jobs_url:
+            return content
+        url = self.jobs_url + self.search.query_string(**change)
+        title = gettext("Filter by this value")
+        return format_html('<a class="pgbus-filter-link" href="{}" title="{}">{}</a>', url, title, content)
+
+
+def arguments_html(preview: str) -> SafeString | str:
+    """Return a job's masked arguments as one line, or "" if it has none."""
+    text = formatting.printable(preview)
+    return format_html('<code class="pgbus-arguments" title="{}">{}</code>', text, text) if text else ""
+
+
+def progress_bar(
+    id: int, progress: JobProgress | None, status: DisplayStatus, contents: Contents, *, in_list: bool = False
+) -> SafeString | str:
+    """Return the bar with its counts and message, in the colour of the job's status. Return "" if none was reported."""
+    if progress is None:
+        return ""
+    counts = gettext("%(done)s of %(total)s") % {
+        "done": formatting.number(progress.done),
+        "total": formatting.number(progress.total),
+    }
+    message = contents.text(progress.message)
+    message = formatting.shortened(message, MAX_LISTED_CHARACTERS) if in_list else message
+    return format_html(
+        '<span class="pgbus-progress pgbus-job-progress pgbus-{}"><progress max="100" value="{}" aria-label="{}">'
+        '</progress> <span>{}</span> <span class="pgbus-quiet">{}</span>{}</span>',
+        status.kind.value,
+        progress.percent,
+        gettext("Progress of job %(id)s") % {"id": id},
+        gettext("%(percent)d%%") % {"percent": progress.percent},
+        counts,
+        format_html(' <bdi class="pgbus-job-progress-message">{}</bdi>', message) if message else "",
+    )

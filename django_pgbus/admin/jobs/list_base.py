@@ -17,7 +17,6 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.formatting import path_html, status_html
 from django_pgbus.admin.common.lists import LinkedValueFilter
 from django_pgbus.admin.common.params import clean_parameter
-from django_pgbus.admin.jobs.cells import Cells, arguments_html, progress_bar
 from django_pgbus.admin.jobs.event_copies import (
     EVENT_ORDERING,
     EventCopiesAdmin,
@@ -25,10 +24,9 @@ from django_pgbus.admin.jobs.event_copies import (
     parse_event_id,
     selects_event_copies,
 )
-from django_pgbus.admin.jobs.labels import is_event_copy
+from django_pgbus.admin.jobs.labels import MODELS, TABLES, Cells, arguments_html, progress_bar, topic
 from django_pgbus.admin.jobs.search_form import STATE_GROUPS, JobSearch
 from django_pgbus.admin.jobs.tabs import tab_of, tabs
-from django_pgbus.jobs import stats
 from django_pgbus.limits.concurrency.models import BlockedExecution
 from django_pgbus.progress import reporting as progress
 from django_pgbus.queues import stats as queue_stats
@@ -40,23 +38,6 @@ from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.worker.models import Worker
 
-TABLES: Final[dict[str, type[Model]]] = {
-    "ready": Message,
-    "running": Message,
-    "delayed": Delayed,
-    "parked": BlockedExecution,
-    "succeeded": Archived,
-    "skipped": Archived,
-    "discarded": Archived,
-    "dead": DeadLetter,
-}
-MODELS: Final[dict[str, type[Model]]] = {
-    stats.MESSAGES: Message,
-    stats.DELAYED: Delayed,
-    stats.PARKED: BlockedExecution,
-    stats.DEAD: DeadLetter,
-    stats.DONE: Archived,
-}
 MAX_SUGGESTED_QUEUES: Final = 100
 MOVED_MESSAGES: Final[dict[type[Model], Text]] = {
     Message: _("Job %(id)s is ready or running."),
@@ -251,7 +232,4 @@ class JobListAdmin(EventCopiesAdmin):
 def _with_notes(shown: SafeString, obj: Any) -> SafeString:
     if not obj.code.importable:
         shown = format_html('{} <span class="pgbus-mark">{}</span>', shown, _("cannot be imported here"))
-    if not is_event_copy(obj):
-        return shown
-    topic = _("without a topic") if obj.topic is None else formatting.printable(obj.topic)
-    return format_html('{}<br><span class="pgbus-quiet">{}</span>', shown, topic)
+    return format_html('{}<br><span class="pgbus-quiet">{}</span>', shown, topic(obj)) if topic(obj) else shown

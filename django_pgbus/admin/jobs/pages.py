@@ -48,7 +48,6 @@ class MessageAdmin(AllJobsAdmin):
     """The admin page for ready and running jobs. Without a filter, it lists jobs in all states."""
 
     job_actions = (HAND_BACK, DISCARD)
-    actions = (HAND_BACK.as_action(), DISCARD.as_action())
     listed_states = ("ready", "running")
     list_display = ("job", "task_and_arguments", "queue_link", "state", "worker_link", "elapsed", "attempts")
     list_filter = (RunningFilter, EventsFilter, EventFilter, BatchFilter, QueueFilter)
@@ -61,14 +60,6 @@ class MessageAdmin(AllJobsAdmin):
             {"fields": ("attempts", "delivery", "worker_now", "claimed", "lease", "suspicion")},
         ),
     )
-
-    def has_hand_back_permission(self, request: HttpRequest) -> bool:
-        """Return whether the user may requeue running jobs."""
-        return self.may(request, HAND_BACK)
-
-    def has_discard_permission(self, request: HttpRequest) -> bool:
-        """Return whether the user may discard jobs."""
-        return self.may(request, DISCARD)
 
     def standing(self, row: Any) -> DisplayStatus:
         """Return the status of a ready or running job."""
@@ -112,7 +103,7 @@ class MessageAdmin(AllJobsAdmin):
     @admin.display(description=_("ready since"))
     def in_line_since(self, obj: Any) -> str:
         """Return when the job became ready."""
-        return _since(obj.ready_at, obj)
+        return job_labels.since(obj.ready_at, obj.situation.pauses.now)
 
     @admin.display(description=_("worker"))
     def worker_now(self, obj: Any) -> str:
@@ -122,7 +113,11 @@ class MessageAdmin(AllJobsAdmin):
     @admin.display(description=_("claimed at"))
     def claimed(self, obj: Any) -> str:
         """Return when the worker claimed the job."""
-        return _since(obj.claimed_at, obj) if obj.leased_until else self.get_empty_value_display()
+        return (
+            job_labels.since(obj.claimed_at, obj.situation.pauses.now)
+            if obj.leased_until
+            else self.get_empty_value_display()
+        )
 
     @admin.display(description=_("leased until"))
     def lease(self, obj: Any) -> str:
@@ -150,7 +145,6 @@ class DelayedAdmin(BaseJobAdmin):
     """The admin page for jobs that are due at a later time, including retries."""
 
     job_actions = (RUN_NOW, DISCARD)
-    actions = (RUN_NOW.as_action(), DISCARD.as_action())
     listed_states = ("delayed",)
     list_display = ("job", "task_and_arguments", "queue_link", "state", "due", "attempts")
     list_filter = (
@@ -189,14 +183,6 @@ class DelayedAdmin(BaseJobAdmin):
         paginator.queue, paginator.latest_first = request.GET.get("queue"), first == "-due_at"
         return paginator
 
-    def has_run_now_permission(self, request: HttpRequest) -> bool:
-        """Return whether the user may run jobs before they are due."""
-        return self.may(request, RUN_NOW)
-
-    def has_discard_permission(self, request: HttpRequest) -> bool:
-        """Return whether the user may discard jobs."""
-        return self.may(request, DISCARD)
-
     def standing(self, row: Any) -> DisplayStatus:
         """Return the status of a delayed job. For a retry, include the next attempt."""
         status = job_status.flag_missing_task(
@@ -211,9 +197,7 @@ class DelayedAdmin(BaseJobAdmin):
         """Return the job's due time, both as a timestamp and relative to now."""
         if obj.situation.waits_without_timeout(obj):
             return gettext("no timeout")
-        left = (obj.due_at - obj.situation.pauses.now).total_seconds()
-        template = gettext("in %(age)s") if left > 0 else gettext("%(age)s ago")
-        return f"{formatting.timestamp(obj.due_at)} ({template % {'age': formatting.age(abs(left))}})"
+        return f"{formatting.timestamp(obj.due_at)} ({job_labels.relative(obj.due_at, obj.situation.pauses.now)})"
 
 
 class OutcomeFilter(FieldChoiceFilter):
@@ -258,12 +242,10 @@ class ArchivedAdmin(BaseJobAdmin):
 
     def standing(self, row: Any) -> DisplayStatus:
         """Return the job's outcome as a status."""
-        if discard_reason(row.outcome, row.note) in {"cancelled", "expired"}:
-            return job_labels.discarded(row.note)
-        if row.outcome == Archived.Outcome.DISCARDED:
+        if discard_reason(row.outcome, row.note) == "other":
             return job_status.describe_finished(row.outcome, _("The job was discarded and will not run again."))
-        if row.outcome == Archived.Outcome.SKIPPED:
-            return job_status.describe_finished(row.outcome, job_labels.why_skipped(row.note))
+        if row.outcome != Archived.Outcome.SUCCEEDED:
+            return job_labels.ended(row.outcome, row.note, row.attempts)
         took = formatting.between(row.started_at, row.finished_at)
         reason = gettext("Its last run took %(age)s.") % {"age": took} if took else ""
         return job_status.describe_finished(row.outcome, reason)
@@ -278,18 +260,10 @@ class ArchivedAdmin(BaseJobAdmin):
         """Return when the job finished."""
         return formatting.timestamp(obj.finished_at)
 
-    @admin.display(description=_("started at"))
-    def started(self, obj: Any) -> str:
-        """Return when the job's last run started."""
-        return formatting.timestamp(obj.started_at) or self.get_empty_value_display()
-
     @admin.display(description=_("note"))
     def note_text(self, obj: Any) -> str:
         """Return the note stored with the finished job. For a skipped job, explain why it was skipped."""
-        noted = (
-            job_labels.why_skipped(obj.note) if obj.outcome == Archived.Outcome.SKIPPED else job_labels.note(obj.note)
-        )
-        return str(noted) or self.get_empty_value_display()
+        return job_labels.note(obj.outcome, obj.note) or self.get_empty_value_display()
 
     @admin.display(description=_("result"))
     def result_text(self, obj: Any) -> SafeString | str:
@@ -297,8 +271,3 @@ class ArchivedAdmin(BaseJobAdmin):
         if obj.outcome != Archived.Outcome.SUCCEEDED:
             return self.get_empty_value_display()
         return format_html("<pre>{}</pre>", "" if obj.result is None else formatting.pretty(obj.view.result))
-
-
-def _since(at: Any, obj: Any) -> str:
-    waited = (obj.situation.pauses.now - at).total_seconds()
-    return gettext("%(time)s, for %(age)s") % {"time": formatting.timestamp(at), "age": formatting.age(waited)}

@@ -28,7 +28,6 @@ from django_pgbus.reporting import job_status, keys
 from django_pgbus.reporting.job_status import DisplayStatus
 from django_pgbus.tasks.masking import MASK
 
-MAX_KEY_CHARACTERS: Final = 60  # The change list truncates longer keys.
 MAX_SAMPLED_JOBS: Final = 50  # How many jobs of a key are read to tell whether the key contains a secret.
 # The order in which waiting jobs are moved to their queue when a slot or key becomes free.
 PROMOTION_ORDER: Final = (F("due_at").asc(nulls_first=True), "-priority", "id")
@@ -92,7 +91,6 @@ class ParkedAdmin(BaseJobAdmin):
     """The admin page for jobs that wait for a slot or a uniqueness key."""
 
     job_actions = (RUN_NOW, DISCARD)
-    actions = (RUN_NOW.as_action(), DISCARD.as_action())
     heavy = ("payload", "errors")
     reach = "parked_at"
     arrival_field = "parked_at"
@@ -108,14 +106,6 @@ class ParkedAdmin(BaseJobAdmin):
             {"fields": ("queue", "priority", "attempts", "delivery")},
         ),
     )
-
-    def has_run_now_permission(self, request: HttpRequest) -> bool:
-        """Return whether the user may run jobs before they are due."""
-        return self.may(request, RUN_NOW)
-
-    def has_discard_permission(self, request: HttpRequest) -> bool:
-        """Return whether the user may discard jobs."""
-        return self.may(request, DISCARD)
 
     def searches_text(self, term: str) -> bool:
         """Return whether the search has no index. In this table, that includes a search for an event id."""
@@ -153,7 +143,7 @@ class ParkedAdmin(BaseJobAdmin):
     @admin.display(description=_("key"))
     def key_start(self, obj: Any) -> SafeString:
         """Return the key, shortened to fit the list."""
-        return _code(formatting.shortened(job_labels.key_name(obj.key, obj), MAX_KEY_CHARACTERS))
+        return _code(job_labels.key(obj))
 
     @admin.display(description=_("key"))
     def key_text(self, obj: Any) -> SafeString:
@@ -177,11 +167,7 @@ class ParkedAdmin(BaseJobAdmin):
     @admin.display(description=_("parked since"))
     def since(self, obj: Any) -> str:
         """Return when the job began to wait for its slot or key, and how long ago that was."""
-        waited = (obj.situation.pauses.now - obj.parked_at).total_seconds()
-        return gettext("%(time)s, for %(age)s") % {
-            "time": formatting.timestamp(obj.parked_at),
-            "age": formatting.age(waited),
-        }
+        return job_labels.since(obj.parked_at, obj.situation.pauses.now)
 
     @admin.display(description=_("due at"))
     def due(self, obj: Any) -> str:

@@ -138,8 +138,7 @@ def _parked(job: Any) -> Iterator[TimelineStep]:
 
 def _finished(job: Any) -> Iterator[TimelineStep]:
     yield from _run(job)
-    skipped = job.outcome == Archived.Outcome.SKIPPED
-    note = str(job_labels.why_skipped(job.note)) if skipped else job_labels.note(job.note)
+    note = job_labels.note(job.outcome, job.note)
     if job.outcome == Archived.Outcome.DISCARDED:
         yield TimelineStep(at=job.finished_at, text=job_labels.discarded(job.note).state, detail=note, kind="waiting")
     else:

@@ -15,15 +15,14 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
-from django_pgbus.admin.jobs.list_base import TABLES, JobListAdmin
+from django_pgbus.admin.jobs.labels import TABLES
+from django_pgbus.admin.jobs.list_base import JobListAdmin
 from django_pgbus.batches.models import Batch
 from django_pgbus.batches.stats import BatchStats
 from django_pgbus.queues.models import Archived, DeadLetter
 from django_pgbus.reporting.job import PAGE_SIZE, JobSteps, ShownStep
 from django_pgbus.reporting.job_status import StatusKind, Text
 from django_pgbus.tasks.results import parsed_id
-
-# --- The workflow parts of a job's page: its steps and what it is waiting for -------------------------------
 
 PARAMETER: Final = "step"  # the number of the first step to list
 MAX_INLINE_CHARACTERS: Final = 100  # A longer value is collapsed.
@@ -55,6 +54,20 @@ def steps_context(page: PgbusAdmin, request: HttpRequest, job: Any) -> dict[str,
         % {name: formatting.number(number) for name, number in numbers.items()},
         "links": links,
     }
+
+
+MAX_ARGUMENT_CHARACTERS: Final = 300
+LINK_STATES: Final = {
+    "ready": _("ready"),
+    "running": _("running"),
+    "delayed": _("delayed"),
+    "parked": _("parked"),
+    "succeeded": _("succeeded"),
+    "discarded": _("discarded"),
+    "dead": _("dead letter"),
+    "pending": _("not enqueued"),
+    "deleted": _("finished and since deleted"),
+}
 
 
 def first_step(request: HttpRequest) -> int | None:
@@ -109,8 +122,7 @@ def _children(page: PgbusAdmin, request: HttpRequest, batch: BatchStats) -> Safe
     text = ngettext("%(done)s of %(total)s child ended", "%(done)s of %(total)s children ended", batch.total.number)
     if batch.failed.number:
         text += ", " + ngettext("%(failed)s failed", "%(failed)s failed", batch.failed.number)
-    url = page.link(request, Batch, "change", quote(batch.id))
-    return format_html('<a href="{}">{}</a>', url, text % counts) if url else text % counts
+    return formatting.link(page.link(request, Batch, "change", quote(batch.id)), text % counts)
 
 
 def _waiting(page: PgbusAdmin, request: HttpRequest, step: ShownStep) -> dict[str, str]:
@@ -119,22 +131,6 @@ def _waiting(page: PgbusAdmin, request: HttpRequest, step: ShownStep) -> dict[st
         "name": formatting.printable(step.name),
         "detail": _detail(page, request, step),
     }
-
-
-# --- The "Chain" section of a job's page: the links before and after the job --------------------------------
-
-MAX_ARGUMENT_CHARACTERS: Final = 300
-LINK_STATES: Final = {
-    "ready": _("ready"),
-    "running": _("running"),
-    "delayed": _("delayed"),
-    "parked": _("parked"),
-    "succeeded": _("succeeded"),
-    "discarded": _("discarded"),
-    "dead": _("dead letter"),
-    "pending": _("not enqueued"),
-    "deleted": _("finished and since deleted"),
-}
 
 
 def chain_context(admin: JobListAdmin, request: HttpRequest, job: Any) -> dict[str, Any] | None:

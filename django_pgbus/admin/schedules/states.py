@@ -20,7 +20,7 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.common.lists import ChoiceFilter
-from django_pgbus.admin.jobs.list_base import TABLES
+from django_pgbus.admin.jobs.labels import TABLES
 from django_pgbus.conf import database
 from django_pgbus.jobs import stats
 from django_pgbus.schedules import sql

@@ -10,13 +10,14 @@ from functools import partial
 from typing import Final
 
 from django_pgbus.jobs import stats
-from django_pgbus.jobs.stats import JobDetails, ListedJob
+from django_pgbus.jobs.stats import JobRow, ListedJob
 from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.reporting import job_status, search
 from django_pgbus.reporting.job_status import SystemSnapshot
+from django_pgbus.reporting.masking import exception_class
 from django_pgbus.tasks.lookup import autodiscover
 
 PAGE_SIZE: Final = 2_000
@@ -75,10 +76,11 @@ def _described(jobs: Sequence[ListedJob], snapshot: SystemSnapshot) -> Iterator[
         page = jobs[start : start + stats.MAX_PAGE_SIZE]
         previews = search.argument_previews(page)
         for job in page:
-            yield {**summary(job, snapshot), "arguments": previews.get(job.id, ""), "exception": job.exception}
+            exception = job.exception and exception_class(job.exception)
+            yield {**summary(job, snapshot), "arguments": previews.get(job.id, ""), "exception": exception}
 
 
-def summary(job: ListedJob | JobDetails, snapshot: SystemSnapshot) -> Document:
+def summary(job: JobRow, snapshot: SystemSnapshot) -> Document:
     """Return the fields that `jobs` and `show` have in common."""
     status = job_status.describe_job(job, snapshot)
     return {

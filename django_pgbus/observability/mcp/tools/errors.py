@@ -116,7 +116,7 @@ def _info(group: errors.ErrorGroup, *, show_message: bool) -> ErrorGroupInfo:
         id=group.id,
         state=group.state,
         task=formatting.name(group.task),
-        exception=payloads.exception_class(group.exception),
+        exception=formatting.name(group.exception),
         location=formatting.safe_text(group.location),
         message=formatting.safe_text(group.message) if show_message else payloads.REDACTED,
         count=group.count,

@@ -72,17 +72,8 @@ class ProgressInfo:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class JobSummary:
-    """
-    One job in a list. `standing` is a short status, and `reason` explains it.
-
-    `since` is when the job entered its current state. `exception` is the class of its last recorded error. `key` is the
-    key that a parked job waits for (a uniqueness or concurrency key). `event_id` and `topic` are set if the job delivers
-    an event to a handler.
-
-    `discard_reason` is null unless `state` is `discarded`. `cancel_requested` is true while a cancelled job has not
-    stopped yet.
-    """
+class JobFields:
+    """The fields that `JobSummary` and `JobInfo` have in common. Their docstrings describe them to clients."""
 
     id: int
     task: str
@@ -95,15 +86,30 @@ class JobSummary:
     priority: int
     attempts: int
     enqueued_at: datetime
-    since: datetime | None
     due_at: datetime | None
     worker: str
-    key: str
-    exception: str
     event_id: UUID | None
     topic: str | None
     batch: int | None
     progress: ProgressInfo | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobSummary(JobFields):
+    """
+    One job in a list. `standing` is a short status, and `reason` explains it.
+
+    `since` is when the job entered its current state. `exception` is the class of its last recorded error. `key` is the
+    key that a parked job waits for (a uniqueness or concurrency key). `event_id` and `topic` are set if the job delivers
+    an event to a handler.
+
+    `discard_reason` is null unless `state` is `discarded`. `cancel_requested` is true while a cancelled job has not
+    stopped yet.
+    """
+
+    since: datetime | None
+    key: str
+    exception: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -123,7 +129,32 @@ class Jobs:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class JobInfo:
+class StepInfo:
+    """
+    One step of a workflow. `kind` is step, sleep, receive or gather. `state` is waiting, done, timed_out or failed.
+
+    `value` is a JSON string, or null if the step has none. It is redacted whenever payloads are, and so is `key`, the
+    message key of a receive. `due_at` is the end of a sleep or the timeout of a receive. `batch` holds the children of
+    a gather, whose results are in their own jobs.
+    """
+
+    number: int
+    name: str
+    kind: str
+    state: str
+    atomic: bool
+    key: str
+    value: str | None = field(repr=False)
+    started_at: datetime
+    finished_at: datetime | None
+    due_at: datetime | None
+    batch: int | None
+    children: int | None
+    children_ended: int | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobInfo(JobFields):
     """
     One job in any state. `standing` is a short status, and `reason` explains it.
 
@@ -139,40 +170,23 @@ class JobInfo:
     stopped yet.
     """
 
-    id: int
-    task: str
     code: str
-    queue: str
-    state: str
-    standing: str
-    reason: str
-    discard_reason: DiscardReason | None
-    cancel_requested: bool
-    priority: int
-    attempts: int
     max_attempts: int | None
     delivery: int
-    enqueued_at: datetime
     in_line_since: datetime | None
-    due_at: datetime | None
     expires_at: datetime | None
     started_at: datetime | None
     ended_at: datetime | None
     leased_until: datetime | None
-    worker: str
     uniqueness_key: str
     uniqueness_strategy: str
     limited_key: str
     limit: int | None
     rate_key: str
-    event_id: UUID | None
-    topic: str | None
-    batch: int | None
     payload: str
     result: str | None
     failed_attempts: list[AttemptInfo]
     redaction: str
-    progress: ProgressInfo | None
     parent: int | None
     step_count: int
     steps: list[StepInfo]
@@ -314,7 +328,7 @@ def found(given: Any, step: int | None = None) -> JobView:
 
 
 def _common_fields(job: Any, situation: SystemSnapshot) -> dict[str, Any]:
-    """Return the fields that `JobSummary` and `JobInfo` have in common."""
+    """Return the values of `JobFields`, except the progress."""
     status = job_status.describe_job(job, situation)
     return {
         "id": job.id,
@@ -371,34 +385,6 @@ def _one(job: stats.ListedJob, situation: SystemSnapshot, reported: progress.Job
         exception=payloads.exception_class(job.exception),
         progress=_progress(reported, show_message=False),
     )
-
-
-# --- Describe a workflow's steps in MCP responses -----------------------------------------------------------
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class StepInfo:
-    """
-    One step of a workflow. `kind` is step, sleep, receive or gather. `state` is waiting, done, timed_out or failed.
-
-    `value` is a JSON string, or null if the step has none. It is redacted whenever payloads are, and so is `key`, the
-    message key of a receive. `due_at` is the end of a sleep or the timeout of a receive. `batch` holds the children of
-    a gather, whose results are in their own jobs.
-    """
-
-    number: int
-    name: str
-    kind: str
-    state: str
-    atomic: bool
-    key: str
-    value: str | None = field(repr=False)
-    started_at: datetime
-    finished_at: datetime | None
-    due_at: datetime | None
-    batch: int | None
-    children: int | None
-    children_ended: int | None
 
 
 def step_info(step: ShownStep, *, show_payload: bool) -> StepInfo:
