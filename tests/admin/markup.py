@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 from html.parser import HTMLParser
 from typing import Any
@@ -42,3 +43,9 @@ def harmless(client: Client, path: str, *, data: dict[str, Any] | None = None, s
     assert not seen.images, path
     assert "alert(1)</script>" not in text, path
     return text
+
+
+def outcomes(response: Any) -> list[tuple[str, int | None]]:
+    """Return the level of each message on a page, and the first number in it, which is a count or an id."""
+    found = [(one.level_tag, re.search(r"\d+", str(one))) for one in response.context["messages"]]
+    return [(level, int(number[0]) if number else None) for level, number in found]

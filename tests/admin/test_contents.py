@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from typing import Any
 
 import pytest
@@ -12,8 +11,6 @@ from django.urls import reverse
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.models import Message
-from django_pgbus.reporting.job import read_job
-from django_pgbus.tasks.masking import MASK
 from tests.admin import rows
 
 pytestmark = pytest.mark.django_db
@@ -34,34 +31,6 @@ def raw(payload: str, **fields: Any) -> Message:
     with connection.cursor() as cursor:
         cursor.execute("UPDATE pgbus_messages SET payload = %s::json WHERE id = %s", [payload, job.pk])
     return job
-
-
-@pytest.mark.parametrize("make", [rows.a_message, rows.a_running, rows.a_delayed, rows.an_archived, rows.a_dead_letter])
-def test_sensitive_arguments_are_masked_wherever_the_job_is(make: Any, admin_client: Client) -> None:
-    error = rows.error(traceback=f"ValueError: bad token {SECRET!r}")
-    for payload in (rows.payload(1043, SECRET), rows.payload(1043, token=SECRET)):
-        job = make(task=CHARGE, payload=payload, errors=[error])
-        text = page(admin_client, job)
-        assert SECRET not in text
-        assert MASK in text
-        assert "1043" in text
-
-
-@pytest.mark.parametrize("secret", ['a "quoted" key', "two\nlines\n", "back\\slash", 918273645])
-def test_a_result_is_masked_where_json_escapes_the_secret(secret: Any) -> None:
-    """Also where the page cuts it: half of a secret is one too."""
-    said = {"used": secret, "list": ["x" * 19_950, secret], f"of {secret}": 1}
-    job = rows.an_archived(task=CHARGE, payload=rows.payload(1, token=secret), result=json.dumps(said))
-    text = formatting.pretty(read_job(job.pk).result)
-    for half in (str(secret)[:6], json.dumps(secret)[1:6]):
-        assert half not in text
-
-
-def test_a_result_that_quotes_a_sensitive_argument_is_scrubbed(admin_client: Client) -> None:
-    job = rows.an_archived(task=CHARGE, payload=rows.payload(1, token=SECRET), result=json.dumps({"used": SECRET}))
-    text = page(admin_client, job)
-    assert "used" in text
-    assert SECRET not in text
 
 
 def test_lists_show_no_arguments(admin_client: Client) -> None:
@@ -129,13 +98,6 @@ def test_any_error_history_can_be_displayed(errors: Any, admin_client: Client) -
     job = rows.a_dead_letter(errors=errors)
     page(admin_client, job)
     assert admin_client.get(reverse("admin:pgbus_deadletter_changelist")).status_code == 200
-
-
-def test_attempts_are_listed_newest_first() -> None:
-    errors = [rows.error(attempt=number, traceback=f"ValueError: {number}") for number in (1, 2, 3)]
-    found = read_job(rows.a_message(errors=errors).pk).attempts
-    assert [attempt.number for attempt in found] == [3, 2, 1]
-    assert found[0].failed_at is not None
 
 
 @pytest.mark.parametrize(

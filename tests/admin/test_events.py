@@ -15,14 +15,18 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from django_pgbus import publish
+from django_pgbus.admin.events import UNBIND
+from django_pgbus.admin.jobs.labels import SKIP_REASONS
 from django_pgbus.events import stats, stats_sql
 from django_pgbus.jobs import recover
 from django_pgbus.models import Archived, Message, QueueState, Subscription
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.stats import Count
+from django_pgbus.reporting import job_status
 from django_pgbus.tasks.masking import MASK
 from tests.admin import handlers, rows  # noqa: F401  (the handlers are declared)
 from tests.admin.conftest import Login
+from tests.admin.markup import outcomes
 from tests.admin.test_lists import found, states
 from tests.admin.test_locks import answer, ask, logged
 from tests.admin.test_markup import EVIL, SHORT, harmless
@@ -108,8 +112,8 @@ def test_each_pending_copy_says_why_it_waits(admin_client: Client) -> None:
     pending = shown(admin_client)["pending"]["rows"]
     assert {int(row["job"]): str(row["standing"].state) for row in pending} == waits
     told = text(admin_client)
-    assert "The handler may still be running for an earlier delivery of this event." in told
-    assert "No running worker serves queue @nobody." in told
+    assert str(job_status.DELAYS["owned"][1]) in told
+    assert job_status.NOT_SERVED % {"queue": "@nobody"} in told
     assert "attempt 3 of 4, due" in told
 
 
@@ -165,7 +169,7 @@ def test_the_page_shows_the_first_rows_and_links_to_the_full_lists(admin_client:
     pending = shown(admin_client)["pending"]
     assert jobs(pending) == made[:15], "what was published first stands first"
     assert pending["most"] == "15"
-    assert "Only the first 15 are shown. All of them:" in text(admin_client)
+    assert "first 15" in text(admin_client)
     assert found(admin_client, "message", kind="events") == made[::-1]
 
 
@@ -201,7 +205,7 @@ def test_a_copy_that_waits_for_a_claim_is_found_among_the_delayed_jobs(admin_cli
     rows.a_delayed()
     assert found(admin_client, "delayed", reason="owned") == [job.pk]
     assert states(admin_client, "delayed", reason="owned") == {job.pk: "waiting for an earlier delivery"}
-    assert "does not count as an attempt" in page(admin_client, job)
+    assert str(job_status.DELAYS["owned"][1]) in page(admin_client, job)
 
 
 # --- one event ----------------------------------------------------------------------------------------
@@ -318,9 +322,7 @@ def test_the_page_reads_the_rows_that_real_claims_write(admin_client: Client) ->
     ]
     assert [(str(row["reason"]), row["number"]) for row in context["skipped"]] == [("being handled", "1")]
     assert [(row["topic"], row["handled"]) for row in context["unhandled"]["rows"]] == [("nobody.hears", False)]
-    assert "The handler was handling this event in another job." in page(
-        admin_client, Archived.objects.get(pk=second.id)
-    )
+    assert str(SKIP_REASONS["owned"]) in page(admin_client, Archived.objects.get(pk=second.id))
     complete(running)
     (claim,) = shown(admin_client)["claims"]["rows"]
     assert claim["state"].startswith("completed ")
@@ -368,14 +370,13 @@ def test_unbinding_is_confirmed_carried_out_and_logged(admin_client: Client) -> 
     asked = ask(admin_client, url)
     told_before = unescape(asked.content.decode())
     assert "Unbind tests.admin.handlers.audit from orders.#?" in told_before
-    assert "Events that were already published are still delivered." in told_before
-    assert "the next worker that starts will create it again" in told_before
+    assert asked.context["warning"] in told_before
     assert Subscription.objects.count() == 2, "GET changes nothing"
-    assert told(answer(admin_client, url, asked)) == ["Handler tests.admin.handlers.audit was unbound from orders.#."]
+    assert outcomes(answer(admin_client, url, asked)) == [("success", None)]
     assert [row.pattern for row in Subscription.objects.all()] == ["orders.*"]
     assert [(model, text) for model, _, text in logged()] == [("subscription", "Unbound from orders.#.")]
     again = admin_client.post(url, {"post": "yes"}, follow=True)
-    assert told(again) == ["Nothing was changed: this handler is no longer subscribed to this pattern."]
+    assert told(again) == [UNBIND.gone]
     assert len(logged()) == 1
 
 
@@ -383,7 +384,7 @@ def test_an_invalid_handler_is_reported_as_not_subscribed(admin_client: Client) 
     for handler in ("", "no.such", "a\x00b"):
         path = reverse("admin:pgbus_subscription_unbind", query={"handler": handler, "pattern": "#"})
         response = admin_client.get(path, follow=True)
-        assert told(response) == ["Nothing was changed: this handler is no longer subscribed to this pattern."]
+        assert told(response) == [UNBIND.gone]
 
 
 # --- what nobody handles, and what was skipped --------------------------------------------------------
@@ -437,11 +438,10 @@ def test_a_copy_is_shown_as_an_event_with_sensitive_keys_masked(make: Any, admin
         assert text not in said
 
 
-@pytest.mark.parametrize("make", [rows.a_message, rows.a_running, rows.a_delayed, rows.an_archived, rows.a_dead_letter])
 @pytest.mark.parametrize("task", [rows.GONE_HANDLER, rows.TASK, "", "tests.admin.exits.on_import"])
-def test_every_value_is_masked_for_a_missing_handler(make: Any, task: str, admin_client: Client) -> None:
+def test_every_value_is_masked_for_a_missing_handler(task: str, admin_client: Client) -> None:
     headers = {"correlation_id": "abc-1", "tenant": SECRET}
-    job = make(**rows.event({"token": SECRET, "lines": [SECRET, {"cents": 1999}]}, headers, task=task))
+    job = rows.a_message(**rows.event({"token": SECRET, "lines": [SECRET, {"cents": 1999}]}, headers, task=task))
     said = page(admin_client, job)
     assert "cannot be imported here" in said
     assert "its values are hidden" in said

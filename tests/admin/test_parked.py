@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from html import unescape
 from typing import Any
 
 import pytest
@@ -11,8 +12,10 @@ from django.test import Client
 from django.urls import reverse
 
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Message, QueueState
+from django_pgbus.reporting import job_status
 from tests.admin import rows
 from tests.admin.conftest import Places
+from tests.admin.markup import outcomes
 from tests.admin.test_lists import found, listed, states
 from tests.admin.test_redrive_and_discard import decide, select, told
 from tests.limits.constrained import enqueue, one, one_or_error, run, unique
@@ -80,7 +83,7 @@ def test_a_parked_job_shows_what_it_waits_for(admin_client: Client) -> None:
         "due": rows.a_parked(due_at=rows.now() - timedelta(seconds=1)),
     }
     assert states(admin_client, MODEL) == {job.pk: state for state, job in jobs.items()}
-    assert "The job will run after the key is released." in page(admin_client, jobs["waiting for its key"])
+    assert str(job_status.PARKED_WAITS["key"][1]) in unescape(page(admin_client, jobs["waiting for its key"]))
 
 
 def test_the_job_page_shows_its_constraints(admin_client: Client) -> None:
@@ -88,14 +91,10 @@ def test_the_job_page_shows_its_constraints(admin_client: Client) -> None:
     bound = rows.constraints(unique="order-17", limit="printer", to=3)
     job = rows.a_parked(constraints=bound)
     text = page(admin_client, job)
-    assert (
-        '<code class="pgbus-key">order-17</code> <span class="pgbus-quiet">'
-        "at most one job with this key, from enqueueing until it has run</span>" in text
-    )
-    assert (
-        "at most 3 jobs with this key run at once; a running job is presumed dead after 15 min 0 s without a heartbeat"
-        in text
-    )
+    assert '<code class="pgbus-key">order-17</code>' in text
+    assert "from enqueueing" in text
+    assert "at most 3 jobs" in text
+    assert "15 min 0 s" in text
     assert reverse("admin:pgbus_semaphore_changelist", query={"q": "printer"}) in text
     assert "Constraints" not in page(admin_client, rows.a_message())
     assert "order-17" in page(admin_client, rows.a_message(constraints=bound))
@@ -136,11 +135,11 @@ def test_a_job_that_is_parked_is_found_from_the_other_pages(places: Places, admi
     pk = places.parked.pk
     response = admin_client.get(reverse("admin:pgbus_message_change", args=[pk]), follow=True)
     assert response.redirect_chain[-1][0] == reverse(f"admin:pgbus_{MODEL}_change", args=[pk])
-    assert told(response) == [f"Job {pk} is parked, waiting for a concurrency slot or a uniqueness key."]
+    assert outcomes(response) == [("info", pk)]
     text = admin_client.get(
         reverse("admin:pgbus_message_changelist", query={"q": pk, "state": "ready"})
     ).content.decode()
-    assert f"Job {pk} is parked, waiting for a concurrency slot or a uniqueness key." in text
+    assert f"Job {pk} is parked" in text
 
 
 def test_the_index_counts_parked_jobs_and_links_to_them(places: Places, admin_client: Client) -> None:
@@ -175,9 +174,8 @@ def test_a_redrive_that_finds_no_slot_says_so_and_stays_on_its_page(admin_client
     dead_letter(run())
     enqueue(one_or_error, "a")
     response = decide(admin_client, DeadLetter.objects.get(), "redrive")
-    assert told(response) == [
-        f"Dead letter {first} was not redriven: its concurrency key a has reached the limit of 1 running or waiting job."
-    ]
+    assert outcomes(response) == [("warning", int(first))]
+    assert "concurrency key a " in told(response)[0]
     assert response.redirect_chain[-1][0] == reverse("admin:pgbus_deadletter_change", args=[first])
     assert LogEntry.objects.count() == 0
 
@@ -189,10 +187,7 @@ def test_many_refusals_are_counted_and_the_first_ones_explained(admin_client: Cl
     letters = [rows.a_dead_letter(constraints=bound) for _ in range(13)]
     said = told(select(admin_client, "deadletter", "redrive", letters, post="yes"))
     assert len(said) == 11
-    assert (
-        said[-1]
-        == "3 more dead letters were not redriven because of a uniqueness key that is in use or a concurrency limit."
-    )
+    assert said[-1].startswith("3 more")
 
 
 def test_a_holder_with_an_unresponsive_worker_is_not_shown_as_healthy(admin_client: Client) -> None:

@@ -15,10 +15,12 @@ from django.urls import reverse
 
 from django_pgbus.admin.common import actions, progress
 from django_pgbus.admin.common.lists import NEW_ADMIN_MARKUP
+from django_pgbus.admin.jobs.actions import HAND_BACK
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.admin.conftest import Login, Places
+from tests.admin.markup import outcomes
 
 pytestmark = pytest.mark.django_db
 
@@ -84,8 +86,8 @@ def test_discard_settles_a_waiting_job(which: str, places: Places, admin_client:
 def test_discard_marks_a_running_job(places: Places, admin_client: Client) -> None:
     response = decide(admin_client, places.running, "discard")
     assert Message.objects.get(pk=places.running.pk).discard_requested
-    assert told(response) == ["1 job is running. Its worker was asked to stop it."]
-    assert logged() == [("message", str(places.running.pk), "Discard requested while the job was running.")]
+    assert outcomes(response) == [("info", 1)]
+    assert [entry[:2] for entry in logged()] == [("message", str(places.running.pk))]
     assert "discarding" in response.content.decode()
 
 
@@ -108,11 +110,7 @@ def test_mixed_outcomes_are_reported_separately(places: Places, admin_client: Cl
     select(admin_client, "message", "discard", chosen, index=0)
     Message.objects.filter(pk=left.pk).delete()
     response = select(admin_client, "message", "discard", chosen, post="yes")
-    assert told(response) == [
-        "1 job was discarded.",
-        "1 job is running. Its worker was asked to stop it.",
-        "1 of the selected jobs had already ended and was left unchanged.",
-    ]
+    assert outcomes(response) == [("success", 1), ("info", 1), ("warning", 1)]
 
 
 def test_a_job_that_moved_before_the_action_is_named(
@@ -126,14 +124,14 @@ def test_a_job_that_moved_before_the_action_is_named(
 
     monkeypatch.setattr(lifecycle, "discard", meanwhile)
     response = select(admin_client, "message", "discard", [places.ready], post="yes")
-    assert told(response) == ["1 job had already ended and was left unchanged."]
+    assert outcomes(response) == [("warning", 1)]
     assert logged() == []
 
 
 def test_an_action_with_no_jobs_left_shows_a_message(places: Places, admin_client: Client) -> None:
     DeadLetter.objects.all().delete()
     response = select(admin_client, "deadletter", "redrive", [places.dead], post="yes")
-    assert told(response) == ["Nothing was changed. The selected jobs are no longer in this list."]
+    assert outcomes(response) == [("warning", None)]
 
 
 def test_an_action_on_a_job_that_moved_redirects_to_it(places: Places, admin_client: Client) -> None:
@@ -187,7 +185,7 @@ def test_a_large_action_continues_over_several_requests(places: Places, admin_cl
     response = select(admin_client, "deadletter", "redrive", select_across=1, index=0)
     text = response.content.decode()
     assert "Redrive 71 dead letters?" in text
-    assert "Jobs are processed 30 at a time." in text
+    assert response.context["part"] == "30"
     later = rows.a_dead_letter(died_at=rows.now() + timedelta(seconds=1))
     said = []
     while not said or "Continue" in text:
@@ -260,7 +258,7 @@ def test_counts_above_a_million_are_shown_as_estimates(
     response = select(admin_client, "deadletter", "discard", select_across=1, index=0)
     text = response.content.decode()
     assert "Discard 1,230,000 dead letters?" in text
-    assert "The number of jobs is an estimate." in text
+    assert response.context["about"]
     response = admin_client.post(reverse("admin:pgbus_deadletter_changelist"), fields(response))
     assert response.context["progress"].text == "30 of about 1,230,000 done."
 
@@ -278,7 +276,7 @@ def test_consecutive_ids_are_logged_as_ranges(ids: list[int], told: list[str]) -
 def test_run_now_makes_a_delayed_job_ready(places: Places, admin_client: Client) -> None:
     response = decide(admin_client, places.delayed, "run_now")
     assert Message.objects.filter(pk=places.delayed.pk).exists()
-    assert told(response) == ["1 job is now ready to run."]
+    assert outcomes(response) == [("success", 1)]
     assert response.redirect_chain[-1][0] == reverse("admin:pgbus_message_change", args=[places.delayed.pk])
     assert logged() == [("delayed", str(places.delayed.pk), "Run now.")]
 
@@ -288,10 +286,7 @@ def test_run_now_lets_a_parked_job_compete_for_its_slot(admin_client: Client) ->
     rows.a_slot(10**9)
     later, now = rows.a_parked(due_at=rows.now() + timedelta(hours=1)), rows.a_parked()
     response = select(admin_client, "blockedexecution", "run_now", [later, now], post="yes")
-    assert told(response) == [
-        "1 job is now due. It will run when its concurrency slot or uniqueness key is free.",
-        "1 job was not scheduled for later and was left unchanged.",
-    ]
+    assert outcomes(response) == [("info", 1), ("warning", 1)]
     assert BlockedExecution.objects.get(pk=later.pk).due_at is None
     assert logged() == [("blockedexecution", str(later.pk), "Run now.")]
 
@@ -300,12 +295,12 @@ def test_hand_back_takes_a_running_job_from_its_worker(places: Places, admin_cli
     path = reverse("admin:pgbus_message_hand_back", args=[places.running.pk])
     text = admin_client.get(path).content.decode()
     assert "Hand back 1 running job?" in text
-    assert "It may overlap with the new run" in text
+    assert str(HAND_BACK.warning) in unescape(text)
     response = decide(admin_client, places.running, "hand_back")
     job = Message.objects.get(pk=places.running.pk)
     assert (job.leased_until, job.delivery, job.attempts) == (None, 2, 0)
-    assert told(response) == ["1 job was taken from its worker and requeued."]
-    assert logged() == [("message", str(job.pk), "Taken from its worker while running, and requeued.")]
+    assert outcomes(response) == [("success", 1)]
+    assert [entry[:2] for entry in logged()] == [("message", str(job.pk))]
 
 
 def test_a_run_that_began_after_the_confirmation_is_not_handed_back(places: Places, admin_client: Client) -> None:
@@ -314,7 +309,7 @@ def test_a_run_that_began_after_the_confirmation_is_not_handed_back(places: Plac
     Message.objects.filter(pk=places.running.pk).update(claimed_at=rows.now() + timedelta(seconds=1), delivery=2)
     response = admin_client.post(path, data, follow=True)
     assert Message.objects.get(pk=places.running.pk).leased_until is not None
-    assert "picked up by a worker again" in told(response)[0]
+    assert outcomes(response) == [("warning", 1)]
     assert logged() == []
 
 

@@ -8,7 +8,6 @@ import pytest
 from django.contrib.messages import get_messages
 from django.urls import reverse
 
-from django_pgbus.admin.jobs import actions
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job import read_job
 from django_pgbus.tasks import lifecycle
@@ -66,7 +65,7 @@ def test_a_dead_worker_is_not_said_to_have_been_asked_to_stop(admin_client):
     job = rows.a_running(a_dead_worker().id)
     response = admin_client.post(reverse("admin:pgbus_message_discard", args=[job.pk]), {"post": "yes"})
     (message,) = get_messages(response.wsgi_request)
-    assert str(message) != actions._discard_requested_message(1)
+    assert "unresponsive" in str(message)
     assert reason_of(admin_client, job) == job_status.LEASE_EXPIRED_DISCARDED % {"worker": "gone"}
 
 

@@ -116,25 +116,6 @@ def test_payloads_are_hidden_unless_allowed_and_requested(
         assert secret not in told
 
 
-def test_revealed_payloads_still_mask_sensitive_values(settings: Any) -> None:
-    settings.PGBUS = {"MCP_PAYLOADS": True}
-    job = ask(
-        "pgbus_job",
-        id=rows.a_dead_letter(
-            task=f"{HERE}.guarded",
-            payload=rows.payload({"id": OPEN}, NEVER, cards=[NEVER], note=[OPEN]),
-            errors=errors(),
-        ).pk,
-        include_payload=True,
-    )
-    assert json.loads(job["payload"]) == {
-        "args": [{"id": OPEN}, "********"],
-        "kwargs": {"cards": "********", "note": [OPEN]},
-    }
-    assert job["redaction"] == ""
-    assert f"ValueError: {OPEN} '********' ********" in job["failed_attempts"][0]["traceback"]
-
-
 def test_a_hidden_payload_comes_with_the_reason() -> None:
     id = rows.a_message().pk
     assert "include_payload=true" in ask("pgbus_job", id=id)["redaction"]

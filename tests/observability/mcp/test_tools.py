@@ -16,6 +16,7 @@ from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.models import DeadLetter, Message, UniquenessKey
 from django_pgbus.observability.mcp.server import _listing, answer
 from django_pgbus.observability.mcp.tools import TOOLS
+from django_pgbus.reporting import job_status
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.admin.conftest import Places
@@ -229,7 +230,7 @@ def test_one_job_is_found_wherever_it_is(places: Places) -> None:
 
 def test_an_unknown_id_says_so(db: None) -> None:
     for tool in ("pgbus_job", "pgbus_why"):
-        assert "There is no job with this id" in refusal(tool, id=12345)
+        assert "ARCHIVE_RETENTION" in refusal(tool, id=12345)
 
 
 # --- bounds --------------------------------------------------------------------------------------------
@@ -291,7 +292,7 @@ def test_two_thousand_rows_cost_as_many_queries_as_a_few(places: Places, counted
 def test_answers_are_english_whatever_the_language(places: Places) -> None:
     with translation.override("de"):
         answered = ask("pgbus_why", id=places.delayed.pk)["answer"]
-    assert answered[0] == "The job is scheduled for a later time."
+    assert answered[0] == job_status.DELAYS["scheduled"][1]
 
 
 def test_throughput_matches_the_insights(places: Places) -> None:
