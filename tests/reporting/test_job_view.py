@@ -9,7 +9,7 @@ import pytest
 from django.urls import reverse
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.progress import store
+from django_pgbus.progress import reporting
 from django_pgbus.queues.message import ProgressReport
 from django_pgbus.reporting.job import read_job
 from django_pgbus.tasks.masking import MASK
@@ -133,7 +133,7 @@ def test_a_result_is_masked_before_it_is_escaped_or_shortened(secret):
 @pytest.mark.parametrize(("case", "masked"), [("positional argument", SCRUBBED), ("missing task", MASK)])
 def test_the_progress_message_is_masked(case, masked, render, admin_client):
     job = rows.a_message(**CASES[case][0])
-    store.write({claim_one(): ProgressReport(1, 2, ERROR)})
+    reporting.write({claim_one(): ProgressReport(1, 2, ERROR)})
     assert read_job(job.pk).progress.message == masked
 
     page, shown, answer = render(job)
