@@ -22,8 +22,8 @@ from django_pgbus.brokers.stats import InboxHealth, InboxStats, RelayStats
 from django_pgbus.conf import get_settings
 from django_pgbus.queues.models import DeadLetter
 from django_pgbus.reporting import job_status
-from django_pgbus.reporting.group_status import GroupStatus
 from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot, Text
+from django_pgbus.reporting.streams import GroupStatus
 from django_pgbus.streams.models import StreamLog
 
 MAX_ERROR_CHARACTERS: Final = 500

@@ -50,7 +50,7 @@ from django_pgbus.reporting.queues import QueueView, queue_views
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.streams import stats as stream_stats
 from django_pgbus.streams.models import StreamLog
-from django_pgbus.streams.states import StreamState
+from django_pgbus.streams.stats import StreamState
 from django_pgbus.worker.models import Worker
 from django_pgbus.worker.stats import Health
 

@@ -15,7 +15,7 @@ from django_pgbus.brokers.config import InboxConfig, get_config
 from django_pgbus.brokers.relays import Relay, declared
 from django_pgbus.conf import get_settings
 from django_pgbus.streams import stats as stream_stats
-from django_pgbus.streams.states import GroupState, StreamState
+from django_pgbus.streams.stats import GroupState, StreamState
 
 MAX_RELAYS: Final = 200
 # Workers report at least once a minute. After three missed reports, an inbox counts as having no worker.

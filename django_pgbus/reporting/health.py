@@ -33,7 +33,7 @@ from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count, QueueStats, QueueTotals
 from django_pgbus.reporting.queues import QueueView, queue_views
 from django_pgbus.streams import stats as stream_stats
-from django_pgbus.streams.states import Alarms
+from django_pgbus.streams.stats import Alarms
 from django_pgbus.tasks.execution.runnable import kind_of, load_path
 from django_pgbus.worker import stats as worker_stats
 from django_pgbus.worker.stats import Health, WorkerStats

@@ -12,7 +12,7 @@ from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.streams import groups, logs, logs_sql, partitions, stats
 from django_pgbus.streams import sql as streams_sql
 from django_pgbus.streams.consumers import consumers
-from django_pgbus.streams.states import GroupState, HeldByEntry, HeldByGap, HeldByLease, Hold, StreamState, Writer
+from django_pgbus.streams.stats import GroupState, HeldByEntry, HeldByGap, HeldByLease, Hold, StreamState, Writer
 from django_pgbus.streams.stream import streams
 from django_pgbus.tasks.lookup import autodiscover
 

@@ -6,7 +6,7 @@ from typing import Final
 
 from django_pgbus.observability.families import Metric, Readings, Section
 from django_pgbus.streams import stats
-from django_pgbus.streams.states import GroupState, StreamState
+from django_pgbus.streams.stats import GroupState, StreamState
 
 STREAM: Final = ("stream",)
 GROUP: Final = ("stream", "group")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from django.utils import translation
 
-from django_pgbus.admin.schedules.timing_words import describe
+from django_pgbus.admin.schedules.timing import describe
 from django_pgbus.schedules.timing import parse_timing
 
 

@@ -20,10 +20,10 @@ from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.admin.streams.group_actions import GroupAction
 from django_pgbus.models import ConsumerGroup, Cursor, EntryException, RangeLease, StreamLog, Worker
 from django_pgbus.queues.stats import Count
-from django_pgbus.reporting.group_status import Blocker, blockers
 from django_pgbus.reporting.job_status import StatusKind, read_snapshot
+from django_pgbus.reporting.streams import Blocker, blockers
 from django_pgbus.streams import groups, stats
-from django_pgbus.streams.states import GroupState, HaltReason, HeldByEntry, HeldByGap, HeldByLease
+from django_pgbus.streams.stats import GroupState, HaltReason, HeldByEntry, HeldByGap, HeldByLease
 from django_pgbus.tasks.masking import MASK
 from tests.admin import consumers, rows  # noqa: F401  (the consumers are declared)
 from tests.admin.conftest import Login

@@ -12,7 +12,7 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common.actions import ActionOutcome, JobAction
 from django_pgbus.admin.common.formatting import counted
-from django_pgbus.reporting.running import abandoned_ids
+from django_pgbus.reporting.workers import abandoned_ids
 from django_pgbus.tasks import lifecycle
 
 # --- run now ------------------------------------------------------------------------------------------

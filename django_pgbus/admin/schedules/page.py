@@ -35,8 +35,7 @@ from django_pgbus.admin.schedules.states import (
     shown_state,
     skip_reason,
 )
-from django_pgbus.admin.schedules.timing_words import shown_timing
-from django_pgbus.admin.schedules.upcoming import shown_slots, timing_of, upcoming_context
+from django_pgbus.admin.schedules.timing import shown_slots, shown_timing, timing_of, upcoming_context
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidSchedule
 from django_pgbus.reporting.masking import Code, Contents

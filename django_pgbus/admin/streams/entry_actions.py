@@ -31,7 +31,7 @@ from django_pgbus.admin.streams.group_actions import (
 from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.streams import retry_entries, stats
-from django_pgbus.streams.states import FailedEntryDetail, StreamState
+from django_pgbus.streams.stats import FailedEntryDetail, StreamState
 from django_pgbus.tasks.results import parsed_id
 
 MAX_LOGGED_NAMES: Final = 10  # The most entry positions, or consumer groups, named in one admin log entry.

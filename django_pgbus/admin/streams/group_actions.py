@@ -26,7 +26,7 @@ from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.streams import groups, retention_lock, stats
 from django_pgbus.streams.models import StreamLog
-from django_pgbus.streams.states import GroupState, StreamState
+from django_pgbus.streams.stats import GroupState, StreamState
 from django_pgbus.tasks.results import parsed_id
 
 VIEW: Final = "pgbus.view_streamlog"

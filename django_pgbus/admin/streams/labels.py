@@ -1,4 +1,4 @@
-"""Translated labels for streams and consumer groups. `reporting/group_status.py` decides which status applies."""
+"""Translated labels for streams and consumer groups. `reporting/streams.py` decides which status applies."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.reporting.group_status import Blocker, GroupStatus, blocker_values, blockers, is_followed, status_of
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
-from django_pgbus.streams.states import GroupState, HaltReason, HeldByGap, Hold, StreamState
+from django_pgbus.reporting.streams import Blocker, GroupStatus, blocker_values, blockers, is_followed, status_of
+from django_pgbus.streams.stats import GroupState, HaltReason, HeldByGap, Hold, StreamState
 
 KIB: Final = 1024
 UNITS: Final = (_("B"), _("kB"), _("MB"), _("GB"), _("TB"))

@@ -26,11 +26,11 @@ from django_pgbus.admin.streams.entry_actions import DISCARD, DISCARD_DEAD, REDR
 from django_pgbus.admin.streams.group_actions import OVERRIDE, PAUSE, RESUME, REWIND
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
-from django_pgbus.reporting.group_status import masked_entry
 from django_pgbus.reporting.job_status import StatusKind, SystemSnapshot, Text
+from django_pgbus.reporting.streams import masked_entry
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
-from django_pgbus.streams.states import (
+from django_pgbus.streams.stats import (
     EntryContent,
     FailedEntryDetail,
     FailedEntrySummary,

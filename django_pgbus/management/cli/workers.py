@@ -9,7 +9,7 @@ from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand
 from django_pgbus.management.cli.console import Terminal
-from django_pgbus.reporting.running import NO_JOBS, WorkerJobs, running_jobs
+from django_pgbus.reporting.workers import NO_JOBS, WorkerJobs, running_jobs
 from django_pgbus.worker import stats
 from django_pgbus.worker.stats import Health, WorkerStats
 

@@ -2,7 +2,7 @@
 
 from django_pgbus.admin.streams import labels
 from django_pgbus.observability.mcp.tools import streams
-from django_pgbus.reporting.group_status import Blocker, GroupStatus
+from django_pgbus.reporting.streams import Blocker, GroupStatus
 
 
 def test_every_status_has_a_label():

@@ -12,7 +12,9 @@ from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
-from django_pgbus.reporting.group_status import (
+from django_pgbus.reporting.job_status import SystemSnapshot
+from django_pgbus.reporting.masking import as_json
+from django_pgbus.reporting.streams import (
     Blocker,
     GroupStatus,
     blocker_values,
@@ -21,18 +23,9 @@ from django_pgbus.reporting.group_status import (
     masked_entry,
     status_of,
 )
-from django_pgbus.reporting.job_status import SystemSnapshot
-from django_pgbus.reporting.masking import as_json
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
-from django_pgbus.streams.states import (
-    FailedEntrySummary,
-    GroupState,
-    HaltReason,
-    Hold,
-    LeaseState,
-    StreamState,
-)
+from django_pgbus.streams.stats import FailedEntrySummary, GroupState, HaltReason, Hold, LeaseState, StreamState
 
 MAX_ITEMS: Final = 20  # The most leased ranges of entries, and the most failed entries, returned for one stream.
 
@@ -271,7 +264,7 @@ def _failed(
 
 
 # --- English wording ----------------------------------------------------------------------------------------
-# `reporting/group_status.py` decides the status.
+# `reporting/streams.py` decides the status.
 
 HALT_REASON_TEXTS: Final[dict[HaltReason, str]] = {
     HaltReason.FENCE: "The cursor was written by a version with a different rule for which positions are final.",

@@ -1,5 +1,5 @@
 """
-Describe a cron expression or an interval in the current language.
+Describe when schedules run: a cron expression or an interval in the current language, and the next runs.
 
 The words come from the values that the cron parser, cronsim, matches, not from the expression's syntax. `*/7 * * * *` is
 therefore not called "every 7 minutes", which is false at the end of each hour. An expression without a short, true
@@ -9,19 +9,26 @@ description gets none.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from datetime import timedelta
-from itertools import pairwise
+from datetime import datetime, timedelta
+from itertools import pairwise, takewhile
 from typing import Any, Final
 
 from cronsim import CronSim, CronSimError
+from django.http import HttpRequest
 from django.utils.dates import MONTHS, WEEKDAYS
 from django.utils.formats import number_format
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.text import get_text_list
+from django.utils.timezone import get_default_timezone, is_aware
 from django.utils.translation import gettext, ngettext
 
 from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.base import PgbusAdmin
+from django_pgbus.admin.common.limits import BoundedPaginator
+from django_pgbus.admin.schedules.states import ENABLED, shown_state
+from django_pgbus.schedules import store
+from django_pgbus.schedules.models import Schedule
 from django_pgbus.schedules.timing import EPOCH, Timing
 
 MAX_LISTED: Final = 6  # The most times of day, or days of the month, that a description lists.
@@ -132,3 +139,69 @@ def _clock(minute_of_day: int) -> str:
 
 def _list(items: Iterable[object]) -> str:
     return str(get_text_list([str(item) for item in items], gettext("and")))
+
+
+# --- What runs in the next 24 hours -------------------------------------------------------------------------
+# Each schedule has one row, so that a frequent schedule does not hide the others.
+
+WINDOW: Final = timedelta(hours=24)
+PREVIEWED_SLOTS: Final = 5
+# The most upcoming runs that are counted for one cron expression. Counting means iterating over them.
+MAX_COUNTED: Final = 100
+
+
+def timing_of(schedule: Schedule) -> Timing:
+    """Return a schedule's cron expression or interval without loading its arguments."""
+    return Timing(cron=schedule.cron, every=schedule.every, timezone=schedule.timezone)
+
+
+def next_slots(timing: Timing, now: datetime, limit: int = PREVIEWED_SLOTS) -> list[datetime]:
+    """Return the next run times, or none if the cron expression or interval is invalid."""
+    try:
+        return timing.upcoming(now, limit)
+    except Exception:  # The stored timing is invalid after a manual edit, or this host lacks its time zone.
+        return []
+
+
+def shown_slots(timing: Timing) -> list[dict[str, str]]:
+    """Return the next five run times in the current time zone, and also in the schedule's zone if the UTC offset differs."""
+    now, rows = store.database_now(), []
+    for slot in next_slots(timing, now):
+        row = {"time": formatting.timestamp(slot), "wait": formatting.age((slot - now).total_seconds())}
+        if timing.cron is not None:
+            local = formatting.timestamp(slot.astimezone(timing.zone).replace(tzinfo=None))
+            row["local"] = "" if local == row["time"] else f"{local} {timing.timezone}"
+        rows.append(row)
+    return rows
+
+
+def upcoming_context(admin: PgbusAdmin, request: HttpRequest) -> dict[str, Any]:
+    """Return one page of the schedules that are due within 24 hours, the earliest first."""
+    now = store.database_now()
+    due = admin.get_queryset(request).filter(ENABLED, next_slot__lte=now + WINDOW).defer(*admin.heavy)
+    page = BoundedPaginator(due.order_by("next_slot", "pk"), admin.list_per_page).get_page(request.GET.get("p"))
+    rows = [
+        {
+            "name": formatting.printable(schedule.name),
+            "url": admin.url("change", schedule.pk),
+            "time": formatting.timestamp(schedule.next_slot),
+            "timing": shown_timing(timing_of(schedule)),
+            "runs": _count_runs(schedule, now),
+            "state": shown_state(schedule.state),
+        }
+        for schedule in page
+    ]
+    title = gettext("Next 24 hours")
+    return {"title": title, "crumb": title, "rows": rows, "page": page}
+
+
+def _count_runs(schedule: Schedule, now: datetime) -> str:
+    timing, end = timing_of(schedule), now + WINDOW
+    due = schedule.next_slot
+    overdue = int((due if is_aware(due) else due.replace(tzinfo=get_default_timezone())) <= now)
+    slots = list(takewhile(lambda slot: slot <= end, next_slots(timing, now, MAX_COUNTED + 1)))
+    if len(slots) <= MAX_COUNTED:
+        return formatting.number(overdue + len(slots))
+    if timing.every is not None:
+        return formatting.number(overdue + (end - slots[0]) // timing.every + 1)
+    return f"{formatting.number(MAX_COUNTED)}+"

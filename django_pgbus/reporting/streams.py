@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import Code, Contents
 from django_pgbus.streams.consumers import Consumer
-from django_pgbus.streams.states import (
+from django_pgbus.streams.stats import (
     FailedEntrySummary,
     GroupState,
     HeldByEntry,
