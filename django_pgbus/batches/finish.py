@@ -171,8 +171,10 @@ def read_committed() -> Iterator[None]:
 
 def _finish_one(id: int) -> tuple[Any, list[str], bool]:
     """Try to finish a batch. Return its row (None if unfinished), the released keys, and whether the lock was acquired."""
+    callbacks: list[tuple[NewJob, AdmissionResult]] = []
 
     def transition() -> tuple[Any, list[str], bool]:
+        callbacks.clear()  # This runs again after a rollback.
         with read_committed():
             if not counts.lock_unfinished([id]):
                 return None, [], False
@@ -180,12 +182,14 @@ def _finish_one(id: int) -> tuple[Any, list[str], bool]:
                 return None, [], True
             row = sql.FINISH.row(id=id)
             freed = keys.free([id])
-            _enqueue_callbacks(row)
+            callbacks.extend(_enqueue_callbacks(row))
             if row.awaited:
                 mailbox.post(store.wake_key(id))
             return row, freed, True
 
-    return retrying(transition)
+    outcome = retrying(transition)
+    create.announce(callbacks)
+    return outcome
 
 
 def _enqueue_callbacks(row: Any) -> list[tuple[NewJob, AdmissionResult]]:

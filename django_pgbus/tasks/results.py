@@ -19,12 +19,12 @@ from django.utils import timezone
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobExpired
 from django_pgbus.jobs.document import options_in
 from django_pgbus.jobs.outcomes import EXPIRED, Enqueued
-from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, TaskError, TaskResult, TaskResultStatus, task_backends
+from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, TaskError, TaskResult, TaskResultStatus
 from django_pgbus.tasks.execution.running_result import History, history
-from django_pgbus.tasks.lookup import find_task
+from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MaskedTaskResult
 from django_pgbus.tasks.payload import Payload, decode_leniently, decode_result
-from django_pgbus.tasks.task import changed, missing_task, with_options
+from django_pgbus.tasks.task import as_stored, missing_task, with_options
 
 STATUS: Final = {
     "ready": TaskResultStatus.READY,
@@ -143,15 +143,8 @@ def stored_task(found: Any, alias: str) -> AnyTask:
 
     If the stored backend is not configured here, `alias` is used instead.
     """
-    as_stored = {
-        "priority": found.priority,
-        "queue_name": found.queue,
-        "backend": found.backend if found.backend in task_backends.settings else alias,
-    }
-    try:
-        return with_options(changed(find_task(found.task), **as_stored), options_in(found.payload))
-    except (Exception, SystemExit):  # Importing runs the project's code, which may raise anything.
-        return missing_task(found.task, **as_stored)
+    task = task_at(found.task) or missing_task(found.task)
+    return as_stored(with_options(task, options_in(found.payload)), found, alias)
 
 
 def _status(found: Any) -> TaskResultStatus:

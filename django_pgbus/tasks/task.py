@@ -213,6 +213,12 @@ def changed(task: AnyTask, **changes: Any) -> AnyTask:
     return unchecked(type(task), **{field.name: getattr(task, field.name) for field in fields(task)} | changes)
 
 
+def as_stored(task: AnyTask, job: Any, alias: str) -> AnyTask:
+    """Return `task` with a job's queue, priority and backend. `alias` replaces a backend that is not configured here."""
+    backend = job.backend if job.backend in task_backends.settings else alias
+    return changed(task, priority=job.priority, queue_name=job.queue, backend=backend)
+
+
 def with_options(task: AnyTask, options: JobOptions) -> AnyTask:
     """Return `task` as `using()` would for a job that was stored with these options."""
     changes = options.overrides() | ({} if options.expires is None else {"expires": options.expires})
@@ -250,21 +256,13 @@ def decorator_for(rule: Rule) -> Callable[[T], T]:
     return decorate
 
 
-def missing_task(path: str, *, priority: int, backend: str, queue_name: str) -> AnyTask:
+def missing_task(path: str) -> AnyTask:
     """
     Return a placeholder for a task that cannot be imported, because it was removed, renamed or not deployed here yet.
 
     It lets the job's result be read and displayed. It cannot be enqueued, and calling it raises ImportError.
     """
-    return unchecked(
-        PgbusTask,
-        func=missing_function(path),
-        priority=priority,
-        backend=backend,
-        queue_name=queue_name,
-        run_after=None,
-        takes_context=False,
-    )
+    return internal_task()(missing_function(path))
 
 
 def _unpickle_task(path: str, changes: dict[str, Any]) -> AnyTask:

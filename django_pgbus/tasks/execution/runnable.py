@@ -43,7 +43,7 @@ from django_pgbus.tasks.listeners import has_effect, only_django_listens
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import secrets_of, without
 from django_pgbus.tasks.policy import Policy, SensitiveSteps, policy_of
-from django_pgbus.tasks.task import with_options
+from django_pgbus.tasks.task import as_stored, with_options
 
 
 @dataclass(slots=True)
@@ -159,9 +159,11 @@ class RunnableTask(Runnable):
     def subject_of(self, call: Call) -> Any:
         """Return the job's TaskResult. It is created on first use, because most runs never need it."""
         if call.subject is None and call.worker is not None:
-            delivery = call.delivery
+            delivery, task = call.delivery, self.task
+            if (task.queue_name, task.priority, task.backend) != (delivery.queue, delivery.priority, delivery.backend):
+                task = as_stored(task, delivery, task.backend)
             call.subject = running_result.running(
-                task=self.task,
+                task=task,
                 id=delivery.id,
                 backend=delivery.backend,
                 enqueued_at=delivery.enqueued_at,
