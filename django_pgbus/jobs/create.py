@@ -212,7 +212,8 @@ def result_of(job: NewJob, outcome: AdmissionResult, source: Source) -> ResultOr
     """
     Return what the caller gets for a job from `new_jobs()`: its result, or the error that refused it.
 
-    A dropped duplicate gets the result of the job that holds its key. Any other dropped job gets a FAILED result.
+    A dropped duplicate gets the result of the job that holds its key, unless that job is cancelled and so will not do the
+    work. Any other dropped job gets a FAILED result.
     """
     if isinstance(outcome, Enqueued):
         return _fresh_result(job, outcome)
@@ -222,7 +223,7 @@ def result_of(job: NewJob, outcome: AdmissionResult, source: Source) -> ResultOr
         return outcome.error(job.task)
     outcome.report(job.task)
     holder = FIND.row(id=outcome.holder) if isinstance(outcome, KeyConflict) and outcome.holder else None
-    if holder is not None:
+    if holder is not None and not holder.discard_requested and holder.state != "discarded":
         return results.stored(holder, job.backend)
     return dropped(job, outcome.error(job.task))
 

@@ -394,6 +394,7 @@ class FoundJobRow(StoredJobRow, Protocol):
     finished_at: datetime | None
     result: str | None
     worker: UUID | None
+    discard_requested: bool
     note: str  # depends on `state`: why the job is delayed or dead, what it waits for, or the note archived with it
 
 

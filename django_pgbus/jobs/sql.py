@@ -265,21 +265,21 @@ FIND = Statement(
            NULL::timestamptz AS finished_at, message.errors::text AS errors, NULL::text AS result,
            CASE WHEN message.leased_until IS NOT NULL THEN message.worker END AS worker, '' AS note,
            message.constraints::text AS constraints, message.batch_id,
-           message.event_id, message.topic
+           message.event_id, message.topic, message.discard_requested
     FROM pgbus_messages AS message
     WHERE message.id = %(id)s::bigint
     UNION ALL
     SELECT 'delayed', delayed.id, delayed.queue, delayed.priority, delayed.task, delayed.backend,
            delayed.payload::text, delayed.delivery, delayed.attempts, delayed.enqueued_at,
            NULL, NULL, delayed.errors::text, NULL, NULL, delayed.reason, delayed.constraints::text, delayed.batch_id,
-           delayed.event_id, delayed.topic
+           delayed.event_id, delayed.topic, false
     FROM pgbus_delayed AS delayed
     WHERE delayed.id = %(id)s::bigint
     UNION ALL
     SELECT 'parked', parked.id, parked.queue, parked.priority, parked.task, parked.backend,
            parked.payload::text, parked.delivery, parked.attempts, parked.enqueued_at,
            NULL, NULL, parked.errors::text, NULL, NULL, parked.waits_for, parked.constraints::text, parked.batch_id,
-           parked.event_id, parked.topic
+           parked.event_id, parked.topic, false
     FROM pgbus_blocked_executions AS parked
     WHERE parked.id = %(id)s::bigint
     UNION ALL
@@ -288,7 +288,7 @@ FIND = Statement(
            archived.started_at, archived.finished_at, archived.errors::text,
            archived.result::text || coalesce(chr(10) || archived.result_types::text, ''),
            archived.worker, archived.note, archived.constraints::text, archived.batch_id,
-           archived.event_id, archived.topic
+           archived.event_id, archived.topic, false
     FROM pgbus_archive AS archived
     WHERE archived.id = %(id)s::bigint
     UNION ALL
@@ -296,7 +296,7 @@ FIND = Statement(
            letter.payload::text, letter.delivery, letter.attempts, letter.enqueued_at,
            letter.started_at, letter.died_at, letter.errors::text, NULL, letter.worker, letter.reason,
            letter.constraints::text, letter.batch_id,
-           letter.event_id, letter.topic
+           letter.event_id, letter.topic, false
     FROM pgbus_dead_letters AS letter
     WHERE letter.id = %(id)s::bigint
     """
