@@ -11,9 +11,10 @@ inbox message starts as a dead letter, and `redrive()` moves a dead letter that 
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from contextvars import ContextVar
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from itertools import groupby
 from typing import Any, Final, Literal, NamedTuple
@@ -23,8 +24,9 @@ from django.db import transaction
 from django.utils import timezone
 
 from django_pgbus.conf import database
-from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique
+from django_pgbus.exceptions import ConcurrencyLimitExceeded, InvalidKey, InvalidPayload, JobNotUnique
 from django_pgbus.jobs import constraints, document, hooks
+from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.document import PLAIN, Document
 from django_pgbus.jobs.outcomes import (
     AdmissionResult,
@@ -40,14 +42,15 @@ from django_pgbus.jobs.outcomes import (
 from django_pgbus.jobs.sql import FIND
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.values import from_microseconds, microseconds_of_binary, texts
-from django_pgbus.queues import sql, wake
-from django_pgbus.queues.message import Level
+from django_pgbus.queues import requirements, sql, wake
+from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.signals import send_to_each
 from django_pgbus.tasks import results, rules
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTask, AnyTaskResult, BaseTaskBackend, task_enqueued
 from django_pgbus.tasks.execution.reporting import send_safely
 from django_pgbus.tasks.listeners import has_effect
-from django_pgbus.tasks.payload import Payload, decode_leniently
+from django_pgbus.tasks.lookup import find_task, task_at
+from django_pgbus.tasks.payload import Payload, decode, decode_leniently
 
 ResultOrError = AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded
 
@@ -255,6 +258,36 @@ def _fresh_result(job: NewJob, outcome: Enqueued) -> AnyTaskResult:
     return job.result
 
 
+# --- rules that were deployed after a job was described -------------------------------------------
+
+
+def link_constraints(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Constraints:
+    """Return the constraints of a chain's later link. A rule that could refuse it, added since, only makes it wait."""
+    return rules.bind(task, args, kwargs).changed(lambda rule: rule.without_rejection())
+
+
+def bind_late(delivery: Delivery, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
+    """Store the rules of a claimed link that requires UNBOUND_RULES. They apply from its next claim. Locks: messages."""
+    bound = link_constraints(find_task(delivery.task), args, kwargs)
+    sql.SET_CONSTRAINTS.count(id=delivery.id, delivery=delivery.delivery, constraints=bound.text())
+
+
+def _rules_now(letter: StoredJobRow, task: AnyTask | None) -> Constraints:
+    """Return a dead letter's original keys with their current terms, and the rules that its task has gained since."""
+    stored = constraints.readable(letter.constraints)
+    kept = stored.changed(lambda bound: rules.as_declared_now(letter.task, bound))
+    had = stored.by_option()
+    if task is None or all(rule.option in had or rule.merges_calls for rule in rules.rules_of(task)):
+        return kept
+    try:
+        # Invalid constraints stay as they are, so that the job fails with that error.
+        constraints.read(letter.constraints)
+        added = [rule for rule in rules.bind(task, *decode(letter.payload)).rules if rule.option not in had]
+    except (ValueError, InvalidKey, InvalidPayload):
+        return kept
+    return replace(kept, rules=(*kept.rules, *added), requires=kept.requires - {requirements.UNBOUND_RULES})
+
+
 # --- redrive --------------------------------------------------------------------------------------
 
 
@@ -263,7 +296,8 @@ def redrive(ids: Iterable[int]) -> Redriven:
     Enqueue dead letters again under their original ids, and report those that a uniqueness key or limit rejected.
 
     The attempt count restarts at 0, the delivery number keeps rising, and the error history is kept. A job leaves its
-    batch: the batch has already counted it as failed and is not reopened. It also loses its deadline.
+    batch: the batch has already counted it as failed and is not reopened. It also loses its deadline. The rules that
+    its task declares now apply to it.
 
     Locks: dead_letters, semaphores (under `discard` and `raise`).
     """
@@ -272,7 +306,8 @@ def redrive(ids: Iterable[int]) -> Redriven:
     def transition() -> tuple[Redriven, list[ReadyRow]]:
         with transaction.atomic(using=database()):
             letters: list[StoredJobRow] = sql.LOCK_DEAD.rows(ids=wanted)
-            ruled = {letter.id: job for letter in letters if (job := _with_rules(letter))}
+            tasks = {path: task_at(path) for path in {letter.task for letter in letters if letter.topic is None}}
+            ruled = {letter.id: job for letter in letters if (job := _with_rules(letter, tasks.get(letter.task)))}
             outcomes = dict(zip(ruled, create(list(ruled.values()), REDRIVE), strict=True))
             refused = {id: one for id, one in outcomes.items() if not isinstance(one, Enqueued)}
             if admitted := [id for id in ruled if id not in refused]:
@@ -287,10 +322,10 @@ def redrive(ids: Iterable[int]) -> Redriven:
     return redriven
 
 
-def _with_rules(letter: StoredJobRow) -> NewJob | None:
+def _with_rules(letter: StoredJobRow, task: AnyTask | None) -> NewJob | None:
     """Return a dead letter as a new job if it has rules. One with invalid constraints has none, and fails when it runs."""
-    stored = constraints.readable(letter.constraints)
-    if not stored.rules:
+    bound = _rules_now(letter, task)
+    if not (bound.rules or constraints.readable(letter.constraints).rules):
         return None
     return NewJob(
         task=letter.task,
@@ -298,7 +333,7 @@ def _with_rules(letter: StoredJobRow) -> NewJob | None:
         queue=letter.queue,
         priority=letter.priority,
         backend=letter.backend,
-        constraints=stored.changed(lambda bound: rules.as_declared_now(letter.task, bound)),
+        constraints=bound,
         id=letter.id,
         delivery=letter.delivery + 1,
         errors=letter.errors,

@@ -854,6 +854,18 @@ LOCK_DEAD = Statement(
     locks=("dead_letters",),
 )
 
+# Replaces the constraints of a claimed job that has not started.
+SET_CONSTRAINTS = Statement(
+    sql="""
+    UPDATE pgbus_messages
+    SET constraints = %(constraints)s::json
+    WHERE id = %(id)s::bigint
+      AND delivery = %(delivery)s::int
+      AND leased_until IS NOT NULL
+    """,
+    locks=("messages",),
+)
+
 # Replaces the payloads of dead letters that LOCK_DEAD has locked.
 REWRITE_DEAD = Statement(
     sql="""

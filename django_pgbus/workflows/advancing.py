@@ -1,8 +1,8 @@
 """
-Build the job of a chain's next link from the result of the current one.
+Advance a chain: build the job of its next link from the result of the current one, and enqueue it.
 
-This runs in the job's own thread, because it may import a task and call its key functions. The completer only inserts
-the job (`workflows/advancing.py`).
+`next_job` runs in the job's own thread, because it may import a task and call its key functions. The transaction that
+archives the job only inserts the link, with `enqueue_next`.
 """
 
 from __future__ import annotations
@@ -13,13 +13,15 @@ from datetime import UTC, datetime, timedelta
 
 from django_pgbus.batches import counts
 from django_pgbus.exceptions import InvalidKey, InvalidPayload
-from django_pgbus.jobs import constraints, create, document
+from django_pgbus.jobs import create, document
+from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import AdmissionResult, EndedJob, NewJob
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import payload, rules, tracing
-from django_pgbus.tasks.lookup import find_task
+from django_pgbus.queues.requirements import UNBOUND_RULES
+from django_pgbus.tasks import payload, tracing
+from django_pgbus.tasks.lookup import task_at
 from django_pgbus.workflows import links
 from django_pgbus.workflows.sql import STOP_CANCELLED
 
@@ -35,45 +37,39 @@ def next_job(delivery: Delivery, result: str) -> NewJob | None:
         return None
     link, rest = chain.remaining[0], chain._replace(remaining=chain.remaining[1:])
     try:
-        arguments, bound = _call(link, result)
-    except (InvalidPayload, InvalidKey, ImportError) as error:
+        return _job_of(link, rest, delivery, result)
+    except (InvalidPayload, InvalidKey) as error:
         # `from None`: the cause and its frames hold the next link's arguments, which this job's masking does not cover.
         message = f"The next link of the chain, {link.task}, cannot be enqueued: {error}"
         raise InvalidPayload(message, path="result") from None
-    options = {name: value for name, value in document.options_in(link.payload)._asdict().items() if value}
-    context = document.context_in(delivery.payload)
-    id = rest.ids[rest.position]
+
+
+def _job_of(link: links.Link, chain: links.StoredChain, previous: Delivery, result: str) -> NewJob:
+    args, kwargs = payload.decode(link.payload)
+    call = payload.prepare([payload.decode_result(result), *args] if link.takes_result else args, kwargs)
+    id, task, context = chain.ids[chain.position], task_at(link.task), document.context_in(previous.payload)
+    options = document.options_in(link.payload)
+    if task is not None:
+        bound = create.link_constraints(task, call.args, call.kwargs)
+    else:  # During a deploy, only other workers may know the task.
+        bound = Constraints(requires=frozenset({UNBOUND_RULES} if link.limited else ()))
+    around = document.Document(
+        options={name: value for name, value in options._asdict().items() if value},
+        chain=links.encoded(chain),
+        context=json.dumps(context, separators=(",", ":")) if context else "",
+        trace=_trace_headers(previous, link, id),
+    )
     return NewJob(
         task=link.task,
-        payload=document.Document(
-            options=options,
-            chain=links.encoded(rest),
-            context=json.dumps(context, separators=(",", ":")) if context else "",
-            trace=_trace_headers(delivery, link, id),
-        ).around(arguments.text),
+        payload=around.around(call.text),
         queue=link.queue,
         priority=link.priority,
         backend=link.backend,
         due=_due(link),
         constraints=bound,
-        batch=delivery.batch,
+        batch=previous.batch,
         id=id,
     )
-
-
-def _call(link: links.Link, result: str) -> tuple[payload.Payload, constraints.Constraints]:
-    args, kwargs = payload.decode(link.payload)
-    arguments = payload.prepare([payload.decode_result(result), *args] if link.takes_result else args, kwargs)
-    return arguments, _limits(link, arguments) if link.limited else constraints.NO_CONSTRAINTS
-
-
-def _limits(link: links.Link, arguments: payload.Payload) -> constraints.Constraints:
-    """Return the link's limits. Options that could reject the job, added since the chain was enqueued, are ignored."""
-    try:
-        task = find_task(link.task)
-    except (Exception, SystemExit) as error:  # Importing runs the project's code, which may raise anything.
-        raise ImportError(f"It has a limit, and importing it to compute the key raised {error!r}.") from None
-    return rules.bind(task, arguments.args, arguments.kwargs).changed(lambda rule: rule.without_rejection())
 
 
 def _due(link: links.Link) -> datetime | timedelta | None:
@@ -88,9 +84,6 @@ def _trace_headers(delivery: Delivery, link: links.Link, id: int) -> dict[str, s
     with tracing.sending(trace):
         trace.id = str(id)
     return trace.headers or document.headers_in(delivery.payload)
-
-
-# --- Enqueue the next links of chains, as a step of `complete` -----------------------------------------------
 
 
 def enqueue_next(links: Mapping[int, NewJob]) -> list[tuple[NewJob, AdmissionResult]]:

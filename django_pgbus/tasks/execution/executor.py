@@ -26,12 +26,13 @@ from django.db import DatabaseError, OperationalError, connections, transaction
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTimeout, WorkerLost
-from django_pgbus.jobs import constraints, end, hooks
+from django_pgbus.jobs import constraints, create, end, hooks
 from django_pgbus.jobs.document import NO_OPTIONS, PLAIN_PREFIX, for_error_entry, has_chain, options_in
 from django_pgbus.jobs.outcomes import Cancelled, DeadLettered, Success
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
 from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.requirements import UNBOUND_RULES
 from django_pgbus.tasks import tracing
 from django_pgbus.tasks.execution import awaiting, backoff, outcomes, reporting, scope, threads, wrapping
 from django_pgbus.tasks.execution.awaiting import (
@@ -186,9 +187,10 @@ class Executor:
                     return self.snooze_unstarted(run, "pick-up", delivery.not_picked_up)
                 raise delivery.not_picked_up
             runnable.open(call, self._worker)
-            if delivery.constraints is not None:
-                # Raises if the stored key or limit is unreadable. It was not enforced then, so the job must not run.
-                constraints.read(delivery.constraints)
+            # read() raises if a stored key or limit is unreadable. It was not enforced then, so the job must not run.
+            if delivery.constraints is not None and UNBOUND_RULES in constraints.read(delivery.constraints).requires:
+                create.bind_late(delivery, call.args, call.kwargs)
+                return snoozed(type(self), call, 0.0)
             if runnable.has_middleware:
                 wrapping.attach(call, runnable)
         except BaseException as error:
