@@ -51,6 +51,7 @@ from django_pgbus.tasks.execution.reporting import send_safely
 from django_pgbus.tasks.listeners import has_effect
 from django_pgbus.tasks.lookup import find_task, task_at
 from django_pgbus.tasks.payload import Payload, decode, decode_leniently
+from django_pgbus.tasks.task import with_options
 
 ResultOrError = AnyTaskResult | JobNotUnique | ConcurrencyLimitExceeded
 
@@ -176,7 +177,7 @@ def new_jobs(
     """Describe one job per validated call, with the task's options and rules. Raises InvalidKey. Runs no SQL."""
     due = task.run_after and stored_due(task.run_after)
     if options := document.to_store(task, due):
-        around = around._replace(options=options)
+        around = around._replace(options={**options, **around.options})
     path, queue, priority, declared = task.module_path, task.queue_name, int(task.priority), rules.rules_of(task)
     return [
         NewJob(
@@ -268,7 +269,9 @@ def link_constraints(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, An
 
 def bind_late(delivery: Delivery, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
     """Store the rules of a claimed link that requires UNBOUND_RULES. They apply from its next claim. Locks: messages."""
-    bound = link_constraints(find_task(delivery.task), args, kwargs)
+    bound = link_constraints(
+        with_options(find_task(delivery.task), document.options_in(delivery.payload)), args, kwargs
+    )
     sql.SET_CONSTRAINTS.count(id=delivery.id, delivery=delivery.delivery, constraints=bound.text())
 
 
@@ -282,7 +285,13 @@ def _rules_now(letter: StoredJobRow, task: AnyTask | None) -> Constraints:
     try:
         # Invalid constraints stay as they are, so that the job fails with that error.
         constraints.read(letter.constraints)
-        added = [rule for rule in rules.bind(task, *decode(letter.payload)).rules if rule.option not in had]
+        added = [
+            rule
+            for rule in rules.bind(
+                with_options(task, document.options_in(letter.payload)), *decode(letter.payload)
+            ).rules
+            if rule.option not in had
+        ]
     except (ValueError, InvalidKey, InvalidPayload):
         return kept
     return replace(kept, rules=(*kept.rules, *added), requires=kept.requires - {requirements.UNBOUND_RULES})

@@ -4,7 +4,7 @@ The JSON document in a job's `payload` column.
 Only this module knows its members and their order:
 
     {"slot":"2026-01-01T09:00:00+01:00",     the run time for which a schedule enqueued the job
-     "options":{"max_attempts":2},           the overrides of `using()`, and the job's expiry
+     "options":{"max_attempts":2},           the overrides of `using()`, the expiry and inherited secrets
      "chain":{"ids":[7,8],"next":[...]},     the links that follow (`workflows/links.py`)
      "args":[],"kwargs":{},"types":[...],    the body (`tasks/payload.py`); an event has "payload" and "headers" instead
      "context":{"language":"de"},            what the middleware captured
@@ -92,6 +92,7 @@ class JobOptions(NamedTuple):
 
     expires: the seconds from when the job is first due until it expires.
     due_in, due_at: the job's `run_after`, in seconds after the enqueue or in seconds since 1970.
+    sensitive: the parameters that received a secret of the parent or the previous link. "*" stands for all of them.
     """
 
     max_attempts: int | None = None
@@ -99,6 +100,7 @@ class JobOptions(NamedTuple):
     expires: float | None = None
     due_in: float | None = None
     due_at: float | None = None
+    sensitive: tuple[str, ...] = ()
 
     def deadline(self, enqueued_at: datetime) -> float | None:
         """Return when the job expires, in seconds since 1970 by the database's clock, or None if it never does."""
@@ -142,6 +144,8 @@ def options_in(document: str | None) -> JobOptions:
     }
     if type(valid.get("max_attempts")) is not int:
         valid.pop("max_attempts", None)
+    names = stored.get("sensitive")
+    valid["sensitive"] = tuple(map(str, names)) if isinstance(names, list) else ()
     return JobOptions(**valid)
 
 

@@ -22,6 +22,7 @@ from django_pgbus.conf import get_settings
 from django_pgbus.events import running
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.jobs.document import options_in
 from django_pgbus.reporting import sql
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.tasks import masking
@@ -31,6 +32,7 @@ from django_pgbus.tasks.masking import MASK, masked, secrets_of
 from django_pgbus.tasks.payload import decode, decode_leniently
 from django_pgbus.tasks.policy import policy_of
 from django_pgbus.tasks.scrubbing import Scrubber
+from django_pgbus.tasks.task import with_options
 
 UNREADABLE: Final = (InvalidPayload, TypeError, ValueError, RecursionError)
 MAX_PREVIEW_CHARACTERS: Final = 200
@@ -118,8 +120,9 @@ def masked_payload(code: Code, payload: str) -> MaskedPayload | None:
         return None
     try:
         if code.kind == "task":
-            args, kwargs = masked(code.found, *decode(payload, typed=False))
-            secrets = secrets_of(code.found, *decode_leniently(payload)) if code.sensitive else []
+            task = with_options(code.found, options_in(payload))
+            args, kwargs = masked(task, *decode(payload, typed=False))
+            secrets = secrets_of(task, *decode_leniently(payload)) if policy_of(task).sensitive else []
             return MaskedPayload({"args": args, "kwargs": kwargs}, secrets)
         if code.kind == "handler":
             return masked_event(payload, code.sensitive)

@@ -36,7 +36,7 @@ from django_pgbus.tasks.compat import (
 from django_pgbus.tasks.lookup import checked_path
 from django_pgbus.tasks.payload import Payload, prepare
 from django_pgbus.tasks.policy import checked_queue
-from django_pgbus.tasks.task import PgbusTask, changed
+from django_pgbus.tasks.task import PgbusTask, changed, with_sensitive
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -107,14 +107,23 @@ class PgbusBackend(BaseTaskBackend):
         return self.store(task, calls, create.ENQUEUE) if calls else []
 
     def store(
-        self, task: AnyTask, calls: Sequence[Payload], source: create.Source, *, single: bool = False
+        self,
+        task: AnyTask,
+        calls: Sequence[Payload],
+        source: create.Source,
+        *,
+        single: bool = False,
+        sensitive: Sequence[str] = (),
     ) -> list[ResultOrError]:
         """
         Create the jobs of validated calls, with the caller's middleware context and trace. This is internal.
 
-        With `single`, there is one call, and its error is raised instead of returned.
+        With `single`, there is one call, and its error is raised instead of returned. `sensitive` names the parameters
+        that receive a secret of the caller.
         """
         around = Document(context=middleware.capture()) if get_settings().MIDDLEWARE else PLAIN
+        if sensitive:
+            task, around = with_sensitive(task, sensitive), around._replace(options={"sensitive": sensitive})
         if not tracing.hooks:
             return create.enqueue(create.new_jobs(self, task, calls, around), source, raises=single)
         about = tracing.Sending(operation="send", destination=task.queue_name, task=task.module_path, count=len(calls))

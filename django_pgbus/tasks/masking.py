@@ -11,6 +11,7 @@ import inspect
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
+from itertools import chain, repeat
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from django_pgbus.tasks.calls import RESULT_ATTRIBUTES
@@ -70,6 +71,15 @@ def secrets_of(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) ->
     shown_args, shown_kwargs = masked(task, args, kwargs)
     pairs = [*zip(shown_args, args, strict=True), *((shown_kwargs[name], kwargs[name]) for name in kwargs)]
     return [value for shown, value in pairs if shown is MASK]
+
+
+def receiving_secrets(
+    task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str, Any], scrub: Callable[[str], str]
+) -> tuple[str, ...]:
+    """Return the parameters whose values contain something that `scrub` masks. "*" stands for those of unknown name."""
+    positional, rest = ([], "") if task is None else _parameters(task.func, task.takes_context)[:2]
+    named = [*zip(chain(positional, repeat(rest or "*")), args, strict=False), *kwargs.items()]
+    return tuple(dict.fromkeys(name for name, value in named if value_without(value, scrub) != value))
 
 
 def scrubbed(text: str, task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:

@@ -10,7 +10,8 @@ Django's own `@task` accepts these options too on Django 6.1 and with the `djang
 from __future__ import annotations
 
 import difflib
-from collections.abc import Callable, Iterable
+import inspect
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import MISSING, dataclass, fields, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Concatenate, Final, Literal, NoReturn, ParamSpec, Self, TypeVar, overload
@@ -223,7 +224,17 @@ def with_options(task: AnyTask, options: JobOptions) -> AnyTask:
     """Return `task` as `using()` would for a job that was stored with these options."""
     changes = options.overrides() | ({} if options.expires is None else {"expires": options.expires})
     changes = {name: value for name, value in changes.items() if value != getattr(task, name, None)}
-    return changed(task, overridden=tuple(changes), **changes) if changes and isinstance(task, PgbusTask) else task
+    task = changed(task, overridden=tuple(changes), **changes) if changes and isinstance(task, PgbusTask) else task
+    return with_sensitive(task, options.sensitive)
+
+
+def with_sensitive(task: AnyTask, names: Sequence[str]) -> AnyTask:
+    """Return `task` with more sensitive parameters. "*" stands for all of them."""
+    if not (names and isinstance(task, PgbusTask)):
+        return task
+    return changed(
+        task, sensitive=(*task.sensitive, *(inspect.signature(task.func).parameters if "*" in names else names))
+    )
 
 
 def decorator_for(rule: Rule) -> Callable[[T], T]:

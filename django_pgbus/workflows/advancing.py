@@ -21,7 +21,10 @@ from django_pgbus.postgres.values import texts
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.requirements import UNBOUND_RULES
 from django_pgbus.tasks import payload, tracing
+from django_pgbus.tasks.execution.runnable import scrubber_of
 from django_pgbus.tasks.lookup import task_at
+from django_pgbus.tasks.masking import receiving_secrets
+from django_pgbus.tasks.task import with_sensitive
 from django_pgbus.workflows import links
 from django_pgbus.workflows.sql import STOP_CANCELLED
 
@@ -49,8 +52,10 @@ def _job_of(link: links.Link, chain: links.StoredChain, previous: Delivery, resu
     call = payload.prepare([payload.decode_result(result), *args] if link.takes_result else args, kwargs)
     id, task, context = chain.ids[chain.position], task_at(link.task), document.context_in(previous.payload)
     options = document.options_in(link.payload)
+    if scrub := scrubber_of(previous):
+        options = options._replace(sensitive=receiving_secrets(task, call.args, call.kwargs, scrub))
     if task is not None:
-        bound = create.link_constraints(task, call.args, call.kwargs)
+        bound = create.link_constraints(with_sensitive(task, options.sensitive), call.args, call.kwargs)
     else:  # During a deploy, only other workers may know the task.
         bound = Constraints(requires=frozenset({UNBOUND_RULES} if link.limited else ()))
     around = document.Document(

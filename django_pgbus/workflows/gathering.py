@@ -20,6 +20,8 @@ from django_pgbus.jobs import constraints, create
 from django_pgbus.postgres import retrying
 from django_pgbus.tasks import rules
 from django_pgbus.tasks.execution.failures import path_of
+from django_pgbus.tasks.execution.runnable import scrubber_of
+from django_pgbus.tasks.masking import receiving_secrets
 from django_pgbus.tasks.payload import decode_result
 from django_pgbus.workflows import mailbox, store
 from django_pgbus.workflows.calls import Call, CallLike, checked_call, count_for_schedule
@@ -108,9 +110,11 @@ def _checked_calls(run: WorkflowRun, name: str, calls: Any) -> list[Call]:
 def _enqueue(run: WorkflowRun, name: str, calls: Sequence[Call]) -> int:
     """Store the children, their batch and the step in one transaction, and return the batch's id."""
     by_task: dict[tuple[Any, ...], list[int]] = {}  # Jobs with the same task and options share their statements.
+    scrub = scrubber_of(run.delivery)
     for index, call in enumerate(calls):
+        sensitive = receiving_secrets(call.task, call.payload.args, call.payload.kwargs, scrub) if scrub else ()
         options = (getattr(call.task, option, None) for option in USING_OPTIONS)
-        by_task.setdefault((call.path, *options), []).append(index)
+        by_task.setdefault((sensitive, call.path, *options), []).append(index)
     ids = [0] * len(calls)
     # Above READ COMMITTED, a heartbeat during this transaction would make the last lock fail.
     with finish.read_committed():
@@ -118,10 +122,11 @@ def _enqueue(run: WorkflowRun, name: str, calls: Sequence[Call]) -> int:
         # The description omits the step's name, which may contain a sensitive argument.
         with Batch(f"Children of job {run.delivery.id}") as batch:
             assert batch.id is not None
-            for indexes in by_task.values():
+            for (sensitive, *_), indexes in by_task.items():
                 first = calls[indexes[0]]
                 first.backend.validate_task(first.task)
-                stored = first.backend.store(first.task, [calls[index].payload for index in indexes], create.CHILD)
+                payloads = [calls[index].payload for index in indexes]
+                stored = first.backend.store(first.task, payloads, create.CHILD, sensitive=sensitive)
                 for index, result in zip(indexes, stored, strict=True):
                     if isinstance(result, Exception):
                         raise result

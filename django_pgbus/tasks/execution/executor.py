@@ -175,8 +175,6 @@ class Executor:
             if delivery.attempts > run.max_attempts:
                 return self._exhausted(delivery)
             return self._failed_before_call(run, error)
-        if options is not NO_OPTIONS:
-            runnable = runnable.for_options(options)
         if delivery.attempts > runnable.policy.max_attempts:
             return self._exhausted(delivery)
         call = Call(delivery, runnable, time.monotonic())

@@ -24,7 +24,7 @@ from django.utils import timezone
 from django_pgbus import features
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
-from django_pgbus.jobs.document import JobOptions
+from django_pgbus.jobs.document import PLAIN_PREFIX, JobOptions, options_in
 from django_pgbus.postgres.values import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery, current_job
 from django_pgbus.signals import asend_to_each, send_to_each
@@ -43,6 +43,7 @@ from django_pgbus.tasks.listeners import has_effect, only_django_listens
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import secrets_of, without
 from django_pgbus.tasks.policy import Policy, SensitiveSteps, policy_of
+from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.tasks.task import as_stored, with_options
 
 
@@ -148,7 +149,8 @@ class RunnableTask(Runnable):
     def for_options(self, options: JobOptions) -> Runnable:
         """Return a copy in which the job's options replace those of the task."""
         own = copy.copy(self)
-        own.task, own.policy = with_options(self.task, options), replace(self.policy, **options.overrides())
+        own.task = with_options(self.task, options)
+        own.policy = replace(self.policy, sensitive=getattr(own.task, "sensitive", ()), **options.overrides())
         return own
 
     def open(self, call: Call, worker: str) -> None:
@@ -235,10 +237,14 @@ class RunnableTask(Runnable):
 
     def scrubbed(self, text: str, call: Call) -> str:
         """Return `text` with the values of the task's sensitive arguments and workflow steps masked."""
+        return without(text, self.secrets(call))
+
+    def secrets(self, call: Call) -> list[Any]:
+        """Return the values of the task's sensitive arguments and workflow steps."""
         secrets, run = secrets_of(self.task, call.args, call.kwargs), call.delivery.workflow
         if run is not None:
             secrets += SensitiveSteps.of(self.policy.sensitive).values_in(run.known_steps)
-        return without(text, secrets)
+        return secrets
 
     def _finished(self, call: Call, value: Any) -> Any:
         """Mark the TaskResult as successful and return it. Update it in place: the task may have a reference to it."""
@@ -297,18 +303,28 @@ def kind_of(topic: str | None) -> str:
 
 def known(delivery: Delivery) -> Runnable | None:
     """Return the job's runnable if this process has already loaded it, otherwise None."""
-    if delivery.topic is None:
-        return _loaded["task"].get(delivery.task)
     found = _loaded[kind_of(delivery.topic)].get(delivery.task)
-    return None if found is None else found.for_topic(delivery.topic)
+    return found and _for_job(found, delivery)
 
 
 def load(delivery: Delivery) -> Runnable:
     """Return the job's runnable, importing it if necessary. A failed import raises, and is tried again next time."""
-    if found := known(delivery):
-        return found
-    found = load_path(delivery.task, kind_of(delivery.topic))
-    return found if delivery.topic is None else found.for_topic(delivery.topic)
+    return known(delivery) or _for_job(load_path(delivery.task, kind_of(delivery.topic)), delivery)
+
+
+def _for_job(runnable: Runnable, delivery: Delivery) -> Runnable:
+    if delivery.topic is not None:
+        return runnable.for_topic(delivery.topic)
+    return runnable if delivery.payload.startswith(PLAIN_PREFIX) else runnable.for_options(options_in(delivery.payload))
+
+
+def scrubber_of(delivery: Delivery) -> Scrubber | None:
+    """Return what masks the secrets of a task's running job, or None if it has none."""
+    if not (isinstance(runnable := load(delivery), RunnableTask) and runnable.policy.sensitive):
+        return None
+    call = Call(delivery, runnable, 0.0)
+    runnable.open(call, "")  # Decode the arguments again, because the task may have changed its own copy.
+    return Scrubber(runnable.secrets(call))
 
 
 def load_path(path: str, kind: str) -> Runnable:
