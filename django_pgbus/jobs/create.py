@@ -285,15 +285,10 @@ def _rules_now(letter: StoredJobRow, task: AnyTask | None) -> Constraints:
     try:
         # Invalid constraints stay as they are, so that the job fails with that error.
         constraints.read(letter.constraints)
-        added = [
-            rule
-            for rule in rules.bind(
-                with_options(task, document.options_in(letter.payload)), *decode(letter.payload)
-            ).rules
-            if rule.option not in had
-        ]
+        now = rules.bind(with_options(task, document.options_in(letter.payload)), *decode(letter.payload))
     except (ValueError, InvalidKey, InvalidPayload):
         return kept
+    added = [rule for rule in now.rules if rule.option not in had]
     return replace(kept, rules=(*kept.rules, *added), requires=kept.requires - {requirements.UNBOUND_RULES})
 
 

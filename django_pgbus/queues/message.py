@@ -110,6 +110,11 @@ class Delivery:
         return self.level.queue
 
     @property
+    def priority(self) -> int:
+        """Return the job's priority."""
+        return self.level.priority
+
+    @property
     def token(self) -> Token:
         """Return the values that the job's row must still have for this worker to renew the lease or store an outcome."""
         return self.id, self.delivery, self.claimed_at
