@@ -180,13 +180,11 @@ def test_a_link_that_no_longer_imports_becomes_the_dead_letter(monkeypatch):
     assert finished(result).return_value == 3
 
 
-@pytest.mark.parametrize("problem", ["too large", "no key", "no import", "malformed"])
+@pytest.mark.parametrize("problem", ["too large", "no key", "malformed"])
 def test_a_next_link_that_cannot_be_built_dead_letters_the_current_one(problem, settings, monkeypatch):
     settings.PGBUS = {"MAX_PAYLOAD_BYTES": 2000}
     second = (echo, ["y" * 1200]) if problem == "too large" else chained.limited_add
     result = chain(chained.repeat, second).enqueue(1200)
-    if problem == "no import":
-        monkeypatch.delattr(chained, "limited_add")
     if problem == "malformed":
         execute("""UPDATE pgbus_messages SET payload = replace(payload::text, '"next"', '"other"')::json""")
     assert (finished(result).status, result.errors[0].exception_class) == ("FAILED", InvalidPayload)

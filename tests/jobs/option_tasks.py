@@ -1,0 +1,102 @@
+"""One task per option. Each takes one argument, so that it can also be a callback or a link."""
+
+from __future__ import annotations
+
+from django.db import connection
+
+from django_pgbus import GiveUp, debounce, ensures_uniqueness, limits_concurrency, limits_rate, task, workflows
+
+SECRET = "s3cr3t-value"
+# What the parent's gather() runs, and how deep in atomic() blocks each run of a task was.
+children: list = []
+depths: list[int] = []
+
+
+def key(value):
+    return "key"
+
+
+def run(value):
+    depths.append(len(connection.atomic_blocks))
+    return value
+
+
+@task
+def plain(value):
+    return run(value)
+
+
+@task(max_attempts=3, timeout=70, expires=700, no_retry_on=KeyError, backoff=lambda error, result: 7)
+def declared(value):
+    return run(value)
+
+
+@task(transactional=True)
+def transactional(value):
+    return run(value)
+
+
+@task(sensitive=("value",))
+def sensitive(value):
+    return run(value)
+
+
+@ensures_uniqueness(key=key, on_conflict="discard")
+@task
+def unique(value):
+    return run(value)
+
+
+@ensures_uniqueness(key=key, strategy="while_executing")
+@task
+def alone(value):
+    return run(value)
+
+
+@limits_concurrency(to=1, key=key)
+@task
+def limited(value):
+    return run(value)
+
+
+@limits_concurrency(to=1, key=key, on_conflict="raise")
+@task
+def limited_or_error(value):
+    return run(value)
+
+
+@limits_rate(to=1000, per=1, burst=1000, key=key)
+@task
+def paced(value):
+    return run(value)
+
+
+@debounce(wait=600, key=key)
+@task
+def debounced(value):
+    return run(value)
+
+
+@task(queue_name="before")
+def previous(value):
+    return value
+
+
+@task(queue_name="before")
+def parent():
+    workflows.gather("children", children)
+
+
+@task(sensitive=("token",))
+def parent_with_secret(token):
+    workflows.gather("children", [(fails, [7, f"Bearer {token}"]), (fails, [8, "public"])])
+
+
+@task
+def fails(order, header):
+    raise GiveUp(f"{header} was refused")
+
+
+@task(takes_context=True)
+def tells_its_task(context):
+    return [context.task_result.task.queue_name, context.task_result.task.priority]
