@@ -38,7 +38,6 @@ TAKES: Final = {
     "batch": Takes(5, 15, runs=SOME),
     "events": Takes(5, 40, runs=SOME),
     "relay": Takes(10, 15),
-    "storm": Takes(5, 75, runs=1),
     "budget": Takes(5, 60, runs=1),
 }
 

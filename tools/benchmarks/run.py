@@ -5,7 +5,7 @@ Run a benchmark and print its results.
     python tools/benchmarks/run.py all --json record.json [--only NAMES | --resume]
 
 BENCH is everyday, jobs, enqueue, latency, depth, snapshot, idle, commits, burst, hotkey, streams, schedules, rates,
-workflows, batch, events, relay, storm, budget or all.
+workflows, batch, events, relay, budget or all.
 
 `--json` prints a JSON object after the table. `--json FILE` saves the results after each benchmark, and `--only`,
 `--resume` or a single BENCH update an existing file. README.md explains the output.

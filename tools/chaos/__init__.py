@@ -1,5 +1,5 @@
 """
-Every kind of work under every kind of fault, and a checker that knows nothing of how the product works inside.
+Run every kind of work under every kind of fault, and check the guarantees from outside the package.
 
-`python3 dev.py chaos` runs it. README.md describes the workload, the faults and the checks.
+`python3 dev.py chaos` runs it. README.md describes the scenarios, the workload, the faults and the checks.
 """

@@ -1,8 +1,8 @@
 """
-What explains that a run ended before its time, or that a lease lapsed.
+The faults that excuse a repeated run or an expired lease.
 
-Only what stands here explains anything. A fault that should be survived without a trace explains nothing: that of LISTEN,
-slow commits, slow connections, a paused queue, a wrong clock by itself.
+A fault that workers must survive without a trace excuses nothing: a lost LISTEN connection, slow commits, latency, a
+paused queue or a wrong clock.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ LOSSES: Final = frozenset(
 
 
 class Causes:
-    """All faults, by the process that they concern."""
+    """The recorded faults, by affected process."""
 
     def __init__(self, faults: Iterable[Fault], runs: Iterable[Run] = ()) -> None:
         self._of: dict[int, list[Fault]] = defaultdict(list)
@@ -44,20 +44,20 @@ class Causes:
                 self._of[run.pid].append(Fault("poison", frozenset({run.pid}), run.began, run.began + DYING))
 
     def any(self, names: Iterable[str], pid: int, start: datetime, end: datetime) -> bool:
-        """Return whether one of these happened to the process, at some time from start to end."""
+        """Return whether one of these faults affected the process between `start` and `end`."""
         wanted = set(names)
         return any(
             fault.name in wanted and fault.after <= end and fault.before + LATE >= start for fault in self._of[pid]
         )
 
     def told(self, pid: int, start: datetime, end: datetime) -> str:
-        """Return what happened to the process around the time from start to end, for whoever reads what is wrong."""
+        """Describe the faults that affected the process around this period, for a violation's message."""
         faults = [fault for fault in self._of[pid] if fault.after <= end + AROUND and fault.before >= start - AROUND]
         times = (f"{fault.name} {fault.after:%H:%M:%S.%f} to {fault.before:%H:%M:%S.%f}" for fault in faults)
         return f"process {pid}: {', '.join(times) or 'nothing'}"
 
     def kills(self, names: Iterable[str]) -> list[tuple[int, datetime, datetime]]:
-        """Return (process, after, before) of each time one of these happened to a process, as the storms want it."""
+        """Return (process, earliest time, latest time) for each occurrence of these faults."""
         wanted = set(names)
         return [
             (pid, fault.after, fault.before)

@@ -1,4 +1,4 @@
-"""The chaos itself: work comes, faults happen, all settles, and the books are read."""
+"""One chaos run: enqueue work, inject faults, wait for the remaining jobs and check the records."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ from tools.chaos.checks import check
 from tools.chaos.faults import Faults
 from tools.chaos.fleet import APPS, LEASE, PROCESSES, Fleet
 from tools.chaos.producers import KINDS, Producer
+from tools.chaos.recording import patiently
 from tools.chaos.samples import Sampler
-from tools.chaos.streams import Streams
+from tools.chaos.sender import Sender
+from tools.chaos.streams.workload import Streams
 from tools.chaos.workflows import checks as workflow_checks
 from tools.chaos.workflows import reading, sending
 from tools.chaos.workflows import tables as workflow_tables
-from tools.storm.patience import patiently
-from tools.storm.sending import Sender
 
 OPEN: Final = """
     SELECT (SELECT count(*) FROM pgbus_messages) + (SELECT count(*) FROM pgbus_delayed)
@@ -35,14 +35,13 @@ OPEN: Final = """
 BACKLOG: Final = 600  # jobs: producers slow down
 WHOLE_DECK_FROM: Final = 300.0  # seconds: a run so long goes on until each fault has happened
 POISON_EVERY: Final = 20.0  # seconds
-STREAM_PRODUCERS: Final = 2
 LONGEST: Final = 600.0
 QUIET: Final = 4.0  # seconds without work before sessions are counted
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Plan:
-    """How long it lasts, what is sent, and what happens."""
+    """The length, workload and faults of a run."""
 
     seconds: float
     seed: int = 1
@@ -50,6 +49,9 @@ class Plan:
     faults: tuple[str, ...] | None = None  # all
     every: float = 2.5  # seconds between two faults
     producers: int = 4
+    stream_producers: int = 2
+    stream_pace: float = 0.48  # the same as `pace`, for the stream's producers
+    whole_deck: bool = False  # continue until each fault has happened, even in a short run
     pace: float = 0.08  # seconds that a producer waits between two transactions
     patience: float = 60.0  # seconds in which nothing moves, though something is open
     totals_take: float = 0.0  # seconds of a transaction of the transactional group, besides what it does
@@ -58,7 +60,7 @@ class Plan:
 
 @dataclass(slots=True, kw_only=True)
 class Found:
-    """What came of it."""
+    """The result of a run."""
 
     settings: dict[str, Any]
     faults: dict[str, int] = field(default_factory=dict)
@@ -87,16 +89,16 @@ class Chaos:
         self.faults = Faults(self.fleet, server, plan.seed, plan.faults)
         self.found = Found(settings={**asdict(plan), "lease": LEASE})
         self.starved: list[float] = []
-        self._pace = plan.pace
+        self._slowdown = 1  # Producers wait this many times longer while there is a backlog.
 
     def run(self) -> Found:
-        """Let it happen and return what was seen."""
+        """Run the plan and return the result."""
         began = time.monotonic()
         execute(tables.CREATE + workflow_tables.CREATE)
         events.declare()
         self.schedules = schedules.Schedules(enabled="schedules" in self.plan.kinds)
-        wanted = STREAM_PRODUCERS if "streams" in self.plan.kinds else 0
-        self.streams = Streams(self.server, self.plan.seed, wanted, lambda: self._pace)
+        wanted = self.plan.stream_producers if "streams" in self.plan.kinds else 0
+        self.streams = Streams(self.server, self.plan.seed, wanted, lambda: self._slowdown * self.plan.stream_pace)
         sampler = Sampler(self.server.postgres.dsn, self.fleet.children, self.starved.append)
         producers = self._producers()
         everybody = [*producers, *self.streams.producers]
@@ -108,7 +110,7 @@ class Chaos:
             sending.send_one_of_each(Random(self.plan.seed), self.plan.kinds)
             for producer in (*everybody, messenger):
                 producer.start()
-            self.storm(producers)
+            self.inject_faults(producers)
             _end(everybody)
             self.streams.end_prepared()
             self.faults.calm()
@@ -128,20 +130,22 @@ class Chaos:
         self.found.seconds = time.monotonic() - began
         return self.found
 
+    def _pace(self) -> float:
+        return self._slowdown * self.plan.pace
+
     def _producers(self) -> list[Producer]:
         plan = self.plan
         return [
-            Producer(number, plan.seed, self.server.settings, lambda: self._pace, plan.kinds)
+            Producer(number, plan.seed, self.server.settings, self._pace, plan.kinds)
             for number in range(1, plan.producers + 1)
         ]
 
-    def storm(self, producers: list[Producer]) -> None:
-        """Let faults happen until the time is over, and in a long run until each has."""
+    def inject_faults(self, producers: list[Producer]) -> None:
+        """Inject faults until the time is over, and in a long run until each has happened."""
         start = time.monotonic()
         end, strike, poison, look = start + self.plan.seconds, start + self.plan.every, start + 5.0, start
-        while (moment := time.monotonic()) < end or (
-            self.plan.seconds >= WHOLE_DECK_FROM and not self.faults.decks and self.faults.names
-        ):
+        whole_deck = self.plan.whole_deck or self.plan.seconds >= WHOLE_DECK_FROM
+        while (moment := time.monotonic()) < end or (whole_deck and not self.faults.decks and self.faults.names):
             self.faults.end()
             if moment >= strike:
                 self.faults.strike()
@@ -152,7 +156,7 @@ class Chaos:
             if moment >= look:
                 self._note_starvation()
                 self.faults.revive()
-                self._pace = self.plan.pace * (10 if self._open() > BACKLOG else 1)
+                self._slowdown = 10 if self._open() > BACKLOG else 1
                 look = moment + 1.0
             time.sleep(0.05)
         self._note_starvation()
@@ -164,7 +168,7 @@ class Chaos:
             connection.close()
 
     def _note_starvation(self) -> None:
-        """A machine that gave nobody a processor explains lapsed leases as a stopped worker does."""
+        """Record CPU starvation as a fault, because it lets leases expire as a stopped worker does."""
         while self.starved:
             late = self.starved.pop()
             self.faults.happened["starved"] += 1
@@ -180,7 +184,7 @@ class Chaos:
         return int(patiently(OPEN)[0][0]) + self.streams.open()
 
     def settle(self) -> int:
-        """Wait until nothing is open; return what is, if nothing moves for too long or it takes too long altogether."""
+        """Wait until no work is left. Return the amount that is left if progress stops or the time runs out."""
         start = moved = time.monotonic()
         seen = None
         while left := self._open():
@@ -194,7 +198,7 @@ class Chaos:
         return left
 
     def read(self, producers: list[Producer], messenger: Sender, sampler: Sampler, unsettled: int) -> None:
-        """Read the books and check them."""
+        """Read the records and check them."""
         execute(tables.INDEXES)
         execute(tables.END_CANCELLED_RUNS)
         with transaction.atomic():  # one snapshot: workers may be at it still
@@ -218,21 +222,19 @@ class Chaos:
     def _check(self, producers: list[Producer], messenger: Sender, sampler: Sampler) -> None:
         found = self.found
         found.faults = dict(self.faults.happened)
-        books = records.read(execute, undone={id for producer in producers for id in producer.undone})
-        causes = Causes(books.faults, books.runs)
-        found.wrong = check(books, sampler.samples, processes=len(self.fleet.members) * PROCESSES) | events.check(
-            causes
-        )
+        seen = records.read(execute, undone={id for producer in producers for id in producer.undone})
+        causes = Causes(seen.faults, seen.runs)
+        found.wrong = check(seen, sampler.samples, processes=len(self.fleet.members) * PROCESSES) | events.check(causes)
         found.wrong |= self.streams.check(causes, self.faults.happened["restart"]) | self.schedules.check()
-        found.workload = books.workload() | {"events": events.workload(), "streams": self.streams.workload()}
+        found.workload = seen.workload() | {"events": events.workload(), "streams": self.streams.workload()}
         found.workload["schedules"] = self.schedules.workload()
-        workflows = reading.read(books, self.plan.kinds)
+        workflows = reading.read(seen, self.plan.kinds)
         found.wrong |= workflow_checks.check(workflows)
         found.workload["workflow parts"] = reading.workload(workflows)
         found.wrong["producers"] = [
             f"{sender.name}: {sender.failed!r}" for sender in (*producers, messenger) if sender.failed is not None
         ]
-        found.seen = books.seen()
+        found.seen = seen.seen()
 
 
 def _end(producers: Iterable[Sender]) -> None:

@@ -20,10 +20,9 @@ from django_pgbus import (
     task,
 )
 from tools.chaos.control_checks import AT_MOST, PER, RATES, RETRY_DELAY, WAIT
+from tools.chaos.recording import note
 from tools.chaos.tables import LAG
-from tools.chaos.tasks import MOST, Expected, Run, _sleep
-from tools.storm.notes import note
-from tools.storm.tasks import limit_key
+from tools.chaos.tasks import MOST, Expected, Run, _sleep, limit_key
 
 FAILS: Final = 0.25  # the share of runs that fail, so that retries meet cancellations, deadlines and rate limits
 SNOOZES: Final = 0.1

@@ -1,4 +1,4 @@
-"""A shuffled deck of what may happen: each once before any comes again, each noted with the database's clock."""
+"""A shuffled deck of faults. The whole deck is used before it is shuffled again, and each fault is recorded."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import Any, Final, NamedTuple
 
-from tools.storm.patience import patiently
+from tools.chaos.recording import patiently
 
 WAY: Final = ("drop", "refuse", "delay", "stall", "stall_and_reset", "cut")  # what happens on the way to the server
 NOTE: Final = "INSERT INTO chaos_faults (name, pids, after, before, detail) VALUES (%s, %s, %s, clock_timestamp(), %s)"
 
 
 class Lasting(NamedTuple):
-    """A fault that goes on: until when, how it ends, and what is noted then."""
+    """A fault that is still active: when and how it ends, and what to record then."""
 
     due: float
     end: Callable[[], list[int] | None]
@@ -28,10 +28,10 @@ class Lasting(NamedTuple):
 
 class Deck:
     """
-    What may happen, by name.
+    The faults, by name.
 
-    A fault returns the processes that it concerns, perhaps a word about it, and, if it lasts, its seconds and what ends it,
-    which may return those that it has come to concern meanwhile.
+    A fault returns the affected process ids and an optional detail. A lasting fault also returns its length in seconds
+    and a function that ends it, which may return more affected processes.
     """
 
     def __init__(self, seed: int, faults: dict[str, Callable[[], Any]]) -> None:
@@ -43,7 +43,7 @@ class Deck:
         self._deck: list[str] = []
 
     def strike(self) -> None:
-        """Let the next of the deck happen."""
+        """Inject the next fault of the deck."""
         if not self.names:
             return
         if not self._deck:
@@ -64,7 +64,7 @@ class Deck:
         self.decks += not self._deck
 
     def end(self, *, all_of_them: bool = False) -> None:
-        """End what has lasted long enough."""
+        """End the lasting faults whose time is over."""
         for lasting in self.lasting[:]:
             if lasting in self.lasting and (all_of_them or time.monotonic() >= lasting.due):
                 self.lasting.remove(lasting)  # first: ending may take a while, in which others end

@@ -1,4 +1,4 @@
-"""Events in the chaos: the four handlers of the storm, published with duplicates, and what must hold of them."""
+"""Events in the chaos run: four handlers, and some events that are published twice."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from typing import Any, Final
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
 from tests.processes.harness import execute
+from tools.chaos import event_checks, event_handlers
 from tools.chaos.causes import KILLS, STOPS, Causes
-from tools.storm import event_books, event_handlers
 
-# A run of a handler knows neither message nor delivery: whoever was silent for longer than a lease may have been replaced.
+# A handler does not know its delivery number, so any fault that can cost a lease excuses a repeated run.
 REPEATS: Final = KILLS | STOPS | {"stop_child", "stop_worker", "stall", "stall_and_reset", "starved"}
 CREATE: Final = (
     event_handlers.CREATE
@@ -22,18 +22,18 @@ PUBLISHED: Final = "INSERT INTO chaos_published (event) SELECT unnest(%s::uuid[]
 
 
 def declare() -> None:
-    """Make the tables of the books, and the subscriptions."""
+    """Create the tables and the subscriptions."""
     execute(CREATE)
-    subscriptions.declare(handlers[path] for path in event_books.PATHS.values())
+    subscriptions.declare(handlers[path] for path in event_checks.PATHS.values())
 
 
 def check(causes: Causes) -> dict[str, list[str]]:
-    """Return what is wrong by check."""
+    """Return the violations by check."""
     published = Counter(event for (event,) in execute("SELECT event FROM chaos_published"))
     kills = causes.kills(REPEATS)
-    _, _, unexplained = event_books.repeats(event_books.noted(), kills)
+    _, _, unexplained = event_checks.repeats(event_checks.noted(), kills)
     ledger, others = [], []
-    for line in event_books.wrong(published):
+    for line in event_checks.wrong(published):
         (ledger if "in the ledger" in line else others).append(line)
     return {"events": others, "event-effects": ledger, "event-claims": unexplained}
 
@@ -42,7 +42,7 @@ def workload() -> dict[str, int]:
     """Return how many were published and run."""
     rows: Iterable[tuple[Any, ...]] = execute(
         "SELECT (SELECT count(*) FROM chaos_published), (SELECT count(DISTINCT event) FROM chaos_published),"
-        " (SELECT count(*) FROM event_storm_runs), (SELECT count(*) FROM event_storm_ledger),"
+        " (SELECT count(*) FROM chaos_event_runs), (SELECT count(*) FROM chaos_event_ledger),"
         " (SELECT coalesce(sum(amount), 0)::int FROM pgbus_event_counts WHERE status = 'skipped')"
     )
     ((published, events, runs, ledger, skipped),) = rows

@@ -1,8 +1,8 @@
 """
-What happens to the workers, the server and the way between them.
+The faults that affect the workers, the server and the connections between them.
 
-Each fault is noted with the processes it concerns, and the database's clock before and after it. One that lasts is begun,
-and ended when its time is over, while others go on.
+Each fault is recorded with the affected processes, and the database's time before and after it. A lasting fault ends
+when its time is over, and other faults may happen meanwhile.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from tests.processes.server import Server
 from tools.chaos.deck import NOTE, Deck, now
 from tools.chaos.fleet import LEASE, PROCESSES, SKEW, Fleet, Member
 from tools.chaos.producers import QUEUES
-from tools.storm.patience import patiently
+from tools.chaos.recording import patiently
 
 LONGER: Final = LEASE + 2.5  # than a lease
 PATIENCE: Final = 120.0  # seconds until a worker that was asked to end has, on a machine that others use
@@ -30,19 +30,20 @@ UNREACHABLE: Final = "The database cannot be reached"
 
 
 class Faults(Deck):
-    """All that may happen."""
+    """Every fault, as a method."""
 
     def __init__(self, fleet: Fleet, server: Server, seed: int, names: Iterable[str] | None = None) -> None:
-        wanted = FAULTS.keys() if names is None else set(names)
+        wanted = list(FAULTS if names is None else names)
         if fleet.library is None:
-            wanted -= {"skew"}
-        super().__init__(seed, {name: getattr(self, name) for name in FAULTS if name in wanted})
+            wanted = [name for name in wanted if name != "skew"]
+        super().__init__(seed, {name: getattr(self, name) for name in wanted})
+        self.names = wanted  # A name that is given several times is in the deck that often.
         self.fleet, self.server = fleet, server
         self.wrong: list[str] = []  # workers that ended by themselves, or did not when they were asked to
         self.revived = 0
 
     def revive(self) -> None:
-        """Start workers that ended by themselves: they may if the database was away when they were started."""
+        """Restart workers that exited. That is allowed only if the database was down when they started."""
         for member in self.fleet.members:
             if (code := member.worker.process.poll()) is not None:
                 self.revived += 1
@@ -58,7 +59,7 @@ class Faults(Deck):
                 os.kill(pid, signal.SIGKILL)
         until(lambda: not any(alive(pid) for pid in pids))
         for pid in pids:
-            patiently("INSERT INTO storm_kills (pid) VALUES (%s)", pid)
+            patiently("INSERT INTO chaos_kills (pid) VALUES (%s)", pid)
 
     def kill_child(self) -> Any:
         children = self.fleet.children()
@@ -76,7 +77,7 @@ class Faults(Deck):
         return pids, member.name
 
     def kill_supervisor(self) -> Any:
-        """Kill -9 of a supervisor alone: its processes see that, stop as if asked to, and leave nothing."""
+        """Kill only a supervisor. Its processes must notice and shut down."""
         member = self.random.choice(self.fleet.members)
         pids = member.pids()
         os.kill(member.worker.pid, signal.SIGKILL)
@@ -109,7 +110,7 @@ class Faults(Deck):
         return self._stop(member.pids(), member.name)
 
     def _replace(self, member: Member) -> list[int]:
-        """Stop it as a deploy does, and start it as it is meant to be now."""
+        """Stop a worker as a deploy does, and start it with its current configuration."""
         pids = member.pids()
         _signal(pids, signal.SIGCONT)  # one that is stopped hears nothing
         member.worker.send(signal.SIGTERM)
@@ -124,13 +125,13 @@ class Faults(Deck):
         return pids
 
     def skew(self) -> Any:
-        """Let a worker come back with another clock: behind, ahead, behind, ..."""
+        """Restart the skewed worker with the opposite clock offset."""
         member = self.fleet.members[-1]
         member.skew = -SKEW if member.skew > 0 else SKEW
         return self._replace(member), f"{member.name} {member.skew:+d} s"
 
     def deploy(self) -> Any:
-        """Replace one worker after the other by another version; the next deploy replaces it by the one that knows all."""
+        """Replace each worker in turn with a version that lacks a task. The next deploy restores the task."""
         version = "both"
         if all(member.version == "both" for member in self.fleet.members):
             version = self.random.choice(("before", "after"))
@@ -141,7 +142,7 @@ class Faults(Deck):
         return pids, version
 
     def calm(self) -> None:
-        """Let everything be as it should be: the last version, nobody stopped, the way free."""
+        """End all faults, and restore the version that has every task."""
         self.end(all_of_them=True)
         for member in self.fleet.members:
             if member.version != "both":
@@ -190,7 +191,7 @@ class Faults(Deck):
         return self.fleet.proxied(), f"{self.fleet.proxy.drop()} connections"
 
     def _proxied_after(self, end: Callable[[], None]) -> Callable[[], list[int]]:
-        """Return what ends a fault and tells who is there then: a process that was born meanwhile has met it, too."""
+        """Wrap the end of a fault so that it returns the proxied processes, including those started meanwhile."""
 
         def over() -> list[int]:
             end()
@@ -211,12 +212,12 @@ class Faults(Deck):
         return self.fleet.proxied(), f"{self.fleet.proxy.delay:.2f} s", 5.0, self._proxied_after(end)
 
     def stall(self) -> Any:
-        """Be silent for longer than a lease, then let flow what was held back."""
+        """Forward nothing for longer than a lease, then forward what was held back."""
         self.fleet.proxy.stall()
         return self.fleet.proxied(), "", LONGER, self._proxied_after(self.fleet.proxy.flow)
 
     def stall_and_reset(self) -> Any:
-        """Be silent for longer than a lease, then reset."""
+        """Forward nothing for longer than a lease, then reset the connections."""
         self.fleet.proxy.stall()
 
         def end() -> None:

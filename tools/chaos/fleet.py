@@ -1,4 +1,4 @@
-"""The workers of the chaos: some reach the server directly, some through the proxy, some have a wrong clock."""
+"""The workers of a run. One connects directly, one through the proxy, and one has a wrong clock."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ LEASE: Final = 5.0
 PGBUS: Final = {"VISIBILITY_TIMEOUT": LEASE, "BACKOFF_BASE": 0.2, "BACKOFF_CAP": 3.0, "MAX_ATTEMPTS": 200}
 PROCESSES: Final = 2
 OPTIONS: Final = (f"--processes={PROCESSES}", "--threads=4", "--grace=2")
-APPS: Final = [*WORKER_APPS, "tools.storm.followers"]
+APPS: Final = [*WORKER_APPS, "tools.chaos.streams"]
 SWEEPS: Final = 5  # seconds between two
 SKEW: Final = 600  # seconds
 PATIENCE: Final = 180.0  # seconds until all work, on a machine that others use
@@ -27,7 +27,7 @@ PATIENCE: Final = 180.0  # seconds until all work, on a machine that others use
 
 @dataclass(slots=True)
 class Member:
-    """One worker, and what it is started with."""
+    """One worker and its configuration."""
 
     name: str
     proxied: bool = False
@@ -46,7 +46,7 @@ class Member:
 
 
 class Fleet:
-    """All workers of a run; who is killed or deployed is started again under its name."""
+    """All workers of a run. A worker keeps its name when it is restarted."""
 
     def __init__(
         self, start: Callable[..., RunWorker], server: Server, folder: Path, settings: dict[str, Any] | None = None
@@ -63,7 +63,7 @@ class Fleet:
         ]
 
     def start(self, member: Member) -> None:
-        """Start it anew, as it is meant to be now."""
+        """Start a worker with its current configuration."""
         there = {"HOST": "127.0.0.1", "PORT": str(self.proxy.port)} if member.proxied else {}
         settings: dict[str, Any] = {
             "INSTALLED_APPS": APPS,
@@ -81,7 +81,7 @@ class Fleet:
         )
 
     def begin(self) -> None:
-        """Start all, and wait until they work."""
+        """Start all workers and wait until they are ready."""
         for member in self.members:
             self.start(member)
         for member in self.members:
@@ -95,7 +95,7 @@ class Fleet:
         return [pid for member in self.members if member.proxied for pid in member.pids()]
 
     def stop(self) -> list[str]:
-        """Ask all to end, and return what was wrong with that."""
+        """Ask all workers to shut down, and return a sentence for each that did not exit cleanly."""
         for member in self.members:
             member.worker.send(signal.SIGTERM)
         found = []

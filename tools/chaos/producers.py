@@ -1,7 +1,7 @@
 """
-What sends in the chaos: jobs of all kinds, each noted as sent in the transaction that enqueues it.
+Enqueue jobs of every kind.
 
-So what is noted was committed, and what was committed is noted, whatever became of a reply.
+Each job is recorded in the transaction that enqueues it, so the record is exact even if a commit's reply is lost.
 """
 
 from __future__ import annotations
@@ -14,12 +14,11 @@ from typing import Any, Final
 
 from django.db import connection, transaction
 
-from django_pgbus import Batch, cancel, publish_many
-from tools.chaos import control_tasks, events, schedules, tasks
+from django_pgbus import Batch, cancel, enqueue_many, publish_many
+from tools.chaos import batches, control_tasks, event_handlers, events, schedules, tasks
+from tools.chaos.sender import Sender
 from tools.chaos.tables import CALLED, CANCELLED, DEADLINE, HAS_STARTED, SENT
 from tools.chaos.workflows import sending
-from tools.storm import batches, event_handlers
-from tools.storm.sending import Sender
 
 QUEUES: Final = ("default", "mail", "reports")
 LIMITED: Final = 6  # keys of each limit
@@ -33,6 +32,7 @@ KINDS: Final[dict[str, int]] = {
     "limited": 18,
     "limited_unique": 6,
     "limited_once": 4,
+    "bulk": 1,
     "delayed": 8,
     "transactional": 10,
     "failing": 4,
@@ -59,7 +59,7 @@ AGAIN: Final = 0.15  # of the events are published once more
 
 
 class Undone(Exception):
-    """The caller's transaction is rolled back."""
+    """Raised to roll back the caller's transaction."""
 
 
 def _execute(statement: str, values: Any) -> int:
@@ -70,7 +70,7 @@ def _execute(statement: str, values: Any) -> int:
 
 
 class Producer(Sender):
-    """One that enqueues; ids that were rolled back stand in `undone`."""
+    """A thread that enqueues jobs. `undone` lists the ids of those that it rolled back."""
 
     def __init__(
         self, number: int, seed: int, settings: dict[str, Any], pace: Callable[[], float], kinds: Iterable[str]
@@ -90,7 +90,7 @@ class Producer(Sender):
         return f"only-{kind}-{self.random.randrange(ONLY)}"
 
     def _send(self, kind: str, task: Any, *arguments: Any, key: str | None = None, batch: int | None = None) -> int:
-        """Enqueue and note it, in one transaction."""
+        """Enqueue a job and record it, in one transaction."""
         with transaction.atomic():
             id = int(task.enqueue(*arguments).id)
             with connection.cursor() as cursor:
@@ -129,6 +129,29 @@ class Producer(Sender):
     def send_limited_once(self) -> None:
         only = self._only("1o")
         self._send("limited_once", tasks.one_once, self._limit("1o"), only, self._seconds(0.0, 0.05), key=only)
+
+    def send_bulk(self) -> None:
+        """Enqueue limited and unique jobs with `enqueue_many()`, in a batch or without one."""
+        if self.random.random() < 0.5:
+            with Batch(f"of {self.name}", **batches.CALLBACKS) as batch:
+                self._send_bulk(batch.id)
+        else:
+            with transaction.atomic():
+                self._send_bulk(None)
+
+    def _send_bulk(self, batch: int | None) -> None:
+        keys = [
+            (tasks.one, lambda: [self._limit("one")]),
+            (tasks.two, lambda: [self._limit("two")]),
+            (tasks.four_alone, lambda: [self._limit("4u"), self._only("4u")]),
+            # These keys are new, because a duplicate would return the id of a job outside the batch.
+            (tasks.once, lambda: [f"only-bulk-{self.random.getrandbits(64):x}"]),
+        ]
+        for task, draw in keys:
+            calls = [([*draw(), self._seconds()], {}) for _ in range(self.random.randint(1, 5))]
+            results = enqueue_many(task, [*calls, *calls[:2]])
+            _execute(SENT, ["bulk", None, batch, [int(result.id) for result in results]])
+        self.tried["bulk"] += 1
 
     def send_delayed(self) -> None:
         later = timedelta(seconds=self.random.uniform(0.1, 4))
@@ -242,7 +265,7 @@ class Producer(Sender):
         self.tried["chains"] += 1
 
     def send_events(self) -> None:
-        """Publish some, of which some were published before."""
+        """Publish a few events, and sometimes one that was published before."""
         ids = [uuid.UUID(int=self.random.getrandbits(128), version=4) for _ in range(self.random.randint(1, 4))]
         if self._events and self.random.random() < AGAIN * len(ids):
             ids.append(self.random.choice(self._events))
@@ -263,7 +286,7 @@ class Producer(Sender):
         self.tried["schedules"] += 1
 
     def send_rolled_back(self) -> None:
-        """Enqueue in a caller's transaction that ends in nothing."""
+        """Enqueue jobs in a transaction that is rolled back."""
         ids = []
         try:
             with transaction.atomic():

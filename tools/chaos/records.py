@@ -1,4 +1,4 @@
-"""What was written down, read in one go, in the shape in which it is checked."""
+"""Read the records of a finished run into the form that the checks use."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from datetime import datetime
 from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
-from tools.storm import batches, books
-from tools.storm.books import Execute
+from tools.chaos import batches, overlaps
+from tools.chaos.overlaps import Execute
 
 LEFT: Final = {
     "in the line": "SELECT id, task FROM pgbus_messages",
@@ -36,7 +36,7 @@ class Sent(NamedTuple):
 
 
 class Run(NamedTuple):
-    """A run that was noted, and the delivery under which it ran (None: nobody saw its claim)."""
+    """A recorded run. `delivery` is None if its claim was not recorded."""
 
     id: int
     kind: str
@@ -51,7 +51,7 @@ class Run(NamedTuple):
 
 
 class Move(NamedTuple):
-    """A job as it stood after one of its moves; `lapsed`: it was leased before, and the lease was over."""
+    """A job's state after one of its moves. `lapsed` means that its lease had expired."""
 
     id: int
     place: str
@@ -67,7 +67,7 @@ class Move(NamedTuple):
 
 
 class Fault(NamedTuple):
-    """What happened, to whom, at some time between two."""
+    """A fault that affected these processes at some time between `after` and `before`."""
 
     name: str
     pids: frozenset[int]
@@ -113,7 +113,7 @@ class Call(NamedTuple):
 
 @dataclass(slots=True, kw_only=True)
 class Records:
-    """Everything that was seen."""
+    """All records of a run."""
 
     sent: dict[int, Sent] = field(default_factory=dict)
     undone: set[int] = field(default_factory=set)  # enqueued in transactions that were rolled back
@@ -163,7 +163,7 @@ class Records:
         return {kind: dict(counts) for kind, counts in sorted(found.items())}
 
     def seen(self) -> dict[str, Any]:
-        """Return figures that say whether anything was tried."""
+        """Return the figures that show whether the run tested anything."""
         steps = [step for moves in self.moves.values() for step in pairwise(moves)]
         return {
             "moves": sum(map(len, self.moves.values())),
@@ -183,7 +183,7 @@ class Records:
 
 
 def read(execute: Execute, undone: Iterable[int] = ()) -> Records:
-    """Return what is in the books of a run that is over."""
+    """Read the records of a finished run."""
     moves: dict[int, list[Move]] = defaultdict(list)
     for row in execute(
         "SELECT id, place, delivery, attempts, leased, lapsed, suspect, worker, reason, at, queue"
@@ -194,14 +194,14 @@ def read(execute: Execute, undone: Iterable[int] = ()) -> Records:
     runs = [
         under_its_delivery(Run(*row), moves[row[0]])
         for row in execute(
-            "SELECT id, kind, worker, pid, began, ended, outcome, NULL, lag, argument FROM storm_runs ORDER BY began"
+            "SELECT id, kind, worker, pid, began, ended, outcome, NULL, lag, argument FROM chaos_runs ORDER BY began"
         )
     ]
     endings: dict[int, list[Ending]] = defaultdict(list)
     for place, how, table in (("archive", OUTCOME, "pgbus_archive"), ("dead", "reason", "pgbus_dead_letters")):
         for id, *rest in execute(f"SELECT id, {how}, attempts, delivery, task FROM {table}"):
             endings[id].append(Ending(place, *rest))
-    seen = books.read(execute)
+    seen = overlaps.read(execute)
     members = Counter(one.batch for one in sent.values() if one.batch is not None)
     gathered = {id for (id,) in execute(GATHERED)}
     return Records(

@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """
-Run the chaos by hand, on a server of its own, and say what came of it:
+Run the chaos test on a new PostgreSQL server, and print the result:
 
     python tools/chaos/run.py [--minutes 10] [--seed 1] [--json]
     python tools/chaos/run.py --minutes 1 --only kill_child,stop_child --kinds limited,unique
+    python tools/chaos/run.py --scenario storm|mix [--minutes 1]     (the same options, with other defaults)
     python tools/chaos/run.py --scenario relay|failover [--json]     (each has its own --help)
 
-Ends with 1 if any check is red. README.md says what is done and what is checked.
+The exit status is 1 if a check fails. README.md describes the scenarios and the checks.
 """
 
 from __future__ import annotations
@@ -18,30 +19,44 @@ import os
 import sys
 import tempfile
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from tools.chaos.chaos import Found
+    from tools.chaos.chaos import Chaos, Found, Plan
 
 ROOT = Path(__file__).resolve().parents[2]
-SCENARIOS = ("default", "relay", "failover")  # each but the first is a package here with a main(argv)
-TOLD = 3  # of the violations of a check
+OWN_PROGRAMS = ("relay", "failover")  # each is a package here with a main(argv)
+# The defaults in which a scenario differs from the default run.
+SCENARIOS: dict[str, dict[str, Any]] = {
+    "default": {},
+    "storm": {
+        "minutes": 1.0,
+        "kinds": ("limited", "limited_unique", "limited_once", "unique", "alone", "bulk", "batch", "events", "streams"),
+        "only": ("kill_child",) * 18 + ("kill_worker",) * 3 + ("restart",),
+        "every": 1.0,
+        "stream_producers": 8,
+        "stream_pace": 0.1,
+        "whole_deck": True,
+    },
+    "mix": {"minutes": 1.0, "kinds": (), "only": ("kill_child",) * 3 + ("kill_worker",), "every": 5.0, "producers": 2},
+}
+TOLD = 3  # violations printed per check
 SERVER = {"fsync": "on", "max_connections": "200", "max_prepared_transactions": "32", "max_wal_size": "512MB"}
 
 
 def names(text: str) -> tuple[str, ...]:
-    """Return what is separated by commas."""
+    """Split a comma-separated list."""
     return tuple(name.strip() for name in text.split(",") if name.strip())
 
 
 def main(arguments: list[str] | None = None) -> int:
-    """Run it."""
+    """Run the command line and return its exit status."""
     sys.path.insert(0, str(ROOT))
     # No abbreviations: the other arguments belong to the scenario, and one of them may begin like --scenario.
     selector = argparse.ArgumentParser(add_help=False, allow_abbrev=False)
-    selector.add_argument("--scenario", choices=SCENARIOS, default="default", help="what to run")
+    selector.add_argument("--scenario", choices=[*SCENARIOS, *OWN_PROGRAMS], default="default", help="what to run")
     selected, arguments = selector.parse_known_args(arguments)
-    if selected.scenario != "default":
+    if selected.scenario in OWN_PROGRAMS:
         return importlib.import_module(f"tools.chaos.{selected.scenario}").main(arguments)
 
     parser = argparse.ArgumentParser(
@@ -56,9 +71,13 @@ def main(arguments: list[str] | None = None) -> int:
     parser.add_argument("--every", type=float, default=2.5, help="seconds between two faults")
     parser.add_argument("--pace", type=float, default=0.08, help="seconds between two transactions of a producer")
     parser.add_argument("--producers", type=int, default=4)
+    parser.add_argument("--stream-producers", type=int, default=2)
+    parser.add_argument("--stream-pace", type=float, default=0.48, help="--pace for the stream's producers")
+    parser.add_argument("--whole-deck", action="store_true", help="continue until each fault has happened")
     parser.add_argument("--totals-take", type=float, default=0.0, help="seconds of a transaction of the group `totals`")
     parser.add_argument("--settle", type=float, default=600.0, help="seconds to wait for the remaining jobs at the end")
     parser.add_argument("--logs", type=Path, help="keep the workers' logs in this folder")
+    parser.set_defaults(**SCENARIOS[selected.scenario])
     options = parser.parse_args(arguments)
 
     os.environ["PGBUS_EMBEDDED"] = "0"  # the test settings start no server
@@ -68,8 +87,9 @@ def main(arguments: list[str] | None = None) -> int:
 
     django.setup()
 
-    from tools.chaos.chaos import Plan
+    from tools.chaos.chaos import Chaos, Plan
     from tools.chaos.faults import FAULTS
+    from tools.chaos.mix.scenario import Mix
     from tools.chaos.producers import KINDS
 
     for given, known in ((options.only or (), FAULTS), (options.without, FAULTS), (options.kinds or (), KINDS)):
@@ -79,26 +99,28 @@ def main(arguments: list[str] | None = None) -> int:
     plan = Plan(
         seconds=options.minutes * 60,
         seed=options.seed,
-        kinds=options.kinds or tuple(KINDS),
+        kinds=tuple(KINDS) if options.kinds is None else options.kinds,
         faults=faults,
         every=options.every,
         pace=options.pace,
         producers=options.producers,
+        stream_producers=options.stream_producers,
+        stream_pace=options.stream_pace,
+        whole_deck=options.whole_deck,
         longest=options.settle,
         totals_take=options.totals_take,
     )
-    found = run(plan, options.logs)
+    found = run(Mix if selected.scenario == "mix" else Chaos, plan, options.logs)
     tell(found)
     if options.json:
         print(json.dumps(as_json(found), default=str))
     return int(bool(found.red))
 
 
-def run(plan: object, logs: Path | None = None) -> Found:
-    """Run a plan on a server of its own."""
+def run(scenario: type[Chaos], plan: Plan, logs: Path | None = None) -> Found:
+    """Run a plan on a new PostgreSQL server."""
     from tests.processes.harness import started
     from tests.processes.server import SETTINGS, own_server
-    from tools.chaos.chaos import Chaos
 
     with tempfile.TemporaryDirectory(prefix="pgbus-chaos-") as temporary:
         folder = logs or Path(temporary)
@@ -107,11 +129,11 @@ def run(plan: object, logs: Path | None = None) -> Found:
             own_server(options={**SETTINGS, **SERVER}) as server,
             started(folder, server.settings, tell=False) as start,
         ):
-            return Chaos(plan, start, server, folder).run()
+            return scenario(plan, start, server, folder).run()
 
 
 def tell(found: Found) -> None:
-    """Print what happened, what was done, and what is wrong."""
+    """Print the faults, the workload and the violations."""
     print("faults:   ", ", ".join(f"{name} {number}" for name, number in sorted(found.faults.items())))
     print("workload:")
     for kind, counts in found.workload.items():

@@ -1,4 +1,4 @@
-"""What is looked at each second: sessions by name, memory of each process, locks waited for, sizes of tables."""
+"""Sample the sessions, process memory, lock waits and table sizes once a second."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import Any, Final
 import psycopg
 
 from tests.processes.harness import JOBS, memory
-from tools.storm.batches import UNBALANCED
+from tools.chaos.batches import UNBALANCED
 
 # The default IDLE_CONNECTION_TIMEOUT of 3 s, the worker's check once a second, and a margin for a busy machine.
 KEPT_SESSIONS_SECONDS: Final = 10.0
@@ -33,7 +33,7 @@ STARVED: Final = 2.0  # seconds late: this machine gave nobody a processor
 
 @dataclass(slots=True)
 class Samples:
-    """All that was seen."""
+    """All samples of a run."""
 
     sessions: list[Counter[str]] = field(default_factory=list)
     in_transaction: list[int] = field(default_factory=list)
@@ -45,7 +45,7 @@ class Samples:
 
 
 class Sampler(threading.Thread):
-    """Looks each second, until it is stopped; `starved` is called with the seconds that a look was late."""
+    """A thread that takes the samples. It calls `starved` with the seconds by which a sample was late."""
 
     def __init__(
         self, dsn: dict[str, Any], children: Callable[[], list[int]], starved: Callable[[float], None]
@@ -57,7 +57,7 @@ class Sampler(threading.Thread):
         self._connection: Any = None
 
     def run(self) -> None:
-        """Look."""
+        """Take samples until the thread is stopped."""
         due = time.monotonic()
         while not self.stopping.wait(max(0.0, due - time.monotonic())):
             if (late := time.monotonic() - due) > STARVED:

@@ -10,7 +10,7 @@ from typing import Any, Final
 from django_pgbus import pause_schedule, schedule
 from tests.processes.harness import execute
 from tools.chaos import slots, tasks
-from tools.storm.patience import patiently
+from tools.chaos.recording import patiently
 
 APP: Final = "tools.chaos.scheduled"
 IN_CODE: Final = frozenset({"code-all", "code-latest", "code-cron", "code-old", "code-new"})

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
-from tools.storm.books import Execute
+from tools.chaos.overlaps import Execute
 
 CREATE: Final = """
     CREATE TABLE slot_firsts (name text PRIMARY KEY, slot timestamptz NOT NULL);

@@ -1,15 +1,15 @@
-"""The tables of the books, beside those of the storm, and the triggers that see every move of a job; none of pgbus' own."""
+"""The test's own tables, and the triggers that record every move of a job."""
 
 from __future__ import annotations
 
 from typing import Final
 
-from tools.storm import tables
+from tools.chaos import run_tables
 
 CREATE: Final = (
-    tables.CREATE
+    run_tables.CREATE
     + """
-    ALTER TABLE storm_runs
+    ALTER TABLE chaos_runs
         ADD COLUMN token uuid UNIQUE, ADD COLUMN kind text, ADD COLUMN attempt int, ADD COLUMN outcome text,
         ADD COLUMN lag float8, ADD COLUMN argument text;
     CREATE TABLE chaos_sent (
@@ -98,7 +98,7 @@ CREATE: Final = (
     CREATE FUNCTION chaos_note_lapsed_cancel() RETURNS trigger LANGUAGE plpgsql AS $$
     BEGIN
         INSERT INTO chaos_lapsed_cancels (id) VALUES (OLD.id) ON CONFLICT DO NOTHING;
-        INSERT INTO storm_deliveries (id, delivery) VALUES (OLD.id, OLD.delivery + 1);
+        INSERT INTO chaos_deliveries (id, delivery) VALUES (OLD.id, OLD.delivery + 1);
         RETURN OLD;
     END $$;
     CREATE TRIGGER chaos_lapsed_cancel BEFORE DELETE ON pgbus_messages FOR EACH ROW
@@ -120,25 +120,25 @@ CREATE: Final = (
 )
 INDEXES: Final = """
     CREATE INDEX ON chaos_moves (id);
-    CREATE INDEX ON storm_runs (id);
+    CREATE INDEX ON chaos_runs (id);
     ANALYZE;
 """
 # A reply may be lost, and the row be there: the run has made its token up, and says it again.
 BEGAN: Final = """
-    INSERT INTO storm_runs (token, id, worker, pid, kind, attempt, limited, allowed, sole)
+    INSERT INTO chaos_runs (token, id, worker, pid, kind, attempt, limited, allowed, sole)
     VALUES (%s::uuid, %s::bigint, %s::uuid, %s::int, %s::text, %s::int, %s::text, %s::int, %s::text)
     ON CONFLICT (token) DO NOTHING
 """
 ENDED: Final = """
-    UPDATE storm_runs SET ended = clock_timestamp(), outcome = %s::text WHERE token = %s::uuid AND ended IS NULL
+    UPDATE chaos_runs SET ended = clock_timestamp(), outcome = %s::text WHERE token = %s::uuid AND ended IS NULL
 """
 SENT: Final = """
     INSERT INTO chaos_sent (id, kind, key, batch_id)
     SELECT sent.id, %s::text, %s::text, %s::bigint FROM unnest(%s::bigint[]) AS sent (id)
     ON CONFLICT (id) DO NOTHING
 """
-LAG: Final = "UPDATE storm_runs SET lag = %s::float8, argument = %s::text WHERE token = %s::uuid"
-HAS_STARTED: Final = "SELECT 1 FROM storm_runs WHERE id = %s::bigint LIMIT 1"
+LAG: Final = "UPDATE chaos_runs SET lag = %s::float8, argument = %s::text WHERE token = %s::uuid"
+HAS_STARTED: Final = "SELECT 1 FROM chaos_runs WHERE id = %s::bigint LIMIT 1"
 # These three follow the call to pgbus in its transaction, so the job's row is still locked when the time is taken.
 CANCELLED: Final = "INSERT INTO chaos_cancels (id, accepted) VALUES (%s::bigint, %s::boolean)"
 CALLED: Final = "INSERT INTO chaos_calls (id, key, argument) VALUES (%s::bigint, %s::text, %s::text)"
@@ -148,10 +148,10 @@ DEADLINE: Final = """
 """
 # A cancelled job is not requeued when its process dies, so no delivery number ends a run that never recorded its end.
 END_CANCELLED_RUNS: Final = """
-    INSERT INTO storm_deliveries (id, delivery, at)
+    INSERT INTO chaos_deliveries (id, delivery, at)
     SELECT move.id, move.delivery + 1, move.at
     FROM chaos_moves AS move
     WHERE move.reason = 'discarded'
-      AND EXISTS (SELECT 1 FROM storm_runs AS run WHERE run.id = move.id AND run.ended IS NULL)
+      AND EXISTS (SELECT 1 FROM chaos_runs AS run WHERE run.id = move.id AND run.ended IS NULL)
 """
 LAST_MOVE: Final = "SELECT max(move) FROM chaos_moves"

@@ -1,7 +1,7 @@
 """
-The jobs of the chaos, one for each kind of work.
+The tasks of the chaos run, one for each kind of work.
 
-Each notes when it began and ended, and how, on a connection of its own that leads past the proxy.
+Each records its start, end and outcome on a separate connection that bypasses the proxy.
 """
 
 from __future__ import annotations
@@ -19,20 +19,31 @@ from django.conf import settings
 from django.db import connection
 
 from django_pgbus import Snooze, ensures_uniqueness, limits_concurrency, task
+from tools.chaos.recording import note
 from tools.chaos.tables import BEGAN, ENDED
-from tools.storm.notes import note
-from tools.storm.tasks import limit_key, soon, unique_key
 
 MOST: Final = 40  # attempts of what must not become a dead letter: the kills are many
 FEW: Final = 3  # attempts of what must
 
 
 class Expected(Exception):
-    """The job fails as it was told to."""
+    """A planned failure."""
+
+
+def soon(exception: BaseException, result: Any) -> float:
+    return 0.2
+
+
+def limit_key(limited: str, *args: Any) -> str:
+    return limited
+
+
+def unique_key(limited: str, only: str, *args: Any) -> str:
+    return only
 
 
 class Run:
-    """A run that notes its beginning and its end."""
+    """A run that records its start and its end."""
 
     def __init__(self, kind: str, context: Any, limited: str | None, allowed: int | None, only: str | None) -> None:
         result = context.task_result
@@ -69,7 +80,7 @@ def _run(
 
 
 def _sleep(seconds: float) -> None:
-    """Sleep in short pieces, so that a superseded run can be told."""
+    """Sleep in short steps, so that the worker can interrupt the run."""
     end = time.monotonic() + seconds
     while (left := end - time.monotonic()) > 0:
         time.sleep(min(left, 0.05))
@@ -135,6 +146,13 @@ def two_alone(context: Any, limited: str, only: str, seconds: float) -> None:
     _run("limited_unique", context, seconds, limited, 2, only)
 
 
+@ensures_uniqueness(key=unique_key, strategy="while_executing")
+@limits_concurrency(to=4, key=limit_key)
+@task(takes_context=True, backoff=soon, max_attempts=MOST)
+def four_alone(context: Any, limited: str, only: str, seconds: float) -> None:
+    _run("limited_unique", context, seconds, limited, 4, only)
+
+
 @ensures_uniqueness(key=unique_key, on_conflict="discard")
 @limits_concurrency(to=1, key=limit_key)
 @task(takes_context=True, backoff=soon, max_attempts=MOST)
@@ -144,7 +162,7 @@ def one_once(context: Any, limited: str, only: str, seconds: float) -> None:
 
 @task(takes_context=True, backoff=soon, max_attempts=MOST, transactional=True)
 def transactional(context: Any, seconds: float) -> None:
-    """Leave one row, in the transaction that settles it."""
+    """Insert one row, in the transaction that settles the job."""
     run = Run("transactional", context, None, None, None).begin()
     with connection.cursor() as cursor:
         cursor.execute("INSERT INTO chaos_effects (id, pid) VALUES (%s::bigint, %s::int)", [run.id, os.getpid()])
@@ -157,7 +175,7 @@ def transactional(context: Any, seconds: float) -> None:
 
 @task(takes_context=True, backoff=soon, max_attempts=MOST)
 def failing(context: Any, times: int, seconds: float) -> None:
-    """Fail so many times, then succeed."""
+    """Fail `times` times, then succeed."""
     run = Run("failing", context, None, None, None).begin()
     time.sleep(seconds)
     if run.attempt <= times:
@@ -187,7 +205,7 @@ def snoozing(context: Any, seconds: float) -> None:
 
 @task(takes_context=True, backoff=soon, max_attempts=FEW)
 def poison(context: Any, how: str) -> None:
-    """End its process with it, always."""
+    """Kill the process on every run."""
     Run("poison", context, None, None, None).begin()
     if how == "exit":
         os._exit(17)

@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from tests.processes.harness import JOBS, RunWorker, execute, until, value
+from tools.chaos import overlaps, run_tables
 from tools.hosts import tasks
 from tools.hosts.net import Host
-from tools.storm import books, tables
 
 OPTIONS: Final = ("--processes=2", "--threads=6", "--grace=2")
 TOLD: Final = ("one", "three_alone", "unique")  # what is limited or unique is ended by TaskSuperseded
@@ -109,7 +109,7 @@ class Partition:
 
     def run(self) -> Found:
         """Let it happen and return what was seen."""
-        execute(tables.CREATE)
+        execute(run_tables.CREATE)
         execute(LEDGER)
         workers = []
         try:
@@ -124,7 +124,7 @@ class Partition:
         finally:
             for worker in workers:
                 worker.end()
-            execute(tables.DROP)
+            execute(run_tables.DROP)
             execute("DROP TABLE hosts_ledger")
         return self.found
 
@@ -217,7 +217,7 @@ class Partition:
         return [line for line in lines if (line.id, line.delivery) not in over]
 
     def _read(self) -> None:
-        found, seen = self.found, books.read(execute, tasks.unique.module_path)
+        found, seen = self.found, overlaps.read(execute, tasks.unique.module_path)
         found.runs, found.full = len(seen.runs), seen.full()
         found.over_the_limit, found.together = seen.over_the_limit(), seen.together()
         found.unsettled = int(value(OPEN))

@@ -1,7 +1,7 @@
 """
 The jobs of the partition: limited, unique, transactional, async, and plain ones that are deaf to what they are told.
 
-What happens to a run is written down twice: in the database, for the books of the storm, and in a file of its host, which
+What happens to a run is written down twice: in the database, for the overlap checks, and in a file of its host, which
 can be written while the database is away.
 """
 
@@ -21,7 +21,7 @@ from django.conf import settings
 from django.db import connection
 
 from django_pgbus import TaskSuperseded, ensures_uniqueness, limits_concurrency, task
-from tools.storm.tables import BEGAN, ENDED
+from tools.chaos.run_tables import BEGAN, ENDED
 
 TICK: Final = 0.02
 PATIENCE: Final = 60.0  # seconds that a run waits for the network, to note its end

@@ -12,10 +12,10 @@ from django.db import transaction
 
 from django_pgbus import workflows
 from tests.processes.harness import execute
+from tools.chaos.sender import Sender
 from tools.chaos.tables import SENT
 from tools.chaos.workflows import tables, tasks
 from tools.chaos.workflows.checks import TIMINGS, Plan
-from tools.storm.sending import Sender
 
 SHARED_KEYS: Final = 2  # few, so that several workflows wait on one key
 LIMIT_KEYS: Final = 6

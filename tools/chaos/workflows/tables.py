@@ -48,7 +48,7 @@ STEP_EFFECT: Final = "INSERT INTO chaos_step_effects (id, name, value) VALUES (%
 STEP_CALLS: Final = """
     SELECT run.id, run.worker, run.began, call.name, call.value, call.key, call.at
     FROM chaos_step_calls AS call
-    JOIN storm_runs AS run ON run.token = call.run
+    JOIN chaos_runs AS run ON run.token = call.run
     ORDER BY call.at
 """
 ENDED_JOBS: Final = """

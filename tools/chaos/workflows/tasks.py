@@ -19,11 +19,10 @@ from asgiref.sync import sync_to_async
 from django.db import connection
 
 from django_pgbus import limits_concurrency, task, workflows
-from tools.chaos.tasks import FEW, MOST, Expected, Run, _run
+from tools.chaos.recording import note
+from tools.chaos.tasks import FEW, MOST, Expected, Run, _run, limit_key, soon
 from tools.chaos.workflows import tables
 from tools.chaos.workflows.checks import CHILD_FAILED, Plan
-from tools.storm.notes import note
-from tools.storm.tasks import limit_key, soon
 
 FAILS: Final = 0.1  # the share of step calls that raise, an atomic one after its insert
 LIMIT: Final = 2

@@ -1,4 +1,4 @@
-"""A thread that sends again and again, whatever becomes of the database meanwhile."""
+"""The base class of the threads that produce work. They reconnect when the database goes away."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from django.db.utils import load_backend
 
 
 class Sender(threading.Thread):
-    """One of those that send, until it is asked to stop; `kinds` are what it may send, with their weights."""
+    """A thread that produces work until it is stopped. `kinds` maps each of its actions to a weight."""
 
     def __init__(
         self,
@@ -35,7 +35,7 @@ class Sender(threading.Thread):
         self._kinds, self._weights = list(kinds), list(kinds.values())
 
     def run(self) -> None:
-        """Send."""
+        """Run random actions. An unexpected error is stored in `failed`."""
         settings = self._settings  # those of this thread
         connections["default"] = load_backend(settings["ENGINE"]).DatabaseWrapper(settings, "default")
         try:
@@ -56,7 +56,7 @@ class Sender(threading.Thread):
             self.forget_connections()
 
     def forget_connections(self) -> None:
-        """Drop what may be broken."""
+        """Close the connections, which may be broken."""
         connections.close_all()
 
 

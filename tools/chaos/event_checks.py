@@ -1,8 +1,4 @@
-"""
-The books of a storm over events: what each handler did with each event, and what repeated a run.
-
-Used by the storm over events and by the chaos.
-"""
+"""Check how often each handler handled each event, and whether a fault explains each repeated run."""
 
 from __future__ import annotations
 
@@ -13,21 +9,21 @@ from itertools import zip_longest
 from typing import Any, Final, NamedTuple
 
 from tests.processes.harness import execute, value
-from tools.storm import event_handlers
+from tools.chaos import event_handlers
 
 PATHS: Final = {
     function.__name__: f"{event_handlers.__name__}.{function.__name__}" for function in event_handlers.HANDLERS
 }
 IDEMPOTENT: Final = ("idempotent", "both")
 
-# What a process had sent before it was killed is executed still, once its session gets a processor.
+# PostgreSQL may still run a statement that a process sent just before it was killed.
 LATE: Final = timedelta(seconds=1)
 
 Kill = tuple[int, datetime, datetime]  # process, killed after, killed before
 
 
 class Ran(NamedTuple):
-    """A run that was noted; the number of the publication tells the copies of one event apart."""
+    """A recorded run. `publication` distinguishes the copies of an event that was published twice."""
 
     event: Any
     handler: str
@@ -38,19 +34,19 @@ class Ran(NamedTuple):
 
 
 def noted() -> list[Ran]:
-    """Return the runs that were noted."""
-    return [Ran(*row) for row in execute("SELECT event, handler, publication, pid, began, ended FROM event_storm_runs")]
+    """Return the recorded runs."""
+    return [Ran(*row) for row in execute("SELECT event, handler, publication, pid, began, ended FROM chaos_event_runs")]
 
 
 def wrong(published: Counter[Any]) -> list[str]:
-    """Return what was not done as often as it should, of events that were published so often."""
+    """Return each event that a handler handled too often or too rarely. `published` counts each event's publications."""
     found: list[str] = []
     once = Counter(dict.fromkeys(published, 1))
     ledger, archive, done = (
         _by_handler(execute(statement))
         for statement in (
-            "SELECT handler, event FROM event_storm_ledger",
-            "SELECT task, event_id FROM pgbus_archive WHERE outcome = 'succeeded' AND topic = 'storm.happened'",
+            "SELECT handler, event FROM chaos_event_ledger",
+            "SELECT task, event_id FROM pgbus_archive WHERE outcome = 'succeeded' AND topic = 'chaos.happened'",
             "SELECT handler, event_id FROM pgbus_processed_events WHERE completed_at IS NOT NULL",
         )
     )
@@ -79,7 +75,7 @@ def _by_handler(rows: Iterable[tuple[str, Any]]) -> dict[str, Counter[Any]]:
 
 
 def differences(what: str, got: Counter[Any], expected: Counter[Any]) -> list[str]:
-    """Return each event that is not there as often as it should."""
+    """Return each event whose count differs from the expected one."""
     return [
         f"{what} {got[event]} times instead of {expected[event]}: {event}"
         for event in got.keys() | expected.keys()
@@ -89,10 +85,10 @@ def differences(what: str, got: Counter[Any], expected: Counter[Any]) -> list[st
 
 def repeats(runs: Iterable[Ran], kills: Sequence[Kill]) -> tuple[dict[str, int], int, list[str]]:
     """
-    Return how often runs were repeated by handler, how often one that had its end, and what no kill explains.
+    Return the repeats per handler, the number of repeated runs that had ended, and the repeats without a cause.
 
-    Each copy of an event is for itself, unless the handler is idempotent. A run that another follows, or that has no end,
-    was killed before that: in the middle, or when it had its end and its settlement was not committed yet.
+    Each publication counts separately, unless the handler is idempotent. A run that is repeated or has no end must have
+    been killed, either while it ran or before its outcome was committed.
     """
     of: dict[tuple[str, Any], list[Ran]] = {}
     for run in sorted(runs, key=lambda run: run.began):

@@ -1,4 +1,4 @@
-"""What must hold for the runs over a stream: pure functions of what was noted."""
+"""The rules for the runs of a stream's handlers, as pure functions of the records."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ Kill = tuple[int, datetime, datetime]  # process, killed after, killed before
 
 
 class Claimed(NamedTuple):
-    """A lease as it stood after a claim or its end; of a failed entry nobody notes who claims it: `pid` is None."""
+    """A lease after a claim or a release. `pid` is None for a retry entry, whose holder is not recorded."""
 
     lease: object
     low: int
@@ -27,7 +27,7 @@ class Claimed(NamedTuple):
 
 
 class Tenure(NamedTuple):
-    """Who held these positions, from when until when."""
+    """A period in which one process held a range of positions."""
 
     low: int
     high: int
@@ -37,7 +37,7 @@ class Tenure(NamedTuple):
 
 
 class Ran(NamedTuple):
-    """A run that was noted."""
+    """A recorded run."""
 
     position: int
     key: int
@@ -54,7 +54,7 @@ class Ran(NamedTuple):
 def done_at(
     ends: Sequence[tuple[int, int, datetime]], alone: Iterable[tuple[int, bool, datetime]]
 ) -> Callable[[int], datetime | None]:
-    """Return what tells when a position was done with: by the end of its range, or of the entry on its own."""
+    """Return a function that gives the time at which a position was finished, with its range or as a retry entry."""
     own: dict[int, datetime | None] = {}
     for position, ended, at in alone:
         own[position] = at if ended else None
@@ -73,10 +73,10 @@ def done_at(
 
 def held_up(group: str, runs: Sequence[Ran], kills: dict[int, list[Kill]]) -> dict[Ran, datetime]:
     """
-    Return the runs whose beginning was noted only when a fault let go, each with when that fault began.
+    Return the runs whose start was recorded only when a fault ended, each with the time at which the fault began.
 
-    A run is dated by the arrival of its INSERT. One for each fault and thread: its handler waits for the answer, and has
-    to find its lease gone before it begins the next.
+    A run is timed by the arrival of its INSERT. There is at most one such run per fault and thread, because the handler
+    waits for the reply and must notice its lost lease before it starts another.
     """
     of: dict[int, list[Ran]] = defaultdict(list)
     for run in runs:
@@ -93,7 +93,7 @@ def held_up(group: str, runs: Sequence[Ran], kills: dict[int, list[Kill]]) -> di
 def again_after(
     group: str, runs: Sequence[Ran], done: Callable[[int], datetime | None], kills: dict[int, list[Kill]]
 ) -> list[str]:
-    """Return each run that began when its position was done with; what a process sent before its kill may be late."""
+    """Return each run that started after its position was finished. A killed process's last INSERT may arrive late."""
     late = held_up(group, runs, kills)
     return [
         f"{group}: {run} after {at}"
@@ -105,7 +105,7 @@ def again_after(
 
 
 def repeats(group: str, runs: Sequence[Ran], kills: dict[int, list[Kill]]) -> tuple[int, list[str]]:
-    """Return how many runs of one position followed another one, and those that no kill or failure explains."""
+    """Return the number of repeated runs, and the repeats that no kill or failure explains."""
     of: dict[int, list[Ran]] = defaultdict(list)
     for run in runs:
         of[run.position].append(run)
@@ -121,7 +121,7 @@ def repeats(group: str, runs: Sequence[Ran], kills: dict[int, list[Kill]]) -> tu
 
 
 def out_of_order(runs: Iterable[Ran], stubborn: set[int]) -> list[str]:
-    """Return each entry that began for the first time before the one before it, of its key, had succeeded or died."""
+    """Return each entry that first started before the previous entry of its key had succeeded or failed permanently."""
     first: dict[int, Ran] = {}
     through: dict[int, datetime] = {}
     for run in runs:
@@ -144,7 +144,7 @@ def out_of_order(runs: Iterable[Ran], stubborn: set[int]) -> list[str]:
 
 
 def tenures(claims: Iterable[Claimed]) -> list[Tenure]:
-    """Return who held what and when; the claims of each lease come in their order."""
+    """Return who held which positions, and when. The claims of each lease must be in order."""
     found: list[Tenure] = []
     current: dict[object, Claimed] = {}
     for claim in claims:
@@ -157,9 +157,9 @@ def tenures(claims: Iterable[Claimed]) -> list[Tenure]:
 
 def together(runs: Iterable[Ran], kills: dict[int, list[Kill]], held: Iterable[Tenure]) -> list[str]:
     """
-    Return each run that began while another of its key was fenced in, and each whose process never held its entry.
+    Return each run that started while another of its key was active, or whose process never held its entry.
 
-    A run is fenced in until its end, the kill of its process, or the moment at which its process held its entry no more.
+    A run is active until it ends, its process is killed or its process loses the lease.
     """
     ordered = list(runs)
     tenure = _tenure_of(ordered, held)
@@ -183,10 +183,10 @@ def together(runs: Iterable[Ran], kills: dict[int, list[Kill]], held: Iterable[T
 
 def _tenure_of(runs: Sequence[Ran], held: Iterable[Tenure]) -> Callable[[Ran], Tenure | None]:
     """
-    Return what tells under which tenure a run began: the last one of its process that covers its position.
+    Return a function that gives a run's tenure: the last one of its process that covers its position.
 
-    Nobody notes who claims an entry on its own. If two processes ran one meanwhile, one that had it in a range before is
-    fenced out: it stood still, and goes on with what it has lost.
+    The holder of a retry entry is not recorded. If two processes ran one, the process that had it in a range before is
+    treated as superseded, because it may have been frozen.
     """
     positions = sorted({run.position for run in runs})
     covering: dict[int, list[Tenure]] = defaultdict(list)
@@ -214,7 +214,7 @@ def _may_be_of(tenure: Tenure, run: Ran) -> bool:
 
 
 def claimed_twice(ranges: Iterable[tuple[str, int, int]]) -> list[str]:
-    """Return each pair of ranges of a group that were claimed both and have entries in common."""
+    """Return each pair of claimed ranges of one group that overlap."""
     return [
         f"{group}: both {low + 1} to {high} and {below + 1} to {above} were claimed"
         for (group, low, high), (other, below, above) in pairwise(sorted(ranges))

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tools.storm.stream_rules import (
+from tools.chaos.streams.rules import (
     Claimed,
     Ran,
     Tenure,

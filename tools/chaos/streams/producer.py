@@ -1,7 +1,8 @@
 """
-What appends in the storm over streams: transactions of every kind, of which some are rolled back.
+Append to the stream in every kind of transaction, and roll some of them back.
 
-Each entry is entered in a ledger by the same transaction, and inside the same savepoint: what is in the ledger was appended.
+Each entry is also inserted into a ledger, in the same transaction and savepoint, so the ledger lists exactly the
+committed entries.
 """
 
 from __future__ import annotations
@@ -17,33 +18,34 @@ from django.db import connection, models, transaction
 
 from django_pgbus import Stream
 from tests.processes.server import Server
-from tools.storm.sending import Sender
-from tools.storm.stream_tables import STREAM
+from tools.chaos.sender import Sender
+from tools.chaos.streams.tables import STREAM
 
 KEYS: Final = 60
-STUBBORN: Final = 99
+STUBBORN: Final = 99  # failures of an entry that must become a dead letter
+COPY_ABOVE: Final = 40  # entries; lower than the package's threshold, so that COPY is used often
 APPENDED: Final = """
-    INSERT INTO stream_storm_appended (id, key, amount, stubborn, how)
+    INSERT INTO chaos_stream_appended (id, key, amount, stubborn, how)
     SELECT (entry->>'id')::bigint, (entry->>'key')::int, (entry->>'amount')::int, (entry->>'fails')::int = 99, %s::text
     FROM unnest(%s::json[]) AS entry
 """
 AT_ONCE: Final = """
     WITH appended AS (INSERT INTO {log} (payload) SELECT unnest(%s::json[]))
-    INSERT INTO stream_storm_appended (id, key, amount, stubborn, how)
+    INSERT INTO chaos_stream_appended (id, key, amount, stubborn, how)
     SELECT (entry->>'id')::bigint, (entry->>'key')::int, (entry->>'amount')::int, (entry->>'fails')::int = 99, 'at once'
     FROM unnest(%s::json[]) AS entry
 """
 
 
 class Undone(Exception):
-    """A transaction, or a savepoint, is rolled back."""
+    """Raised to roll back a transaction or a savepoint."""
 
 
 def model_of(table: str) -> Any:
-    """Return a model of the log, for what inserts by the ORM."""
+    """Return a model for the stream's table, to append through the ORM."""
 
     class Meta:
-        app_label = "stream_storm"
+        app_label = "chaos_stream"
         db_table = table
         managed = False
 
@@ -57,7 +59,7 @@ def model_of(table: str) -> Any:
 
 
 class Producer(Sender):
-    """One of those that append, until it is asked to stop; it counts entries by how."""
+    """A thread that appends entries. `tried` counts them by the way in which they were appended."""
 
     def __init__(self, number: int, seed: int, server: Server, log: str, model: Any, pace: Callable[[], float]) -> None:
         kinds = {
@@ -125,15 +127,15 @@ class Producer(Sender):
                 self._append("short")
 
     def at_once(self) -> None:
-        """Append and enter by one statement, outside any transaction."""
+        """Append and record in one statement, outside any transaction."""
         entries = [json.dumps(self.entry("at once")) for _ in range(self.random.randint(1, 3))]
         with connection.cursor() as cursor:
             cursor.execute(AT_ONCE.format(log=self._log), [entries, entries])
 
     def many(self) -> None:
-        """Append by one statement, or by COPY."""
+        """Append with one INSERT or with COPY."""
         number = self.random.choice((5, 20, 45, 90))
-        how = "append_many" if number <= 40 else "COPY"
+        how = "append_many" if number <= COPY_ABOVE else "COPY"
         with self._sometimes_undone(0.2):
             entries = [self.entry(how) for _ in range(number)]
             self._stream.append_many(entries)
@@ -158,7 +160,7 @@ class Producer(Sender):
                 self._append("beside savepoints")
 
     def long(self) -> None:
-        """Stay open while many others come and go."""
+        """Keep the transaction open while many others commit."""
         with self._sometimes_undone():
             for _ in range(self.random.randint(1, 4)):
                 self._append("long")
@@ -182,18 +184,18 @@ class Producer(Sender):
             time.sleep(self.random.uniform(0, 0.02))
 
     def nothing_but_an_id(self) -> None:
-        """Hold back what is proven, and append nothing."""
+        """Hold a transaction id without appending, which delays the proof that a gap is permanent."""
         with transaction.atomic(), connection.cursor() as cursor:
             cursor.execute("SELECT pg_current_xact_id()")
             self.stopping.wait(self.random.uniform(0, 0.5))
 
     def prepared(self) -> None:
-        """Let a transaction outlive its session, and end it by another statement."""
+        """Append in a prepared transaction, and commit it or roll it back later."""
         if self._raw is None:
             self._raw = psycopg.connect(**self._server.postgres.dsn, autocommit=True)
         raw = self._raw
         entries = [json.dumps(self.entry("prepared")) for _ in range(self.random.randint(1, 3))]
-        name = f"storm-{self._number}-{self._count}"
+        name = f"chaos-{self._number}-{self._count}"
         raw.execute("BEGIN")
         for entry in entries:
             raw.execute(f"INSERT INTO {self._log} (payload) VALUES (%s)", [entry])

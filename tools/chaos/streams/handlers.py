@@ -1,7 +1,7 @@
 """
-The four groups of the storm over streams: a transactional one, a plain one, one with a key, and one that routes.
+The four consumer groups: transactional, plain, keyed and routed.
 
-The transactional one writes in the transaction that commits its range; the others note each run at once.
+The transactional group writes in the transaction that commits its range. The others record each run at once.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from django.conf import settings
 from django.db import connection
 
 from django_pgbus import Stream, consume
-from tools.storm.stream_tables import PARTITION, STREAM, queue_of
+from tools.chaos.streams.tables import PARTITION, STREAM, queue_of
 
 MOST: Final = 1000  # attempts: the kills are many
 STUBBORN: Final = 3  # runs, then one that always fails is a dead letter
@@ -31,13 +31,13 @@ def _execute(statement: str, *values: Any) -> Any:
 @consume(STREAM, group="totals", batch_size=100, transactional=True)
 def totals(entries: Any) -> None:
     _execute(
-        "INSERT INTO stream_storm_totaled (position, id) SELECT * FROM unnest(%s::bigint[], %s::bigint[])",
+        "INSERT INTO chaos_stream_totaled (position, id) SELECT * FROM unnest(%s::bigint[], %s::bigint[])",
         [entry.position for entry in entries],
         [entry.payload["id"] for entry in entries],
     )
     time.sleep(getattr(settings, "TOTALS_TAKE", 0.0))
     _execute(
-        "UPDATE stream_storm_totals SET entries = entries + %s::int, total = total + %s::bigint",
+        "UPDATE chaos_stream_totals SET entries = entries + %s::int, total = total + %s::bigint",
         len(entries),
         sum(entry.payload["amount"] for entry in entries),
     )
@@ -57,9 +57,9 @@ def keyed(entry: Any) -> None:
     run = _note("keyed", entry)
     time.sleep(entry.payload["seconds"])
     if entry.attempt <= entry.payload["fails"]:
-        _execute("UPDATE stream_storm_runs SET ended = clock_timestamp(), failed = true WHERE run = %s::bigint", run)
+        _execute("UPDATE chaos_stream_runs SET ended = clock_timestamp(), failed = true WHERE run = %s::bigint", run)
         raise ValueError("not yet")
-    _execute("UPDATE stream_storm_runs SET ended = clock_timestamp() WHERE run = %s::bigint", run)
+    _execute("UPDATE chaos_stream_runs SET ended = clock_timestamp() WHERE run = %s::bigint", run)
 
 
 @consume(STREAM, group="routed", route_to=lambda entry: queue_of(entry.payload["id"]), max_attempts=MOST)
@@ -69,7 +69,7 @@ def routed(entry: Any) -> None:
 
 def _note(group: str, entry: Any) -> Any:
     return _execute(
-        "INSERT INTO stream_storm_runs (grp, position, id, key, pid)"
+        "INSERT INTO chaos_stream_runs (grp, position, id, key, pid)"
         " VALUES (%s::text, %s::bigint, %s::bigint, %s::int, %s::int) RETURNING run",
         group,
         entry.position,

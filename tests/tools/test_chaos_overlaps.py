@@ -1,4 +1,4 @@
-"""The stress test's invariant checks detect violations of limits and uniqueness."""
+"""The chaos test finds runs that overlap against a concurrency limit or a uniqueness key."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 from tests import queueing
 from tests.queueing import long_server_uptime  # noqa: F401
 from tests.sessions import execute
-from tools.storm import books, tables
+from tools.chaos import overlaps, run_tables
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 ONE, TWO = UUID(int=1), UUID(int=2)
@@ -20,21 +20,21 @@ def at(seconds: float) -> datetime:
     return START + timedelta(seconds=seconds)
 
 
-def read(runs, deliveries=(), kills=(), lives=()) -> books.Books:
+def read(runs, deliveries=(), kills=(), lives=()) -> overlaps.Overlaps:
     """Read books in which each run is (id, worker, pid, limited, allowed, only, began, ended)."""
 
     def execute(text: str) -> list:
         for name, rows in (
             ("pgbus_archive", lives),
-            ("storm_deliveries", deliveries),
-            ("storm_kills", kills),
-            ("storm_runs", runs),
+            ("chaos_deliveries", deliveries),
+            ("chaos_kills", kills),
+            ("chaos_runs", runs),
         ):
             if name in text:
                 return list(rows)
         return [(at(1000),)]
 
-    return books.read(execute)
+    return overlaps.read(execute)
 
 
 def run(id, began, ended, *, pid=1, worker=ONE, limited="a", allowed=1, only=None):
@@ -93,12 +93,12 @@ def test_a_uniqueness_key_has_one_run_and_one_job():
 @pytest.mark.django_db
 @pytest.mark.parametrize(("released", "together"), [(True, 0), (False, 1)])
 def test_a_run_is_superseded_only_when_its_expired_lease_is_released(released, together):
-    execute(tables.CREATE)
+    execute(run_tables.CREATE)
     first, second = queueing.put(2)
     queueing.claim(worker=ONE)
-    execute(tables.BEGAN, [first, ONE, 1, None, None, "a"])
+    execute(run_tables.BEGAN, [first, ONE, 1, None, None, "a"])
     queueing.expire_leases(first)
     if released:
         assert queueing.release(first) == [first]
-    execute(tables.BEGAN, [second, ONE, 1, None, None, "a"])
-    assert len(books.read(execute).together()) == together
+    execute(run_tables.BEGAN, [second, ONE, 1, None, None, "a"])
+    assert len(overlaps.read(execute).together()) == together

@@ -1,8 +1,7 @@
 """
-The four handlers of the storm of events, and the tables they write.
+The four event handlers and their tables.
 
-What they do in the transaction of their completion stands in the ledger; the others note when they began and ended, each
-at once.
+The transactional handlers insert a row into a ledger. The others record their start and end on a separate connection.
 """
 
 from __future__ import annotations
@@ -15,12 +14,12 @@ from typing import Any, Final
 from django.db import connection
 
 from django_pgbus import subscribe
-from tools.storm.notes import note
+from tools.chaos.recording import note
 
-TOPIC: Final = "storm.happened"
+TOPIC: Final = "chaos.happened"
 CREATE: Final = """
-    CREATE TABLE event_storm_ledger (event uuid NOT NULL, handler text NOT NULL);
-    CREATE TABLE event_storm_runs (
+    CREATE TABLE chaos_event_ledger (event uuid NOT NULL, handler text NOT NULL);
+    CREATE TABLE chaos_event_runs (
         run uuid PRIMARY KEY,
         event uuid NOT NULL,
         handler text NOT NULL,
@@ -29,23 +28,21 @@ CREATE: Final = """
         began timestamptz NOT NULL DEFAULT clock_timestamp(),
         ended timestamptz
     );
-    CREATE TABLE event_storm_kills (pid int NOT NULL, after timestamptz NOT NULL, before timestamptz NOT NULL);
 """
-DROP: Final = "DROP TABLE event_storm_ledger, event_storm_runs, event_storm_kills"
 # A reply may be lost, and the row be there.
 BEGAN: Final = """
-    INSERT INTO event_storm_runs (run, event, handler, publication, pid)
+    INSERT INTO chaos_event_runs (run, event, handler, publication, pid)
     VALUES (%s::uuid, %s::uuid, %s::text, %s::int, %s::int)
     ON CONFLICT (run) DO NOTHING
 """
-ENDED: Final = "UPDATE event_storm_runs SET ended = clock_timestamp() WHERE run = %s::uuid AND ended IS NULL"
+ENDED: Final = "UPDATE chaos_event_runs SET ended = clock_timestamp() WHERE run = %s::uuid AND ended IS NULL"
 MOST: Final = 100  # attempts: the kills are many
 
 
 def _books(event: Any, handler: str) -> None:
     with connection.cursor() as cursor:
         cursor.execute(
-            "INSERT INTO event_storm_ledger (event, handler) VALUES (%s::uuid, %s::text)", [event.id, handler]
+            "INSERT INTO chaos_event_ledger (event, handler) VALUES (%s::uuid, %s::text)", [event.id, handler]
         )
     time.sleep(event.payload["seconds"])
 
@@ -57,12 +54,12 @@ def _notes(event: Any, handler: str) -> None:
     note(ENDED, run)
 
 
-@subscribe("storm.*", transactional=True, max_attempts=MOST)
+@subscribe("chaos.*", transactional=True, max_attempts=MOST)
 def transactional(event: Any) -> None:
     _books(event, "transactional")
 
 
-@subscribe("storm.happened", max_attempts=MOST)
+@subscribe("chaos.happened", max_attempts=MOST)
 def plain(event: Any) -> None:
     _notes(event, "plain")
 
@@ -72,7 +69,7 @@ def idempotent(event: Any) -> None:
     _notes(event, "idempotent")
 
 
-@subscribe("storm.#", idempotent=True, transactional=True, max_attempts=MOST)
+@subscribe("chaos.#", idempotent=True, transactional=True, max_attempts=MOST)
 def both(event: Any) -> None:
     _books(event, "both")
 

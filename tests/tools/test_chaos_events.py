@@ -1,4 +1,4 @@
-"""The stress test's invariant checks detect lost and repeated events."""
+"""The chaos test's checks for events report each kind of violation."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tools.storm.event_books import IDEMPOTENT, Ran, differences, repeats
+from tools.chaos.event_checks import IDEMPOTENT, Ran, differences, repeats
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 

@@ -1,8 +1,8 @@
 """
-What the storm's rows add up to.
+Find runs that were active together although a concurrency limit or a uniqueness key forbids it.
 
-A run is fenced in from its beginning to the earliest of its end, the kill of its process, and the moment when its
-delivery number was raised or its lapsed lease released. A moment shared by an end and a beginning belongs to the end.
+A run is active from its start until it ends, its process is killed, its delivery number is raised or its job is
+requeued after an expired lease. A run that starts at the instant when another ends does not overlap it.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ Execute = Callable[..., list[tuple[Any, ...]]]
 
 
 class Run(NamedTuple):
-    """One run, while it was fenced in."""
+    """A run, and the period in which it was active."""
 
     id: int
     limited: str | None
@@ -29,23 +29,23 @@ class Run(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Books:
-    """Everything that was seen."""
+class Overlaps:
+    """The active periods of all runs."""
 
     runs: list[Run]
     lives: list[tuple[str, datetime, datetime]]  # jobs unique until executed: (key, first run began, last run ended)
 
     def over_the_limit(self) -> list[str]:
-        """Return each moment at which more runs of a key were fenced in than allowed."""
+        """Return each time at which more runs of a key were active than its limit allows."""
         return _excess((run.limited, run.allowed, run.began, run.until, run.id) for run in self.runs if run.limited)
 
     def together(self) -> list[str]:
-        """Return each moment at which two runs of a uniqueness key were fenced in, or two jobs of one lived."""
+        """Return each time at which two runs of a uniqueness key were active, or two of its jobs existed."""
         found = _excess((run.only, 1, run.began, run.until, run.id) for run in self.runs if run.only)
         return found + _excess((f"{key} (jobs)", 1, began, until, 0) for key, began, until in self.lives)
 
     def full(self) -> int:
-        """Return how many keys had as many runs at once as they are allowed: without any, nothing was tried."""
+        """Return how many keys reached their limit. If none did, the limits were not tested."""
         by_key: dict[str, list[Run]] = defaultdict(list)
         for run in self.runs:
             if run.limited:
@@ -57,17 +57,17 @@ class Books:
         )
 
 
-def read(execute: Execute, unique: str = "tools.storm.tasks.unique") -> Books:
-    """Return the books of the storm that is over; `unique` is the path of the task that is unique until executed."""
+def read(execute: Execute, unique: str = "tools.chaos.tasks.once") -> Overlaps:
+    """Read the records of a finished run. `unique` is the path of the `until_executed` task."""
     raised: dict[int, list[tuple[datetime, int, Any]]] = defaultdict(list)
-    for id, delivery, worker, at in execute("SELECT id, delivery, worker, at FROM storm_deliveries ORDER BY at"):
+    for id, delivery, worker, at in execute("SELECT id, delivery, worker, at FROM chaos_deliveries ORDER BY at"):
         raised[id].append((at, delivery, worker))
     killed: dict[int, list[datetime]] = defaultdict(list)
-    for pid, at in execute("SELECT pid, at FROM storm_kills ORDER BY at"):
+    for pid, at in execute("SELECT pid, at FROM chaos_kills ORDER BY at"):
         killed[pid].append(at)
     ((last,),) = execute("SELECT clock_timestamp()")
     runs = []
-    rows = execute("SELECT id, worker, pid, limited, allowed, sole, began, ended FROM storm_runs ORDER BY began")
+    rows = execute("SELECT id, worker, pid, limited, allowed, sole, began, ended FROM chaos_runs ORDER BY began")
     for id, worker, pid, limited, allowed, only, began, ended in rows:
         ends = [ended or last, *killed[pid][bisect_right(killed[pid], began) :][:1]]
         ends += _raised_after(raised[id], worker, began)
@@ -76,16 +76,16 @@ def read(execute: Execute, unique: str = "tools.storm.tasks.unique") -> Books:
         f"""
         SELECT runs.sole, min(runs.began), archived.finished_at
         FROM pgbus_archive AS archived
-        JOIN storm_runs AS runs ON runs.id = archived.id
+        JOIN chaos_runs AS runs ON runs.id = archived.id
         WHERE archived.task = '{unique}'
         GROUP BY runs.sole, archived.id, archived.finished_at
         """
     )
-    return Books(runs=runs, lives=[(key, began, ended) for key, began, ended in lives])
+    return Overlaps(runs=runs, lives=[(key, began, ended) for key, began, ended in lives])
 
 
 def _raised_after(history: list[tuple[datetime, int, Any]], worker: Any, began: datetime) -> list[datetime]:
-    """Return when the number of the delivery that began then, by that worker, was raised."""
+    """Return when the delivery that this worker was running at `began` was superseded."""
     mine = max((delivery for at, delivery, claimer in history if at <= began and claimer == worker), default=None)
     if mine is None:
         raise AssertionError(f"Nobody saw the claim of a run that began at {began}.")
@@ -106,7 +106,7 @@ def _excess(spans: Iterable[tuple[str, int, datetime, datetime, int]]) -> list[s
 
 
 def _at_once(spans: list[tuple[datetime, datetime, int]]) -> list[tuple[datetime, list[int]]]:
-    """Return (when, which run, the one that began last) for each beginning."""
+    """Return, for each start, its time and the ids of the active runs in the order of their starts."""
     lasting = [span for span in spans if span[1] > span[0]]
     events = sorted(
         [(b, 1, nth) for nth, (b, _, _) in enumerate(lasting)] + [(u, -1, nth) for nth, (_, u, _) in enumerate(lasting)]

@@ -1,8 +1,8 @@
 """
-What runs write down about themselves, at once and whatever transaction they are in.
+Write the test's own records while the database comes and goes.
 
-Each thread has a connection of its own for it. `NOTES`, a setting, says where it leads if not to where the project's
-connection does: what observes must not suffer from the faults it observes.
+`note()` uses a separate connection per thread, so a record is committed at once, whatever transaction the job is in.
+The `NOTES` setting can point that connection past the proxy, so that faults do not distort the records.
 """
 
 from __future__ import annotations
@@ -14,16 +14,18 @@ from typing import Any, Final
 
 import psycopg
 from django.conf import settings
-from django.db import connection
+from django.db import Error, connection
 
-NAME: Final = "notes of the storm"  # of its sessions
-PATIENCE: Final = 20.0  # seconds that a run waits for the database to come back, to note its end
+from tests.processes.harness import execute
+
+NAME: Final = "chaos records"  # the application_name of these sessions
+PATIENCE: Final = 20.0  # seconds that a run waits for the database to come back
 
 _mine = threading.local()
 
 
 def note(statement: str, *values: Any, patience: float = PATIENCE) -> Any:
-    """Return the first value that it returns; it is tried again for so long where the database is away."""
+    """Run a statement and return its first value. Retry for `patience` seconds while the database is down."""
     deadline = time.monotonic() + patience
     while True:
         try:
@@ -41,6 +43,16 @@ def note(statement: str, *values: Any, patience: float = PATIENCE) -> Any:
             if time.monotonic() > deadline:
                 raise
             time.sleep(0.05)
+
+
+def patiently(statement: str, *values: Any) -> list[tuple[Any, ...]]:
+    """Run a statement on Django's connection, and retry for about ten seconds while the database is down."""
+    for _ in range(100):
+        with contextlib.suppress(Error):
+            return execute(statement, *values)
+        connection.close()
+        time.sleep(0.1)
+    return execute(statement, *values)
 
 
 def _address() -> dict[str, Any]:

@@ -1,26 +1,28 @@
-"""A stream in the chaos: the producers and the four groups of the storm, of which one is transactional, and their books."""
+"""The stream in the chaos run: its producers, its four consumer groups and their checks."""
 
 from __future__ import annotations
 
+import random
 import re
 from collections.abc import Callable
 from datetime import datetime
 from typing import Final
 
 from django_pgbus import Stream
+from django_pgbus.streams import appending
 from django_pgbus.streams.log_statement import log_table
 from tests.processes.harness import execute
 from tests.processes.server import Server
 from tools.chaos.causes import KILLS, LOSSES, SILENCES, STOPS, Causes
-from tools.storm import stream_books
-from tools.storm.patience import patiently
-from tools.storm.producers import Producer, model_of
-from tools.storm.stream_tables import CREATE, PARTITION, STREAM
+from tools.chaos.recording import patiently
+from tools.chaos.streams import checks
+from tools.chaos.streams.producer import COPY_ABOVE, Producer, model_of
+from tools.chaos.streams.tables import CREATE, PARTITION, STREAM
 
-# Groups write by the session of their job: whoever loses it has failed, and tries again.
+# Handlers write on Django's connection, so losing that session fails the run, which is then repeated.
 REPEATS: Final = KILLS | STOPS | SILENCES | LOSSES
 RAN: Final = re.compile(r"Ran\(position=(?P<position>\d+), .*? at (?P<at>\S+ \S+?)[,)]")
-# The checks of the storm, as they are called here.
+# The name of the check for each field of the result.
 CALLED: Final = {
     "missing": "stream-gaps",
     "handled_after_commit": "stream-doubles",
@@ -37,49 +39,49 @@ CALLED: Final = {
 
 
 class Streams:
-    """The stream, who appends to it, and what was seen of it."""
+    """The stream, its producers and its results."""
 
     def __init__(self, server: Server, seed: int, number: int, pace: Callable[[], float]) -> None:
+        appending.MAX_INSERT_ENTRIES = COPY_ABOVE  # type: ignore[misc]
+        self._random = random.Random(seed)
         execute(CREATE)
         Stream(STREAM, partition_size=PARTITION).ensure()
         self.log = log_table(Stream(STREAM).id())
-        self.found = stream_books.Found()
+        self.found = checks.Found()
         model = model_of(self.log)
-        self.producers = [
-            Producer(100 + nth, seed, server, self.log, model, lambda: 6 * pace()) for nth in range(number)
-        ]
+        self.producers = [Producer(100 + nth, seed, server, self.log, model, pace) for nth in range(number)]
 
     def open(self) -> int:
-        """Return how much is to be done still."""
+        """Return how much work the consumer groups have left."""
         if not self.producers:
             return 0  # OPEN_ENTRIES counts 1 for a stream that never had an entry.
-        return int(patiently(stream_books.OPEN_ENTRIES.format(log=self.log))[0][0])
+        return int(patiently(checks.OPEN_ENTRIES.format(log=self.log))[0][0])
 
     def end_prepared(self) -> None:
-        """End what a producer could not, because the server went down."""
+        """End the prepared transactions that producers left behind when the server went down."""
         for (name,) in execute("SELECT gid FROM pg_prepared_xacts WHERE database = current_database()"):
-            execute(f"ROLLBACK PREPARED '{name}'")
+            execute(f"{self._random.choice(('COMMIT', 'ROLLBACK'))} PREPARED '{name}'")
 
     def check(self, causes: Causes, restarts: int) -> dict[str, list[str]]:
-        """Return what is wrong by check."""
+        """Return the violations by check."""
         self.found.restarts = restarts
         for pid, after, before in causes.kills(REPEATS):
-            execute("INSERT INTO stream_storm_kills VALUES (%s, %s, %s)", pid, after, before)
-        stream_books.Books(self.log, self.found).read(self.producers)
+            execute("INSERT INTO chaos_stream_kills VALUES (%s, %s, %s)", pid, after, before)
+        checks.Checker(self.log, self.found).read(self.producers)
         if self.found.missing:
             self.found.missing[1:1] = self.found.evidence
         wrong = {called: getattr(self.found, name) for name, called in CALLED.items()}
         return {check: [self._explained(line, causes) for line in lines] for check, lines in wrong.items()}
 
     def _explained(self, line: str, causes: Causes) -> str:
-        """Return the line, and of the runs that it names what else was seen of their entry and of their processes."""
+        """Add to a violation the history of its entry and the faults that affected its processes."""
         if not (ran := RAN.search(line)):
             return line
         at = datetime.fromisoformat(ran["at"])
         pids = dict.fromkeys(int(pid) for pid in re.findall(r"\bpid=(\d+)", line))
         happened = "; ".join(causes.told(pid, at, at) for pid in pids)
         group = line.partition(":")[0]
-        return f"{line} -- {happened} -- {stream_books.story(group, int(ran['position']))}"
+        return f"{line} -- {happened} -- {checks.story(group, int(ran['position']))}"
 
     def workload(self) -> dict[str, int]:
         """Return how many entries were appended, and handled by each group."""

@@ -1,8 +1,8 @@
 """
-The batches of the storm: every other chunk of jobs is one, with all three callbacks.
+The callbacks and checks for batches.
 
-At every look, which is one snapshot, the members that are somewhere must be those that the counts call outstanding; in the
-end each batch has called back once.
+In every snapshot, a batch's outstanding count must equal its number of unfinished jobs. At the end, each batch must
+have enqueued its callbacks exactly once.
 """
 
 from __future__ import annotations
@@ -11,15 +11,28 @@ from collections import Counter
 from collections.abc import Collection
 from typing import Any, Final
 
-from tools.storm import tasks
-from tools.storm.books import Execute
+from django_pgbus import task
+from tools.chaos.overlaps import Execute
+
+
+@task
+def batch_finished(batch: dict[str, Any]) -> None: ...
+
+
+@task
+def batch_succeeded(batch: dict[str, Any]) -> None: ...
+
+
+@task
+def batch_failed(batch: dict[str, Any]) -> None: ...
+
 
 CALLBACKS: Final[dict[str, Any]] = {
-    "on_finish": tasks.batch_finished,
-    "on_success": tasks.batch_succeeded,
-    "on_failure": tasks.batch_failed,
+    "on_finish": batch_finished,
+    "on_success": batch_succeeded,
+    "on_failure": batch_failed,
 }
-# In one statement, and so by one snapshot: how many members stand somewhere, and how many are outstanding.
+# One statement, so that both counts come from the same snapshot.
 UNBALANCED: Final = """
     SELECT batch.id, batch.total + counted.added - batch.succeeded - batch.failed - counted.settled, live.members
     FROM pgbus_batches AS batch
@@ -47,7 +60,7 @@ CALLED: Final = """
 
 def wrong_at_the_end(execute: Execute, members: dict[int, int], ignored: Collection[int] = ()) -> list[str]:
     """Return what is wrong with the batches, apart from `ignored`, at the end. `members` counts the jobs sent in each."""
-    finish, success, failure = (task.module_path for task in CALLBACKS.values())
+    finish, success, failure = (callback.module_path for callback in CALLBACKS.values())
     called = Counter(execute(CALLED, [finish, success, failure]))
     found = []
     ended = {id: rest for id, *rest in execute(ENDED) if id not in ignored}

@@ -1,0 +1,40 @@
+"""Run the storm and mix scenarios of the chaos test, and check that they tested something."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.timeout(600)]
+
+PROGRAM = Path(__file__).parents[2] / "tools/chaos/run.py"
+
+
+def run(scenario):
+    seed = os.environ.get("PGBUS_TEST_SEED", "1")
+    command = [sys.executable, PROGRAM, "--scenario", scenario, "--minutes=0.5", "--settle=180", "--seed", seed]
+    done = subprocess.run([*command, "--json"], capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return json.loads(done.stdout.splitlines()[-1])
+
+
+def test_limits_events_and_streams_survive_a_kill_every_second():
+    result = run("storm")
+    assert result["faults"]["kill_child"] >= 18
+    assert result["faults"]["restart"] >= 1
+    assert result["seen"]["limits that were reached"] > 0
+    assert result["seen"]["batches"] > 0
+    assert result["workload"]["events"]["published"] > 0
+    assert result["workload"]["streams"]["sent"] > 30 * 20
+    assert result["workload"]["streams"]["alone"] > 0
+
+
+def test_any_mix_of_options_ends_each_job_once():
+    result = run("mix")
+    assert result["faults"]["kill_child"] > 0
+    assert result["seen"]["combinations of options"] > 30

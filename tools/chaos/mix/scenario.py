@@ -1,0 +1,77 @@
+"""Run the mix with the workers, faults and records of the default run."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from typing import Any, Final
+
+from tests.processes.harness import execute
+from tools.chaos import batches, records
+from tools.chaos.chaos import Chaos, Found
+from tools.chaos.mix import checks, plans
+from tools.chaos.mix.producer import Producer
+from tools.chaos.samples import Sampler
+from tools.chaos.sender import Sender
+
+PLANS: Final = """
+    SELECT id, payload #>> '{args,1}'
+    FROM (SELECT id, task, payload FROM pgbus_archive UNION ALL SELECT id, task, payload FROM pgbus_dead_letters) AS job
+    WHERE starts_with(task, 'tools.chaos.mix.')
+"""
+# Workers create children and later links, so no producer has recorded them.
+RECORD_UNSENT: Final = """
+    INSERT INTO chaos_sent (id, kind)
+    SELECT DISTINCT id, 'child or link'
+    FROM chaos_moves
+    WHERE id NOT IN (SELECT id FROM pgbus_archive WHERE NOT starts_with(task, 'tools.chaos.mix.'))
+    ON CONFLICT (id) DO NOTHING
+"""
+# A run that crashed or was interrupted may have no recorded end. It is active until its job moves on.
+END_INTERRUPTED_RUNS: Final = """
+    UPDATE chaos_runs AS run
+    SET ended = (SELECT min(move.at) FROM chaos_moves AS move WHERE move.id = run.id AND move.at > run.began)
+    WHERE run.ended IS NULL
+"""
+# A redriven job leaves its batch, so only the successes can be counted afterwards.
+BATCHES: Final = """
+    SELECT batch.id, batch.failed + (
+        SELECT count(*) FROM pgbus_archive AS job WHERE job.batch_id = batch.id AND job.outcome = 'succeeded'
+    )
+    FROM chaos_batches
+    LEFT JOIN pgbus_batches AS batch USING (id)
+"""
+
+
+class Mix(Chaos):
+    """One run of the mix scenario."""
+
+    def run(self) -> Found:
+        execute(plans.CREATE)
+        return super().run()
+
+    def _producers(self) -> list[Any]:
+        numbers = range(1, self.plan.producers + 1)
+        return [Producer(number, self.plan.seed, self.server.settings, self._pace) for number in numbers]
+
+    def _check(self, producers: list[Any], messenger: Sender, sampler: Sampler) -> None:
+        execute(RECORD_UNSENT)
+        execute(END_INTERRUPTED_RUNS)
+        seen = records.read(execute, undone={id for producer in producers for id in producer.undone})
+        gathered = {id for (id,) in execute(records.GATHERED)}
+        seen.batches = batches.wrong_at_the_end(execute, dict(execute(BATCHES)), gathered) + sampler.samples.unbalanced
+        mixed = checks.Mixed(
+            plans={id: json.loads(plan) for id, plan in execute(PLANS)},
+            links=dict(execute("SELECT id, previous FROM chaos_links")),
+            actions=set(execute("SELECT id, action FROM chaos_actions")),
+            wrong_values=[f"#{id} {detail}" for id, detail in execute("SELECT id, detail FROM chaos_wrong_values")],
+        )
+        found = self.found
+        found.faults, found.workload = dict(self.faults.happened), seen.workload()
+        found.wrong = checks.check(seen, mixed)
+        found.wrong["producers"] = [f"{one.name}: {one.failed!r}" for one in producers if one.failed is not None]
+        found.seen = seen.seen() | {
+            "batches": len(execute(BATCHES)),
+            "combinations of options": len({plan["variant"] for plan in mixed.plans.values()}),
+            "endings": dict(Counter(seen.endings[id][0].how for id in mixed.plans)),
+        }
