@@ -10,14 +10,14 @@ from typing import Any
 
 import pytest
 
-from django_pgbus.jobs import create, end, recover
+from django_pgbus.jobs import claim as job_claim
+from django_pgbus.jobs import create, end, operations, recover
 from django_pgbus.jobs.outcomes import DeadLettered, NewJob, Rescheduled, Success
 from django_pgbus.postgres import Statement
 from django_pgbus.queues import wake
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.tasks import lifecycle
 from tests.mutations import sql_modules
 from tests.sessions import execute
 
@@ -74,7 +74,7 @@ def put(number: int = 1, **more: Any) -> list[int]:
 def claim(
     line: Claimer | None = None, limit: int = 100, levels: Iterable[Level] = (DEFAULT, SUSPECTS), worker: Any = None
 ) -> list[Delivery]:
-    return lifecycle.claim(line or Claimer(), list(levels), limit, worker or uuid.uuid4(), LEASE)
+    return job_claim.claim(line or Claimer(), list(levels), limit, worker or uuid.uuid4(), LEASE)
 
 
 def claim_one(**more: Any) -> Delivery:
@@ -137,7 +137,7 @@ def make_due(*ids: int) -> None:
 
 
 def state(id: int) -> str | None:
-    found = lifecycle.find(id)
+    found = operations.find(id)
     return found and found.state
 
 

@@ -20,6 +20,7 @@ from django_pgbus.admin.common.objects import AdminLog, ObjectAction, ObjectActi
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.batches.models import Batch
 from django_pgbus.conf import database
+from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
 from django_pgbus.limits.concurrency.stats import ConcurrencyTotals, KeyStats
@@ -33,7 +34,6 @@ from django_pgbus.queues.models import Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import keys as key_names
 from django_pgbus.reporting.job_status import Text
-from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.results import parsed_id
 
 
@@ -230,7 +230,7 @@ class DiscardLock(KeyAction):
 
         def discard() -> bool:
             if held := unique_keys.discard_lock(StoredKey(found.key), found.message):
-                transaction.on_commit(partial(lifecycle.let_in, (), [found.key]), using=database(), robust=True)
+                transaction.on_commit(partial(promoting.promote_parked, (), [found.key]), using=database(), robust=True)
             return held
 
         if log.change(UniquenessKey(key=found.reference, name=found.name), discard, log_text % job):

@@ -35,7 +35,6 @@ from django_pgbus.queues.models import DeadLetter, Delayed, Message, QueueState
 from django_pgbus.queues.stats import Count, QueueStats
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.reporting.queues import QueueStatus, QueueView, queue_views
-from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import stats as worker_stats
 
 PAUSE_PERMISSION: Final = "pgbus.pause_queue"
@@ -78,7 +77,7 @@ PAUSE: Final = QueueAction(
     button=_("Pause queue"),
     done=_("Queue %(queue)s is paused."),
     log=_("Paused."),
-    apply=lifecycle.pause_queue,
+    apply=operations.pause_queue,
 )
 RESUME: Final = QueueAction(
     name="resume",
@@ -88,7 +87,7 @@ RESUME: Final = QueueAction(
     button=_("Resume queue"),
     done=_("Queue %(queue)s was resumed."),
     log=_("Resumed."),
-    apply=lifecycle.resume_queue,
+    apply=operations.resume_queue,
 )
 
 

@@ -23,7 +23,7 @@ from django_pgbus.conf import database
 from django_pgbus.jobs import create
 from django_pgbus.jobs.document import Document, storable_headers
 from django_pgbus.jobs.outcomes import AdmissionResult, KeyConflict, NewJob
-from django_pgbus.limits.promoting import let_in_after_commit
+from django_pgbus.limits.promoting import promote_parked_after_commit
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.postgres import is_connection_loss, retrying
 from django_pgbus.postgres.after_commit import collect
@@ -150,7 +150,7 @@ def finish_batches(ids: Iterable[int]) -> int:
             break  # Other processes have locked all these batches, and will check them again.
         pending_ids &= {one.id for one in unfinished}
     waking.wake_after_commit(to_wake)
-    let_in_after_commit((), freed)
+    promote_parked_after_commit((), freed)
     return finished
 
 

@@ -1,5 +1,5 @@
 """
-Decide whether a job for an idempotent event handler may run. This is a step of `lifecycle.pick_up`.
+Decide whether a job for an idempotent event handler may run. This is a step of `claim.pick_up`.
 
 Before it runs, the job must claim the pair (event, handler). The existing claim decides what happens:
 

@@ -1,4 +1,4 @@
-"""Take, renew, complete and release idempotency claims. `tasks.lifecycle` calls these wrappers around `sql.py`."""
+"""Take, renew, complete and release idempotency claims."""
 
 from __future__ import annotations
 

@@ -1,1 +1,10 @@
-"""The core: every change of a job's state, from its creation to its end."""
+"""
+The core: every change of a job's state, from its creation to its end. Features take part through `hooks.py`.
+
+A transition is one transaction unless its docstring states otherwise. Inside the caller's `atomic()` block it joins that
+transaction. The `Locks:` line of a docstring lists the tables in which the function locks rows, in the order that
+`postgres/locks.py` prescribes; "(skipping)" means SKIP LOCKED.
+
+A delivery is one claim of a job, which the worker identifies by a `Token`. If the job has been requeued or claimed again
+since then, a transition leaves that job unchanged and omits it from its result.
+"""

@@ -18,7 +18,7 @@ from django_pgbus.jobs.outcomes import EndedJob, KeyConflict, PickedUp
 from django_pgbus.jobs.parked import ParkRequest
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
-from django_pgbus.limits.promoting import free_expired_keys, let_in_after_commit
+from django_pgbus.limits.promoting import free_expired_keys, promote_parked_after_commit
 from django_pgbus.limits.rate import pacing
 from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness import keys
@@ -62,7 +62,7 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
         _mark_ended(picked)
         # Check for free slots and keys again. Another transaction may have freed one before this commit, when it could
         # not yet see that these jobs are waiting.
-        let_in_after_commit(semaphores, unique_keys)
+        promote_parked_after_commit(semaphores, unique_keys)
         result.add(picked)
     if result.parked:
         signals.jobs_parked.send_robust(sender=None, count=len(result.parked))

@@ -16,8 +16,8 @@ from django_pgbus.limits.admission import admit as admit
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.debounce.storing import merge_calls as merge_calls
-from django_pgbus.limits.promoting import let_in_after_commit
 from django_pgbus.limits.promoting import promote as promote
+from django_pgbus.limits.promoting import promote_parked_after_commit
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.limits.uniqueness.policy import BoundKey
 from django_pgbus.postgres import retrying
@@ -41,7 +41,7 @@ def on_end(jobs: Sequence[EndedJob]) -> None:
         semaphores = slots.free(sorted({*ended, *snoozed}))
         slots.stop_leases([id for id in waiting if id not in snoozed])
     has_keys = may_hold_anything or any(one.get(BoundKey) for one in bound)
-    let_in_after_commit(semaphores, keys.free(ended, waiting) if has_keys else ())
+    promote_parked_after_commit(semaphores, keys.free(ended, waiting) if has_keys else ())
 
 
 def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:
@@ -69,7 +69,7 @@ def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:
 
 def before_cancel_parked(queued: Sequence[EndedJob]) -> None:
     """Free the slots of the jobs. Slots come before parked jobs in the lock order, so this cannot wait for `on_end`."""
-    let_in_after_commit(slots.free(sorted(job.id for job in queued if job.constrained)))
+    promote_parked_after_commit(slots.free(sorted(job.id for job in queued if job.constrained)))
 
 
 on_renewed = slots.renew_leases

@@ -27,7 +27,7 @@ from django_pgbus.postgres.keys import stored
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
 from django_pgbus.queues import queue, sql
 
-# The most concurrency keys, and the most uniqueness keys, whose waiting jobs are checked in one call of `let_in`; a
+# The most concurrency keys, and the most uniqueness keys, whose waiting jobs are checked in one call of `promote_parked`; a
 # sweep handles the rest
 MAX_KEYS_PER_CALL: Final = 1000
 # The most waiting jobs that one call offers a free uniqueness key to. A periodic sweep handles the rest.
@@ -35,7 +35,7 @@ MAX_WAITERS_PER_KEY: Final = 100
 MAX_SLOTS_PER_RELEASE: Final = 10_000  # the most concurrency slots that one call frees for a key
 
 
-def let_in_after_commit(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> None:
+def promote_parked_after_commit(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> None:
     """
     After the caller's transaction commits, queue the jobs that wait for these concurrency or uniqueness keys, if free.
 
@@ -51,13 +51,13 @@ def promote(awaited: Collection[parked.Awaited], *, eager: bool = False) -> int:
     semaphores, unique_keys, rates = (
         {key for waits_for, key in awaited if waits_for == kind.waits_for} for kind in (BoundLimit, BoundKey, BoundRate)
     )
-    count = let_in(semaphores, unique_keys) if semaphores or unique_keys else 0
+    count = promote_parked(semaphores, unique_keys) if semaphores or unique_keys else 0
     if rates and eager:
         count += pacing.release_expired()
     return count + pacing.release_keys(rates, even_planned=eager)
 
 
-def let_in(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> int:
+def promote_parked(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> int:
     """
     Move waiting jobs to their queues if their concurrency slot or uniqueness key is free, and return the count.
 
@@ -186,7 +186,7 @@ def _free_slots(
                     requeue_runs(to_requeue, queue.SLOT_RELEASED_MESSAGE if even_running else queue.WORKER_LOST_MESSAGE)
                 )
             )
-            let_in_after_commit(freed, ())
+            promote_parked_after_commit(freed, ())
             return len(freed)
 
     return retrying(transition)

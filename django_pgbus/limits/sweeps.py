@@ -17,10 +17,9 @@ from django_pgbus.jobs import sql as tasks_sql
 from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.slots import delete_unused_semaphores, reap_slots
-from django_pgbus.limits.rate import tokens
+from django_pgbus.limits.rate import pacing, tokens
 from django_pgbus.limits.uniqueness.keys import reap_keys
 from django_pgbus.queues.sweeps import Sweep, move_overdue
-from django_pgbus.tasks import lifecycle
 
 IDS_PER_PAGE: Final = 500  # slots per statement
 KEYS_PER_PAGE: Final = 1000  # keys per statement
@@ -52,7 +51,7 @@ class PromotionSweep:
         count += promoting.presume_dead(IDS_PER_PAGE) if found.silent else 0
         if found.parked:
             self._make_due()
-            count += lifecycle.release_expired()
+            count += pacing.release_expired()
             count += self._promote("semaphore") + self._promote("key") + self._promote("rate")
         return count
 
@@ -67,9 +66,11 @@ class PromotionSweep:
             keys = parked.awaited_keys(waits_for, self._after[waits_for], KEYS_PER_PAGE)
             self._after[waits_for] = keys[-1] if len(keys) == KEYS_PER_PAGE else ""
             if waits_for == "rate":
-                count += lifecycle.release_keys(tokens.unplanned(keys))
+                count += pacing.release_keys(tokens.unplanned(keys))
             else:
-                count += lifecycle.let_in(keys) if waits_for == "semaphore" else lifecycle.let_in((), keys)
+                count += (
+                    promoting.promote_parked(keys) if waits_for == "semaphore" else promoting.promote_parked((), keys)
+                )
             if len(keys) < KEYS_PER_PAGE:
                 break
         return count
@@ -85,13 +86,13 @@ class SlotReaper:
         """
         Free the next concurrency slots whose jobs no longer exist, and return how many keys gained a free slot.
 
-        Locks: semaphore_slots (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
+        Locks: semaphore_slots (skipping); then, in separate transactions, the same as `promoting.promote_parked`.
         """
         count = 0
         for _ in range(MAX_PAGES):
             self._after, keys = reap_slots(self._after)
             count += len(keys)
-            lifecycle.let_in(keys)
+            promoting.promote_parked(keys)
             if not self._after:
                 break
         return count
@@ -107,13 +108,13 @@ class KeyReaper:
         """
         Free the next uniqueness keys whose jobs no longer exist, and return the count.
 
-        Locks: uniqueness_keys (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
+        Locks: uniqueness_keys (skipping); then, in separate transactions, the same as `promoting.promote_parked`.
         """
         count = 0
         for _ in range(MAX_PAGES):
             self._after, keys = reap_keys(self._after)
             count += len(keys)
-            lifecycle.let_in((), keys)
+            promoting.promote_parked((), keys)
             if not self._after:
                 break
         return count
@@ -123,10 +124,10 @@ def free_batch_keys() -> int:
     """
     Free the uniqueness keys of finished or missing batches, and return the count.
 
-    Locks: uniqueness_keys (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
+    Locks: uniqueness_keys (skipping); then, in separate transactions, the same as `promoting.promote_parked`.
     """
     freed = [key for (key,) in tasks_sql.FREE_BATCH_KEYS.tuples(limit=KEYS_PER_PAGE)]
-    lifecycle.let_in((), freed)
+    promoting.promote_parked((), freed)
     return len(freed)
 
 
@@ -143,10 +144,10 @@ class SemaphoreReaper:
         Afterwards, queue any jobs that wait for a semaphore that this sweep locked. Another process that tried to queue
         them meanwhile has skipped the locked row.
 
-        Locks: semaphores (skipping); then, in separate transactions, the same as `lifecycle.let_in`.
+        Locks: semaphores (skipping); then, in separate transactions, the same as `promoting.promote_parked`.
         """
         self._after, count, locked = delete_unused_semaphores(self._after)
-        lifecycle.let_in_after_commit(locked)
+        promoting.promote_parked_after_commit(locked)
         return count
 
 

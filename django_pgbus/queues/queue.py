@@ -1,4 +1,4 @@
-"""Queue name validation, and thin wrappers around the SQL statements that `tasks.lifecycle` uses."""
+"""Queue name validation, and thin wrappers around the SQL statements that `jobs/` uses."""
 
 from __future__ import annotations
 

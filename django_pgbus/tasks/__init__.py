@@ -7,12 +7,10 @@ result can be read until `ARCHIVE_RETENTION` has passed, even if the task's code
 a backoff, and becomes a dead letter after `max_attempts` attempts. With `transactional=True`, the task's writes and the
 job's completion commit together.
 
-    task.py, decorators.py, policy.py   declare a task and validate its options
-    backend.py, enqueueing/             validate a call and store it as a job
-    lifecycle/                          every change of a job's state
-    execution/                          run a claimed job
-    batching/                           the `Batch` API
-    middleware.py                       carry context from an enqueue to the run
-    results.py, stats.py                read jobs
-    masking.py, redaction/              hide sensitive arguments
+    task.py, policy.py          declare a task and validate its options
+    backend.py                  validate a call, which `jobs/create.py` stores as a job
+    execution/                  run a claimed job
+    middleware.py               carry context from an enqueue to the run
+    results.py, control.py      read, cancel and wait for jobs
+    masking.py, scrubbing.py    hide sensitive arguments
 """

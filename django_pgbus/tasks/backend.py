@@ -14,11 +14,11 @@ from asgiref.sync import sync_to_async
 
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.jobs import create
+from django_pgbus.jobs import create, operations
 from django_pgbus.jobs.create import ResultOrError
 from django_pgbus.jobs.document import PLAIN, Document
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import lifecycle, middleware, results, tracing
+from django_pgbus.tasks import middleware, results, tracing
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.checks import check_backend
 from django_pgbus.tasks.compat import (
@@ -148,7 +148,7 @@ class PgbusBackend(BaseTaskBackend):
     def get_result(self, result_id: str) -> AnyTaskResult:
         """Return the result of a job in any state. An unknown or malformed id raises TaskResultDoesNotExist."""
         id = results.parsed_id(result_id)
-        found = None if id is None else lifecycle.find(id)
+        found = None if id is None else operations.find(id)
         # Only the jobs of event and stream handlers have a topic. They are not tasks, so they have no task result.
         if found is None or found.topic is not None:
             raise TaskResultDoesNotExist(result_id)

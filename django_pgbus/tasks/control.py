@@ -14,9 +14,12 @@ from django.db.transaction import TransactionManagementError
 
 from django_pgbus.conf import database
 from django_pgbus.durations import as_seconds
+from django_pgbus.jobs import operations
+from django_pgbus.jobs.operations import pause_queue as pause_queue
+from django_pgbus.jobs.operations import resume_queue as resume_queue
 from django_pgbus.queues.message import current_job
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import lifecycle, results
+from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.tasks.compat import (
     DEFAULT_TASK_BACKEND_ALIAS,
@@ -26,8 +29,6 @@ from django_pgbus.tasks.compat import (
     task_backends,
 )
 from django_pgbus.tasks.execution import scope, threads
-from django_pgbus.tasks.lifecycle import pause_queue as pause_queue
-from django_pgbus.tasks.lifecycle import resume_queue as resume_queue
 
 # --- Cancel a job, and let a running job find out that it was cancelled -------------------------------------
 
@@ -54,7 +55,7 @@ def cancel(result_or_id: AnyTaskResult | str | int, *, force: bool = False) -> b
     id = results.job_id_of(result_or_id)
     if id is None:
         return False
-    outcome = lifecycle.discard([id], force=force)
+    outcome = operations.cancel([id], force=force)
     if outcome.marked:
         for callback in on_requested:
             callback(id)
@@ -170,7 +171,7 @@ def _finished(result_or_id: AnyTaskResult | str | int, id: int | None) -> AnyTas
                 f"Cannot wait for a result of the backend {alias!r}: expected a PgbusBackend, "
                 f"got {type(task_backends[alias]).__name__}."
             )
-    found = None if id is None else lifecycle.find(id)
+    found = None if id is None else operations.find(id)
     if found is None or found.topic is not None:
         raise TaskResultDoesNotExist(getattr(result_or_id, "id", result_or_id))
     if found.finished_at is not None:

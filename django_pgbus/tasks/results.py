@@ -107,7 +107,7 @@ def _task_error(error: Exception) -> TaskError:
 
 
 def stored(found: Any, alias: str) -> AnyTaskResult:
-    """Return the result for a row from `lifecycle.find`. `alias` names the backend that looked it up."""
+    """Return the result for a row from `operations.find`. `alias` names the backend that looked it up."""
     try:
         args, kwargs = decode_leniently(found.payload)
     except InvalidPayload:

@@ -16,7 +16,7 @@ from psycopg.pq import TransactionStatus
 
 from django_pgbus.batches import counts, finish
 from django_pgbus.conf import ANY_QUEUE, EVENT_QUEUE, database, get_settings
-from django_pgbus.jobs import end, outcomes, recover
+from django_pgbus.jobs import claim, end, operations, outcomes, recover
 from django_pgbus.jobs.hooks import promote
 from django_pgbus.jobs.sql import FIND_DUE_QUEUES
 from django_pgbus.progress.reporting import store_reports
@@ -24,7 +24,7 @@ from django_pgbus.queues import requirements
 from django_pgbus.queues import sql as queues_sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.tasks import control, lifecycle, results
+from django_pgbus.tasks import control, results
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
 from django_pgbus.tasks.execution.executor import Executor, JobRun, Outcome, Requeued
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
@@ -64,7 +64,7 @@ def run_enqueued(
     ):
         ran[delivery.id] = None
     return [
-        results.stored(found, DEFAULT_TASK_BACKEND_ALIAS) for id in ran if (found := lifecycle.find(id)) is not None
+        results.stored(found, DEFAULT_TASK_BACKEND_ALIAS) for id in ran if (found := operations.find(id)) is not None
     ]
 
 
@@ -102,7 +102,7 @@ def run_all(
             raise AssertionError(
                 f"{caller} and {delivery.task} is still waiting. If it does not trigger itself, pass a higher limit."
             )
-        if delivery.constraints is not None and not lifecycle.pick_up([delivery]).taken:
+        if delivery.constraints is not None and not claim.pick_up([delivery]).taken:
             # The job must wait for a concurrency slot or uniqueness key, or was dropped or skipped as a duplicate.
             continue
         # A worker delays a rate-limited job until its assigned start time. A test runs it at once.
@@ -137,7 +137,7 @@ def _claim_next(wanted: QueueGroupSpec, worker: uuid.UUID) -> Delivery | None:
     )
     if not levels:
         return None
-    claimed = lifecycle.claim(Claimer(), levels, 1, worker, get_settings().VISIBILITY_TIMEOUT)
+    claimed = claim.claim(Claimer(), levels, 1, worker, get_settings().VISIBILITY_TIMEOUT)
     return claimed[0] if claimed else None
 
 
@@ -208,7 +208,7 @@ class _InlineExecutor(Executor):
             control.on_requested.remove(on_cancel_requested)
         if delivery.discard:
             # Discard the job again: the first request used the job's connection, so the job may have rolled it back.
-            lifecycle.discard([delivery.id])
+            operations.cancel([delivery.id])
         store_reports([delivery])
         if isinstance(outcome, Requeued):
             recover.requeue([delivery.token])

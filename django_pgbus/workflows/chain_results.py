@@ -13,7 +13,8 @@ from typing import Any, Self
 from asgiref.sync import sync_to_async
 
 from django_pgbus.exceptions import JobNotUnique
-from django_pgbus.tasks import control, lifecycle, results
+from django_pgbus.jobs import operations
+from django_pgbus.tasks import control, results
 from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.tasks.compat import (
     DEFAULT_TASK_BACKEND_ALIAS,
@@ -87,7 +88,7 @@ class ChainResult:
         seen = None
         # A link can succeed between the two queries, so look again until the furthest link stays the same.
         while (furthest := _furthest(ids)) != seen or furthest is None:
-            if furthest is None or (found := lifecycle.find(furthest)) is None:
+            if furthest is None or (found := operations.find(furthest)) is None:
                 raise TaskResultDoesNotExist(self.id)
             current, seen = results.stored(found, DEFAULT_TASK_BACKEND_ALIAS), furthest
             if found.state != "succeeded" or furthest == ids[-1]:
@@ -153,7 +154,7 @@ def get_chain(result_or_id: AnyTaskResult | str | int) -> ChainResult:
     """Return the chain that a job belongs to. Raises TaskResultDoesNotExist if the job is not stored or is not a link."""
     id = results.job_id_of(result_or_id)
     foreign = isinstance(result_or_id, TaskResult) and is_foreign(result_or_id)
-    found = None if id is None or foreign else lifecycle.find(id)
+    found = None if id is None or foreign else operations.find(id)
     stored = None if found is None or found.topic is not None else links.chain_in(found.payload)
     if stored is None:
         raise TaskResultDoesNotExist(getattr(result_or_id, "id", result_or_id))

@@ -51,7 +51,7 @@ class ChildCanceller(BatchWalker):
         Check the parents of the next unfinished batches, and return how many jobs were cancelled in separate transactions.
 
         Locks: messages, delayed, semaphore_slots, blocked_executions, uniqueness_keys, processed_events; then the same as
-        `lifecycle.let_in` and `finish.finish_batches`.
+        `promoting.promote_parked` and `finish.finish_batches`.
         """
         return sum(hooks.cancel_children(parents) for ids in self.pages() if (parents := store.discarded_parents(ids)))
 

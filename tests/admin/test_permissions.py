@@ -183,19 +183,19 @@ def test_staff_without_the_permissions_of_a_page_is_refused(places: Places, logi
     for model, view in urls():
         for codenames in too_little(model, view):
             forbidden[codenames].append(address(model, view, places))
-    before, let_in = dump(), []
+    before, promote_parked = dump(), []
     for number, (codenames, paths) in enumerate(forbidden.items()):
         client = login(*codenames, username=f"member{number}")
         for path in paths:
             for method in METHODS:
                 if (status := getattr(client, method)(path).status_code) != 403:
-                    let_in.append(f"{method} {path} without {sorted(set(ALL) - codenames)}: {status}")
-    assert let_in == [], "\n".join(let_in)
+                    promote_parked.append(f"{method} {path} without {sorted(set(ALL) - codenames)}: {status}")
+    assert promote_parked == [], "\n".join(promote_parked)
     assert dump() == before
 
 
 def test_a_confirmed_action_is_refused_with_all_other_permissions(places: Places, login: Login) -> None:
-    let_in = []
+    promote_parked = []
     for model, view in [
         ("message", "discard"),
         ("deadletter", "redrive"),
@@ -204,8 +204,8 @@ def test_a_confirmed_action_is_refused_with_all_other_permissions(places: Places
     ]:
         client = login(*(one for one in ALL if one != DECISIONS[model, view]), username=view)
         if client.post(address(model, view, places), {"post": "yes"}).status_code != 403:
-            let_in.append(view)
-    assert not let_in
+            promote_parked.append(view)
+    assert not promote_parked
 
 
 def test_the_permissions_of_a_page_suffice_to_open_it(places: Places, login: Login) -> None:

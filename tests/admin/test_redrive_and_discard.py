@@ -16,6 +16,7 @@ from django.urls import reverse
 from django_pgbus.admin.common import actions, progress
 from django_pgbus.admin.common.lists import NEW_ADMIN_MARKUP
 from django_pgbus.admin.jobs.actions import HAND_BACK
+from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
@@ -122,7 +123,7 @@ def test_a_job_that_moved_before_the_action_is_named(
         Message.objects.filter(pk=places.ready.pk).delete()
         return discard(ids)
 
-    monkeypatch.setattr(lifecycle, "discard", meanwhile)
+    monkeypatch.setattr(operations, "cancel", meanwhile)
     response = select(admin_client, "message", "discard", [places.ready], post="yes")
     assert outcomes(response) == [("warning", 1)]
     assert logged() == []

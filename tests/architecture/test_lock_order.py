@@ -16,9 +16,12 @@ from django.utils import timezone
 
 from django_pgbus import Batch, limits_rate, task
 from django_pgbus.batches import finish
+from django_pgbus.jobs import claim as job_claim
 from django_pgbus.jobs import end, operations, recover
+from django_pgbus.jobs.claim import pick_up, promote_supported, supported_keys
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits import promoting
+from django_pgbus.limits.rate import pacing
 from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.models import (
     ConsumerGroup,
@@ -132,7 +135,7 @@ class World:
         self.parked_until_due = enqueue(one, "limit-runs", after=3600)
         make_parked_due(self.parked_until_due)
         by_id = {delivery.id: delivery for delivery in claim()}
-        lifecycle.pick_up([by_id[id] for id in [*running, self.handed_back, self.limited_dead]])
+        pick_up([by_id[id] for id in [*running, self.handed_back, self.limited_dead]])
         self.limited_running, self.limited_failing, self.silent, self.over, self.gone = (by_id[id] for id in running)
         dead_letter(by_id[self.limited_dead])
         requeue(by_id[self.handed_back])
@@ -146,7 +149,7 @@ class World:
         events = [publish_once() for _ in range(4)]
         claimed = {delivery.event: delivery for delivery in claim_events()}
         self.event_running, self.event_failing, self.event_marked, back = (claimed[event] for event in events)
-        lifecycle.pick_up([*claimed.values()])
+        pick_up([*claimed.values()])
         lifecycle.discard([self.event_marked.id])
         self.event_back = back.id
         recover.requeue([(back.id, back.delivery)], even_running=True)
@@ -257,7 +260,7 @@ def expired_while_waiting() -> None:
 
 def replace_a_token(delivery: Any) -> None:
     delivery.task, delivery.start = paced.module_path, StartWindow(0.0, 0.0, 0.0)
-    lifecycle.replace_token(delivery, rules.bind(paced, [], {}).get(BoundRate))
+    pacing.replace_token(delivery, rules.bind(paced, [], {}).get(BoundRate))
 
 
 def with_next_link(delivery: Any) -> Any:
@@ -274,22 +277,22 @@ def pairs(*deliveries: Any) -> list[tuple[int, int]]:
 CALLS: dict[str, Callable[[World], Any]] = {
     "create": lambda w: unique_or_error.enqueue("new"),
     "redrive": lambda w: lifecycle.redrive([w.dead.id, w.limited_dead]),
-    "let_in": lambda w: (w.make_room(), lifecycle.let_in(["limit-gone"], ["runs"])),
-    "let_in_after_commit": lambda w: lifecycle.let_in_after_commit(["limit-gone"]),
-    "release_keys": lambda w: lifecycle.release_keys([waiting_for_a_rate()], even_planned=True),
-    "release_due": lambda w: (waiting_for_a_rate(), lifecycle.release_due()),
-    "release_expired": lambda w: (expired_while_waiting(), lifecycle.release_expired()),
+    "promote_parked": lambda w: (w.make_room(), promoting.promote_parked(["limit-gone"], ["runs"])),
+    "promote_parked_after_commit": lambda w: promoting.promote_parked_after_commit(["limit-gone"]),
+    "release_keys": lambda w: pacing.release_keys([waiting_for_a_rate()], even_planned=True),
+    "release_due": lambda w: (waiting_for_a_rate(), pacing.release_due()),
+    "release_expired": lambda w: (expired_while_waiting(), pacing.release_expired()),
     "replace_token": lambda w: replace_a_token(w.running),
     "finish_batches": lambda w: finish.finish_batches([w.ended]),
     "repair_batches": lambda w: finish.repair_batches([w.deserted]),
-    "pick_up": lambda w: lifecycle.pick_up(claim()),
-    "supported_keys": lambda w: lifecycle.supported_keys(),
-    "promote_supported": lambda w: lifecycle.promote_supported("default: teleport", 10),
+    "pick_up": lambda w: pick_up(claim()),
+    "supported_keys": lambda w: supported_keys(),
+    "promote_supported": lambda w: promote_supported("default: teleport", 10),
     "presume_dead": lambda w: promoting.presume_dead(10),
-    "release": lambda w: lifecycle.release("limit-runs", even_running=True),
+    "release": lambda w: promoting.release("limit-runs", even_running=True),
     "settled": lambda w: lifecycle.settled([w.limited_running.id], claimed=pairs(w.event_running)),
-    "discard_parked": lambda w: lifecycle.discard_parked("limit-runs"),
-    "claim": lambda w: lifecycle.claim(Claimer(), [DEFAULT], 10, uuid.uuid4(), LEASE),
+    "discard_parked": lambda w: promoting.discard_parked("limit-runs"),
+    "claim": lambda w: job_claim.claim(Claimer(), [DEFAULT], 10, uuid.uuid4(), LEASE),
     "move_due": lambda w: recover.move_due(["default"]),
     "run_now": lambda w: lifecycle.run_now([w.snoozed.id, w.parked_until_due, w.ready]),
     "hand_back_running": lambda w: lifecycle.hand_back_running(
@@ -314,13 +317,13 @@ CALLS: dict[str, Callable[[World], Any]] = {
     "fail_timed_out": lambda w: end.fail_timed_out(
         w.limited_running.id, w.limited_running.delivery, max_attempts=5, ran_for=1, worker="w"
     ),
-    "find": lambda w: lifecycle.find(w.running.id),
+    "find": lambda w: operations.find(w.running.id),
     "pause_queue": lambda w: lifecycle.pause_queue("other"),
     "resume_queue": lambda w: lifecycle.resume_queue("paused"),
 }
 # A second case for the functions that lock more tables for an event handler's job or for a workflow.
 SECOND_CALLS: dict[str, Callable[[World], Any]] = {
-    "pick_up": lambda w: lifecycle.pick_up(claim_events()),
+    "pick_up": lambda w: pick_up(claim_events()),
     "reschedule": lambda w: suspend(w.failing),
     "fail_timed_out": lambda w: end.fail_timed_out(
         w.event_running.id, w.event_running.delivery, max_attempts=5, ran_for=1, worker="w"

@@ -22,6 +22,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 from django_pgbus import Batch, BatchFinished, concurrency
 from django_pgbus.batches.sweeps import BatchFinisher
 from django_pgbus.jobs import recover
+from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks import lifecycle
@@ -114,7 +115,7 @@ class Machine(RuleBasedStateMachine):
     def claim(self, limit):
         deliveries = [delivery for delivery in claim(limit=limit) if delivery.task not in CALLED]
         if deliveries:
-            picked = lifecycle.pick_up(deliveries)
+            picked = pick_up(deliveries)
             self.runs += picked.taken
 
     def settle(self, data, end, outcome, *, dies, rolls_back=False):
@@ -248,7 +249,7 @@ class Machine(RuleBasedStateMachine):
             self.sweep()
             self.lapse()
             self.sweep()
-            picked = lifecycle.pick_up(list(claim()))
+            picked = pick_up(list(claim()))
             for delivery in picked.taken:
                 complete(delivery)
                 self.end(delivery.id, "succeeded")

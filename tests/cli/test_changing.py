@@ -6,6 +6,7 @@ from datetime import timedelta
 
 import pytest
 
+from django_pgbus.jobs import operations
 from django_pgbus.management.cli import changes
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.tasks import lifecycle
@@ -127,7 +128,7 @@ def test_an_interruption_keeps_the_finished_batches(monkeypatch):
             raise KeyboardInterrupt
         return discard(ids)
 
-    monkeypatch.setattr(lifecycle, "discard", interrupted)
+    monkeypatch.setattr(operations, "cancel", interrupted)
     with pytest.raises(KeyboardInterrupt):
         pgbus("cancel", "--all", "--yes")
     assert (queueing.state(first), queueing.state(second)) == ("discarded", "ready")

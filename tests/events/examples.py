@@ -17,9 +17,9 @@ from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import Handler, handlers
 from django_pgbus.events.topics import compiled
 from django_pgbus.jobs import end, outcomes
+from django_pgbus.jobs.claim import pick_up
 from django_pgbus.models import Subscription
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.executor import Executor, JobRun, Outcome
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.tasks.policy import Policy
@@ -211,5 +211,5 @@ def run_all() -> list[Outcome]:
     """Run event deliveries until none are left, including those that the handlers publish."""
     ended: list[Outcome] = []
     while deliveries := take():
-        ended += [run(delivery) for delivery in lifecycle.pick_up(deliveries).taken]
+        ended += [run(delivery) for delivery in pick_up(deliveries).taken]
     return ended

@@ -9,10 +9,10 @@ from uuid import UUID
 from django_pgbus import publish, subscribe
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
+from django_pgbus.jobs import claim as job_claim
 from django_pgbus.jobs.outcomes import PickedUp
 from django_pgbus.models import ProcessedEvent
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.tasks import lifecycle
 from tests.queueing import claim
 from tests.sessions import execute
 
@@ -60,7 +60,7 @@ def claim_event() -> Delivery:
 
 
 def pick_up(*deliveries: Delivery) -> PickedUp:
-    return lifecycle.pick_up(deliveries)
+    return job_claim.pick_up(deliveries)
 
 
 def picked_up(event: UUID | None = None) -> Delivery:

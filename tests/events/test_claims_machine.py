@@ -28,6 +28,7 @@ from django_pgbus import publish, subscribe
 from django_pgbus.events import subscriptions, sweeps
 from django_pgbus.events.claims import completed
 from django_pgbus.events.handlers import handlers
+from django_pgbus.jobs import claim as job_claim
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage, PickedUp
 from django_pgbus.queues import heartbeat
@@ -116,12 +117,12 @@ class Machine(RuleBasedStateMachine):
         """Claim, and pick up, with what was contested before."""
         self.claim(limit)
         if self.claimed:
-            self.note(lifecycle.pick_up(list(self.claimed)))
+            self.note(job_claim.pick_up(list(self.claimed)))
 
     @precondition(lambda self: self.claimed)
     @rule(data=st.data())
     def pick_up(self, data):
-        self.note(lifecycle.pick_up(self.chosen(data, self.claimed)))
+        self.note(job_claim.pick_up(self.chosen(data, self.claimed)))
 
     @precondition(lambda self: self.runs)
     @rule(data=st.data(), end=st.sampled_from([complete, complete, complete, fail, snooze, requeue, dead_letter]))
@@ -226,8 +227,8 @@ class Machine(RuleBasedStateMachine):
         if is_run:
             settled = self.other.do(complete, there)
         else:
-            picked = self.other.do(lifecycle.pick_up, [there])
-        self.note(lifecycle.pick_up(mine))
+            picked = self.other.do(job_claim.pick_up, [there])
+        self.note(job_claim.pick_up(mine))
         if not commits:
             self.other.roll_back()
             there.ended = False
@@ -316,7 +317,7 @@ class Machine(RuleBasedStateMachine):
             self.time_comes()
             self.claimed = claim_events()
             if self.claimed:
-                picked = lifecycle.pick_up(list(self.claimed))
+                picked = job_claim.pick_up(list(self.claimed))
                 self.note(picked)
                 for run in picked.taken:
                     self.ended(run, complete, complete(run))

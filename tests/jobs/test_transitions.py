@@ -10,7 +10,7 @@ import pytest
 from django.db import transaction
 
 from django_pgbus import signals
-from django_pgbus.jobs import end, recover
+from django_pgbus.jobs import end, operations, recover
 from django_pgbus.jobs.outcomes import DeadLettered, HeldMessage, NewJob, Rescheduled, Success
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message, QueueState
 from django_pgbus.queues.message import Level
@@ -104,7 +104,7 @@ def test_a_claimed_job_is_running():
     message = Message.objects.get(id=id)
     assert (delivery.delivery, delivery.attempts, delivery.started) == (1, 1, False)
     assert (message.worker, message.delivery, message.attempts, message.suspect) == (worker, 1, 1, False)
-    found = lifecycle.find(id)
+    found = operations.find(id)
     assert (found.state, found.worker, found.started_at) == ("running", worker, message.claimed_at)
 
 
@@ -261,7 +261,7 @@ def test_a_job_past_its_hard_timeout_fails(attempts, place):
     signals.task_timed_out.disconnect(note)
     assert state(id) == place
     assert told == [(id, True)]
-    entry = lifecycle.find(id).errors
+    entry = operations.find(id).errors
     assert "TaskTimeout" in entry
     assert "12.5 s" in entry
 
@@ -333,8 +333,8 @@ def test_find_returns_a_job_in_any_state():
         dead: "dead",
         gone: "discarded",
     }
-    assert lifecycle.find(done).result == '"x"'
-    assert lifecycle.find(10**9) is None
+    assert operations.find(done).result == '"x"'
+    assert operations.find(10**9) is None
 
 
 def test_a_job_settled_by_this_delivery_is_recognised():

@@ -7,10 +7,10 @@ from datetime import timedelta
 from typing import Any
 
 from django_pgbus import ensures_uniqueness, limits_concurrency, task
+from django_pgbus.jobs.claim import pick_up
 from django_pgbus.jobs.outcomes import PickedUp
 from django_pgbus.models import BlockedExecution, Slot, UniquenessKey
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import lifecycle
 from tests.queueing import claim
 from tests.sessions import execute
 
@@ -97,7 +97,7 @@ def enqueue(task: Any, *args: Any, after: float | None = None) -> int:
 def claim_and_pick_up(**more: Any) -> PickedUp:
     """Claim the ready jobs and acquire their slots and keys, as a worker would."""
     deliveries = claim(**more)
-    return lifecycle.pick_up(deliveries) if deliveries else PickedUp()
+    return pick_up(deliveries) if deliveries else PickedUp()
 
 
 def run(**more: Any) -> Delivery:

@@ -10,6 +10,7 @@ from django.db import connection, transaction
 from django_pgbus import concurrency, enqueue_many
 from django_pgbus.jobs import operations
 from django_pgbus.jobs import sql as jobs_sql
+from django_pgbus.jobs.claim import claim
 from django_pgbus.limits import promoting, sql
 from django_pgbus.limits import sweeps as tasks_sweeps
 from django_pgbus.limits.concurrency import slots as slots_module
@@ -19,7 +20,6 @@ from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Level
-from django_pgbus.tasks import lifecycle
 from tests.jobs import noop
 from tests.limits import constrained
 from tests.limits.constrained import alone, claim_and_pick_up, enqueue, one, parked, slots, unique_and_one
@@ -67,7 +67,7 @@ def test_a_removed_limit_promotes_all_jobs_in_bounded_steps(monkeypatch, counted
     monkeypatch.setattr(slots_module, "MAX_JOBS_PER_KEY", 2)
     monkeypatch.setattr(slots_module, "MAX_ROUNDS", 2)
     promoted = counted("PROMOTE", "ids", jobs_sql)
-    assert lifecycle.let_in(["a"]) == 4
+    assert promoting.promote_parked(["a"]) == 4
     assert promoted == [2, 2]
     while PromotionSweep().sweep():
         assert max(promoted) == 2
@@ -81,7 +81,7 @@ def test_many_keys_are_promoted_a_batch_at_a_time(monkeypatch, counted):
         ids = [enqueue(one, f"key-{number}") for number in range(5)]
     monkeypatch.setattr(slots_module, "MAX_KEYS_PER_PROMOTION", 2)
     locked = counted("LOCK_FREE", "keys")
-    assert lifecycle.let_in([f"key-{number}" for number in range(5)]) == 5
+    assert promoting.promote_parked([f"key-{number}" for number in range(5)]) == 5
     assert max(locked) == 2
     assert {state(id) for id in ids} == {"ready"}
 
@@ -184,7 +184,7 @@ def test_a_task_without_constraints_costs_nothing_more(django_assert_num_queries
     with django_assert_num_queries(2) as queries:
         noop.enqueue()
     assert ["pg_notify" in query["sql"] for query in queries] == [False, True]
-    (delivery,) = lifecycle.claim(Claimer(), [Level("default", 0)], 1, "0" * 32, 30.0)
+    (delivery,) = claim(Claimer(), [Level("default", 0)], 1, "0" * 32, 30.0)
     with django_assert_num_queries(1):
         complete(delivery)
     assert Message.objects.count() == 1

@@ -10,6 +10,7 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import ConcurrencyLimitExceeded, concurrency, enqueue_many
 from django_pgbus.jobs import recover
+from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits import promoting
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Semaphore, Slot
@@ -147,7 +148,7 @@ def test_a_delivery_whose_slot_is_gone_is_parked_once_more_and_costs_no_attempt(
     first = enqueue(one, "a")
     Slot.objects.update(message_id=-1)  # somebody else holds the only place
     claimed = claim_one()
-    picked = lifecycle.pick_up([claimed])
+    picked = pick_up([claimed])
     assert (picked.taken, picked.parked) == ([], [claimed])
     row = BlockedExecution.objects.get()
     assert (row.id, row.attempts) == (first, 0)
@@ -237,7 +238,7 @@ def test_an_unresponsive_running_holder_is_presumed_dead():
     assert complete(delivery) == set()
     again = claim()
     assert {d.id: d.delivery for d in again}[first] > delivery.delivery
-    picked = lifecycle.pick_up(again)
+    picked = pick_up(again)
     assert [d.id for d in picked.taken] == [second]
     assert state(first) == "parked"
 
@@ -300,7 +301,7 @@ def test_a_raised_limit_is_honoured_for_rows_already_parked(monkeypatch):
     monkeypatch.setattr(
         constrained, "one", one.__class__(**{f: getattr(one, f) for f in one.__dataclass_fields__} | changed)
     )
-    assert lifecycle.let_in(["a"]) == 1
+    assert promoting.promote_parked(["a"]) == 1
     assert [state(id) for id in ids] == ["ready", "ready", "parked"]
     assert Semaphore.objects.get().capacity == 2
 
@@ -311,7 +312,7 @@ def test_a_removed_limit_promotes_all_parked_jobs(monkeypatch):
 
     plain = one.__class__(**{f: getattr(one, f) for f in one.__dataclass_fields__} | {"limit": None, "func": _plain})
     monkeypatch.setattr(constrained, "one", plain)
-    assert lifecycle.let_in(["a"]) == 2
+    assert promoting.promote_parked(["a"]) == 2
     assert {state(id) for id in ids} == {"ready"}
     assert len(claim_and_pick_up().taken) == 3
 
@@ -324,7 +325,7 @@ def test_a_task_gone_from_the_code_keeps_its_stored_limit(monkeypatch):
     from tests.limits import constrained
 
     monkeypatch.delattr(constrained, "one")
-    assert lifecycle.let_in(["a"]) == 0
+    assert promoting.promote_parked(["a"]) == 0
     dead_letter(run())
     assert [state(id) for id in ids] == ["dead", "ready"]
 

@@ -11,6 +11,7 @@ from django.test import TestCase
 
 from django_pgbus import limits_concurrency, task
 from django_pgbus.jobs import constraints
+from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits.concurrency.policy import Limit
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, DeadLetter, Message, Slot
@@ -65,7 +66,7 @@ def test_a_malformed_job_fails_an_attempt_and_blocks_no_other_job(document):
 @COMMITTED
 @pytest.mark.parametrize("document", list(DAMAGED.values())[:5], ids=list(DAMAGED)[:5])
 def test_a_damaged_parked_job_stops_no_promotion(document, monkeypatch):
-    patch_lifecycle(monkeypatch, "let_in", lambda *args: 0)
+    patch_lifecycle(monkeypatch, "promote_parked", lambda *args: 0)
     bad, good = enqueue(one, "a"), enqueue(one, "b")
     monkeypatch.undo()
     BlockedExecution.objects.filter(id=bad).update(constraints=json.dumps(document))
@@ -76,7 +77,7 @@ def test_a_damaged_parked_job_stops_no_promotion(document, monkeypatch):
 @COMMITTED
 def test_a_dead_letter_whose_constraints_cannot_be_read_is_redriven_and_fails_with_that_reason():
     bad, good = enqueue(one_or_error, "a"), enqueue(one_or_error, "b")
-    for delivery in lifecycle.pick_up(claim()).taken:
+    for delivery in pick_up(claim()).taken:
         dead_letter(delivery)
     DeadLetter.objects.filter(id=bad).update(constraints="[]")
     assert sorted(lifecycle.redrive([bad, good]).ids) == [bad, good]

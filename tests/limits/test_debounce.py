@@ -8,7 +8,9 @@ from asgiref.sync import async_to_sync
 
 from django_pgbus import Batch, InvalidKey, Limit, Unique, cancel, debounce, enqueue_many, task
 from django_pgbus.jobs import recover
+from django_pgbus.jobs.claim import pick_up
 from django_pgbus.jobs.document import options_in
+from django_pgbus.limits import promoting
 from django_pgbus.models import Delayed, Message
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.compat import InvalidTask, task_enqueued
@@ -132,9 +134,9 @@ def test_a_limit_keeps_the_second_job_waiting_for_the_first(declared):
     def start():
         """Claim a job, twice if it must first get a slot."""
         delivery = claim_one()
-        if lifecycle.pick_up([delivery]).taken:
+        if pick_up([delivery]).taken:
             return delivery
-        lifecycle.let_in(["a"], [])
+        promoting.promote_parked(["a"], [])
         return start() if state(delivery.id) == "ready" else None
 
     move(declared.enqueue("a", 1))

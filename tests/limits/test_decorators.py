@@ -23,10 +23,11 @@ from django_pgbus import (
     limits_concurrency,
     task,
 )
+from django_pgbus.jobs import operations
 from django_pgbus.limits.concurrency.policy import Limit
 from django_pgbus.limits.uniqueness.policy import Unique
 from django_pgbus.models import Message, Semaphore, UniquenessKey
-from django_pgbus.tasks import lifecycle, rules
+from django_pgbus.tasks import rules
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.task import PgbusTask
 from django_pgbus.testing import run_enqueued
@@ -326,7 +327,7 @@ def test_a_key_function_that_mutates_its_arguments_affects_no_others():
     mutated = globals()["mutated"]
     result = mutated.enqueue(seen)
     assert seen == [1, 2]
-    assert lifecycle.find(int(result.id)).payload.count("3") == 0
+    assert operations.find(int(result.id)).payload.count("3") == 0
 
 
 def _named(func, name):

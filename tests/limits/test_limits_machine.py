@@ -21,7 +21,9 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, concurrency
 from django_pgbus.jobs import constraints, recover
+from django_pgbus.jobs.claim import pick_up
 from django_pgbus.jobs.outcomes import HeldMessage
+from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency import slots as slots_module
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.concurrency.slots import DeclaredLimit
@@ -142,7 +144,7 @@ class Machine(RuleBasedStateMachine):
             assert delivery.delivery > self.numbers.get(delivery.id, 0), "a delivery number came twice"
             self.numbers[delivery.id] = delivery.delivery
         if deliveries and not dies:
-            self.runs += lifecycle.pick_up(deliveries).taken
+            self.runs += pick_up(deliveries).taken
 
     def _levels(self):
         paused = {queue for (queue,) in execute("SELECT queue FROM pgbus_queue_states WHERE paused_at IS NOT NULL")}
@@ -215,7 +217,7 @@ class Machine(RuleBasedStateMachine):
 
     def _without_a_look(self, call):
         with pytest.MonkeyPatch.context() as patch:
-            patch_lifecycle(patch, "let_in", lambda *args: 0)
+            patch_lifecycle(patch, "promote_parked", lambda *args: 0)
             call()
         self.nobody_looked = True
 
@@ -243,7 +245,7 @@ class Machine(RuleBasedStateMachine):
     def _discard_a_lock(self):
         for key, id in execute("SELECT key, message_id FROM pgbus_uniqueness_keys WHERE strategy = 'until_executed'"):
             discard_lock(key, id)
-            lifecycle.let_in((), [key])
+            promoting.promote_parked((), [key])
             self.doubled.add(key)
 
     @rule(pause=st.booleans())

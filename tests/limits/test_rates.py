@@ -10,6 +10,9 @@ from django.db import transaction
 
 from django_pgbus import Batch, Rate, enqueue_many, ensures_uniqueness, limits_concurrency, limits_rate, task
 from django_pgbus.jobs import recover
+from django_pgbus.jobs.claim import pick_up
+from django_pgbus.limits import promoting
+from django_pgbus.limits.rate import pacing
 from django_pgbus.limits.rate import tokens as rate_state
 from django_pgbus.limits.rate.starts import replace_missed_token
 from django_pgbus.limits.rate.tokens import delete_idle
@@ -69,7 +72,7 @@ def let_pass(seconds):
         "UPDATE pgbus_rate_limits SET next_at = next_at - %s::interval, wake_at = wake_at - %s::interval",
         [timedelta(seconds=seconds)] * 2,
     )
-    lifecycle.release_due()
+    pacing.release_due()
 
 
 def start_all():
@@ -190,7 +193,7 @@ def test_a_waiting_job_keeps_its_slot_but_not_its_running_key(end):
     elif end == "discard":
         lifecycle.discard([first])
     else:
-        lifecycle.discard_parked("k", waits_for="rate")
+        promoting.discard_parked("k", waits_for="rate")
     assert list(slots()) == [second]
 
 
@@ -208,9 +211,9 @@ def test_two_workers_cannot_take_the_same_token():
     lifecycle.run_now(ids)
     mine, theirs = claim(limit=2)
     with sessions() as other, transaction.atomic():
-        assert lifecycle.pick_up([mine]).taken == [mine]
-        assert other.do(lambda: lifecycle.pick_up([theirs])).contested == [theirs]
-    assert lifecycle.pick_up([theirs]).parked == [theirs]
+        assert pick_up([mine]).taken == [mine]
+        assert other.do(lambda: pick_up([theirs])).contested == [theirs]
+    assert pick_up([theirs]).parked == [theirs]
 
 
 def test_an_open_enqueue_does_not_block_workers():

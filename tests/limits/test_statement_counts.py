@@ -6,7 +6,7 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
-from django_pgbus.tasks import lifecycle
+from django_pgbus.jobs.claim import pick_up
 from tests.limits.constrained import enqueue, keys, one, run, slots, unique
 from tests.queueing import COMMITTED, claim, complete, long_server_uptime  # noqa: F401
 from tests.sessions import execute
@@ -18,7 +18,7 @@ def test_a_job_whose_key_was_taken_at_enqueue_starts_without_a_statement():
     enqueue(unique, "a")
     deliveries = claim()
     with CaptureQueriesContext(connection) as queries:
-        assert lifecycle.pick_up(deliveries).taken == deliveries
+        assert pick_up(deliveries).taken == deliveries
     assert len(queries) == 0
 
 
@@ -36,7 +36,7 @@ def test_settling_frees_only_what_the_job_can_hold(task):
 def test_a_limited_and_a_unique_job_that_settle_together_free_both():
     enqueue(one, "a")
     enqueue(unique, "b")
-    first, second = lifecycle.pick_up(claim()).taken
+    first, second = pick_up(claim()).taken
     complete(first, second)
     assert (slots(), keys()) == ({}, {})
 

@@ -15,7 +15,8 @@ from typing import Any
 import pytest
 
 from django_pgbus import Batch, ensures_uniqueness, limits_concurrency, task
-from django_pgbus.jobs import recover
+from django_pgbus.jobs import claim as job_claim
+from django_pgbus.jobs import operations, recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits import promoting
 from django_pgbus.limits.uniqueness import keys as unique_keys
@@ -94,7 +95,7 @@ DECIDED = {UNTIL: until_or_error, WHILE: alone_or_error}
 
 def look(id: int) -> tuple[Any, ...]:
     """Return (place, delivery, attempts, slot's lease or '-' without a slot, whether a key is held)."""
-    found = lifecycle.find(id)
+    found = operations.find(id)
     slot = Slot.objects.filter(message_id=id).first()
     return (
         found.state,
@@ -136,7 +137,7 @@ class Job:
 
     def running(self) -> None:
         self.claimed()
-        assert lifecycle.pick_up([self.delivery]).taken == [self.delivery]
+        assert job_claim.pick_up([self.delivery]).taken == [self.delivery]
 
     def started(self) -> None:
         self.running()
@@ -158,12 +159,12 @@ class Job:
     def unlimited(self) -> None:
         self.id = enqueue(UNLIMITED[self.strategy], *ARGS)
         (self.delivery,) = claim()
-        assert lifecycle.pick_up([self.delivery]).taken == [self.delivery]
+        assert job_claim.pick_up([self.delivery]).taken == [self.delivery]
 
     def dropping(self) -> None:
         enqueue(alone, "a")
         (holder,) = claim()
-        lifecycle.pick_up([holder])
+        job_claim.pick_up([holder])
         self.id = enqueue(alone_or_dropped, *ARGS)
         self.behind = enqueue(alone_or_dropped, "b", "limit-a")
         (self.delivery,) = claim()
@@ -175,7 +176,7 @@ class Job:
             self.id = enqueue(tasks[self.strategy], *ARGS, after=after)
 
     def pick_up(self) -> Any:
-        return lifecycle.pick_up([self.delivery])
+        return job_claim.pick_up([self.delivery])
 
     def find_the_slot_gone(self) -> None:
         Slot.objects.filter(message_id=self.id).update(message_id=-1)
@@ -263,7 +264,7 @@ TABLE = {
         slot="NULL", until=True, executing=False,
     ),
     "promote": Row(
-        start=Job.parked, do=lambda job: lifecycle.let_in(["limit-a"]), place="ready", delivery=0, attempts=0,
+        start=Job.parked, do=lambda job: promoting.promote_parked(["limit-a"]), place="ready", delivery=0, attempts=0,
         slot="NULL", until=True, executing=False,
     ),
     "promote one that ran before": Row(
@@ -272,7 +273,7 @@ TABLE = {
         place="ready", delivery=0, attempts=0, slot="NULL", until=True, executing=False,
     ),
     "promote one that is not due": Row(
-        start=Job.parked_until_due, do=lambda job: (lifecycle.discard([job.behind]), lifecycle.let_in(["limit-a"])),
+        start=Job.parked_until_due, do=lambda job: (lifecycle.discard([job.behind]), promoting.promote_parked(["limit-a"])),
         place="parked", delivery=0, attempts=0, slot="-", until=True, executing=False,
     ),
     "claim": Row(
@@ -450,7 +451,7 @@ def test_a_redrive_under_raise_has_its_slot_or_stays(strategy: str) -> None:
     before = look(job.id)[1]
     job.redrive()
     assert look(job.id) == ("ready", before + 1, 0, "NULL", strategy == UNTIL)
-    dead_letter(*lifecycle.pick_up(claim()).taken)
+    dead_letter(*job_claim.pick_up(claim()).taken)
     enqueue(DECIDED[strategy], "b", "limit-a")
     assert lifecycle.redrive([job.id]).ids == []
     assert state(job.id) == "dead"
@@ -460,7 +461,7 @@ def test_a_parked_row_carries_all_that_the_message_had() -> None:
     """Errors, suspicion and the time it was enqueued come back with it."""
     with Batch():
         id = enqueue(one, "a")
-    fail(*lifecycle.pick_up(claim()).taken, delay=0)
+    fail(*job_claim.pick_up(claim()).taken, delay=0)
     recover.move_due(["default"])
     (delivery,) = claim()
     recover.reap([HeldMessage(id=id, delivery=delivery.delivery, started=True)])
@@ -468,9 +469,9 @@ def test_a_parked_row_carries_all_that_the_message_had() -> None:
     Slot.objects.all().delete()
     (delivery,) = claim()
     with skipping_promotion_check():
-        assert lifecycle.pick_up([delivery]).parked == [delivery]
+        assert job_claim.pick_up([delivery]).parked == [delivery]
     parked = BlockedExecution.objects.values().get(id=id)
-    lifecycle.let_in(["a"])
+    promoting.promote_parked(["a"])
     after = Message.objects.values().get(id=id)
     assert before["batch_id"] is not None
     same = (

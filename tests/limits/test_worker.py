@@ -10,8 +10,8 @@ import pytest
 from django.db import connection, transaction
 
 from django_pgbus import Snooze, ensures_uniqueness, limits_concurrency, task
+from django_pgbus.jobs import operations
 from django_pgbus.models import Message, Slot
-from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import alone, alone_and_one, enqueue, keys, one, parked, slots, two, unique_and_one
 from tests.queueing import COMMITTED, long_server_uptime, state  # noqa: F401
 from tests.running import a_worker
@@ -142,7 +142,7 @@ def test_a_limited_job_that_snoozes_gives_its_slot_to_the_next_and_runs_again():
     with a_worker(threads=4, poll=NEVER):
         until(all_done(ids))
     assert sorted(map(int, snoozed)) == ids
-    assert {lifecycle.find(id).attempts for id in ids} == {1}
+    assert {operations.find(id).attempts for id in ids} == {1}
     assert (slots(), parked()) == ({}, [])
 
 

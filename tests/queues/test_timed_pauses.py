@@ -9,9 +9,9 @@ from asgiref.sync import async_to_sync
 
 from django_pgbus import apause_queue, aresume_queue, pause_queue, resume_queue, task
 from django_pgbus.doctor import sql as doctor_sql
+from django_pgbus.limits import promoting
 from django_pgbus.models import QueueState
 from django_pgbus.queues import stats
-from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
 from tests.limits import constrained
 from tests.queueing import COMMITTED, complete, long_server_uptime, state  # noqa: F401
@@ -140,8 +140,8 @@ class TestCommitted:
         running = constrained.run()
         pause_queue("default", until=HOUR)
         complete(running)
-        lifecycle.let_in(["key"], [])
+        promoting.promote_parked(["key"], [])
         assert state(waiting) == "parked"
         pass_time(2)
-        lifecycle.let_in(["key"], [])
+        promoting.promote_parked(["key"], [])
         assert state(waiting) == "ready"

@@ -16,11 +16,10 @@ from django_pgbus.limits import acquiring, promoting
 from django_pgbus.limits import hooks as limit_hooks
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import claim_and_pick_up, enqueue
 from tests.sessions import TIMEOUT_SECONDS, Session
 
-LIFECYCLE_MODULES = (lifecycle, claim, end, create, operations, recover, promoting, limit_hooks, acquiring)
+LIFECYCLE_MODULES = (claim, end, create, operations, recover, promoting, limit_hooks, acquiring)
 
 
 def patch_lifecycle(monkeypatch: pytest.MonkeyPatch, name: str, replacement: Any) -> None:
@@ -78,8 +77,8 @@ def started(task: Any, *args: Any, **more: Any) -> Delivery:
     """Enqueue, promote and claim a job, and acquire its constraints. This also works with a mutation applied."""
     id = enqueue(task, *args)
     with skipping_promotion_check():
-        found = constraints.read(lifecycle.find(id).constraints)
+        found = constraints.read(operations.find(id).constraints)
         if limit := found.get(BoundLimit):
-            lifecycle.let_in([limit.key])
+            promoting.promote_parked([limit.key])
         (delivery,) = [delivery for delivery in claim_and_pick_up(**more).taken if delivery.id == id]
     return delivery

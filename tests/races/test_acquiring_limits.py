@@ -10,7 +10,9 @@ from __future__ import annotations
 import pytest
 from django.db import OperationalError, transaction
 
+from django_pgbus.jobs import claim as job_claim
 from django_pgbus.jobs import recover
+from django_pgbus.limits import promoting
 from django_pgbus.models import BlockedExecution, Message, Slot
 from django_pgbus.queues import queue
 from django_pgbus.tasks import lifecycle
@@ -53,16 +55,16 @@ def test_a_failed_acquisition_runs_nothing_and_costs_no_attempt(when, worker):  
     (free,) = put()
     w = worker()
     with pytest.MonkeyPatch.context() as patch:
-        real = lifecycle.pick_up
+        real = job_claim.pick_up
 
         def fails(deliveries):
-            patch.setattr(lifecycle, "pick_up", real)
+            patch.setattr(job_claim, "pick_up", real)
             if when != "before the commit":
                 with skipping_promotion_check():
                     real(deliveries)
             raise OperationalError("server closed the connection unexpectedly")
 
-        patch.setattr(lifecycle, "pick_up", fails)
+        patch.setattr(job_claim, "pick_up", fails)
         with pytest.raises(OperationalError):
             w.settle()
     assert buffered(w) == []
@@ -81,7 +83,7 @@ def test_a_requeue_between_claim_and_acquisition_keeps_the_slot():
     id = enqueue(one, "a")
     (delivery,) = claim()
     assert recover.requeue([(delivery.id, delivery.delivery)]) == [id]
-    assert lifecycle.pick_up([delivery]).lost == [delivery]
+    assert job_claim.pick_up([delivery]).lost == [delivery]
     assert slots("a") == {id: 1}
     assert Slot.objects.get().leased_until is None
 
@@ -99,10 +101,10 @@ def test_a_delivery_superseded_before_its_acquisition_takes_nothing():
     expire_leases(id)
     release(id)
     (new,) = claim()
-    assert lifecycle.pick_up([old]).lost == [old]
+    assert job_claim.pick_up([old]).lost == [old]
     assert keys() == {}
     assert Slot.objects.get().leased_until is None
-    assert lifecycle.pick_up([new]).taken == [new]
+    assert job_claim.pick_up([new]).taken == [new]
 
 
 def test_a_job_discarded_before_its_acquisition_keeps_its_slot_and_learns_by_heartbeat():
@@ -110,14 +112,14 @@ def test_a_job_discarded_before_its_acquisition_keeps_its_slot_and_learns_by_hea
     waiting = enqueue(one, "a")
     (delivery,) = claim()
     assert lifecycle.discard([id]).marked == {id}
-    assert lifecycle.pick_up([delivery]).taken == [delivery]
+    assert job_claim.pick_up([delivery]).taken == [delivery]
     assert recover.requeue([(id, delivery.delivery)]) == []
     assert (state(id), slots("a")) == ("discarded", {waiting: 1})
 
 
 def test_the_first_of_two_jobs_in_one_claim_gets_their_shared_key():
     ids = [enqueue(alone, "k") for _ in range(3)]
-    picked = lifecycle.pick_up(claim())
+    picked = job_claim.pick_up(claim())
     assert [d.id for d in picked.taken] == ids[:1]
     assert parked() == ids[1:]
 
@@ -127,7 +129,7 @@ def test_acquiring_the_slots_of_many_jobs_takes_one_statement(django_assert_max_
     deliveries = claim()
     assert len(deliveries) == len(ids)
     with django_assert_max_num_queries(6):  # BEGIN, lock, lease, park nothing, COMMIT, and one to spare
-        assert len(lifecycle.pick_up(deliveries).taken) == 20
+        assert len(job_claim.pick_up(deliveries).taken) == 20
 
 
 def test_pausing_a_queue_requeues_an_acquired_job_and_frees_its_key(worker):  # noqa: F811
@@ -139,7 +141,7 @@ def test_pausing_a_queue_requeues_an_acquired_job_and_frees_its_key(worker):  # 
     w.settle()
     assert (buffered(w), keys(), state(first)) == ([], {}, "ready")
     queue.resume("default")
-    lifecycle.let_in((), ["k"])
+    promoting.promote_parked((), ["k"])
     assert state(second) == "ready"
 
 
@@ -173,7 +175,7 @@ def test_a_discard_that_races_with_parking_at_acquisition_settles_the_parked_row
     (delivery,) = claim()
     with sessions(2) as (picks_up, person):
         picks_up.open()
-        assert picks_up.do(lifecycle.pick_up, [delivery]).parked == [delivery]
+        assert picks_up.do(job_claim.pick_up, [delivery]).parked == [delivery]
         discard = person.begin(lifecycle.discard, [id])
         person.wait_until_blocked()
         picks_up.commit()
@@ -192,10 +194,10 @@ def test_acquisition_waits_for_no_callers_transaction():
     with sessions(2) as (caller, picks_up):
         caller.open()
         caller.do(enqueue, unique, "k")
-        assert picks_up.do(lifecycle.pick_up, [delivery]).contested == [delivery]
+        assert picks_up.do(job_claim.pick_up, [delivery]).contested == [delivery]
         caller.roll_back()
     assert (state(id), keys()) == ("running", {})
-    assert lifecycle.pick_up([delivery]).taken == [delivery]
+    assert job_claim.pick_up([delivery]).taken == [delivery]
 
 
 def test_a_key_that_a_caller_holds_keeps_no_other_job_of_the_claim_from_running():
@@ -204,7 +206,7 @@ def test_a_key_that_a_caller_holds_keeps_no_other_job_of_the_claim_from_running(
     with sessions(2) as (caller, picks_up):
         caller.open()
         caller.do(enqueue, unique, "k")
-        picked = picks_up.do(lifecycle.pick_up, deliveries)
+        picked = picks_up.do(job_claim.pick_up, deliveries)
         caller.commit()
     assert [d.id for d in picked.contested] == [held]
     assert [d.id for d in picked.taken] == [free]
@@ -215,5 +217,5 @@ def test_acquisition_leaves_the_settings_of_its_transaction_unchanged():
     enqueue(alone, "k")
     with transaction.atomic():
         before = execute("SHOW lock_timeout")
-        assert lifecycle.pick_up(claim()).taken
+        assert job_claim.pick_up(claim()).taken
         assert execute("SHOW lock_timeout") == before

@@ -15,8 +15,9 @@ from django_pgbus.events import claiming
 from django_pgbus.events import claims as verbs
 from django_pgbus.events import sweeps as claim_sweeps
 from django_pgbus.events.claims import completed
+from django_pgbus.jobs import claim as job_claim
 from django_pgbus.jobs import end as job_end
-from django_pgbus.jobs import recover
+from django_pgbus.jobs import operations, recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits import promoting
 from django_pgbus.models import Archived, DeadLetter, Delayed, EventCount, Message, ProcessedEvent
@@ -336,7 +337,7 @@ def test_an_expired_claim_is_taken_over_once_its_holder_is_superseded():
     with told(signals.claim_taken_over) as said:
         assert pick_up(duplicate).taken == [duplicate]
     assert is_held(event, duplicate)
-    assert (state(holder.id), lifecycle.find(holder.id).delivery) == ("ready", holder.delivery + 1)
+    assert (state(holder.id), operations.find(holder.id).delivery) == ("ready", holder.delivery + 1)
     assert complete(holder) == set()
     assert [one["delivery"] for one in said] == [duplicate]
     assert said[0]["age"] >= 0
@@ -905,7 +906,7 @@ def test_a_worker_continues_while_a_suspect_waits_for_its_own_claim():
 
 @pytest.mark.parametrize("when", ["before the commit", "after it, and the reply was lost"])
 def test_a_failed_acquisition_in_a_worker_loses_nothing_and_leaves_no_claim(when, monkeypatch):
-    real, failed = lifecycle.pick_up, []
+    real, failed = job_claim.pick_up, []
 
     def fails(deliveries):
         if failed:
@@ -915,7 +916,7 @@ def test_a_failed_acquisition_in_a_worker_loses_nothing_and_leaves_no_claim(when
             assert real(deliveries).taken == list(deliveries)
         raise OperationalError("server closed the connection unexpectedly")
 
-    monkeypatch.setattr(lifecycle, "pick_up", fails)
+    monkeypatch.setattr(job_claim, "pick_up", fails)
     event = publish_once()
     with a_worker("@*"):
         until(lambda: state(failed[0].id) == "succeeded" if failed else False)

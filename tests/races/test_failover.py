@@ -15,6 +15,7 @@ import pytest
 from django_pgbus import signals
 from django_pgbus.events import claims
 from django_pgbus.jobs import end, recover
+from django_pgbus.jobs.claim import pick_up
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits.concurrency import slots as slot_verbs
 from django_pgbus.models import Archived, Message, ProcessedEvent, Slot, Subscription
@@ -173,7 +174,7 @@ def test_acquisition_distinguishes_two_jobs_with_one_id(order):
     lose_everything_from(old)
     enqueue(alone, "new key")
     new = claim_one()
-    picked = lifecycle.pick_up([old, new][::order])
+    picked = pick_up([old, new][::order])
     assert (picked.taken, picked.gone) == ([new], [old])
     assert list(keys().values()) == [new.id]
 

@@ -6,6 +6,7 @@ import pytest
 from django.db import transaction
 
 from django_pgbus.jobs import recover
+from django_pgbus.jobs.claim import pick_up
 from django_pgbus.models import Message, Slot
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks import lifecycle
@@ -132,10 +133,10 @@ def test_a_job_claimed_again_between_read_and_lock_is_not_handed_back(monkeypatc
 
 def test_a_handed_back_job_keeps_its_slot_and_no_other_is_promoted():
     id, other = enqueue(one, "a"), enqueue(one, "a")
-    lifecycle.pick_up(claim())
+    pick_up(claim())
     assert lifecycle.hand_back_running([id]) == [id]
     assert (state(other), Slot.objects.get().message_id, Slot.objects.get().leased_until) == ("parked", id, None)
-    assert [d.id for d in lifecycle.pick_up(claim()).taken] == [id]
+    assert [d.id for d in pick_up(claim()).taken] == [id]
 
 
 def test_a_rolled_back_hand_back_leaves_the_run_alone():

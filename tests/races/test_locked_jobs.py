@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus.jobs import recover
+from django_pgbus.jobs.claim import pick_up
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.loops import completer
 from tests.limits.constrained import enqueue, one
@@ -53,7 +54,7 @@ def test_a_draining_fetch_loop_retries_a_locked_job(worker):  # noqa: F811
 
 def test_a_locked_slot_does_not_block_requeueing_other_jobs():
     locked, other = enqueue(one, "a"), enqueue(one, "b")
-    deliveries = lifecycle.pick_up(claim()).taken
+    deliveries = pick_up(claim()).taken
     with sessions() as caller:
         caller.open()
         caller.sql("SELECT FROM pgbus_semaphore_slots WHERE message_id = %s FOR NO KEY UPDATE", locked)

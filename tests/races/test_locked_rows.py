@@ -7,6 +7,8 @@ import time
 import pytest
 
 from django_pgbus.jobs import recover
+from django_pgbus.jobs.claim import pick_up
+from django_pgbus.limits import promoting
 from django_pgbus.models import Archived
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.heartbeat import HeldDeliveries
@@ -28,9 +30,9 @@ def test_a_job_is_not_dropped_for_a_key_whose_enqueue_rolled_back():
     with sessions() as caller:
         caller.open()
         caller.do(enqueue, unique, "k")
-        (delivery,) = lifecycle.pick_up(claim()).contested
+        (delivery,) = pick_up(claim()).contested
         caller.roll_back()
-    assert lifecycle.pick_up([delivery]).taken == [delivery]
+    assert pick_up([delivery]).taken == [delivery]
     assert not Archived.objects.exists()
     assert keys() == {"k": id}
 
@@ -40,12 +42,12 @@ def test_acquisition_waits_for_no_caller_that_releases_its_slot():
     fail(run(), delay=60)
     with sessions() as person:
         person.open()
-        assert person.do(lifecycle.release, "a") == 1
+        assert person.do(promoting.release, "a") == 1
         make_due(id)
         recover.move_due(["default"])
-        (delivery,) = lifecycle.pick_up(claim()).contested
+        (delivery,) = pick_up(claim()).contested
         person.commit()
-    assert lifecycle.pick_up([delivery]).parked == [delivery]
+    assert pick_up([delivery]).parked == [delivery]
     assert (state(id), list(slots("a"))) == ("ready", [id])
 
 
@@ -55,9 +57,9 @@ def test_acquisition_waits_for_no_caller_that_discards_its_job():
     with sessions() as person:
         person.open()
         assert person.do(lifecycle.discard, [id]).marked == {id}
-        assert lifecycle.pick_up([delivery]).contested == [delivery]
+        assert pick_up([delivery]).contested == [delivery]
         person.commit()
-    assert lifecycle.pick_up([delivery]).taken == [delivery]
+    assert pick_up([delivery]).taken == [delivery]
 
 
 def test_a_worker_continues_and_takes_a_locked_job_as_soon_as_it_can():
@@ -79,10 +81,10 @@ def test_a_new_job_does_not_overtake_one_parked_for_the_key():
     enqueue(alone, "k")
     holder = run()
     waiter = enqueue(alone, "k")
-    assert lifecycle.pick_up(claim()).parked
+    assert pick_up(claim()).parked
     newcomer = enqueue(alone, "k")  # it stands in the line before the waiter comes back to it
     complete(holder)
-    picked = lifecycle.pick_up(claim())
+    picked = pick_up(claim())
     assert [d.id for d in picked.taken] == [waiter]
     assert parked("k") == [newcomer]
 
@@ -92,12 +94,12 @@ def test_a_key_is_kept_for_a_waiter_only_while_it_may_be_claimed():
     holder = run()
     waiter = int(alone.using(queue_name="slow").enqueue("k").id)
     slow = [Level("slow", 0)]
-    assert lifecycle.pick_up(claim(levels=slow)).parked
+    assert pick_up(claim(levels=slow)).parked
     complete(holder)
     assert keys() == {"k": waiter}
     newcomer = enqueue(alone, "k")
     lifecycle.pause_queue("slow")
-    assert [d.id for d in lifecycle.pick_up(claim()).taken] == [newcomer]
+    assert [d.id for d in pick_up(claim()).taken] == [newcomer]
 
 
 # --- the look after the commit ------------------------------------------------------------------------
@@ -114,12 +116,12 @@ def test_a_heartbeat_between_commit_and_promotion_check_supersedes_no_run(end, m
     held = HeldDeliveries()
     held.add([delivery])
     found = []
-    patch_lifecycle(monkeypatch, "let_in", lambda *args: found.append(heartbeat.renew(held, LEASE)))
+    patch_lifecycle(monkeypatch, "promote_parked", lambda *args: found.append(heartbeat.renew(held, LEASE)))
     if end == "settled":
         delivery.ended = True  # as the capsule says before the outcome is written
         complete(delivery)
     else:
-        assert lifecycle.pick_up([delivery]).parked == [delivery]
+        assert pick_up([delivery]).parked == [delivery]
     assert [beat.superseded for beat in found] == [[]]
 
 
@@ -136,6 +138,6 @@ def test_the_lock_timeout_is_short():
         caller.open()
         caller.do(enqueue, unique, "k")
         began = time.monotonic()
-        assert lifecycle.pick_up(claim()).contested
+        assert pick_up(claim()).contested
         assert time.monotonic() - began < 15
         caller.roll_back()

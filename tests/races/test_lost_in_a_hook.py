@@ -33,7 +33,7 @@ def test_the_rest_of_the_batch_is_written(outcome, where, completer, monkeypatch
     first = started(one, "a")
     put()
     (second,) = claim()
-    patch_lifecycle(monkeypatch, "let_in", lose_the_session)
+    patch_lifecycle(monkeypatch, "promote_parked", lose_the_session)
     with pytest.raises(DatabaseError):
         completer.settle(success(first), outcome(second))
     completer.step_there()

@@ -16,6 +16,7 @@ from django.db import OperationalError, transaction
 from django_pgbus import limits_concurrency, task
 from django_pgbus.jobs import end as job_end
 from django_pgbus.jobs import recover
+from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits import admission, promoting
 from django_pgbus.limits import sql as limits_sql
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
@@ -103,7 +104,7 @@ def test_every_way_of_freeing_a_slot_promotes_a_job_parked_meanwhile(end):
         "give up": lambda: dead_letter(delivery),
         "discard": lambda: (recover.requeue([(delivery.id, delivery.delivery)]), lifecycle.discard([delivery.id])),
         "presumed dead": lambda: (expire_job_and_slot_leases(delivery), promoting.presume_dead(10)),
-        "release": lambda: lifecycle.release("a", even_running=True),
+        "release": lambda: promoting.release("a", even_running=True),
     }
     with sessions() as web:
         web.open()
@@ -263,17 +264,17 @@ def test_no_path_through_parking_repeats_a_delivery_number(through):
         numbers.append(delivery.delivery)
         if through == "parked for a slot":
             Slot.objects.update(message_id=-1)
-            assert lifecycle.pick_up([delivery]).parked == [delivery]
+            assert pick_up([delivery]).parked == [delivery]
             Slot.objects.all().delete()
-            lifecycle.let_in(["a"])
+            promoting.promote_parked(["a"])
         elif through == "parked for a key":
             UniquenessKey.objects.all().delete()  # what was kept for it
             UniquenessKey.objects.create(key="a", message_id=-1, strategy="until_executed", queue="default")
-            assert lifecycle.pick_up([delivery]).parked == [delivery]
+            assert pick_up([delivery]).parked == [delivery]
             UniquenessKey.objects.all().delete()
-            lifecycle.let_in((), ["a"])
+            promoting.promote_parked((), ["a"])
         elif through == "snoozed":
-            assert lifecycle.pick_up([delivery]).taken == [delivery]
+            assert pick_up([delivery]).taken == [delivery]
             snooze(delivery)
             make_parked_due(id)
             recover.move_due(["default"])

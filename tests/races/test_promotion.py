@@ -12,7 +12,7 @@ from django.db import OperationalError, transaction
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, concurrency, enqueue_many
 from django_pgbus.jobs import recover
-from django_pgbus.limits import sql
+from django_pgbus.limits import promoting, sql
 from django_pgbus.limits.concurrency import slots as slots_module
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.limits.sweeps import SemaphoreReaper as Forgetter
@@ -64,8 +64,8 @@ def test_one_of_two_concurrent_promotions_skips_the_key():
     first, second = park(one, "a", number=2)
     with sessions(2) as (ann, bob):
         ann.open()
-        assert ann.do(lifecycle.let_in, ["a"]) == 1
-        assert run_without_blocking(bob, lifecycle.let_in, ["a"]) == 0
+        assert ann.do(promoting.promote_parked, ["a"]) == 1
+        assert run_without_blocking(bob, promoting.promote_parked, ["a"]) == 0
         ann.commit()
     assert (slots("a"), parked()) == ({first: 1}, [second])
 
@@ -75,7 +75,7 @@ def test_free_slots_are_counted_again_under_the_lock():
     seen = slots_module.find_promotable(["a"])
     assert list(seen) == ["a"]
     with sessions() as other:
-        assert other.do(lifecycle.let_in, ["a"]) == 1
+        assert other.do(promoting.promote_parked, ["a"]) == 1
     slots_module.promote(seen)
     assert (slots("a"), parked()) == ({first: 1}, [second])
 
@@ -84,7 +84,7 @@ def test_a_process_that_dies_while_promoting_leaves_nothing_behind():
     first, second = park(one, "a", number=2)
     with sessions() as ann:
         ann.open()
-        assert ann.do(lifecycle.let_in, ["a"]) == 1
+        assert ann.do(promoting.promote_parked, ["a"]) == 1
         ann.roll_back()
     assert (slots(), parked()) == ({}, [first, second])
     assert PromotionSweep().sweep() == 1
@@ -97,7 +97,7 @@ def test_promotion_skips_a_job_being_discarded_and_takes_the_next():
     with sessions(2) as (person, worker):
         person.open()
         assert person.do(lifecycle.discard, [first]).settled == {first}
-        assert run_without_blocking(worker, lifecycle.let_in, ["a"]) == 1
+        assert run_without_blocking(worker, promoting.promote_parked, ["a"]) == 1
         person.commit()
     assert (state(first), slots("a")) == ("discarded", {second: 1})
 
@@ -108,7 +108,7 @@ def test_a_discard_that_races_with_a_promotion_retries_and_frees_the_slot():
     first, second = park(one, "a", number=2)
     with sessions(2) as (worker, person):
         worker.open()
-        assert worker.do(lifecycle.let_in, ["a"]) == 1
+        assert worker.do(promoting.promote_parked, ["a"]) == 1
         discard = person.begin(lifecycle.discard, [first])
         person.wait_until_blocked()
         worker.commit()
@@ -121,7 +121,7 @@ def test_discard_parked_skips_a_job_that_is_being_promoted():
     first, *others = park(one, "a", number=3)
     with sessions(2) as (worker, person):
         worker.open()
-        assert worker.do(lifecycle.let_in, ["a"]) == 1
+        assert worker.do(promoting.promote_parked, ["a"]) == 1
         assert run_without_blocking(person, concurrency.discard_parked, "a") == 2
         worker.commit()
     assert [state(id) for id in (first, *others)] == ["ready", "discarded", "discarded"]
@@ -133,7 +133,7 @@ def test_a_promotion_skips_jobs_that_discard_parked_is_settling():
     with sessions(2) as (person, worker):
         person.open()
         assert person.do(lambda: concurrency.discard_parked("a", up_to=ids[-1])) == 3
-        assert run_without_blocking(worker, lifecycle.let_in, ["a"]) == 0
+        assert run_without_blocking(worker, promoting.promote_parked, ["a"]) == 0
         person.commit()
     assert {state(id) for id in ids} == {"discarded"}
     assert slots() == {}
@@ -257,7 +257,7 @@ def test_a_promotion_skips_a_semaphore_being_created_without_an_advisory_lock(tw
         for key in "abc":
             caller.do(enqueue, one_or_error, key)
         (stays,), (goes,) = park(one, "c"), park(one, "d")
-        assert worker.do(lifecycle.let_in, ["c", "d"]) == 1
+        assert worker.do(promoting.promote_parked, ["c", "d"]) == 1
         assert (state(stays), state(goes)) == ("parked", "ready")
         assert "ERROR" not in caplog.text, "nothing has failed"
         caller.roll_back()
@@ -341,11 +341,11 @@ def test_two_processes_with_different_code_never_hand_out_a_slot_twice(monkeypat
     ids = park(two, "a", number=4)
     with sessions(2) as (old, new):
         old.open()
-        assert old.do(lifecycle.let_in, ["a"]) == 2
+        assert old.do(promoting.promote_parked, ["a"]) == 2
         declare(monkeypatch, two, to=1)
-        assert run_without_blocking(new, lifecycle.let_in, ["a"]) == 0
+        assert run_without_blocking(new, promoting.promote_parked, ["a"]) == 0
         old.commit()
-        assert new.do(lifecycle.let_in, ["a"]) == 0
+        assert new.do(promoting.promote_parked, ["a"]) == 0
     assert slots("a") == {ids[0]: 1, ids[1]: 2}
 
 
@@ -445,10 +445,10 @@ def test_a_repeatable_read_connection_never_hands_out_a_slot_twice(number):
         class Meanwhile:
             def tuples(self, **params):
                 patch.setattr(sql, "LOCK_FREE", real)
-                assert other.do(lifecycle.let_in, ["a"]) == number
+                assert other.do(promoting.promote_parked, ["a"]) == number
                 return real.tuples(**params)
 
         patch.setattr(sql, "LOCK_FREE", Meanwhile())
-        assert outcome_of(strict.begin(lifecycle.let_in, ["a"])) == 0
+        assert outcome_of(strict.begin(promoting.promote_parked, ["a"])) == 0
     assert slots("a") == {id: place for place, id in enumerate(ids[:number], start=1)}
     assert parked() == ids[number:]

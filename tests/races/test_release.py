@@ -11,10 +11,11 @@ import pytest
 
 from django_pgbus import concurrency
 from django_pgbus.jobs import recover
+from django_pgbus.jobs.claim import pick_up
+from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency import slots as slots_module
 from django_pgbus.models import Delayed, Slot
 from django_pgbus.queues import heartbeat
-from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import claim_and_pick_up, enqueue, one, parked, slots
 from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED, LEASE, SAME_HELD, claim, claim_one, complete, fail, holding, make_due, state
@@ -50,7 +51,7 @@ def test_a_job_whose_slot_was_released_before_its_acquisition_is_parked():
     with skipping_promotion_check():
         second = enqueue(one, "a", after=None)
         assert release() == 1
-    lifecycle.let_in(["a"])  # the best goes first, and the first stands in the line already
+    promoting.promote_parked(["a"])  # the best goes first, and the first stands in the line already
     assert slots("a") == {second: 1}
     picked = claim_and_pick_up()
     assert ([d.id for d in picked.taken], [d.id for d in picked.parked]) == ([second], [first])
@@ -98,7 +99,7 @@ def test_a_release_skips_a_job_that_is_acquiring_its_slot():
     delivery = claim_one()
     with sessions(2) as (worker, person):
         worker.open()
-        assert worker.do(lifecycle.pick_up, [delivery]).taken == [delivery]
+        assert worker.do(pick_up, [delivery]).taken == [delivery]
         assert run_without_blocking(person, release) == 0
         assert run_without_blocking(person, release_all) == 0, "locked means live"
         worker.commit()
@@ -113,7 +114,7 @@ def test_an_acquisition_waits_for_a_release_that_leaves_its_slot():
     with sessions(2) as (person, worker):
         person.open()
         assert person.do(release) == 0, "it is claimed, and so it is as good as running"
-        begun = worker.begin(lifecycle.pick_up, [delivery])
+        begun = worker.begin(pick_up, [delivery])
         assert waits(worker, begun)
         person.commit()
         assert begun.result(20).taken == [delivery]
@@ -128,7 +129,7 @@ def test_an_acquisition_that_waited_for_its_eviction_is_superseded():
     with sessions(2) as (person, worker):
         person.open()
         assert person.do(release_all) == 1
-        begun = worker.begin(lifecycle.pick_up, [delivery])
+        begun = worker.begin(pick_up, [delivery])
         assert waits(worker, begun)
         person.commit()
         assert begun.result(20).lost == [delivery]

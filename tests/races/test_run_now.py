@@ -7,6 +7,7 @@ from datetime import timedelta
 import pytest
 
 from django_pgbus.jobs import recover
+from django_pgbus.jobs.claim import pick_up
 from django_pgbus.models import BlockedExecution, Delayed, Message, Slot
 from django_pgbus.queues import delayed, wake
 from django_pgbus.queues.message import Level
@@ -38,7 +39,7 @@ def later(seconds=3600.0, **more):
 def parked_until_due(key="a"):
     """Return a job that snoozed: it has given its slot back and is parked until it is due."""
     id = enqueue(one, key)
-    (delivery,) = lifecycle.pick_up(claim()).taken
+    (delivery,) = pick_up(claim()).taken
     snooze(delivery, delay=3600)
     assert BlockedExecution.objects.get(id=id).due_at is not None
     return id
@@ -166,27 +167,27 @@ def test_a_job_that_a_worker_claimed_meanwhile_is_unchanged():
 def test_a_retried_job_runs_with_the_slot_that_it_kept():
     id = enqueue(one, "a")
     other = enqueue(one, "a")
-    fail(*lifecycle.pick_up(claim()).taken, delay=3600)
+    fail(*pick_up(claim()).taken, delay=3600)
     assert lifecycle.run_now([id]).in_line == {id}
-    assert [d.id for d in lifecycle.pick_up(claim()).taken] == [id]
+    assert [d.id for d in pick_up(claim()).taken] == [id]
     assert (state(other), Slot.objects.get().message_id) == ("parked", id)
 
 
 def test_a_parked_job_gets_no_slot_that_is_taken():
     id = parked_until_due()
     other = enqueue(one, "a")
-    (running,) = lifecycle.pick_up(claim()).taken
+    (running,) = pick_up(claim()).taken
     assert running.id == other
     assert lifecycle.run_now([id]).parked == {id}
     assert (state(id), BlockedExecution.objects.get(id=id).due_at) == ("parked", None)
     complete(running)
-    assert [d.id for d in lifecycle.pick_up(claim()).taken] == [id]
+    assert [d.id for d in pick_up(claim()).taken] == [id]
 
 
 def test_a_parked_job_is_promoted_if_a_slot_is_free():
     id = parked_until_due()
     assert lifecycle.run_now([id]).parked == {id}
-    assert [d.id for d in lifecycle.pick_up(claim()).taken] == [id]
+    assert [d.id for d in pick_up(claim()).taken] == [id]
 
 
 def test_run_now_waits_for_a_mover_of_a_parked_job_and_one_slot_is_given():

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import pytest
 
+from django_pgbus.jobs import operations
 from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency import slots as slots_module
 from django_pgbus.limits.concurrency import slots as sweeps
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.queues import heartbeat
-from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import (
     alone_and_one,
     claim_and_pick_up,
@@ -238,7 +238,7 @@ def test_a_heartbeat_does_not_wait_for_a_takeover_and_reports_it_next_time():
     delivery = started(one, "a")
     with sessions(2) as (person, heart):
         person.open()
-        assert person.do(lambda: lifecycle.release("a", even_running=True)) == 1
+        assert person.do(lambda: promoting.release("a", even_running=True)) == 1
         assert run_without_blocking(heart, renew, delivery).superseded == []
         person.commit()
         assert heart.do(renew, delivery).superseded == [delivery]
@@ -251,7 +251,7 @@ def test_a_holder_presumed_dead_is_superseded_before_the_next_job_is_promoted():
     enqueue(one, "a")
     expire_job_and_slot_leases(delivery)
     assert promoting.presume_dead(10) == 1
-    assert lifecycle.find(delivery.id).delivery == delivery.delivery + 1
+    assert operations.find(delivery.id).delivery == delivery.delivery + 1
 
 
 def test_after_a_restart_no_holder_is_presumed_dead_for_the_length_of_a_lease(monkeypatch):
@@ -390,7 +390,7 @@ def test_the_limit_holds_if_a_run_finishes_during_a_promotion():
             return moved
 
         patch.setattr(slots_module, "_promote_locked", meanwhile)
-        lifecycle.let_in(["a"])
+        promoting.promote_parked(["a"])
     assert (sorted(slots("a")), parked()) == (waiting[:2], waiting[2:])
 
 

@@ -11,12 +11,11 @@ import uuid
 import pytest
 
 from django_pgbus.jobs import end as job_end
-from django_pgbus.jobs import recover
+from django_pgbus.jobs import operations, recover
 from django_pgbus.jobs.outcomes import DeadLettered, HeldMessage
 from django_pgbus.models import Message
 from django_pgbus.queues import heartbeat
 from django_pgbus.queues.claimer import Claimer
-from django_pgbus.tasks import lifecycle
 from tests.mutations import fails_if, without
 from tests.queueing import (
     COMMITTED,
@@ -87,9 +86,9 @@ def test_one_crashing_job_does_not_exhaust_a_hundred_others():
                 )
     assert [d.id for d in spent] == [killer]
     assert not Message.objects.exists()
-    dead = lifecycle.find(killer)
+    dead = operations.find(killer)
     assert (dead.state, dead.attempts) == ("dead", MAX_ATTEMPTS)
-    assert {lifecycle.find(id).state for id in ids if id != killer} == {"succeeded"}
+    assert {operations.find(id).state for id in ids if id != killer} == {"succeeded"}
 
 
 def test_an_attempt_counts_only_if_it_had_started():

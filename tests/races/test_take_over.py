@@ -12,11 +12,13 @@ import pytest
 from django.utils import timezone
 
 from django_pgbus import signals
+from django_pgbus.jobs import operations
+from django_pgbus.jobs.claim import pick_up
+from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency import slots as slots_module
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, Message, Slot, UniquenessKey
 from django_pgbus.queues import heartbeat
-from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import (
     alone,
     alone_and_one,
@@ -106,7 +108,7 @@ def test_a_holder_that_comes_back_during_the_take_over_finds_itself_superseded(e
     old, new = silent_holder_and_next()
     with sessions(2) as (taker, worker):
         taker.open()
-        assert taker.do(lifecycle.pick_up, [new]).taken == [new]
+        assert taker.do(pick_up, [new]).taken == [new]
         begun = worker.begin(ENDINGS[ending][0], old)
         assert waits(worker, begun)
         taker.commit()
@@ -123,7 +125,7 @@ def test_a_holder_that_settles_first_passes_the_key_to_the_next_job(ending):
     with sessions(2) as (worker, taker):
         worker.open()
         assert worker.do(ENDINGS[ending][0], old)
-        begun = taker.begin(lifecycle.pick_up, [new])
+        begun = taker.begin(pick_up, [new])
         taker.wait_until_blocked()
         worker.commit()
         assert begun.result(20).taken == [new]
@@ -142,7 +144,7 @@ def test_a_holder_whose_message_is_locked_is_alive():
     with sessions(2) as (worker, taker):
         worker.open()
         worker.sql("SELECT 1 FROM pgbus_messages WHERE id = %s FOR UPDATE", old.id)
-        assert run_without_blocking(taker, lifecycle.pick_up, [new]).parked == [new]
+        assert run_without_blocking(taker, pick_up, [new]).parked == [new]
         assert keys() == {"a": old.id}
         assert worker.do(complete, old) == {old.id}
         worker.commit()
@@ -154,7 +156,7 @@ def test_a_late_heartbeat_does_not_revive_an_expired_key():
     """A lapsed lease is never renewed, so the test of silence that the taker made holds."""
     old, new = silent_holder_and_next()
     renew(old)
-    assert lifecycle.pick_up([new]).taken == [new]
+    assert pick_up([new]).taken == [new]
     assert renew(old).superseded == [old]
     assert keys() == {"a": new.id}
 
@@ -193,7 +195,7 @@ def test_a_holder_with_heartbeats_keeps_its_key():
         assert heart.do(renew, holder).superseded == []
         new = claim_one()
         # The test of silence says no, and the row of the key is the holder's; nobody waits for the beat.
-        picked = run_without_blocking(taker, lifecycle.pick_up, [new])
+        picked = run_without_blocking(taker, pick_up, [new])
         heart.commit()
     assert [d.id for d in picked.parked] == [second]
     assert keys() == {"a": holder.id}
@@ -203,7 +205,7 @@ def test_after_a_restart_no_key_is_taken_over_for_the_length_of_a_lease(monkeypa
     old, new = silent_holder_and_next()
     monkeypatch.undo()
     server_started(monkeypatch, "10 seconds")
-    assert lifecycle.pick_up([new]).parked == [new]
+    assert pick_up([new]).parked == [new]
     assert renew(old).superseded == []
     assert keys() == {"a": old.id}
 
@@ -211,11 +213,11 @@ def test_after_a_restart_no_key_is_taken_over_for_the_length_of_a_lease(monkeypa
 @fails_if(without("REQUEUE", "delivery = message.delivery + 1,"))
 def test_the_old_holder_is_superseded_before_the_new_one_runs():
     old, new = silent_holder_and_next()
-    assert lifecycle.pick_up([new]).taken == [new]
-    assert (state(old.id), lifecycle.find(old.id).delivery) == ("ready", old.delivery + 1)
+    assert pick_up([new]).taken == [new]
+    assert (state(old.id), operations.find(old.id).delivery) == ("ready", old.delivery + 1)
     again = claim()
     assert [d.id for d in again] == [old.id]
-    assert lifecycle.pick_up(again).parked == again
+    assert pick_up(again).parked == again
 
 
 def test_a_takeover_sends_a_signal():
@@ -227,7 +229,7 @@ def test_a_takeover_sends_a_signal():
     signals.key_taken_over.connect(note)
     try:
         _, new = silent_holder_and_next()
-        lifecycle.pick_up([new])
+        pick_up([new])
     finally:
         signals.key_taken_over.disconnect(note)
     assert told == ["a"]
@@ -243,10 +245,10 @@ def test_a_holder_without_a_lease_of_its_delivery_holds_nothing(gone):
     if gone != "released by a look":
         again = claim_one()
         assert again.id == old.id
-    assert lifecycle.pick_up([new]).taken == [new]
+    assert pick_up([new]).taken == [new]
     assert keys() == {"a": new.id}
     if gone != "released by a look":
-        assert lifecycle.pick_up([again]).parked == [again]
+        assert pick_up([again]).parked == [again]
 
 
 @pytest.mark.parametrize("how", ["lapsed", "released"])
@@ -268,7 +270,7 @@ def test_a_key_that_is_held_until_executed_is_never_taken_over(how):
     expire_leases(held.id)
     if how == "released":
         release(held.id)
-    assert lifecycle.pick_up([new]).parked == [new]
+    assert pick_up([new]).parked == [new]
     assert keys() == {"a": held.id}
     assert Message.objects.get(id=held.id).delivery == held.delivery
 
@@ -290,8 +292,8 @@ def test_only_one_of_two_concurrent_takeovers_gets_the_key():
     third = claim_one()
     with sessions(2) as (ann, bob):
         ann.open()
-        assert ann.do(lifecycle.pick_up, [new]).taken == [new]
-        begun = bob.begin(lifecycle.pick_up, [third])
+        assert ann.do(pick_up, [new]).taken == [new]
+        begun = bob.begin(pick_up, [third])
         bob.wait_until_blocked()
         ann.commit()
         assert begun.result(20).parked == [third]
@@ -307,8 +309,8 @@ def test_only_one_of_two_concurrent_jobs_gets_a_free_key():
     first, second = claim()
     with sessions(2) as (ann, bob):
         ann.open()
-        assert ann.do(lifecycle.pick_up, [first]).taken == [first]
-        begun = bob.begin(lifecycle.pick_up, [second])
+        assert ann.do(pick_up, [first]).taken == [first]
+        begun = bob.begin(pick_up, [second])
         bob.wait_until_blocked()
         ann.commit()
         assert begun.result(20).parked == [second]
@@ -321,8 +323,8 @@ def test_a_task_that_drops_is_dropped_by_a_live_holder_only():
     enqueue(alone_or_none, "a")
     new = claim_one()
     expire_leases(old.id)
-    assert lifecycle.pick_up([new]).taken == [new]
-    assert lifecycle.pick_up(claim()).taken == []
+    assert pick_up([new]).taken == [new]
+    assert pick_up(claim()).taken == []
     assert state(old.id) == "discarded"
 
 
@@ -359,16 +361,16 @@ def test_crossed_waits_for_slot_and_key_do_not_block():
     """
     with skipping_promotion_check():
         first, second = enqueue(alone_and_one, "k", "s"), enqueue(alone_and_one, "k", "s")
-        lifecycle.let_in(["s"])
+        promoting.promote_parked(["s"])
         first_delivery = claim_one()
         Slot.objects.all().delete()
-        lifecycle.let_in(["s"])
+        promoting.promote_parked(["s"])
         second_delivery = claim_one()
     assert slots("s") == {second: 1}
     with sessions(2) as (ann, bob):
         ann.open()
-        assert ann.do(lifecycle.pick_up, [first_delivery]).parked == [first_delivery]
-        assert run_without_blocking(bob, lifecycle.pick_up, [second_delivery]).taken == [second_delivery]
+        assert ann.do(pick_up, [first_delivery]).parked == [first_delivery]
+        assert run_without_blocking(bob, pick_up, [second_delivery]).taken == [second_delivery]
         ann.commit()
     assert (keys(), slots()) == ({"k": second}, {second: 1})
     row = BlockedExecution.objects.get()
@@ -386,9 +388,9 @@ def test_two_bulk_acquisitions_in_opposite_order_do_not_deadlock():
     with sessions(3) as (between, ann, bob):
         between.open()
         between.do(enqueue, unique, "b")
-        first = ann.begin(lifecycle.pick_up, claimed[:3])
+        first = ann.begin(pick_up, claimed[:3])
         ann.wait_until_blocked()
-        second = bob.begin(lifecycle.pick_up, list(claimed[3:]))
+        second = bob.begin(pick_up, list(claimed[3:]))
         bob.wait_until_blocked()
         between.roll_back()
         assert first.result(20).taken == claimed[:3]
@@ -403,7 +405,7 @@ def test_a_waiter_that_finds_no_slot_waits_for_that_and_the_next_has_the_key():
         ids = []
         for limit in ("s2", "t"):
             ids.append(enqueue(alone_and_one, "k", limit))
-            lifecycle.let_in([limit])
+            promoting.promote_parked([limit])
             assert [d.id for d in claim_and_pick_up().parked] == ids[-1:]
     Slot.objects.filter(message_id=blocked_by.id).update(key="s2")  # the place of the first waiter is another's now
     complete(holder)
@@ -453,7 +455,7 @@ def test_a_settlement_waits_for_no_caller_who_takes_the_key_that_it_has_freed(mo
     with sessions(2) as (caller, worker):
         caller.open()
         caller.do(enqueue, unique, "a")
-        assert worker.do(lifecycle.let_in, (), ["a", "b"]) == 1
+        assert worker.do(promoting.promote_parked, (), ["a", "b"]) == 1
         assert (parked(), keys()) == ([stays], {"b": goes})
         caller.roll_back()
     assert PromotionSweep().sweep() == 1

@@ -35,6 +35,7 @@ from django_pgbus import (
 from django_pgbus.checks import check_project
 from django_pgbus.events import subscriptions
 from django_pgbus.events.handlers import handlers
+from django_pgbus.jobs import operations
 from django_pgbus.jobs.document import context_in, headers_in
 from django_pgbus.middleware import Middleware
 from django_pgbus.models import Archived, DeadLetter, Message
@@ -296,7 +297,7 @@ def test_tracing_headers_stay_readable():
             result = plain.enqueue()
     finally:
         tracing.unregister(hook)
-    stored = lifecycle.find(int(result.id)).payload
+    stored = operations.find(int(result.id)).payload
     assert (headers_in(stored), context_in(stored)) == ({"span": "1"}, {"tenant": "acme"})
 
 

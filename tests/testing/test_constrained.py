@@ -9,6 +9,7 @@ import pytest
 from django.test import TestCase
 
 from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, Snooze, limits_concurrency, task
+from django_pgbus.jobs.claim import claim, pick_up
 from django_pgbus.models import BlockedExecution, Slot, UniquenessKey
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Level
@@ -58,8 +59,8 @@ class Constrained(TestCase):
 
     def test_a_held_key_is_respected(self) -> None:
         first = alone_or_none.enqueue("a")
-        (held,) = lifecycle.claim(Claimer(), [Level("default", 0)], 1, uuid.uuid4(), 30)
-        assert lifecycle.pick_up([held]).taken
+        (held,) = claim(Claimer(), [Level("default", 0)], 1, uuid.uuid4(), 30)
+        assert pick_up([held]).taken
         second = alone_or_none.enqueue("a")
         assert run_enqueued() == []
         assert (alone_or_none.get_result(first.id).status, alone_or_none.get_result(second.id).status) == (

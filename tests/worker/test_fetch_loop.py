@@ -10,6 +10,7 @@ import pytest
 from django.db import OperationalError, connections
 from psycopg.errors import LockNotAvailable
 
+from django_pgbus.jobs import claim as job_claim
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.models import Message
@@ -342,14 +343,14 @@ def test_a_poll_without_a_rescan_does_not_end_a_burst(worker):
 def test_a_burst_is_not_over_while_a_claim_has_no_answer(worker, monkeypatch):
     put()
     w = worker(burst=True, lease=30.0)
-    real = lifecycle.claim
+    real = job_claim.claim
 
     def lost(*args):
-        monkeypatch.setattr(lifecycle, "claim", real)
+        monkeypatch.setattr(job_claim, "claim", real)
         real(*args)
         raise OperationalError("the reply is lost")
 
-    monkeypatch.setattr(lifecycle, "claim", lost)
+    monkeypatch.setattr(job_claim, "claim", lost)
     with pytest.raises(OperationalError):
         w.settle()
     w.settle()

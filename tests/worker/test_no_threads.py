@@ -10,8 +10,8 @@ from unittest import mock
 
 import pytest
 
+from django_pgbus.jobs import operations
 from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkItem
-from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.execution.executor import Executor
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.worker.pools import threads
@@ -60,7 +60,7 @@ def test_an_async_job_is_rescheduled_and_the_rest_of_its_claim_runs():
             scarcity.close()
             make_due(first)
             until(lambda: state(first) == "succeeded")
-    assert lifecycle.find(first).attempts == 1
+    assert operations.find(first).attempts == 1
 
 
 def test_a_queue_group_without_its_event_loop_leaves_the_jobs_to_others():

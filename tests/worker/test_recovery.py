@@ -142,7 +142,7 @@ def test_a_connection_that_was_cut_is_opened_anew(repairs):
 
 def test_a_job_waiting_for_the_slot_of_a_dead_process_is_promoted_at_once(repairs, monkeypatch):
     """It died between its commit and its look; with a kill a second no dispatcher lives long enough to sweep."""
-    patch_lifecycle(monkeypatch, "let_in", lambda *args: 0)
+    patch_lifecycle(monkeypatch, "promote_parked", lambda *args: 0)
     id = enqueue(one, "a")
     monkeypatch.undo()
     assert parked() == [id]

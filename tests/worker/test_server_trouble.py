@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from django_pgbus.jobs import operations
 from django_pgbus.limits.concurrency import slots
-from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import enqueue, one
 from tests.queueing import COMMITTED, state
 from tests.running import run_burst
@@ -30,7 +30,7 @@ def test_a_server_error_reschedules_the_job_and_the_others_run(code, monkeypatch
     refused, behind, beside = enqueue(one, "a"), enqueue(one, "a"), enqueue(one, "b")
     refuse(monkeypatch, refused, code)
     run_burst()
-    assert lifecycle.find(refused).attempts == 0
+    assert operations.find(refused).attempts == 0
     assert (state(behind), state(beside)) == ("succeeded", "succeeded")
 
 
@@ -39,5 +39,5 @@ def test_an_error_in_the_rows_of_a_job_is_a_failed_attempt(code, monkeypatch):
     refused, beside = enqueue(one, "a"), enqueue(one, "b")
     refuse(monkeypatch, refused, code)
     run_burst()
-    assert lifecycle.find(refused).attempts > 0
+    assert operations.find(refused).attempts > 0
     assert state(beside) == "succeeded"

@@ -8,8 +8,8 @@ from unittest import mock
 import pytest
 
 from django_pgbus import GiveUp, Limit, current_batch, task, workflows
+from django_pgbus.jobs import operations
 from django_pgbus.models import StoredStep
-from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows.run import decode
 
@@ -77,7 +77,7 @@ def error_of(result: Any) -> type[BaseException]:
 
 
 def state_of(*jobs: Any) -> set[str]:
-    return {lifecycle.find(int(getattr(job, "id", job))).state for job in jobs}
+    return {operations.find(int(getattr(job, "id", job))).state for job in jobs}
 
 
 def children_of(job: Any) -> list[int]:

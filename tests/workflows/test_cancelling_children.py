@@ -10,6 +10,7 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import cancel
 from django_pgbus.jobs import operations
+from django_pgbus.limits import promoting
 from django_pgbus.models import Archived, Delayed, Message
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
@@ -73,7 +74,7 @@ def test_discarding_the_parent_cancels_its_children(way):
     assert (state_of(*children_of(job)), state_of(other)) == ({"discarded"}, {"ready"})
 
 
-@pytest.mark.parametrize("discard", [lambda job: cancel(job), lambda job: lifecycle.discard_parked("key")])
+@pytest.mark.parametrize("discard", [lambda job: cancel(job), lambda job: promoting.discard_parked("key")])
 def test_discarding_a_parked_parent_cancels_its_children(discard):
     job = start([echo], limited_parent, "key")
     assert state_of(job) == {"parked"}

@@ -14,7 +14,7 @@ from django.utils import translation
 
 from django_pgbus import Batch, cancel, workflows
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, JobNotUnique
-from django_pgbus.jobs import end, recover
+from django_pgbus.jobs import end, operations, recover
 from django_pgbus.jobs.document import context_in, headers_in
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.models import Batch as StoredBatch
@@ -321,7 +321,7 @@ def test_middleware_context_and_trace_headers_pass_on(settings):
     finally:
         tracing.unregister(hook)
     run_enqueued()
-    payloads = [lifecycle.find(int(id)).payload for id in result.job_ids]
+    payloads = [operations.find(int(id)).payload for id in result.job_ids]
     assert sent == list(result.job_ids[:2])
     assert [headers_in(one)["span"] for one in payloads] == ["0", "1", "1"]
     assert [context_in(one) for one in payloads] == [{"language": "de"}] * 3

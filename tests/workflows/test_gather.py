@@ -16,6 +16,7 @@ from django.test.utils import CaptureQueriesContext
 from django_pgbus import Batch, GiveUp, InvalidPayload, JobNotUnique, Unique, cancel, debounce, task, workflows
 from django_pgbus.batches import finish
 from django_pgbus.exceptions import ConcurrencyLimitExceeded
+from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, DeadLetter, Message, WorkflowMessage
 from django_pgbus.models import Batch as BatchRow
 from django_pgbus.queues.sweeps import purge_archive
@@ -71,7 +72,7 @@ def test_results_keep_the_order_and_types_of_the_calls():
     assert [step.value for step in workflows.get_steps(job)] == [None]
     assert finished(job) == [*values, None, 3]
     assert [step.value for step in workflows.get_steps(job)] == [job.return_value]
-    assert lifecycle.find(int(job.id)).attempts == 1
+    assert operations.find(int(job.id)).attempts == 1
     assert not WorkflowMessage.objects.exists()
 
 
@@ -130,7 +131,7 @@ def test_the_number_of_statements_does_not_depend_on_the_number_of_children():
 def test_every_option_of_using_separates_the_children():
     assert set(inspect.signature(echo.using).parameters) <= set(gathering.USING_OPTIONS)
     job = start([echo, echo.using(priority=5), echo])
-    assert [lifecycle.find(id).priority for id in children_of(job)] == [0, 5, 0]
+    assert [operations.find(id).priority for id in children_of(job)] == [0, 5, 0]
 
 
 @task
@@ -320,7 +321,7 @@ def test_the_parents_error_omits_the_secrets_of_its_children():
     job = start([(leaks, ["hunter2-" + "secret"])] * (gathering.MAX_FAILURES_IN_MESSAGE + 1))
     run()
     assert error_of(job) is ChildFailed
-    assert "hunter2-secret" not in lifecycle.find(int(job.id)).errors
+    assert "hunter2-secret" not in operations.find(int(job.id)).errors
 
 
 def test_results_outlive_the_archive_retention_until_they_are_stored():

@@ -14,6 +14,7 @@ from django.utils import timezone
 
 from django_pgbus import signals, task, workflows
 from django_pgbus.exceptions import InvalidPayload
+from django_pgbus.jobs import operations
 from django_pgbus.models import Delayed
 from django_pgbus.tasks import lifecycle
 from django_pgbus.worker import sql as worker_sql
@@ -151,7 +152,7 @@ def test_a_job_that_expires_before_its_timeout_can_still_receive():
 def test_a_job_that_would_expire_during_a_sleep_expires_at_once():
     id = enqueue(sleeps.using(expires=600))
     run_next()
-    assert (state(id), lifecycle.find(id).note) == ("discarded", "expired")
+    assert (state(id), operations.find(id).note) == ("discarded", "expired")
 
 
 def test_the_async_functions_behave_alike():

@@ -12,14 +12,14 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common.actions import ActionOutcome, JobAction
 from django_pgbus.admin.common.formatting import counted
+from django_pgbus.jobs import operations
 from django_pgbus.reporting.workers import abandoned_ids
-from django_pgbus.tasks import lifecycle
 
 # --- run now ------------------------------------------------------------------------------------------
 
 
 def _run_now(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
-    outcome = lifecycle.run_now(ids)
+    outcome = operations.run_now(ids)
     return [
         ActionOutcome(
             outcome.in_line,
@@ -70,7 +70,7 @@ RUN_NOW: Final = JobAction(
 
 
 def _hand_back(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
-    returned = frozenset(lifecycle.hand_back_running(ids, seen))
+    returned = frozenset(operations.requeue_running(ids, seen))
     return [
         ActionOutcome(
             returned,
@@ -122,7 +122,7 @@ HAND_BACK: Final = JobAction(
 
 
 def _discard(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
-    outcome = lifecycle.discard(ids)
+    outcome = operations.cancel(ids)
     abandoned, requested = abandoned_ids(outcome.marked), gettext("Discard requested while the job was running.")
     return [
         ActionOutcome(

@@ -21,11 +21,11 @@ from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.base import BaseJobAdmin
 from django_pgbus.admin.jobs.event_copies import EventFilter, EventsFilter
 from django_pgbus.admin.jobs.list_base import BatchFilter
+from django_pgbus.jobs import create, operations
 from django_pgbus.jobs.outcomes import AdmissionResult, KeyConflict, LimitReached
 from django_pgbus.postgres.keys import stored
 from django_pgbus.reporting import job_status, keys
 from django_pgbus.reporting.job_status import DisplayStatus
-from django_pgbus.tasks import lifecycle
 
 # The most error messages shown for dead letters that could not be requeued, one each. The rest are only counted.
 MAX_REPORTED_REJECTIONS: Final = 10
@@ -33,7 +33,7 @@ MAX_KEY_CHARACTERS: Final = 200
 
 
 def _redrive(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
-    redriven = lifecycle.redrive(ids)
+    redriven = create.redrive(ids)
     done, refused = frozenset(redriven.ids), frozenset(redriven.refused)
     return [
         ActionOutcome(
@@ -105,7 +105,7 @@ def _rejection_message(id: int, refused: AdmissionResult) -> str:
 
 
 def _discard(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
-    done = frozenset(lifecycle.discard_dead(ids))
+    done = frozenset(operations.discard_dead(ids))
     return [
         ActionOutcome(
             done,

@@ -27,6 +27,7 @@ from django_pgbus.admin.jobs.event_copies import (
 from django_pgbus.admin.jobs.labels import MODELS, TABLES, Cells, arguments_html, progress_bar, topic
 from django_pgbus.admin.jobs.search_form import STATE_GROUPS, JobSearch
 from django_pgbus.admin.jobs.tabs import tab_of, tabs
+from django_pgbus.jobs import operations
 from django_pgbus.limits.concurrency.models import BlockedExecution
 from django_pgbus.progress import reporting as progress
 from django_pgbus.queues import stats as queue_stats
@@ -34,7 +35,6 @@ from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.reporting import job_status, keys
 from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot, Text
 from django_pgbus.reporting.masking import Codes, listed_contents
-from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.worker.models import Worker
 
@@ -218,11 +218,11 @@ class JobListAdmin(EventCopiesAdmin):
 
     def current_url(self, request: HttpRequest, pk: Any) -> str:
         """Return the URL of the job's page, which changes with its state, or "" if the user cannot view one."""
-        found = lifecycle.find(pk)
+        found = operations.find(pk)
         return self.link(request, TABLES[found.state], "change", quote(pk)) if found else ""
 
     def _moved_notice(self, request: HttpRequest, pk: int) -> dict[str, str]:
-        found = lifecycle.find(pk)
+        found = operations.find(pk)
         if found is None or TABLES[found.state] is self.model:
             return {}
         url = self.link(request, TABLES[found.state], "change", quote(pk))

@@ -1,5 +1,5 @@
 """
-Find, assign, lease and free concurrency slots. `tasks.lifecycle` combines these steps into transactions.
+Find, assign, lease and free concurrency slots. The callers combine these steps into transactions.
 
 A concurrency key has one semaphore row, which a transaction locks to assign slots, and one slot row for each job that
 holds a slot. A job that waits for a slot is "parked". To "promote" it is to give it a slot and move it to its queue.

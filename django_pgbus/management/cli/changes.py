@@ -16,7 +16,7 @@ from typing import Final
 
 from django.core.management.base import CommandError
 
-from django_pgbus.jobs import stats
+from django_pgbus.jobs import create, operations, stats
 from django_pgbus.jobs.outcomes import KeyConflict
 from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
@@ -25,7 +25,6 @@ from django_pgbus.management.cli.console import Terminal, reporting_progress
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import errors
 from django_pgbus.reporting.search import JobFilter, matching_ids
-from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.lookup import autodiscover
 
 JOBS_PER_TRANSACTION: Final = 500
@@ -66,7 +65,7 @@ class BulkChange:
 
 def _retry(dead: list[int], waiting: list[int], tally: ChangeTally, options: Options) -> None:
     if dead:
-        redriven = lifecycle.redrive(dead)
+        redriven = create.redrive(dead)
         tally.outcomes["requeued"] += len(redriven.ids)
         for id in sorted(set(dead) - set(redriven.ids)):
             if (refusal := redriven.refused.get(id)) is None:
@@ -77,7 +76,7 @@ def _retry(dead: list[int], waiting: list[int], tally: ChangeTally, options: Opt
             else:
                 tally.leave(id, "its concurrency limit is reached")
     if waiting:
-        moved = lifecycle.run_now(waiting)
+        moved = operations.run_now(waiting)
         tally.outcomes["made_due"] += len(moved.in_line | moved.parked)
         for id in sorted(moved.left):
             tally.leave(id, "it is already due")
@@ -85,12 +84,12 @@ def _retry(dead: list[int], waiting: list[int], tally: ChangeTally, options: Opt
 
 def _cancel(dead: list[int], unfinished: list[int], tally: ChangeTally, options: Options) -> None:
     if dead:
-        discarded = lifecycle.discard_dead(dead)
+        discarded = operations.discard_dead(dead)
         tally.outcomes["discarded"] += len(discarded)
         for id in sorted(set(dead) - set(discarded)):
             tally.leave(id, "it is no longer a dead letter")
     if unfinished:
-        outcome = lifecycle.discard(unfinished, force=options["force"])
+        outcome = operations.cancel(unfinished, force=options["force"])
         tally.outcomes["discarded"] += len(outcome.settled)
         tally.outcomes["stop_requested"] += len(outcome.marked)
         for id in sorted(outcome.gone):

@@ -9,6 +9,7 @@ from typing import Final
 from django.core.management.base import CommandError
 
 from django_pgbus.exceptions import InvalidQueue
+from django_pgbus.jobs import operations
 from django_pgbus.jobs.operations import purge_queue, queue_contents
 from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
@@ -16,7 +17,6 @@ from django_pgbus.management.cli.base import Document, Options, Subcommand, Usag
 from django_pgbus.management.cli.console import Terminal, reporting_progress
 from django_pgbus.queues import stats
 from django_pgbus.queues.queue import check_name
-from django_pgbus.tasks import lifecycle
 
 
 def _add_queue(parser: ArgumentParser) -> None:
@@ -57,7 +57,7 @@ def _pause(terminal: Terminal, options: Options) -> None:
     name = _queue(options, must_exist=not options["force"])
     before = stats.pauses().queues.get(name)
     try:
-        lifecycle.pause_queue(name, _operator(), until=until)
+        operations.pause_queue(name, _operator(), until=until)
     except ValueError as error:
         raise UsageError(f"--{error}") from error  # The message starts with "until".
     after = stats.pauses().queues.get(name)
@@ -69,7 +69,7 @@ def _pause(terminal: Terminal, options: Options) -> None:
 
 def _resume(terminal: Terminal, options: Options) -> None:
     name = _queue(options)
-    was_paused = lifecycle.resume_queue(name, _operator())
+    was_paused = operations.resume_queue(name, _operator())
     terminal.result({"queue": name, "paused": False, "was_paused": was_paused, "paused_until": None}, _render_pause)
 
 

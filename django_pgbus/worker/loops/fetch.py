@@ -19,7 +19,7 @@ from uuid import UUID
 from django_pgbus import signals
 from django_pgbus.events import claims
 from django_pgbus.events.subscriptions import SubscriptionWriter
-from django_pgbus.jobs import recover
+from django_pgbus.jobs import claim, recover
 from django_pgbus.limits.rate.starts import PacedJobs
 from django_pgbus.postgres.listen import Calm
 from django_pgbus.postgres.own_connection import PIN_PLANS
@@ -28,7 +28,6 @@ from django_pgbus.queues import delayed, heartbeat, requirements, sweeps, wake
 from django_pgbus.queues.claimer import Claimer, Floor, PollResult
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
-from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.loops.base import ConnectedLoop
 from django_pgbus.worker.loops.fast_poll import FastPoll, NotifiedJobs
@@ -293,7 +292,7 @@ class FetchLoop(ConnectedLoop):
         key = self._parked_keys[group].pop(0)
         if requirements.parse_key(key)[0] in self._paused:
             return
-        rows = lifecycle.promote_supported(key, limit)
+        rows = claim.promote_supported(key, limit)
         claimer = Claimer()
         for row in rows:
             level = Level(row.queue, row.priority, row.suspect)
@@ -310,7 +309,7 @@ class FetchLoop(ConnectedLoop):
         """Claim up to `limit` jobs. Return the number claimed, and the jobs that were passed to the queue group."""
         self._claim_in_progress = True
         try:
-            deliveries = lifecycle.claim(claimer or self._claimer, levels, limit, self._worker, self._plan.lease)
+            deliveries = claim.claim(claimer or self._claimer, levels, limit, self._worker, self._plan.lease)
         except BaseException:
             self._in_doubt_until = time.monotonic() + self._plan.lease
             raise
@@ -420,7 +419,7 @@ class FetchLoop(ConnectedLoop):
             self._suspects.waiting = True
         self._suspects.waiting |= any(level.suspect for level in polled.free)
         if polled.looked:
-            keys = lifecycle.supported_keys() if polled.features_awaited else []
+            keys = claim.supported_keys() if polled.features_awaited else []
             self._parked_keys = {
                 group: [key for queue, key in keys if group.spec.serves(queue) and queue not in polled.paused]
                 for group in self._groups

@@ -6,12 +6,12 @@ import time
 from collections.abc import Callable, Container, Iterable
 from typing import Final
 
+from django_pgbus.jobs import claim
 from django_pgbus.jobs.outcomes import PickedUp
 from django_pgbus.postgres.retrying import is_conflict
 from django_pgbus.queues import sql
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
-from django_pgbus.tasks import lifecycle
 from django_pgbus.worker.pools.queue_group import QueueGroup
 
 # --- Claimed jobs that cannot start yet, because another transaction has locked a row that they need --------
@@ -164,7 +164,7 @@ def try_acquire(deliveries: list[Delivery], is_loss: Callable[[Exception], bool]
     A job that causes an error is marked so that `Executor.prepare` does not run it. The other jobs are unaffected.
     """
     try:
-        return lifecycle.pick_up(deliveries)
+        return claim.pick_up(deliveries)
     except Exception as error:
         if is_loss(error) or is_conflict(error):
             raise

@@ -9,7 +9,7 @@ from typing import Any
 from django.db import connection, transaction
 
 from django_pgbus import concurrency
-from django_pgbus.tasks import lifecycle
+from django_pgbus.limits import promoting
 from tools.benchmarks.figures import median, percentile
 from tools.benchmarks.payload import ARGUMENTS
 from tools.benchmarks.project import driver, tasks
@@ -106,7 +106,7 @@ def parked(rows: int) -> dict[str, float]:
             Message.objects.filter(id=slot.message_id).delete()
             slot.delete()
             best = BlockedExecution.objects.filter(key=name).order_by("id").values_list("id", flat=True)[0]
-            times.append(_timed(lambda: lifecycle.let_in([name])))  # noqa: B023
+            times.append(_timed(lambda: promoting.promote_parked([name])))  # noqa: B023
             wrong += not Slot.objects.filter(message_id=best).exists()
         found[f"promotion_{name}_ms"] = _milliseconds(times)
     waiting = BlockedExecution.objects.filter(key="deep").count()
