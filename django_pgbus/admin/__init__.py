@@ -9,9 +9,9 @@ Where each page is:
 - `jobs/`: the combined list (`all_jobs.py`), ready, running, delayed and finished jobs (`pages.py`), jobs that
   wait for a concurrency slot or a uniqueness key (`parked.py`) and dead letters (`dead_letters.py`).
 - `errors/`: failed jobs grouped by task, exception class and failing line.
-- `locks/`: uniqueness keys and concurrency slots.
-- `batches/`, `events/`, `insights/`, `schedules/`, `streams/`, `brokers.py`, `queues.py`, `workers.py`: the page of that
-  name.
+- `locks.py`: uniqueness, concurrency and rate keys.
+- `schedules/`, `streams/`, `batches.py`, `brokers.py`, `events.py`, `insights.py`, `queues.py`, `workers.py`: the page of
+  that name.
 - `common/`: base classes, query limits and formatting. Templates are in `templates/admin/pgbus/`.
 
 Only schedules can be added and edited. Every other change is an admin action with a permission, a confirmation page and

@@ -82,7 +82,7 @@ def heartbeats() -> Findings:
 def queues() -> Findings:
     """Check that every queue with jobs has a worker, and point out queue names that look like typos."""
     backlogs = sql.BACKLOGS.rows(counted=MAX_BACKLOG_COUNT)
-    running = sql.LIVE_WORKERS.rows()
+    running = [worker for worker in worker_stats.workers() if worker.takes_jobs]
     queue_groups = [group for worker in running for group in _queue_groups(worker.queues)]
     known = {name for group in queue_groups for name in group.names}
     known |= {row.queue for row in backlogs if _served(row.queue, queue_groups)}

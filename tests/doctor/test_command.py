@@ -186,6 +186,14 @@ def test_a_queue_with_work_and_no_living_worker_fails(healthy):
     assert "--queues 'mail'" in found.remedy
 
 
+def test_a_stopping_worker_serves_no_queue(healthy):
+    Worker.objects.all().delete()
+    message(queue="mail")
+    worker_row(queues="mail: 1", state="draining")
+
+    assert complaint("queues", "mail").grade is Grade.FAIL
+
+
 def test_due_delayed_jobs_count_as_waiting_for_a_worker(healthy):
     Worker.objects.all().delete()
     for queue, minutes in ("due", -1), ("later", 60):
