@@ -24,6 +24,7 @@ from django_pgbus.worker import sequences
 CHECKS: Final = {"pgbus_subscriptions": ("pgbus_subscriptions_regex",)}
 FUNCTIONS: Final = (
     "pgbus_take_transaction_id",
+    "pgbus_check_features",
     "pgbus_create_log",
     "pgbus_attach_partition",
     "pgbus_detach_partition",
