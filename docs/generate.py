@@ -13,6 +13,7 @@ from __future__ import annotations
 import ast
 import inspect
 import json
+import logging
 import pkgutil
 import re
 import sys
@@ -21,6 +22,7 @@ from argparse import SUPPRESS, Action, ArgumentParser, _SubParsersAction
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import MISSING, fields
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any, Literal, get_args, get_origin, get_type_hints
 
@@ -114,11 +116,17 @@ def _log_lines() -> dict[str, str]:
 
 
 def _log_line(receiver: Callable[..., Any]) -> str:
+    if isinstance(receiver, partial):  # declared with log_line()
+        level, message, *_ = receiver.args
+        return f"{logging.getLevelName(level)}: `{_text(ast.Constant(message))}`"
     tree = ast.parse(inspect.getsource(receiver))
     for call in ast.walk(tree):
         if isinstance(call, ast.Call) and isinstance(call.func, ast.Attribute) and _is_name(call.func.value, "logger"):
             if call.func.attr == "log":
-                level = "/".join(dict.fromkeys(re.findall(r"logging\.([A-Z]+)", ast.unparse(tree)))) or "by verbosity"
+                level = (
+                    "/".join(dict.fromkeys(re.findall(r"\b(DEBUG|INFO|WARNING|ERROR)\b", ast.unparse(tree))))
+                    or "by verbosity"
+                )
                 text = call.args[1]
             else:
                 level, text = call.func.attr.upper(), call.args[0]

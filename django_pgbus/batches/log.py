@@ -2,24 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any
+from logging import ERROR, INFO
 
 from django_pgbus import signals
-from django_pgbus.log import logger, logs_signal
+from django_pgbus.log import log_line
 
-
-@logs_signal(signals.batch_finished)
-def _batch_finished(*, id: int, total: int, failed: int, **kwargs: Any) -> None:
-    logger.info("Batch %d finished: %d jobs, %d failed.", id, total, failed)
-
-
-@logs_signal(signals.batch_not_finished)
-def _batch_not_finished(*, id: int, exception: BaseException, **kwargs: Any) -> None:
-    logger.error("Could not finish batch %d; it will be tried again.", id, exc_info=exception)
-
-
-@logs_signal(signals.batch_repaired)
-def _batch_repaired(*, id: int, count: int, **kwargs: Any) -> None:
-    logger.error(
-        "Batch %d: %d member jobs no longer exist and were counted as failed. Were they deleted manually?", id, count
-    )
+log_line(signals.batch_finished, INFO, "Batch %(id)d finished: %(total)d jobs, %(failed)d failed.")
+log_line(signals.batch_not_finished, ERROR, "Could not finish batch %(id)d; it will be tried again.", exc_info=True)
+log_line(
+    signals.batch_repaired,
+    ERROR,
+    "Batch %(id)d: %(count)d member jobs no longer exist and were counted as failed. Were they deleted manually?",
+)

@@ -2,34 +2,42 @@
 
 from __future__ import annotations
 
-import logging
+from logging import DEBUG, ERROR, INFO, WARNING
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log import error_label, job_label, logger, logs_signal, with_traceback
+from django_pgbus.log import error_label, job_label, log_line, logger, logs_signal, with_traceback
+
+log_line(signals.event_published, DEBUG, "Event %(event_id)s on %(topic)s was published to %(handlers)d handlers.")
+log_line(signals.event_processed, DEBUG, "%(delivery)s succeeded in %(seconds).3f s.")
+log_line(
+    signals.event_waits, INFO, "%(delivery)s was delayed by %(delay).1f s: an earlier delivery may still be running."
+)
+log_line(
+    signals.claim_taken_over,
+    WARNING,
+    "%(delivery)s took over a %(age).1f s old idempotency claim from an unresponsive worker.",
+)
+log_line(
+    signals.handlers_not_loaded,
+    ERROR,
+    "Could not import %(app)s.%(module)s; this process ignores the module's declarations.",
+    exc_info=True,
+)
+
 
 MAX_WARNED_TOPICS = 1000
 _warned_topics: set[str] = set()  # topics that have already caused a "no subscription matches" warning
 
 
-@logs_signal(signals.event_published)
-def _event_published(*, topic: str, event_id: Any, handlers: int, **kwargs: Any) -> None:
-    logger.debug("Event %s on %s was published to %d handlers.", event_id, topic, handlers)
-
-
 @logs_signal(signals.event_unrouted)
 def _event_unrouted(*, topic: str, event_id: Any, **kwargs: Any) -> None:
     # Warn only once per topic. An event without subscribers can be intended, but it can also mean a misspelled topic.
-    level = logging.DEBUG
+    level = DEBUG
     if topic not in _warned_topics and len(_warned_topics) < MAX_WARNED_TOPICS:
         _warned_topics.add(topic)
-        level = logging.WARNING
+        level = WARNING
     logger.log(level, "Event %s on %s was not delivered: no subscription matches.", event_id, topic)
-
-
-@logs_signal(signals.event_processed)
-def _event_processed(*, delivery: Any, seconds: float, **kwargs: Any) -> None:
-    logger.debug("%s succeeded in %.3f s.", job_label(delivery), seconds)
 
 
 @logs_signal(signals.event_failed)
@@ -47,26 +55,9 @@ def _event_skipped(*, delivery: Any, reason: str, age: float | None, **kwargs: A
     logger.info("%s was skipped as a duplicate: %s%s.", job_label(delivery), reason, since)
 
 
-@logs_signal(signals.event_waits)
-def _event_waits(*, delivery: Any, delay: float, **kwargs: Any) -> None:
-    logger.info("%s was delayed by %.1f s: an earlier delivery may still be running.", job_label(delivery), delay)
-
-
-@logs_signal(signals.claim_taken_over)
-def _claim_taken_over(*, delivery: Any, age: float, **kwargs: Any) -> None:
-    logger.warning("%s took over a %.1f s old idempotency claim from an unresponsive worker.", job_label(delivery), age)
-
-
-@logs_signal(signals.handlers_not_loaded)
-def _handlers_not_loaded(*, app: str, module: str, exception: BaseException, **kwargs: Any) -> None:
-    logger.error(
-        "Could not import %s.%s; this process ignores the module's declarations.", app, module, exc_info=exception
-    )
-
-
 @logs_signal(signals.subscriptions_declared)
 def _subscriptions_declared(*, count: int, **kwargs: Any) -> None:
-    logger.log(logging.INFO if count else logging.DEBUG, "Registered %d subscriptions.", count)
+    logger.log(INFO if count else DEBUG, "Registered %d subscriptions.", count)
 
 
 @logs_signal(signals.subscription_removed)

@@ -2,38 +2,31 @@
 
 from __future__ import annotations
 
-import logging
+from logging import DEBUG, WARNING
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log import logger, logs_signal
+from django_pgbus.log import log_line, logger, logs_signal
+
+log_line(
+    signals.limit_reached,
+    DEBUG,
+    "%(task)s was dropped: the key %(key).200r has reached its concurrency limit of %(limit)d.",
+)
+log_line(signals.jobs_parked, DEBUG, "Parked %(count)d jobs until a concurrency slot or uniqueness key is free.")
+log_line(signals.jobs_promoted, DEBUG, "Promoted %(count)d parked jobs to their queues.")
+log_line(
+    signals.holders_presumed_dead,
+    WARNING,
+    "Freed the concurrency slots of %(count)d jobs whose workers stopped sending heartbeats.",
+)
 
 
 @logs_signal(signals.job_not_unique)
 def _job_not_unique(*, task: str, key: str, holder: Any, policy: str, **kwargs: Any) -> None:
-    level = logging.WARNING if policy == "log" else logging.DEBUG
+    level = WARNING if policy == "log" else DEBUG
     by = f"job or batch {holder}" if holder else "another job"
     logger.log(level, "%s was dropped: %s holds the uniqueness key %.200r.", task, by, key)
-
-
-@logs_signal(signals.limit_reached)
-def _limit_reached(*, task: str, key: str, limit: int, **kwargs: Any) -> None:
-    logger.debug("%s was dropped: the key %.200r has reached its concurrency limit of %d.", task, key, limit)
-
-
-@logs_signal(signals.jobs_parked)
-def _jobs_parked(*, count: int, **kwargs: Any) -> None:
-    logger.debug("Parked %d jobs until a concurrency slot or uniqueness key is free.", count)
-
-
-@logs_signal(signals.jobs_promoted)
-def _jobs_promoted(*, count: int, **kwargs: Any) -> None:
-    logger.debug("Promoted %d parked jobs to their queues.", count)
-
-
-@logs_signal(signals.holders_presumed_dead)
-def _holders_presumed_dead(*, count: int, **kwargs: Any) -> None:
-    logger.warning("Freed the concurrency slots of %d jobs whose workers stopped sending heartbeats.", count)
 
 
 @logs_signal(signals.promotion_failed)

@@ -12,10 +12,11 @@ job id, queue and attempt.
 from __future__ import annotations
 
 import logging
+import re
 import sys
 from collections.abc import Callable, MutableMapping
 from contextvars import ContextVar
-from functools import wraps
+from functools import partial
 from typing import Any, Final
 from uuid import UUID
 
@@ -94,10 +95,9 @@ def error_label(exception: BaseException) -> str:
 
 def logs_signal(signal: Signal) -> Callable[[Callable[..., None]], Callable[..., None]]:
     """Connect the decorated function to `signal`. Its records get the signal's arguments as fields."""
-    name = next(name for name, value in vars(signals).items() if value is signal)
+    name = _SIGNAL_NAMES[signal]
 
     def connect(function: Callable[..., None]) -> Callable[..., None]:
-        @wraps(function)
         def write(**named: Any) -> None:
             token = _current_signal.set((name, named))
             try:
@@ -105,11 +105,33 @@ def logs_signal(signal: Signal) -> Callable[[Callable[..., None]], Callable[...,
             finally:
                 _current_signal.reset(token)
 
+        write.__qualname__ = f"_{name}"  # The report of a failed receiver shows this name.
         RECEIVERS[signal] = function
-        signal.connect(write, weak=False, dispatch_uid=f"pgbus.log.{function.__name__}")
+        signal.connect(write, weak=False, dispatch_uid=f"pgbus.log._{name}")
         return function
 
     return connect
+
+
+def log_line(signal: Signal, level: int, message: str, *, exc_info: bool = False) -> None:
+    """
+    Log `message` for each `signal`. Its placeholders, such as `%(count)d`, name the signal's arguments.
+
+    `delivery` is shown as the job's label, and an empty `by` as "code". `exc_info` adds the traceback of `exception`.
+    """
+    logs_signal(signal)(
+        partial(_write_line, level, _PLACEHOLDER.sub("%", message), _PLACEHOLDER.findall(message), exc_info)
+    )
+
+
+def _write_line(level: int, message: str, arguments: list[str], exc_info: bool, /, **named: Any) -> None:  # noqa: FBT001
+    values = (_SHOWN_AS[name](named[name]) if name in _SHOWN_AS else named[name] for name in arguments)
+    logger.log(level, message, *values, exc_info=named["exception"] if exc_info else None)
+
+
+_PLACEHOLDER: Final = re.compile(r"%\((\w+)\)")
+_SHOWN_AS: Final[dict[str, Callable[[Any], str]]] = {"delivery": job_label, "by": lambda by: by or "code"}
+_SIGNAL_NAMES: Final = {value: name for name, value in vars(signals).items() if isinstance(value, Signal)}
 
 
 # --- Make sure that a failure's traceback is logged exactly once --------------------------------------------

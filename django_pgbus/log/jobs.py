@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from logging import ERROR, INFO, WARNING
 from typing import Any
 
 from django_pgbus import signals
@@ -10,10 +11,26 @@ from django_pgbus.log import (
     django_reaches_our_handlers,
     error_label,
     job_label,
+    log_line,
     logger,
     logs_signal,
     with_traceback,
 )
+
+log_line(
+    signals.task_superseded, WARNING, "%(delivery)s was superseded: its lease expired, so its result was not stored."
+)
+log_line(signals.task_discarded, INFO, "%(delivery)s was cancelled or discarded.")
+log_line(
+    signals.backoff_broken, ERROR, "The backoff function of %(task)s failed; using the default backoff.", exc_info=True
+)
+log_line(signals.leases_released, WARNING, "Requeued %(count)d jobs whose leases expired.")
+log_line(signals.server_changed, INFO, "The database server was restarted or replaced; rescanning all queues.")
+log_line(signals.jobs_handed_back, INFO, "Requeued %(count)d jobs without counting an attempt.")
+log_line(
+    signals.wake_failed, ERROR, "Could not notify workers; they will find the jobs at their next poll.", exc_info=True
+)
+log_line(signals.queue_resumed, INFO, "Queue %(queue)s resumed by %(by)s.")
 
 
 @logs_signal(signals.attempt_failed)
@@ -55,44 +72,9 @@ def _task_snoozed(*, delivery: Any, delay: float, **kwargs: Any) -> None:
         logger.info("%s is waiting for %s.", job_label(delivery), awaited)
 
 
-@logs_signal(signals.task_superseded)
-def _task_superseded(*, delivery: Any, **kwargs: Any) -> None:
-    logger.warning("%s was superseded: its lease expired, so its result was not stored.", job_label(delivery))
-
-
 @logs_signal(signals.task_timed_out)
 def _task_timed_out(*, delivery: Any, hard: bool, **kwargs: Any) -> None:
     logger.warning("%s exceeded its timeout%s.", job_label(delivery), " and did not stop" if hard else "")
-
-
-@logs_signal(signals.task_discarded)
-def _task_discarded(*, delivery: Any, **kwargs: Any) -> None:
-    logger.info("%s was cancelled or discarded.", job_label(delivery))
-
-
-@logs_signal(signals.backoff_broken)
-def _backoff_broken(*, task: str, exception: BaseException, **kwargs: Any) -> None:
-    logger.error("The backoff function of %s failed; using the default backoff.", task, exc_info=exception)
-
-
-@logs_signal(signals.leases_released)
-def _leases_released(*, count: int, **kwargs: Any) -> None:
-    logger.warning("Requeued %d jobs whose leases expired.", count)
-
-
-@logs_signal(signals.server_changed)
-def _server_changed(**kwargs: Any) -> None:
-    logger.info("The database server was restarted or replaced; rescanning all queues.")
-
-
-@logs_signal(signals.jobs_handed_back)
-def _jobs_handed_back(*, count: int, **kwargs: Any) -> None:
-    logger.info("Requeued %d jobs without counting an attempt.", count)
-
-
-@logs_signal(signals.wake_failed)
-def _wake_failed(*, exception: BaseException, **kwargs: Any) -> None:
-    logger.error("Could not notify workers; they will find the jobs at their next poll.", exc_info=exception)
 
 
 @logs_signal(signals.queue_paused)
@@ -101,8 +83,3 @@ def _queue_paused(*, queue: str, by: str, until: object = None, **kwargs: Any) -
         logger.info("Queue %s paused by %s.", queue, by or "code")
     else:
         logger.info("Queue %s paused by %s until %s.", queue, by or "code", until)
-
-
-@logs_signal(signals.queue_resumed)
-def _queue_resumed(*, queue: str, by: str, **kwargs: Any) -> None:
-    logger.info("Queue %s resumed by %s.", queue, by or "code")

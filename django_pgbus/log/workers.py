@@ -2,11 +2,36 @@
 
 from __future__ import annotations
 
-import logging
+from logging import DEBUG, ERROR, INFO, WARNING
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log import error_label, logger, logs_signal
+from django_pgbus.log import error_label, log_line, logger, logs_signal
+
+log_line(
+    signals.listener_deaf,
+    WARNING,
+    "Not receiving notifications; polling only. If the database is behind a transaction pooler, set "
+    "PGBUS['LISTEN_DATABASE'] to a direct connection.",
+)
+log_line(signals.listener_hears, INFO, "Receiving notifications again.")
+log_line(signals.elected, INFO, "Worker %(worker)s was elected dispatcher and now runs the maintenance sweeps.")
+log_line(signals.sweep_done, DEBUG, "Maintenance sweep '%(name)s' processed %(count)d items.")
+log_line(signals.sweep_failed, ERROR, "Maintenance sweep '%(name)s' failed.", exc_info=True)
+log_line(signals.process_started, INFO, "Process %(name)s started (pid %(pid)d, %(worker)s).")
+log_line(
+    signals.process_not_started,
+    ERROR,
+    "Process %(name)s could not be started (%(exception)s); retrying in %(restart).1f s.",
+)
+log_line(signals.process_recycled, INFO, "Recycling this process: %(reason)s.")
+log_line(
+    signals.worker_stalled,
+    ERROR,
+    "Process %(name)s (pid %(pid)d) has sent no heartbeat for %(seconds).0f s; running jobs: %(running)s.\n%(stacks)s",
+)
+log_line(signals.worker_resumed, WARNING, "Process %(name)s (pid %(pid)d) is responding again after %(seconds).0f s.")
+
 
 # Readable names for the signal argument `part`, which identifies a worker's thread. They are used only in the message
 # text: the record's `part` field keeps the original value.
@@ -39,34 +64,6 @@ def _database_back(*, part: str, seconds: float, **kwargs: Any) -> None:
     logger.info("Database connection restored after %.1f s; the %s reconnected last.", seconds, _part_label(part))
 
 
-@logs_signal(signals.listener_deaf)
-def _listener_deaf(**kwargs: Any) -> None:
-    logger.warning(
-        "Not receiving notifications; polling only. If the database is behind a transaction pooler, set "
-        "PGBUS['LISTEN_DATABASE'] to a direct connection."
-    )
-
-
-@logs_signal(signals.listener_hears)
-def _listener_hears(**kwargs: Any) -> None:
-    logger.info("Receiving notifications again.")
-
-
-@logs_signal(signals.elected)
-def _elected(*, worker: Any, **kwargs: Any) -> None:
-    logger.info("Worker %s was elected dispatcher and now runs the maintenance sweeps.", worker)
-
-
-@logs_signal(signals.sweep_done)
-def _sweep_done(*, name: str, count: int, **kwargs: Any) -> None:
-    logger.debug("Maintenance sweep '%s' processed %d items.", name, count)
-
-
-@logs_signal(signals.sweep_failed)
-def _sweep_failed(*, name: str, exception: BaseException, **kwargs: Any) -> None:
-    logger.error("Maintenance sweep '%s' failed.", name, exc_info=exception)
-
-
 @logs_signal(signals.loop_failed)
 def _loop_failed(*, part: str, exception: BaseException, **kwargs: Any) -> None:
     logger.error("Unexpected error in the %s; continuing.", _part_label(part), exc_info=exception)
@@ -82,26 +79,11 @@ def _worker_started(
     )
 
 
-@logs_signal(signals.process_started)
-def _process_started(*, name: str, worker: Any, pid: int, **kwargs: Any) -> None:
-    logger.info("Process %s started (pid %d, %s).", name, pid, worker)
-
-
-@logs_signal(signals.process_not_started)
-def _process_not_started(*, name: str, exception: BaseException, restart: float, **kwargs: Any) -> None:
-    logger.error("Process %s could not be started (%s); retrying in %.1f s.", name, exception, restart)
-
-
-@logs_signal(signals.process_recycled)
-def _process_recycled(*, reason: str, **kwargs: Any) -> None:
-    logger.info("Recycling this process: %s.", reason)
-
-
 @logs_signal(signals.process_ended)
 def _process_ended(
     *, name: str, pid: int, code: int, ending: str, held: int, restart: float | None, **kwargs: Any
 ) -> None:
-    level = logging.WARNING if ending in {"died", "timed out"} else logging.INFO
+    level = WARNING if ending in {"died", "timed out"} else INFO
     outcome = {"done": "finished", "recycled": "was recycled"}.get(ending, ending)
     unfinished = f" and left {held} {'job' if held == 1 else 'jobs'} unfinished" if held else ""
     restarting = "" if restart is None else f" Restarting in {restart:.1f} s."
@@ -124,29 +106,12 @@ def _stop_demanded(*, level: Any, grace: float, **kwargs: Any) -> None:
     logger.info("Stopping (%s); running jobs have %.0f s to finish.", level.name.lower(), grace)
 
 
-@logs_signal(signals.worker_stalled)
-def _worker_stalled(*, name: str, pid: int, seconds: float, running: Any, stacks: str, **kwargs: Any) -> None:
-    logger.error(
-        "Process %s (pid %d) has sent no heartbeat for %.0f s; running jobs: %s.\n%s",
-        name,
-        pid,
-        seconds,
-        running,
-        stacks,
-    )
-
-
 @logs_signal(signals.process_timed_out)
 def _process_timed_out(*, name: str, pid: int, job: int | None, seconds: float, stacks: str, **kwargs: Any) -> None:
     run = "a stream handler" if job is None else f"job {job}"
     logger.error(
         "Killed process %s (pid %d): %s is past its timeout after %.0f s.\n%s", name, pid, run, seconds, stacks
     )
-
-
-@logs_signal(signals.worker_resumed)
-def _worker_resumed(*, name: str, pid: int, seconds: float, **kwargs: Any) -> None:
-    logger.warning("Process %s (pid %d) is responding again after %.0f s.", name, pid, seconds)
 
 
 @logs_signal(signals.migrations_unapplied)

@@ -2,12 +2,25 @@
 
 from __future__ import annotations
 
-import logging
 from datetime import datetime
+from logging import INFO, WARNING
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log import logger, logs_signal, with_traceback
+from django_pgbus.log import log_line, logger, logs_signal, with_traceback
+
+log_line(
+    signals.schedule_replaced,
+    WARNING,
+    "@recurring replaced the run-time schedule %(name)s, which ran %(task)s, because it has the same name.",
+)
+log_line(
+    signals.schedule_not_discovered,
+    WARNING,
+    "Schedule %(name)s will not fire, because its module was imported after the worker had started. Declare it in an "
+    "installed app's tasks.py or schedules.py, or import its module there.",
+)
+
 
 SKIP_REASONS = {
     "missed": "no worker fired the schedule in time",
@@ -21,7 +34,7 @@ SKIP_REASONS = {
 def _slots_skipped(*, name: str, reason: str, slot: datetime, count: int | None, **kwargs: Any) -> None:
     slots = "the slot" if count == 1 else f"{count or 'many'} slots up to"
     # Warn only if a scheduled run was missed. A run skipped for another reason is what the schedule's options ask for.
-    level = logging.WARNING if reason == "missed" else logging.INFO
+    level = WARNING if reason == "missed" else INFO
     logger.log(level, "Schedule %s skipped %s %s: %s.", name, slots, slot.isoformat(), SKIP_REASONS.get(reason, reason))
 
 
@@ -47,19 +60,3 @@ def _schedule_rewound(*, name: str, count: int, was_due_at: datetime, slot: date
 @logs_signal(signals.schedule_paused)
 def _schedule_paused(*, name: str, paused: bool, by: str, **kwargs: Any) -> None:
     logger.info("Schedule %s was %s by %s.", name, "paused" if paused else "resumed", by or "code")
-
-
-@logs_signal(signals.schedule_replaced)
-def _schedule_replaced(*, name: str, task: str, **kwargs: Any) -> None:
-    logger.warning(
-        "@recurring replaced the run-time schedule %s, which ran %s, because it has the same name.", name, task
-    )
-
-
-@logs_signal(signals.schedule_not_discovered)
-def _schedule_not_discovered(*, name: str, **kwargs: Any) -> None:
-    logger.warning(
-        "Schedule %s will not fire, because its module was imported after the worker had started. "
-        "Declare it in an installed app's tasks.py or schedules.py, or import its module there.",
-        name,
-    )

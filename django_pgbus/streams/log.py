@@ -2,35 +2,54 @@
 
 from __future__ import annotations
 
+from logging import DEBUG, ERROR, INFO, WARNING
 from typing import Any
 
 from django_pgbus import signals
-from django_pgbus.log import logger, logs_signal, with_traceback
+from django_pgbus.log import log_line, logger, logs_signal, with_traceback
 
-
-@logs_signal(signals.stream_created)
-def _stream_created(*, stream: str, **kwargs: Any) -> None:
-    logger.info("Created stream %s.", stream)
-
-
-@logs_signal(signals.partitions_made)
-def _partitions_made(*, stream: str, count: int, **kwargs: Any) -> None:
-    logger.info("Created %d partitions for stream %s.", count, stream)
-
-
-@logs_signal(signals.partitions_dropped)
-def _partitions_dropped(*, stream: str, count: int, **kwargs: Any) -> None:
-    logger.info("Dropped %d partitions of stream %s that were past their retention.", count, stream)
-
-
-@logs_signal(signals.group_created)
-def _group_created(*, stream: str, group: str, position: int, **kwargs: Any) -> None:
-    logger.info("Created consumer group %s/%s, starting after position %d.", stream, group, position)
-
-
-@logs_signal(signals.groups_followed)
-def _groups_followed(*, groups: str, **kwargs: Any) -> None:
-    logger.info("Running consumer groups: %s.", groups)
+log_line(signals.stream_created, INFO, "Created stream %(stream)s.")
+log_line(signals.partitions_made, INFO, "Created %(count)d partitions for stream %(stream)s.")
+log_line(
+    signals.partitions_dropped,
+    INFO,
+    "Dropped %(count)d partitions of stream %(stream)s that were past their retention.",
+)
+log_line(
+    signals.group_created, INFO, "Created consumer group %(stream)s/%(group)s, starting after position %(position)d."
+)
+log_line(signals.groups_followed, INFO, "Running consumer groups: %(groups)s.")
+log_line(
+    signals.group_rewound,
+    WARNING,
+    "Consumer group %(stream)s/%(group)s was rewound to position %(position)d by %(by)s; %(positions)d positions will be "
+    "handled again.",
+)
+log_line(
+    signals.group_backoff_ended, INFO, "Consumer group %(stream)s/%(group)s stopped backing off after %(seconds).1f s."
+)
+log_line(signals.group_refused, ERROR, "Consumer group %(stream)s/%(group)s is halted: %(reason)s")
+log_line(signals.group_accepted, INFO, "Consumer group %(stream)s/%(group)s is no longer halted.")
+log_line(
+    signals.cursor_repaired,
+    WARNING,
+    "Repaired the cursor of %(stream)s/%(group)s to match the stream: claimed up to %(claimed)d, committed up to "
+    "%(committed)d.",
+)
+log_line(
+    signals.range_handled,
+    DEBUG,
+    "%(stream)s/%(group)s: handled %(entries)d entries in %(seconds).3f s, %(failed)d failed.",
+)
+log_line(signals.entries_redriven, INFO, "%(count)d dead-lettered stream entries were redriven by %(by)s.")
+log_line(signals.entries_discarded, INFO, "%(count)d failed stream entries were discarded by %(by)s.")
+log_line(
+    signals.route_broken,
+    ERROR,
+    "The route_to function of %(handler)s failed; entry %(position)d goes to the queue @unrouted.",
+    exc_info=True,
+)
+log_line(signals.key_broken, ERROR, "The key function of %(handler)s failed for entry %(position)d.", exc_info=True)
 
 
 @logs_signal(signals.groups_unknown)
@@ -45,48 +64,12 @@ def _group_paused(*, stream: str, group: str, paused: bool, by: str, **kwargs: A
     logger.info("Consumer group %s/%s was %s by %s.", stream, group, "paused" if paused else "resumed", by or "code")
 
 
-@logs_signal(signals.group_rewound)
-def _group_rewound(*, stream: str, group: str, position: int, positions: int, by: str, **kwargs: Any) -> None:
-    logger.warning(
-        "Consumer group %s/%s was rewound to position %d by %s; %d positions will be handled again.",
-        *(stream, group, position, by or "code", positions),
-    )
-
-
 @logs_signal(signals.group_backoff_started)
 def _group_backoff_started(*, stream: str, group: str, reason: str, delay: float, **kwargs: Any) -> None:
     logger.warning(
         "Consumer group %s/%s is backing off because its handler raised TryLater (%s). Next try in %.1f s.",
         *(stream, group, reason or "no reason given", delay),
     )
-
-
-@logs_signal(signals.group_backoff_ended)
-def _group_backoff_ended(*, stream: str, group: str, seconds: float, **kwargs: Any) -> None:
-    logger.info("Consumer group %s/%s stopped backing off after %.1f s.", stream, group, seconds)
-
-
-@logs_signal(signals.group_refused)
-def _group_refused(*, stream: str, group: str, reason: str, **kwargs: Any) -> None:
-    logger.error("Consumer group %s/%s is halted: %s", stream, group, reason)
-
-
-@logs_signal(signals.group_accepted)
-def _group_accepted(*, stream: str, group: str, **kwargs: Any) -> None:
-    logger.info("Consumer group %s/%s is no longer halted.", stream, group)
-
-
-@logs_signal(signals.cursor_repaired)
-def _cursor_repaired(*, stream: str, group: str, claimed: int, committed: int, **kwargs: Any) -> None:
-    logger.warning(
-        "Repaired the cursor of %s/%s to match the stream: claimed up to %d, committed up to %d.",
-        *(stream, group, claimed, committed),
-    )
-
-
-@logs_signal(signals.range_handled)
-def _range_handled(*, stream: str, group: str, entries: int, failed: int, seconds: float, **kwargs: Any) -> None:
-    logger.debug("%s/%s: handled %d entries in %.3f s, %d failed.", stream, group, entries, seconds, failed)
 
 
 @logs_signal(signals.range_lost)
@@ -138,28 +121,3 @@ def _entry_dead_lettered(*, stream: str, group: str, position: int, exception: s
             exception,
             **with_traceback(**kwargs),
         )
-
-
-@logs_signal(signals.entries_redriven)
-def _entries_redriven(*, count: int, by: str, **kwargs: Any) -> None:
-    logger.info("%d dead-lettered stream entries were redriven by %s.", count, by or "code")
-
-
-@logs_signal(signals.entries_discarded)
-def _entries_discarded(*, count: int, by: str, **kwargs: Any) -> None:
-    logger.info("%d failed stream entries were discarded by %s.", count, by or "code")
-
-
-@logs_signal(signals.route_broken)
-def _route_broken(*, handler: str, position: int, exception: BaseException, **kwargs: Any) -> None:
-    logger.error(
-        "The route_to function of %s failed; entry %d goes to the queue @unrouted.",
-        handler,
-        position,
-        exc_info=exception,
-    )
-
-
-@logs_signal(signals.key_broken)
-def _key_broken(*, handler: str, position: int, exception: BaseException, **kwargs: Any) -> None:
-    logger.error("The key function of %s failed for entry %d.", handler, position, exc_info=exception)

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any
+from logging import WARNING
 
 from django_pgbus import signals
-from django_pgbus.log import logger, logs_signal
+from django_pgbus.log import log_line
 
-
-@logs_signal(signals.workflow_messages_expired)
-def _workflow_messages_expired(*, count: int, **kwargs: Any) -> None:
-    logger.warning("Deleted %d workflow messages that expired before any job received them.", count)
+log_line(
+    signals.workflow_messages_expired,
+    WARNING,
+    "Deleted %(count)d workflow messages that expired before any job received them.",
+)
