@@ -7,17 +7,21 @@ from typing import Final
 from django_pgbus.batches import stats
 from django_pgbus.observability.families import Metric, Readings, Section
 
-OPEN: Final = Metric("pgbus_batches_open", "Batches that are not finished.", bounded=True)
-OLDEST: Final = Metric(
-    "pgbus_batches_oldest_open_age_seconds", "Age of the oldest unfinished batch; 0 if there is none."
+METRICS: Final = (
+    Metric(
+        "pgbus_batches_open", "Batches that are not finished.", bounded=True, value=lambda unfinished: unfinished.number
+    ),
+    Metric(
+        "pgbus_batches_oldest_open_age_seconds",
+        "Age of the oldest unfinished batch; 0 if there is none.",
+        value=lambda unfinished: unfinished.oldest or 0.0,
+    ),
 )
 
 
 def read(readings: Readings) -> None:
     """Read the number of unfinished batches and the age of the oldest."""
-    unfinished = stats.unfinished()
-    readings.set(OPEN, unfinished.number)
-    readings.set(OLDEST, unfinished.oldest or 0.0)
+    readings.set_each(METRICS, stats.unfinished())
 
 
-SECTIONS: Final = (Section(name="batches", title="Batches", metrics=(OPEN, OLDEST), read=read),)
+SECTIONS: Final = (Section(name="batches", title="Batches", metrics=METRICS, read=read),)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from django_pgbus.brokers import stats
-from django_pgbus.brokers.stats import InboxHealth, InboxStats
+from django_pgbus.brokers.stats import InboxHealth
 from django_pgbus.conf import get_settings
 from django_pgbus.observability.families import Metric, MetricKind, Readings, Section
 
@@ -16,24 +16,37 @@ RELAY: Final = Metric(
     "Always 1. Marks a consumer group as a relay; join it with the group's metrics on stream and group.",
     ("stream", "group", "broker"),
 )
-UP: Final = Metric("pgbus_inbox_up", "1 if a worker reads the inbox and can use its broker, otherwise 0.", INBOX)
-CONTACT: Final = Metric(
-    "pgbus_inbox_last_contact_age_seconds",
-    "Time since the inbox's last recorded contact with its broker. An idle inbox records one every minute.",
-    INBOX,
-)
-PENDING: Final = Metric(
-    "pgbus_inbox_pending_messages", "Messages that waited at the broker for the inbox at its last contact.", INBOX
-)
-DROPPED: Final = Metric(
-    "pgbus_inbox_dropped_messages",
-    "Upper bound of the messages that the broker deleted unread, for a day after the inbox noticed the loss.",
-    INBOX,
-)
-LOST: Final = Metric(
-    "pgbus_inbox_broker_lost_data",
-    "1 for a day after the inbox found that its broker had lost stored messages, otherwise 0.",
-    INBOX,
+OF_INBOXES: Final = (
+    Metric(
+        "pgbus_inbox_up",
+        "1 if a worker reads the inbox and can use its broker, otherwise 0.",
+        INBOX,
+        value=lambda inbox: inbox.health is InboxHealth.READING,
+    ),
+    Metric(
+        "pgbus_inbox_last_contact_age_seconds",
+        "Time since the inbox's last recorded contact with its broker. An idle inbox records one every minute.",
+        INBOX,
+        value=lambda inbox: inbox.contact_age,
+    ),
+    Metric(
+        "pgbus_inbox_pending_messages",
+        "Messages that waited at the broker for the inbox at its last contact.",
+        INBOX,
+        value=lambda inbox: inbox.pending,
+    ),
+    Metric(
+        "pgbus_inbox_dropped_messages",
+        "Upper bound of the messages that the broker deleted unread, for a day after the inbox noticed the loss.",
+        INBOX,
+        value=lambda inbox: inbox.dropped,
+    ),
+    Metric(
+        "pgbus_inbox_broker_lost_data",
+        "1 for a day after the inbox found that its broker had lost stored messages, otherwise 0.",
+        INBOX,
+        value=lambda inbox: inbox.lost,
+    ),
 )
 MESSAGES: Final = Metric(
     "pgbus_inbox_messages_total",
@@ -48,28 +61,18 @@ def read(readings: Readings) -> None:
     for relay in readings.first(stats.declared_relays()):
         readings.set(RELAY, 1, relay.stream, relay.group, relay.broker)
     for inbox in readings.first(stats.inboxes()):
-        _inbox(readings, inbox)
-
-
-def _inbox(readings: Readings, inbox: InboxStats) -> None:
-    readings.set(UP, inbox.health is InboxHealth.READING, inbox.name)
-    readings.set(DROPPED, inbox.dropped, inbox.name)
-    readings.set(LOST, inbox.lost, inbox.name)
-    if inbox.contact_age is not None:
-        readings.set(CONTACT, inbox.contact_age, inbox.name)
-    if inbox.pending is not None:
-        readings.set(PENDING, inbox.pending, inbox.name)
-    readings.set(MESSAGES, inbox.accepted, inbox.name, "accepted")
-    readings.set(MESSAGES, inbox.duplicates, inbox.name, "duplicate")
-    readings.set(MESSAGES, inbox.rejected, inbox.name, "rejected")
-    readings.set(MESSAGES, inbox.dead_lettered, inbox.name, "dead")
+        readings.set_each(OF_INBOXES, inbox, inbox.name)
+        readings.set(MESSAGES, inbox.accepted, inbox.name, "accepted")
+        readings.set(MESSAGES, inbox.duplicates, inbox.name, "duplicate")
+        readings.set(MESSAGES, inbox.rejected, inbox.name, "rejected")
+        readings.set(MESSAGES, inbox.dead_lettered, inbox.name, "dead")
 
 
 SECTIONS: Final = (
     Section(
         name="brokers",
         title="Relays and inboxes",
-        metrics=(RELAY, UP, CONTACT, PENDING, DROPPED, LOST, MESSAGES),
+        metrics=(RELAY, *OF_INBOXES, MESSAGES),
         read=read,
         is_configured=lambda: bool(get_settings().BROKERS),
     ),

@@ -11,47 +11,55 @@ from django_pgbus.observability.families import Metric, Readings, Section
 # --- Metrics for concurrency limits and the jobs that wait for them -----------------------------------------
 # Keys contain user data, so they are never labels.
 
-BLOCKED: Final = Metric(
-    "pgbus_concurrency_blocked_executions",
-    "Jobs that are parked (waiting) because their concurrency key is at its limit.",
-    bounded=True,
-)
-BLOCKED_OLDEST: Final = Metric(
-    "pgbus_concurrency_blocked_oldest_age_seconds",
-    "Longest wait of a job parked by a concurrency limit; 0 if there is none.",
-)
-SLOTS: Final = Metric("pgbus_concurrency_slots_held", "Concurrency slots in use.", bounded=True)
-AT_LIMIT: Final = Metric(
-    "pgbus_concurrency_keys_at_limit", "Concurrency keys whose slots are all in use.", bounded=True
-)
-FOR_KEYS: Final = Metric(
-    "pgbus_uniqueness_blocked_executions",
-    "Jobs that are parked (waiting) until a uniqueness key is free.",
-    bounded=True,
-)
-FOR_KEYS_OLDEST: Final = Metric(
-    "pgbus_uniqueness_blocked_oldest_age_seconds",
-    "Longest wait of a job parked for a uniqueness key; 0 if there is none.",
-)
-FOR_RATES: Final = Metric(
-    "pgbus_rate_blocked_executions", "Jobs that are parked (waiting) because of a rate limit.", bounded=True
-)
-FOR_RATES_OLDEST: Final = Metric(
-    "pgbus_rate_blocked_oldest_age_seconds", "Longest wait of a job parked by a rate limit; 0 if there is none."
+OF_TOTALS: Final = (
+    Metric(
+        "pgbus_concurrency_blocked_executions",
+        "Jobs that are parked (waiting) because their concurrency key is at its limit.",
+        bounded=True,
+        value=lambda totals: totals.parked.number,
+    ),
+    Metric(
+        "pgbus_concurrency_blocked_oldest_age_seconds",
+        "Longest wait of a job parked by a concurrency limit; 0 if there is none.",
+        value=lambda totals: totals.parked.oldest or 0.0,
+    ),
+    Metric(
+        "pgbus_concurrency_slots_held", "Concurrency slots in use.", bounded=True, value=lambda totals: totals.slots
+    ),
+    Metric(
+        "pgbus_concurrency_keys_at_limit",
+        "Concurrency keys whose slots are all in use.",
+        bounded=True,
+        value=lambda totals: totals.at_limit,
+    ),
+    Metric(
+        "pgbus_uniqueness_blocked_executions",
+        "Jobs that are parked (waiting) until a uniqueness key is free.",
+        bounded=True,
+        value=lambda totals: totals.parked_for_keys.number,
+    ),
+    Metric(
+        "pgbus_uniqueness_blocked_oldest_age_seconds",
+        "Longest wait of a job parked for a uniqueness key; 0 if there is none.",
+        value=lambda totals: totals.parked_for_keys.oldest or 0.0,
+    ),
+    Metric(
+        "pgbus_rate_blocked_executions",
+        "Jobs that are parked (waiting) because of a rate limit.",
+        bounded=True,
+        value=lambda totals: totals.parked_for_rates.number,
+    ),
+    Metric(
+        "pgbus_rate_blocked_oldest_age_seconds",
+        "Longest wait of a job parked by a rate limit; 0 if there is none.",
+        value=lambda totals: totals.parked_for_rates.oldest or 0.0,
+    ),
 )
 
 
 def read_concurrency(readings: Readings) -> None:
     """Read the slot and waiting-job totals over all concurrency keys, as shown on the Locks page of the admin."""
-    totals = stats.totals()
-    readings.set(BLOCKED, totals.parked.number)
-    readings.set(BLOCKED_OLDEST, totals.parked.oldest or 0.0)
-    readings.set(SLOTS, totals.slots)
-    readings.set(AT_LIMIT, totals.at_limit)
-    readings.set(FOR_KEYS, totals.parked_for_keys.number)
-    readings.set(FOR_KEYS_OLDEST, totals.parked_for_keys.oldest or 0.0)
-    readings.set(FOR_RATES, totals.parked_for_rates.number)
-    readings.set(FOR_RATES_OLDEST, totals.parked_for_rates.oldest or 0.0)
+    readings.set_each(OF_TOTALS, stats.totals())
 
 
 # --- Metrics for uniqueness keys ----------------------------------------------------------------------------
@@ -69,7 +77,7 @@ SECTIONS: Final = (
     Section(
         name="concurrency",
         title="Concurrency limits and parked jobs",
-        metrics=(BLOCKED, BLOCKED_OLDEST, SLOTS, AT_LIMIT, FOR_KEYS, FOR_KEYS_OLDEST, FOR_RATES, FOR_RATES_OLDEST),
+        metrics=OF_TOTALS,
         read=read_concurrency,
     ),
     Section(name="uniqueness", title="Uniqueness", metrics=(HELD,), read=read_uniqueness),

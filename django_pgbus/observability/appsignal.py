@@ -18,7 +18,6 @@ from django.db import connections, transaction
 from django_pgbus.conf import database
 from django_pgbus.insights.metrics import RUNS
 from django_pgbus.observability import core_metrics
-from django_pgbus.observability import core_metrics as tables
 from django_pgbus.observability.families import Family, Metric, MetricKind
 from django_pgbus.observability.metrics import LEFT_OUT, scrape
 from django_pgbus.worker import sql
@@ -36,7 +35,7 @@ SUMS: Final = {
     "pgbus_total_depth": core_metrics.DEPTH,
     "pgbus_total_visible": core_metrics.READY,
     "pgbus_dlq_depth": core_metrics.DEAD,
-    "pgbus_total_dead_tuples": tables.DEAD_ROWS,
+    "pgbus_total_dead_tuples": core_metrics.DEAD_ROWS,
 }
 
 Tags = dict[str, str | int | float | bool]

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
 from django_pgbus.queues.stats import Count
 
@@ -33,6 +33,8 @@ class Metric:
     labels: tuple[str, ...] = ()
     kind: MetricKind = MetricKind.GAUGE
     bounded: bool = False
+    # Takes the metric's value from the subject that is passed to `Readings.set_each()`. None omits the sample.
+    value: Callable[[Any], float | Count | None] = field(default=lambda subject: None, compare=False, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +84,12 @@ class Readings:
             self.lower_bounds[metric.name] += value.more
             value = value.number
         self._samples[metric].append(Sample(labels, value))
+
+    def set_each(self, metrics: Iterable[Metric], subject: object, *labels: str) -> None:
+        """Record the value that each metric takes from `subject`, such as the statistics of one queue."""
+        for metric in metrics:
+            if (value := metric.value(subject)) is not None:
+                self.set(metric, value, *labels)
 
     def first(self, found: Iterable[T]) -> list[T]:
         """Return the first `MAX_SERIES` items. Count the others in `left_out`, which is exported as a metric."""

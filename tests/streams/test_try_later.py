@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import threading
 from datetime import timedelta
-from unittest import mock
 
 import pytest
 from django.contrib.auth.models import Group
@@ -308,9 +307,9 @@ def test_operators_see_the_backoff():
     assert stats.alarms().backing_off == ("ledger/totals",)
     info = mcp_streams._group(stream, group, read_snapshot())
     assert (info.backoff_reason, info.backoff_since) == ("The service is down.", stored().backoff_since)
-    readings = mock.Mock()
-    metrics._group(readings, group, "ledger", "totals")
-    assert {call.args[0].name: call.args[1] for call in readings.set.call_args_list}[metrics.BACKOFF.name] >= 60
+    assert {metric.name: metric.value(group) for metric in metrics.OF_GROUPS}[
+        "pgbus_stream_group_backoff_seconds"
+    ] >= 60
     assert [found.grade for found in doctor.check() if "The service is down." in repr(found)] == [Grade.WARN]
 
 
