@@ -44,9 +44,7 @@ def from_system_checks(subject: str, messages: list[CheckMessage], ok_text: str)
 def routing() -> Findings:
     """Check that all pgbus models are read and written on one database alias, also in tests."""
     found = [*_misrouted_models(), *_second_test_database()]
-    yield from found
-    if not found:
-        yield Finding(Grade.OK, "routing", f"all models are read and written on alias {database()!r}")
+    yield from found or [Finding(Grade.OK, "routing", f"all models are read and written on alias {database()!r}")]
 
 
 def _misrouted_models() -> Findings:

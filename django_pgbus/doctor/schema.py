@@ -90,9 +90,9 @@ def tables() -> Findings:
         *_functions(),
         *_unusable(existing, indexes, constraints),
     ]
-    yield from found
-    if not found:
-        yield Finding(Grade.OK, "tables", f"{len(names)} tables and {len(indexes)} indexes exist and are valid")
+    yield from found or [
+        Finding(Grade.OK, "tables", f"{len(names)} tables and {len(indexes)} indexes exist and are valid")
+    ]
 
 
 def _missing(kind: str, name: str, remedy: str, table: str = "") -> Finding:
@@ -241,7 +241,7 @@ def _unusable(ours: list[Any], indexes: list[Any], constraints: list[Any]) -> It
             )
 
 
-# --- The check of `pgbus_doctor` that sequences return unused numbers in increasing order -------------------
+# --- sequences ----------------------------------------------------------------------------------------
 # Workers rely on increasing positions when they claim jobs (docs/architecture/floor.md) and stream entries. If the data
 # was copied without its sequences, by logical replication or a data-only dump, the sequences return numbers that are in
 # use.

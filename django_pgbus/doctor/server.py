@@ -156,7 +156,7 @@ def _arrives(listener: Listener) -> tuple[bool, bool]:
     return False, pooled
 
 
-# --- The check of `pgbus_doctor` for PostgreSQL settings that can lose committed jobs or cancel pgbus statements
+# --- settings that can lose committed jobs or cancel pgbus statements ---------------------------------
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

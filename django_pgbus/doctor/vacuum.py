@@ -107,10 +107,7 @@ def transactions() -> Findings:
 def _is_long(row: Any) -> bool:
     """Return whether a snapshot is too old: in seconds if its start is known, otherwise in transactions."""
     has_no_age = row.seconds is None or row.kind in {"replication slot", "standby"}
-    is_long: bool = (
-        row.behind > MAX_SNAPSHOT_AGE_TRANSACTIONS if has_no_age else row.seconds > MAX_TRANSACTION_AGE_SECONDS
-    )
-    return is_long
+    return bool(row.behind > MAX_SNAPSHOT_AGE_TRANSACTIONS if has_no_age else row.seconds > MAX_TRANSACTION_AGE_SECONDS)
 
 
 def _holder(row: Any) -> str:

@@ -21,8 +21,8 @@ from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
 from django_pgbus.streams import logs, logs_sql, partitions
-from django_pgbus.streams.log_statement import log_table
 from django_pgbus.streams.logs import StreamTable
+from django_pgbus.streams.logs_sql import log_table
 
 T = TypeVar("T")
 

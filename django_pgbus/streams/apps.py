@@ -81,7 +81,7 @@ def _continue_log(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> Non
     if raw and using == database():
         from django_pgbus.postgres.sequences import advance
         from django_pgbus.streams import logs_sql
-        from django_pgbus.streams.log_statement import log_table
+        from django_pgbus.streams.logs_sql import log_table
 
         stream = Cursor.objects.using(using).filter(pk=instance.pk).values_list("group__stream", flat=True).first()
         if stream is not None and not logs_sql.READ.of(stream).tuples(after=0, limit=1):

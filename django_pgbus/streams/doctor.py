@@ -69,11 +69,7 @@ def _logs(known: list[StreamState]) -> Iterator[Finding]:
 
 def _partitions() -> Iterator[Finding]:
     for row in logs_sql.PARTITION_HEADROOM.rows():
-        needed = range(
-            (row.head + 1) // row.partition_size, row.head // row.partition_size + partitions.SPARE_PARTITIONS + 1
-        )
-        missing = sorted(set(needed) - set(row.numbers))
-        if missing:
+        if missing := partitions.missing_spares(row):
             yield Finding(
                 Grade.WARN,
                 "streams",

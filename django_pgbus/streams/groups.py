@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import uuid
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from datetime import datetime
@@ -20,7 +19,7 @@ from django_pgbus.streams.consumers import Consumer, Start, consumers
 from django_pgbus.streams.consuming import backing_off
 from django_pgbus.streams.consuming.fence import FENCE_VERSION
 from django_pgbus.streams.consuming.leases import GroupId
-from django_pgbus.streams.log_statement import log_table
+from django_pgbus.streams.logs_sql import log_table
 from django_pgbus.streams.stream import ensure
 
 # The most consumer groups for which one call of roll_forward() records how far they have finished (`committed`).
@@ -283,8 +282,3 @@ def repair(stream: str, group: str) -> tuple[int, int]:
     ((claimed, committed),) = sql.REPAIR.tuples(group=found.id, fence=FENCE_VERSION)
     signals.cursor_repaired.send_robust(sender=None, stream=stream, group=group, claimed=claimed, committed=committed)
     return claimed, committed
-
-
-def new_token() -> uuid.UUID:
-    """Return a random token that identifies one worker's lease on some stream entries."""
-    return uuid.uuid4()

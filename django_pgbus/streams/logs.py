@@ -24,7 +24,7 @@ from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.sequences import advance
 from django_pgbus.streams import logs_sql, partitions, retention_lock
-from django_pgbus.streams.log_statement import log_table
+from django_pgbus.streams.logs_sql import log_table
 from django_pgbus.streams.partitions import run
 
 # --- Decide whether an append can skip its savepoint, which only guards against a missing partition ---------

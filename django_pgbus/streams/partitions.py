@@ -26,7 +26,7 @@ from django_pgbus.postgres.pooler import is_pooled
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.streams import logs_sql, retention_lock
-from django_pgbus.streams.log_statement import log_table
+from django_pgbus.streams.logs_sql import log_table
 
 # How many partitions are created beyond the one that holds the stream's last position.
 SPARE_PARTITIONS: Final = 2
@@ -80,6 +80,12 @@ def in_autocommit() -> bool:
 
 
 # --- creating -----------------------------------------------------------------------------------------------
+
+
+def missing_spares(log: Any) -> list[int]:
+    """Return the numbers of the upcoming partitions that a stream lacks, given its row from `PARTITION_HEADROOM`."""
+    needed = range((log.head + 1) // log.partition_size, log.head // log.partition_size + SPARE_PARTITIONS + 1)
+    return sorted(set(needed) - set(log.numbers))
 
 
 def create_spare(stream: int, size: int) -> int:

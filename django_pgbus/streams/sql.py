@@ -17,7 +17,7 @@ expired range. Appends never wait for any of these statements.
 """
 
 from django_pgbus.postgres import Statement
-from django_pgbus.streams.log_statement import LogStatement
+from django_pgbus.streams.logs_sql import LogStatement
 
 # --- Statements that declare, pause and rewind consumer groups, restart halted ones, and record their progress
 

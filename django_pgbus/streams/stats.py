@@ -18,7 +18,7 @@ from uuid import UUID
 from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.streams import stats_sql
 from django_pgbus.streams.consuming.fence import FENCE_VERSION
-from django_pgbus.streams.log_statement import log_table
+from django_pgbus.streams.logs_sql import log_table
 
 MAX_STREAMS: Final = 50
 MAX_GROUPS: Final = 200

@@ -6,7 +6,7 @@ entries is estimated: from planner statistics for full partitions, and from the 
 """
 
 from django_pgbus.postgres import Statement
-from django_pgbus.streams.log_statement import LogStatement
+from django_pgbus.streams.logs_sql import LogStatement
 
 # --- streams ----------------------------------------------------------------------------------------------
 

@@ -26,7 +26,7 @@ from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams import appending, logs, logs_sql
 from django_pgbus.streams.entry import Entry
-from django_pgbus.streams.log_statement import LogStatement
+from django_pgbus.streams.logs_sql import LogStatement
 from django_pgbus.tasks.payload import decode_value, encode_value
 
 MAX_NAME_LENGTH: Final = 100

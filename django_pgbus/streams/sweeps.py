@@ -28,12 +28,9 @@ def make_partitions_ahead() -> int:
     """
     made = 0
     for log in logs_sql.PARTITION_HEADROOM.rows():
-        size = log.partition_size
-        if not set(log.numbers).issuperset(
-            range((log.head + 1) // size, log.head // size + partitions.SPARE_PARTITIONS + 1)
-        ):
+        if partitions.missing_spares(log):
             try:
-                made += partitions.create_spare(log.id, size)
+                made += partitions.create_spare(log.id, log.partition_size)
             except DatabaseError as error:
                 if not is_conflict(error):
                     raise

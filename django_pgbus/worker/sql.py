@@ -2,7 +2,7 @@
 
 from django_pgbus import features
 from django_pgbus.postgres import Statement
-from django_pgbus.streams.log_statement import LogStatement
+from django_pgbus.streams.logs_sql import LogStatement
 
 # Record a heartbeat, and recreate the worker's row if it was deleted. If the worker is the dispatcher (the elected
 # leader that runs maintenance), also renew its lease on that role. If that lease has expired and another worker is

@@ -12,7 +12,7 @@ from django.db import connections
 
 import django_pgbus
 from django_pgbus.postgres import LOCK_ORDER, Statement
-from django_pgbus.streams.log_statement import ANY_LOG, LogStatement
+from django_pgbus.streams.logs_sql import ANY_LOG, LogStatement
 
 ORDER = list(LOCK_ORDER)
 LOG = re.compile(r"(\b)pgbus_stream_\d+")

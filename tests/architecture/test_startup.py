@@ -11,7 +11,7 @@ from tools.benchmarks.startup import set_up
 ALLOWED = (
     *("apps", "checks", "conf", "durations", "exceptions", "features", "models", "reprs", "signals"),
     *("admin", "admin.errors", "admin.errors.entry"),
-    *("log", "log.isolation", "log.jobs", "log.workers"),
+    *("log", "log.isolation", "log.core"),
     *("postgres", "postgres.driver", "postgres.locks", "postgres.retrying", "postgres.statement", "postgres.values"),
     *("queues", "tasks", "tasks.compat", "tasks.listeners", "worker"),
     *("limits.concurrency", "limits.rate", "limits.uniqueness"),

@@ -14,7 +14,7 @@ from django_pgbus.postgres import Statement
 from django_pgbus.streams import groups, logs, sql
 from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.fence import check_session
-from django_pgbus.streams.log_statement import log_table
+from django_pgbus.streams.logs_sql import log_table
 from tests.mutations import combined_mutations, fails_if, without
 from tests.queueing import COMMITTED
 from tests.sessions import execute, sessions

@@ -14,7 +14,7 @@ from django_pgbus.streams import partitions
 from django_pgbus.streams.consuming import keys, leases
 from django_pgbus.streams.consuming.claiming import StreamClaimer
 from django_pgbus.streams.consuming.loop import StreamLoop
-from django_pgbus.streams.log_statement import log_table
+from django_pgbus.streams.logs_sql import log_table
 from tests.mutations import fails_if
 from tests.queueing import COMMITTED
 from tests.sessions import execute, sessions, until

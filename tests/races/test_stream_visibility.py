@@ -18,7 +18,7 @@ from django_pgbus.exceptions import ConsumeRefused
 from django_pgbus.queues.models import JsonDocument
 from django_pgbus.streams import logs, partitions
 from django_pgbus.streams.consuming import leases
-from django_pgbus.streams.log_statement import log_table
+from django_pgbus.streams.logs_sql import log_table
 from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED
 from tests.sessions import execute, sessions

@@ -13,7 +13,7 @@ from django_pgbus import Stream
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming.group_runner import GroupRunner
 from django_pgbus.streams.consuming.loop import StreamLoop
-from django_pgbus.streams.log_statement import log_table
+from django_pgbus.streams.logs_sql import log_table
 from django_pgbus.streams.stream import streams
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests.running import a_plan

@@ -22,7 +22,7 @@ from django_pgbus.streams import groups, partitions, retry_entries
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import leases, routing
 from django_pgbus.streams.consuming.leases import EntryFailure, Range
-from django_pgbus.streams.log_statement import log_table
+from django_pgbus.streams.logs_sql import log_table
 from tests.queueing import COMMITTED
 from tests.races.guards import waits
 from tests.sessions import Session, execute, sessions

@@ -11,7 +11,7 @@ from django.test.utils import CaptureQueriesContext
 from django_pgbus import signals
 from django_pgbus.models import StreamLog
 from django_pgbus.streams import appending, logs, partitions, sweeps
-from django_pgbus.streams.log_statement import log_table
+from django_pgbus.streams.logs_sql import log_table
 from tests.events.test_publishing import heard
 from tests.sessions import execute, sessions
 from tests.streams.logs import declared, made, numbers, payloads, tables  # noqa: F401

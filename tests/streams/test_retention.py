@@ -14,7 +14,7 @@ from django_pgbus.models import ConsumerGroup, Cursor, EntryException, StreamLog
 from django_pgbus.postgres.own_connection import close, own_connection
 from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
 from django_pgbus.streams import partitions, sweeps
-from django_pgbus.streams.log_statement import log_table
+from django_pgbus.streams.logs_sql import log_table
 from tests.events.test_publishing import heard
 from tests.sessions import execute, sessions, until
 from tests.streams.logs import age, declared, group, made, numbers, payloads, tables  # noqa: F401

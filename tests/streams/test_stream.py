@@ -20,7 +20,7 @@ from django_pgbus.postgres.listen import Calm
 from django_pgbus.queues.wake import BURST_JOBS, Coalescer
 from django_pgbus.streams import logs, stream
 from django_pgbus.streams.apps import after_migrate
-from django_pgbus.streams.log_statement import log_table
+from django_pgbus.streams.logs_sql import log_table
 from tests.events.test_publishing import heard
 from tests.sessions import execute, sessions
 from tests.streams.logs import declared, group, made, numbers, payloads, tables  # noqa: F401

@@ -12,7 +12,6 @@ from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.streams import groups
 from django_pgbus.streams.consuming import keys, leases, routing
 from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkItem
 from django_pgbus.streams.consuming.leases import SPLIT_AFTER_CLAIMS, Range, StreamLease
@@ -58,7 +57,7 @@ class StreamClaimer:
         if done is not None:
             done.in_doubt = True
         runner.prepare_claim()
-        runner.pending_token = token = groups.new_token()
+        runner.pending_token = token = uuid.uuid4()
         sent = time.monotonic()
         known: dict[int, str | None] = {}
         if runner.consumer.key is None:
@@ -114,7 +113,7 @@ class StreamClaimer:
     def _reclaim(self, runner: GroupRunner) -> bool:
         """Take over a range of stream entries whose lease has expired. Return whether there was one."""
         assert runner.group is not None
-        runner.pending_token = token = groups.new_token()
+        runner.pending_token = token = uuid.uuid4()
         sent = time.monotonic()
         found = leases.reclaim(runner.group, worker=self._shared.worker, lease=self._shared.plan.lease, token=token)
         runner.pending_token = None

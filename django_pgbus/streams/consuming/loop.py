@@ -6,7 +6,7 @@ free capacity. A probe is one read-only statement for all groups. The next range
 handled, and each claim also commits the previous range. A busy group therefore costs one statement per range. A group
 that has caught up claims without a probe when it is notified, so an occasional entry costs one claim and one commit.
 
-`stream_claims.py` does the claiming and `stream_results.py` writes the results.
+`claiming.py` does the claiming and `results.py` writes the results.
 """
 
 from __future__ import annotations

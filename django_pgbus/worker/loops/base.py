@@ -12,7 +12,7 @@ import contextlib
 import random
 import threading
 import time
-from typing import TYPE_CHECKING, Any, ClassVar, Final
+from typing import Any, ClassVar, Final
 
 from django.db import OperationalError
 
@@ -20,10 +20,6 @@ from django_pgbus import signals
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.own_connection import BASE_SETTINGS, close, own_connection, prepare_statements
 from django_pgbus.postgres.stall_detection import NoAnswer
-
-if TYPE_CHECKING:
-    pass
-
 
 MAX_WAIT_SECONDS: Final = 3600.0  # the longest wait between steps; a lock rejects an infinite timeout
 FIRST_BACKOFF_SECONDS: Final = 0.1

@@ -13,7 +13,7 @@ from typing import Any, Final
 from django.db import Error, connection, transaction
 
 from django_pgbus import Batch, JobNotUnique, publish, workflows
-from django_pgbus.streams.log_statement import log_table
+from django_pgbus.streams.logs_sql import log_table
 from tools.chaos.failover import tasks
 from tools.chaos.failover.checks import BATCH_MEMBERS, STEADY_KINDS, Commit, Order, Records
 from tools.chaos.failover.handlers import ledger

@@ -10,7 +10,7 @@ from typing import Final
 
 from django_pgbus import Stream
 from django_pgbus.streams import appending
-from django_pgbus.streams.log_statement import log_table
+from django_pgbus.streams.logs_sql import log_table
 from tests.processes.harness import execute
 from tests.processes.server import Server
 from tools.chaos.causes import KILLS, LOSSES, SILENCES, STOPS, Causes
