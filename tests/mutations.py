@@ -29,11 +29,14 @@ def fails_if(*broken: Mutation) -> Callable[[Callable[..., None]], Callable[...,
     """Run a test normally, and then once with each mutation applied, when it must fail."""
 
     def decorate(test: Callable[..., None]) -> Callable[..., None]:
+        wanted = inspect.signature(test).parameters
         names = ["holds", *(f"fails {break_it.__doc__ or break_it.__name__}" for break_it in broken)]
         cases = [None, *(pytest.param(break_it, marks=pytest.mark.mutation) for break_it in broken)]
 
         @pytest.mark.parametrize("break_it", cases, ids=names)
         def run(break_it: Mutation | None, monkeypatch: pytest.MonkeyPatch, **given: Any) -> None:
+            if "monkeypatch" in wanted:
+                given["monkeypatch"] = monkeypatch
             if break_it is None:
                 test(**given)
                 return
@@ -44,7 +47,7 @@ def fails_if(*broken: Mutation) -> Callable[[Callable[..., None]], Callable[...,
         functools.update_wrapper(run, test)
         del run.__wrapped__
         own = [inspect.Parameter(name, inspect.Parameter.POSITIONAL_OR_KEYWORD) for name in ("break_it", "monkeypatch")]
-        run.__signature__ = inspect.Signature([*own, *inspect.signature(test).parameters.values()])
+        run.__signature__ = inspect.Signature([*own, *(wanted[name] for name in wanted if name != "monkeypatch")])
         return run
 
     return decorate
@@ -68,7 +71,7 @@ def without(name: str, *guards: str | tuple[str, str]) -> Mutation:
 
 
 def without_code(old: str, new: str = "pass") -> Mutation:
-    """Return a mutation that replaces `old`, which must be part of one line in one function of the package."""
+    """Return a mutation that replaces `old`, which must occur once in the package, inside a function."""
 
     def break_it(monkeypatch: pytest.MonkeyPatch) -> None:
         sources = {file: file.read_text(encoding="utf-8") for file in PACKAGE.rglob("*.py")}

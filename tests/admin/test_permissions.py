@@ -46,6 +46,7 @@ from django_pgbus.reporting.errors import error_groups
 from django_pgbus.reporting.search import JobFilter
 from tests.admin.conftest import Login, Places
 from tests.admin.permissions import DECISIONS, EDITORS, VIEWS
+from tests.mutations import fails_if, without_code
 
 pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300), pytest.mark.usefixtures("unlogged_refusals")]
 
@@ -194,6 +195,7 @@ def test_staff_without_the_permissions_of_a_page_is_refused(places: Places, logi
     assert dump() == before
 
 
+@fails_if(without_code(" and user.has_perm(action.permission)", ""))
 def test_a_confirmed_action_is_refused_with_all_other_permissions(places: Places, login: Login) -> None:
     promote_parked = []
     for model, view in [

@@ -22,6 +22,7 @@ from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.admin.conftest import Login, Places
 from tests.admin.markup import outcomes
+from tests.mutations import fails_if, without_code
 
 pytestmark = pytest.mark.django_db
 
@@ -67,6 +68,7 @@ def test_the_admin_log_names_the_user_who_acted(decision: str, places: Places, a
     assert [entry.user.get_username() for entry in LogEntry.objects.all()] == ["anna"]
 
 
+@fails_if(without_code("LogEntry.objects.log_actions(request.user.pk, logged, CHANGE, done.log)"))
 def test_discard_settles_a_dead_letter(places: Places, admin_client: Client) -> None:
     response = decide(admin_client, places.dead, "discard")
     assert Archived.objects.get(pk=places.dead.pk).outcome == "discarded"

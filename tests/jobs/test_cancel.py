@@ -38,6 +38,7 @@ from django_pgbus.testing import run_enqueued
 from django_pgbus.worker.loops import fetch_state
 from django_pgbus.worker.loops.fetch_state import Cancellations
 from django_pgbus.worker.supervisor.exit_codes import HARD_TIMEOUT
+from tests.mutations import fails_if, without_code
 from tests.queueing import COMMITTED, claim, claim_one, holding
 from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
@@ -242,6 +243,15 @@ def test_a_job_learns_without_notifications_and_can_be_forced_later(monkeypatch)
         assert ended(result) == CANCELLED
         here.finish.set()
         assert ended(checks.enqueue()) == ("SUCCESSFUL", [])  # The same thread runs the next job.
+
+
+@fails_if(without_code("job.cancel_seen = True\n    return True", "return True"))
+def test_a_job_that_saw_the_flag_is_cancelled_although_it_returns():
+    result = checks.enqueue()
+    with a_worker():
+        assert here.started.wait(TIMEOUT_SECONDS)
+        assert cancel(result)
+        assert ended(result) == CANCELLED
 
 
 def test_a_job_that_never_saw_the_flag_succeeds():

@@ -29,6 +29,7 @@ from tests.limits.constrained import (
     slots,
     two,
 )
+from tests.mutations import fails_if, without_code
 from tests.queueing import (
     COMMITTED,
     claim,
@@ -46,6 +47,7 @@ from tests.queueing import (
 pytestmark = COMMITTED
 
 
+@fails_if(without_code("DeclaredLimit(name=limit.name, to=limit.to", "DeclaredLimit(name=limit.name, to=limit.to + 1"))
 def test_after_an_enqueue_a_task_is_ready_with_a_slot_or_parked():
     first, second = enqueue(one, "a"), enqueue(one, "a")
     assert (state(first), state(second)) == ("ready", "parked")

@@ -17,6 +17,7 @@ from django_pgbus.tasks.compat import InvalidTask, task_enqueued
 from django_pgbus.tasks.payload import prepare
 from django_pgbus.testing import assert_enqueued, run_enqueued
 from tests.limits.debounced import exclusive, hourly, let_pass, limited, reindex, secret, uncapped
+from tests.mutations import fails_if, without
 from tests.queueing import claim_one, complete, fail, make_due, snooze, state
 
 pytestmark = pytest.mark.django_db
@@ -36,6 +37,7 @@ def move(result):
     recover.move_due(["default"])
 
 
+@fails_if(without("DEBOUNCE", ("excluded.payload::text,", "waiting.payload::text,")))
 def test_each_call_postpones_the_job_up_to_at_most_and_the_last_arguments_win():
     ids = set()
     for passed, at, due in [(0, 0, 500), (400, 400, 900), (400, 800, 1200), (300, 1100, 1200)]:

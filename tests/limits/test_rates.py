@@ -25,6 +25,7 @@ from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.execution.outcomes import Requeued, outcome_if_skipped
 from django_pgbus.testing import run_enqueued
 from tests.limits.constrained import claim_and_pick_up, enqueue, keys, parked, slots
+from tests.mutations import fails_if, without_code
 from tests.queueing import claim, complete, fail, make_due, state
 from tests.running import a_worker
 from tests.sessions import execute, sessions, until
@@ -134,6 +135,7 @@ def test_burst_is_the_most_that_starts_at_once():
     assert len(start_all()) == 3
 
 
+@fails_if(without_code("state.next_at = rate.advance(state.next_at, now)"))
 def test_tokens_are_one_interval_apart():
     enqueue_many(ten_a_second, [([], {})] * 100)
     times = [delivery.start.earliest for delivery in claim_and_pick_up().taken]

@@ -27,6 +27,7 @@ from tests.limits.constrained import (
     unique_or_logged,
     unique_or_none,
 )
+from tests.mutations import fails_if, without
 from tests.queueing import (
     COMMITTED,
     claim_one,
@@ -70,6 +71,7 @@ def test_a_rollback_gives_the_key_back():
 
 
 @pytest.mark.parametrize("task", [unique_or_none, unique_or_logged])
+@fails_if(without("ADMIT", ("OR taken.message_id IS NOT NULL", "OR true")))
 def test_a_dropped_duplicate_returns_the_holders_result(task):
     first = enqueue(task, "a")
     assert task.enqueue("a").id == str(first)
@@ -103,6 +105,7 @@ def test_settling_frees_the_key(settle):
     assert not keys()
 
 
+@fails_if(without("uniqueness.FREE", ("OR held.message_id = ANY (%(ids)s::bigint[]))", ")")))
 def test_a_discard_frees_the_key():
     first = enqueue(unique, "a")
     lifecycle.discard([first])

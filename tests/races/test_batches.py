@@ -21,7 +21,7 @@ from django_pgbus.models import BatchCount, Message, UniquenessKey
 from django_pgbus.tasks import lifecycle
 from tests.batches.tasks import CALLBACKS, called
 from tests.jobs import noop
-from tests.mutations import fails_if, without
+from tests.mutations import fails_if, without, without_code
 from tests.queueing import COMMITTED, claim, complete, dead_letter
 from tests.races.guards import outcome_of, run_without_blocking, skipping_promotion_check, without_promotion_check
 from tests.sessions import execute, repeatable_read_session, sessions, until
@@ -240,7 +240,10 @@ def test_reopening_a_batch_that_is_being_finished_waits_and_fails():
     assert (called(), batch.progress().total) == (ENDED, 2)
 
 
-@fails_if(without("batches.READ_COMMITTED", ("SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "SELECT 1")))
+@fails_if(
+    without_code("if counts.fold(id).outstanding:", "if counts.fold(id) is None:"),
+    without("batches.READ_COMMITTED", ("SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "SELECT 1")),
+)
 def test_under_repeatable_read_a_member_added_before_the_lock_is_seen():
     """By the snapshot of the statement that asked for the lock, the batch would be finished without it."""
     batch, deliveries = opened(1)

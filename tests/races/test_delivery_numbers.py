@@ -91,6 +91,7 @@ def test_attempts_are_counted_apart_from_deliveries(way, attempts):
     assert (delivery.delivery > 1, delivery.attempts) == (True, attempts + 1)
 
 
+@fails_if(without("REQUEUE", "- CASE WHEN mine.counted THEN 0 ELSE 1 END"))
 def test_five_deploys_over_one_long_job_do_not_use_up_its_attempts():
     put()
     for _ in range(5):

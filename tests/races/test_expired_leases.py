@@ -72,6 +72,7 @@ def test_an_expired_lease_between_low_water_mark_and_floor_is_found():
         assert look(line).expired_leases == [held.id]
 
 
+@fails_if(without("POLL", "OR scanned.expired"))
 def test_an_idle_worker_finds_the_expired_lease_of_another():
     """It never claimed anything: the lease stands above its floor, and later, when it is idle for long, below."""
     idle = Claimer()

@@ -12,6 +12,7 @@ import pytest
 from django_pgbus.queues import claimer as line_module
 from django_pgbus.queues.claimer import FLOOR_DELAY_SECONDS, Claimer
 from django_pgbus.queues.message import Level
+from tests.mutations import fails_if, without_code
 from tests.queueing import COMMITTED, DEFAULT, LEASE, claim, claim_one, complete, put
 from tests.sessions import sessions, until
 
@@ -80,6 +81,7 @@ def test_a_late_commit_is_found_by_a_rescan(late, clock):
     assert claim_one(line=line).id == id
 
 
+@fails_if(without_code("below[Level(queue, priority, suspect)].append((position, id, int(number)))"))
 def test_a_late_commit_is_found_by_a_rescan_after_the_worker_was_idle(clock):
     """An idle worker takes over the end of the line as its floor; the late one was in it already."""
     line = Claimer()

@@ -24,6 +24,7 @@ from django_pgbus.tasks.execution.executor import Requeued, Superseded
 from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.reports import Reporter
 from tests.insights.rows import NUMBERS
+from tests.mutations import fails_if, without_code
 from tests.queueing import (
     COMMITTED,
     ERROR,
@@ -122,6 +123,7 @@ def losing_its_reply(monkeypatch, name):
     [(success, "SUCCEED", "succeeded"), (retry, "RESCHEDULE", "delayed"), (death, "DEAD_LETTER", "dead")],
     ids=["succeed", "put off", "give up"],
 )
+@fails_if(without_code("if by_id[row.id].delivery == row.delivery", "if False"))
 def test_a_repeated_settlement_is_written_once_and_not_called_superseded(
     outcome, statement, where, completer, superseded, monkeypatch
 ):

@@ -16,7 +16,7 @@ from django.db import connection
 
 from django_pgbus.queues import sql
 from django_pgbus.queues.claimer import Claimer
-from tests.mutations import mutated_statement
+from tests.mutations import fails_if, mutated_statement, without_code
 from tests.queueing import COMMITTED, DEFAULT, LEASE, claim, claim_one, complete, put
 from tests.sessions import execute, sessions, until
 
@@ -68,6 +68,7 @@ def test_the_low_water_mark_advances_once_no_older_transaction_is_open(line):
 
 
 @pytest.mark.parametrize("ending", ["commit", "roll_back"])
+@fails_if(without_code(" and self._checkpoints[0][1] <= xmin", ""))
 def test_no_job_is_lost_if_the_older_transaction_takes_the_lower_position(line, ending):
     with sessions() as a:
         a.open()

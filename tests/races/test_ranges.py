@@ -303,6 +303,7 @@ def test_committed_does_not_pass_a_range_that_is_being_claimed():
     assert cursor()[:2] == (10, 0)
 
 
+@fails_if(without("COMPUTE_COMMITTED", ("min(lease.low)", "min(NULL::bigint)")))
 def test_the_committed_position_stays_below_unfinished_entries():
     a_stream(entries=10)
     a_group()

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import pytest
-from django.db import Error, connection
+from django.db import Error, OperationalError, connection
 
 from django_pgbus import pause_schedule, recurring, run_schedule, schedule, unschedule
 from django_pgbus.schedules import firing, sweeps
 from django_pgbus.schedules.deploys import CodeVersion
 from tests.architecture.statements import LockGuard
+from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED
 from tests.schedules.support import (  # noqa: F401
     at,
@@ -34,11 +35,15 @@ def other():
         yield session
 
 
+@fails_if(without("schedules.LOCK_DUE", "FOR UPDATE SKIP LOCKED"))
 def test_second_worker_skips_a_schedule_that_is_being_fired(other):
     schedule("one", plain, every=HOUR)
     other.open()
     other.do(fire, at(1))
-    assert fire(at(1)).schedules == 0
+    try:
+        assert fire(at(1)).schedules == 0
+    except OperationalError as error:
+        raise AssertionError("The second worker waited for the first one's lock.") from error
     other.commit()
     assert fire(at(1)).schedules == 0
     assert queued_slots() == [at(1)]

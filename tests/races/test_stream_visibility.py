@@ -51,7 +51,10 @@ def _only_these() -> Iterator[None]:
 
 @pytest.mark.parametrize("fresh", [False, True], ids=["one worker", "new workers"])
 @pytest.mark.parametrize("commits", [True, False], ids=["commits", "rolls back"])
-@fails_if(without("streams.CLAIM", XMAX))
+@fails_if(
+    without("streams.CLAIM", ("WHEN seen.entries = seen.last - proof.claimed", "WHEN true")),
+    without("streams.CLAIM", XMAX),
+)
 def test_no_entry_is_skipped_if_the_older_transaction_commits_first(commits, fresh):
     for _ in range(TRIES):  # What others of the cluster complete meanwhile may hide it.
         with sessions(2) as (older, newer):

@@ -15,6 +15,7 @@ from django_pgbus.queues import heartbeat
 from django_pgbus.tasks.execution.executor import Committed, Executor, Superseded
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from tests.events.test_publishing import heard
+from tests.mutations import fails_if, without_code
 from tests.queueing import (
     COMMITTED,
     LEASE,
@@ -108,6 +109,7 @@ def test_a_non_transactional_superseded_run_keeps_its_effect():
     assert values() == [7, 7]
 
 
+@fails_if(without_code("if not run.archive(success):", "if run.archive(success) is None:"))
 def test_a_run_that_lost_the_race_for_the_row_rolls_back_its_effect(job):
     """The look releases it while its transaction waits for the row, at the very end."""
     id, delivery = job

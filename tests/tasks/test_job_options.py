@@ -41,6 +41,7 @@ from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.execution import outcomes
 from django_pgbus.tasks.execution.runnable import Call
 from django_pgbus.testing import deliver_published, run_enqueued
+from tests.mutations import fails_if, without_code
 from tests.queueing import LEASE, claim, holding
 from tests.running import run_burst
 
@@ -167,6 +168,7 @@ def test_using_validates_its_options(options):
         plain.using(**options)
 
 
+@fails_if(without_code("outcomes.expires_within(call, 0.0)", "False"))
 def test_an_expired_job_does_not_run_and_frees_its_key_and_slot():
     result = guarded.enqueue("")
     age(61)
