@@ -346,21 +346,19 @@ class Batch:
 
         A task that uses another backend is enqueued there and does not become a member.
         """
-        block, before = self._block_for_add(task), current.get()
-        current.set(block)
+        token = current.set(self._block_for_add(task))
         try:
             return task.enqueue(*args, **kwargs)
         finally:
-            current.set(before)
+            current.reset(token)
 
     async def aadd(self, task: Task[P, R], /, *args: P.args, **kwargs: P.kwargs) -> TaskResult[P, R]:
         """Asynchronous version of `add()`."""
-        block, before = self._block_for_add(task), current.get()
-        current.set(block)
+        token = current.set(self._block_for_add(task))
         try:
             return await task.aenqueue(*args, **kwargs)
         finally:
-            current.set(before)
+            current.reset(token)
 
     def _block_for_add(self, task: Any) -> Block:
         if not isinstance(task, Task):

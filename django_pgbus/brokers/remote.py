@@ -41,9 +41,9 @@ from django_pgbus.reprs import short_repr
 from django_pgbus.streams import appending
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import Stream
-from django_pgbus.tasks import middleware, payload, policy, rules, tracing
-from django_pgbus.tasks.backend import Rows, _check_run_after
-from django_pgbus.tasks.calls import check_arguments
+from django_pgbus.tasks import middleware, policy, rules, tracing
+from django_pgbus.tasks.backend import Rows, _check_run_after, prepare_row
+from django_pgbus.tasks.calls import prepare_call
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task
 from django_pgbus.tasks.lookup import checked_path, find_task
 from django_pgbus.tasks.payload import Payload
@@ -107,21 +107,21 @@ class RemoteTask:
         Raises InvalidPayload or InvalidKey before any SQL. Inside `with Batch(...)` it raises BatchError, because a batch
         cannot wait for a job in another database. Uniqueness and limits are applied by the receiver, not here.
         """
-        return self._store([(args, kwargs)], numbered=False)[0]
+        return self._store([prepare_call(self.task, args, kwargs)], numbered=False)[0]
 
     def enqueue_many(self, rows: Rows) -> list[RemoteJob]:
         """Store one job for each `(args, kwargs)` pair, all or none, with one statement. See `enqueue()`."""
-        return self._store([_checked_row(index, row) for index, row in enumerate(rows)], numbered=True)
+        return self._store([prepare_row(self.task, index, row) for index, row in enumerate(rows)], numbered=True)
 
     async def aenqueue(self, /, *args: Any, **kwargs: Any) -> RemoteJob:
         """Asynchronous version of `enqueue()`."""
-        return (await sync_to_async(self._store, thread_sensitive=True)([(args, kwargs)], numbered=False))[0]
+        return await sync_to_async(lambda: self.enqueue(*args, **kwargs), thread_sensitive=True)()
 
     async def aenqueue_many(self, rows: Rows) -> list[RemoteJob]:
         """Asynchronous version of `enqueue_many()`."""
         return await sync_to_async(self.enqueue_many, thread_sensitive=True)(rows)
 
-    def _store(self, rows: Sequence[tuple[Sequence[Any], Mapping[str, Any]]], *, numbered: bool) -> list[RemoteJob]:
+    def _store(self, rows: Sequence[Payload], *, numbered: bool) -> list[RemoteJob]:
         config = _config_of(self.to)
         if open_block() is not None:
             raise BatchError(
@@ -135,11 +135,8 @@ class RemoteTask:
         context = middleware.capture()
         with tracing.sending(span) if tracing.hooks else nullcontext():
             shared = self._shared_members(context, envelope.trace_headers(span.headers))
-            for index, (args, kwargs) in enumerate(rows):
+            for index, call in enumerate(rows):
                 try:
-                    call = payload.prepare(args, kwargs)
-                    if self.task is not None:
-                        check_arguments(self.task, call.args, call.kwargs)
                     shard = choose(config, self.path, self.task, self.key, call)
                     address = f'"database":"{config.owners[shard]}","shard":{shard}'
                     entries.append(_checked_size(f"{{{address},{shared}:{call.text}}}"))
@@ -281,13 +278,6 @@ def _checked_priority(priority: object) -> int:
         return policy.checked_priority(priority)
     except ValueError as error:
         raise InvalidTask(str(error)) from None
-
-
-def _checked_row(index: int, row: Any) -> tuple[Sequence[Any], Mapping[str, Any]]:
-    match row:
-        case [list() | tuple() as args, Mapping() as kwargs]:
-            return args, kwargs
-    raise InvalidPayload(f"rows[{index}] must be a pair (args, kwargs) of a list and a dict.", path=f"rows[{index}]")
 
 
 def _checked_size(entry: str) -> str:

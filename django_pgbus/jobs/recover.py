@@ -21,7 +21,7 @@ from django_pgbus.jobs.outcomes import (
 )
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
-from django_pgbus.queues import delayed, queue, sql
+from django_pgbus.queues import queue, sql
 from django_pgbus.queues.message import Delivery, Token
 
 
@@ -44,7 +44,7 @@ def move_due(queues: Sequence[str]) -> list[tuple[str, int, bool, int]]:
 
     Locks: delayed (skipping), blocked_executions (skipping).
     """
-    moved = retrying(lambda: delayed.move_due(queues))
+    moved = retrying(lambda: queue.move_due(queues))
     parked.promote_after_commit(parked.make_due(queues))
     return moved
 

@@ -1,8 +1,9 @@
-"""Queue name validation, and thin wrappers around the SQL statements that `jobs/` uses."""
+"""Operations on a queue as a whole: validate its name, pause and resume it, and move its due jobs into it."""
 
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
 from typing import Final
@@ -14,6 +15,7 @@ from django_pgbus.queues.message import Token
 
 MAX_NAME_LENGTH: Final = 200
 MAX_HELD_SCAN_ROWS: Final = 5_000  # the most rows that `held_by` reads for each queue and priority
+MAX_JOBS_PER_MOVE: Final = 1000  # the most due jobs that one statement moves to the messages table
 MAX_TIMED_PAUSE: Final = timedelta(days=366)
 RESERVED_CHARACTERS: Final = frozenset("*,;:!")
 CONTROL_CHARACTERS: Final = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
@@ -90,3 +92,17 @@ def _check_until(until: object) -> None:
 def resume(queue: str) -> bool:
     """Resume a queue, and return True if it was paused. Locks: queue_states."""
     return sql.RESUME.count(queue=check_name(queue)) > 0
+
+
+def move_due(queues: Sequence[str], limit: int = MAX_JOBS_PER_MOVE) -> list[tuple[str, int, bool, int]]:
+    """
+    Make the due jobs of these queues ready, and return (queue, priority, suspect, position) for each.
+
+    Each job gets a new position at the back of its queue, so neither delayed nor newly enqueued jobs starve.
+
+    Locks: delayed (skipping).
+    """
+    if not queues:
+        return []
+    moved = sql.MOVE_DUE.tuples(queues=list(queues), limit=limit)
+    return [(queue, priority, False, position) for queue, priority, position in moved]

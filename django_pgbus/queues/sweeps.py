@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from django_pgbus import features
 from django_pgbus.conf import get_settings
 from django_pgbus.postgres import Statement
-from django_pgbus.queues import delayed, sql, wake
+from django_pgbus.queues import queue, sql, wake
 from django_pgbus.queues.message import Level
 
 MAX_ROWS_PER_SWEEP: Final = 1000  # the most rows that one call of a sweep moves or deletes
@@ -40,7 +40,7 @@ def find_levels() -> int:
 def move_overdue() -> int:
     """Make due jobs ready, including those in queues without a worker. Return the count. Locks: delayed (skipping)."""
     queues = [row.queue for row in sql.FIND_DELAYED_QUEUES.rows()]
-    moved = delayed.move_due(queues, MAX_ROWS_PER_SWEEP)
+    moved = queue.move_due(queues, MAX_ROWS_PER_SWEEP)
     wake.wake_for(moved)
     return len(moved)
 

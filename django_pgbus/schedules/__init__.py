@@ -6,16 +6,14 @@ Every worker process fires due schedules. One transaction locks the row, enqueue
 slot is enqueued exactly once, however many workers run and whenever they crash.
 
     timing.py        cron expressions and intervals: which slots exist
-    missed.py        which overdue slots run and which are skipped
+    missed.py        which overdue slots run and which are skipped, and the record of those
     definition.py    what a user declares, validated
     registry.py      @recurring, and the schedules in this process's code
     deploys.py       writes those schedules to the table, safely during a rolling deploy
     operations.py    schedule(), unschedule(), pause, resume and run now
     firing.py        the transaction that enqueues due slots
-    jobs.py          enqueues the job of a slot; current_slot()
-    overlap.py       the unfinished jobs of schedules with overlap="skip"
+    jobs.py          enqueues the job of a slot and tracks it for overlap="skip"; current_slot()
     history.py       the record of fired slots
     clock.py         rewinds schedules after the clock was ahead
-    skips.py         the record of skipped slots
     store.py         reads and writes single rows
 """

@@ -27,7 +27,7 @@ from django_pgbus.postgres import is_conflict, is_connection_loss, values
 from django_pgbus.postgres.after_commit import isolate_commit_hooks
 from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, ITEM_LOCK_TIMEOUT, set_lock_timeout
 from django_pgbus.postgres.values import from_microseconds, microseconds
-from django_pgbus.schedules import jobs, overlap, sql, store
+from django_pgbus.schedules import jobs, sql, store
 from django_pgbus.schedules.definition import Target
 from django_pgbus.schedules.history import TICK, History
 from django_pgbus.schedules.missed import (
@@ -154,7 +154,7 @@ class _Batch:
 
     def _plan(self, schedules: Sequence[StoredSchedule]) -> dict[Target, list[_Due]]:
         """Work out the due run times and group the schedules by task. Stop at MAX_JOBS or MAX_PLANNING_SECONDS."""
-        unfinished = overlap.unfinished_jobs(schedules)
+        unfinished = jobs.unfinished_jobs(schedules)
         groups: dict[Target, list[_Due]] = defaultdict(list)
         planned, deadline = 0, time.monotonic() + MAX_PLANNING_SECONDS
         for stored in schedules:
@@ -251,7 +251,7 @@ class _Batch:
             skips=values.texts(records),
             histories=values.texts(histories),
         )
-        overlap.track(new_jobs)
+        jobs.track(new_jobs)
 
     def _record_error(
         self,

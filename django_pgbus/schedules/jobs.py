@@ -1,18 +1,31 @@
-"""Enqueue the job for a slot (a scheduled run time), and let that job read the time with `current_slot()`."""
+"""
+The jobs of schedules: enqueue one for each slot (a scheduled run time), and track those that must not overlap.
+
+The jobs of a schedule with overlap="skip" are listed in `pgbus_schedule_jobs`. A row stays while one of its jobs is
+unfinished, or is a dead letter and could be redriven. The callers have locked the schedules.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime
+from typing import Final
 
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.jobs.create import ResultOrError
 from django_pgbus.jobs.document import slot_in
+from django_pgbus.postgres import values
+from django_pgbus.schedules import sql
 from django_pgbus.schedules.definition import Definition
+from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.execution import scope
+
+MAX_FAILED: Final = 1000  # The dead letters of one schedule that count again after a redrive.
+MAX_ROWS: Final = 2 * MAX_FAILED  # The rows of one schedule that one check reads.
+MAX_SEARCHED: Final = 1000  # The jobs per table that are searched for untracked jobs of one schedule.
 
 
 def current_slot() -> datetime | None:
@@ -46,3 +59,18 @@ def enqueue_slots(task: AnyTask, slots: Sequence[tuple[Definition, datetime]]) -
     calls = [payload.Payload(one.payload, *payload.decode(one.payload)) for one, _ in slots]
     times = [slot.astimezone(one.timing.zone).isoformat() for one, slot in slots]
     return backend_of(task).enqueue_payloads(task, calls, times)
+
+
+def unfinished_jobs(schedules: Sequence[StoredSchedule]) -> dict[int, int]:
+    """Return the id of an unfinished job by the id of each schedule that has one. Locks: schedule_jobs."""
+    if not (ids := [one.id for one in schedules if one.definition.overlap == "skip" and one.last_job_id]):
+        return {}
+    sql.ADOPT_JOBS.count(ids=ids, limit=MAX_SEARCHED)
+    return dict(sql.UNFINISHED_JOBS.tuples(ids=ids, limit=MAX_ROWS, max_failed=MAX_FAILED))
+
+
+def track(jobs: Sequence[tuple[StoredSchedule, int]]) -> None:
+    """Record the id of each new job for its schedule. Call `unfinished_jobs()` first, to keep track of earlier jobs."""
+    if tracked := [(stored.id, id) for stored, id in jobs if stored.definition.overlap == "skip"]:
+        schedule_ids, job_ids = zip(*tracked, strict=True)
+        sql.TRACK_JOBS.count(schedule_ids=values.numbers(schedule_ids), job_ids=values.numbers(job_ids))

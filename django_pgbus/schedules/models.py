@@ -43,7 +43,7 @@ class Schedule(models.Model):
     last_job_id = models.BigIntegerField(_("last job"), null=True)
     last_enqueued_at = models.DateTimeField(null=True)
     history = models.JSONField(null=True, editable=False)  # the periods in which slots were fired; see history.py
-    skips = models.JSONField(null=True)  # the most recently skipped runs; see skips.py
+    skips = models.JSONField(null=True)  # the most recently skipped runs; see missed.py
     error = models.TextField(_("error"), db_default="")  # the traceback, while the schedule cannot be fired
     error_at = models.DateTimeField(null=True)
     created_at = models.DateTimeField(_("created at"), db_default=ClockTimestamp())
@@ -77,7 +77,7 @@ class Schedule(models.Model):
 
 
 class ScheduleJob(models.Model):
-    """A job of a schedule with overlap="skip", or a chain or gather that such a job has started. See overlap.py."""
+    """A job of a schedule with overlap="skip", or a chain or gather that such a job has started. See jobs.py."""
 
     pk = models.CompositePrimaryKey("schedule_id", "job_id")
     # Not foreign keys: a job moves between tables, and a key's lock on the schedule would keep workers from firing it.

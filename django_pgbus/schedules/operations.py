@@ -25,8 +25,8 @@ from django_pgbus.schedules.definition import (
     check_task,
     encode_arguments,
 )
+from django_pgbus.schedules.jobs import track, unfinished_jobs
 from django_pgbus.schedules.missed import Missed
-from django_pgbus.schedules.overlap import track, unfinished_jobs
 from django_pgbus.schedules.registry import registry
 from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.schedules.timing import parse_timing

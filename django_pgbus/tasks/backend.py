@@ -19,7 +19,7 @@ from django_pgbus.jobs.create import ResultOrError
 from django_pgbus.jobs.document import PLAIN, Document
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import middleware, results, tracing
-from django_pgbus.tasks.calls import check_arguments
+from django_pgbus.tasks.calls import check_arguments, prepare_call
 from django_pgbus.tasks.checks import check_backend
 from django_pgbus.tasks.compat import (
     TASK_MAX_PRIORITY,
@@ -34,7 +34,7 @@ from django_pgbus.tasks.compat import (
     task_backends,
 )
 from django_pgbus.tasks.lookup import checked_path
-from django_pgbus.tasks.payload import Payload, prepare
+from django_pgbus.tasks.payload import Payload
 from django_pgbus.tasks.policy import checked_queue
 from django_pgbus.tasks.task import PgbusTask, changed, with_sensitive
 
@@ -94,16 +94,14 @@ class PgbusBackend(BaseTaskBackend):
         """
         self._validate_once(task)
         checked_path(task)
-        arguments = prepare(args, kwargs)
-        check_arguments(task, arguments.args, arguments.kwargs)
-        [result] = self.store(task, [arguments], create.ENQUEUE, single=True)
+        [result] = self.store(task, [prepare_call(task, args, kwargs)], create.ENQUEUE, single=True)
         return cast("TaskResult[P, R]", result)
 
     def enqueue_many(self, task: AnyTask, rows: Rows) -> list[ResultOrError]:
         """Store one job for each (args, kwargs) pair in `rows`. See `django_pgbus.enqueue_many()` for details."""
         self._validate_once(task)
         checked_path(task)
-        calls = [_prepare_row(task, index, row) for index, row in enumerate(rows)]
+        calls = [prepare_row(task, index, row) for index, row in enumerate(rows)]
         return self.store(task, calls, create.ENQUEUE) if calls else []
 
     def store(
@@ -164,19 +162,15 @@ def is_foreign(result: AnyTaskResult) -> bool:
     return result.backend in task_backends.settings and not isinstance(task_backends[result.backend], PgbusBackend)
 
 
-def _prepare_row(task: AnyTask, index: int, row: Any) -> Payload:
+def prepare_row(task: AnyTask | None, index: int, row: Any) -> Payload:
+    """Validate and encode one row of a bulk enqueue, naming it in any error. Without a task, skip the signature check."""
     match row:
         case [list() | tuple() as args, Mapping() as kwargs]:
-            pass
-        case _:
-            message = f"rows[{index}] must be a pair (args, kwargs) of a list and a dict."
-            raise InvalidPayload(message, path=f"rows[{index}]")
-    try:
-        arguments = prepare(args, kwargs)
-        check_arguments(task, arguments.args, arguments.kwargs)
-    except InvalidPayload as error:
-        raise type(error)(f"rows[{index}]: {error}", path=f"rows[{index}].{error.path}") from None
-    return arguments
+            try:
+                return prepare_call(task, args, kwargs)
+            except InvalidPayload as error:
+                raise type(error)(f"rows[{index}]: {error}", path=f"rows[{index}].{error.path}") from None
+    raise InvalidPayload(f"rows[{index}] must be a pair (args, kwargs) of a list and a dict.", path=f"rows[{index}]")
 
 
 def _check_priority(priority: Any) -> None:

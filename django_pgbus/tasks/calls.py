@@ -16,6 +16,7 @@ from typing import Any, Final
 from django_pgbus.exceptions import InvalidPayloadType
 from django_pgbus.reprs import shorten
 from django_pgbus.tasks.compat import AnyTask
+from django_pgbus.tasks.payload import Payload, prepare
 
 # The signature check is not cached for calls with more keyword arguments than this, to keep the cache small.
 MAX_CACHED_KEYWORDS: Final = 50
@@ -35,6 +36,14 @@ def call_error(func: Callable[..., Any], positional: int, names: Collection[str]
 
 
 _cached_call_error = lru_cache(maxsize=1024)(call_error)
+
+
+def prepare_call(task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Payload:
+    """Encode a call's arguments, and check that the task, if it is known, accepts them. Raises InvalidPayload."""
+    call = prepare(args, kwargs)
+    if task is not None:
+        check_arguments(task, call.args, call.kwargs)
+    return call
 
 
 def check_arguments(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:

@@ -40,7 +40,7 @@ def to_json_types(value: Any, name: str, types: list[Any] | None = None, root: s
     Return `value` as lists, dicts, strings, numbers, booleans and None. Paths start with `name`.
 
     If `types` is a list, values that JSON has no type for (such as a UUID) and non-string keys become strings, and
-    their paths and types are appended to that list (see `restoring.py`). Otherwise they are rejected, and so are bytes.
+    their paths and types are appended to that list (see `typed_values.py`). Otherwise they are rejected, and so are bytes.
     The paths in that list start with `root` instead, if it is given.
     """
     walk = _Walk(root or name, types)

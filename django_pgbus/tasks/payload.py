@@ -5,8 +5,8 @@ An accepted value decodes to what was passed in, on every PostgreSQL version and
 rejected before any SQL, because an error in PostgreSQL would abort the caller's transaction. As in Django's own backends,
 other sequences become lists and other mappings become dicts.
 
-Arguments, results and event payloads may also contain typed values (`kinds.py`), which are stored as text and listed
-beside the data (`restoring.py`), and UTF-8 bytes, which become strings. `encode_value` accepts only plain JSON.
+Arguments, results and event payloads may also contain typed values (`typed_values.py`), which are stored as text and
+listed beside the data, and UTF-8 bytes, which become strings. `encode_value` accepts only plain JSON.
 
 The fast path encodes, decodes and compares, all in C. Only if the result differs does `normalize.py` walk the value in
 Python, to convert it or to find the invalid part.

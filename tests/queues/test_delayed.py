@@ -8,7 +8,7 @@ import pytest
 import time_machine
 
 from django_pgbus.models import Delayed, Message
-from django_pgbus.queues import delayed
+from django_pgbus.queues import queue as delayed
 from tests.queueing import COMMITTED, claim, insert, insert_many, make_due, put, state, work
 from tests.sessions import execute
 

@@ -10,7 +10,8 @@ from django.utils import timezone
 
 from django_pgbus.jobs import recover
 from django_pgbus.models import Archived, Delayed, Message
-from django_pgbus.queues import delayed, sql, sweeps, wake
+from django_pgbus.queues import queue as delayed
+from django_pgbus.queues import sql, sweeps, wake
 from tests.queueing import COMMITTED, claim, claim_one, fail, insert, insert_many, make_due, put, state, work
 from tests.running import a_worker
 from tests.sessions import execute, sessions, until

@@ -9,7 +9,7 @@ import pytest
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.models import BlockedExecution, Delayed, Message, Slot
-from django_pgbus.queues import delayed, wake
+from django_pgbus.queues import queue, wake
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import enqueue, make_parked_due, one
@@ -108,10 +108,10 @@ def test_a_mover_skips_a_job_that_run_now_is_moving():
     with sessions() as person:
         person.open()
         assert person.do(lifecycle.run_now, [mine]).in_line == {mine}
-        assert len(delayed.move_due(["default"])) == 1
+        assert len(queue.move_due(["default"])) == 1
         assert [d.id for d in claim()] == [other], "nobody sees it before the commit"
         person.commit()
-    assert delayed.move_due(["default"]) == []
+    assert queue.move_due(["default"]) == []
     assert [d.id for d in claim()] == [mine]
 
 

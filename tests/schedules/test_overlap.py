@@ -6,7 +6,7 @@ import pytest
 
 from django_pgbus import cancel, run_schedule, schedule, task, unschedule, workflows
 from django_pgbus.models import Delayed, Message, Schedule, ScheduleJob
-from django_pgbus.schedules import overlap, sweeps
+from django_pgbus.schedules import jobs, sweeps
 from django_pgbus.schedules.missed import read_skips
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
@@ -92,7 +92,7 @@ def test_jobs_of_other_schedules_and_callers_do_not_count():
 
 
 def test_a_dead_letter_counts_once_it_is_redriven(monkeypatch):
-    monkeypatch.setattr(overlap, "MAX_FAILED", 2)
+    monkeypatch.setattr(jobs, "MAX_FAILED", 2)
     hourly(dies)
     ids = []
     for hour in range(1, 6):

@@ -5,8 +5,7 @@ Inboxes turn the messages of a broker into jobs, events and stream entries, once
 - `receiving.py` stores a batch: the ids and their effects in the same transaction. The caller then acknowledges it.
 - `dead_letters.py` keeps a refused message, and `redrive.py` is the task that examines it again.
 - `state.py` records an inbox's totals and its broker's state, and purges old ids.
-
-`worker/inboxes/` has the threads that fetch and store batches.
+- `loop.py` has the threads that fetch and store batches.
 """
 
 from typing import Final

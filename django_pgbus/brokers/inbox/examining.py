@@ -25,10 +25,10 @@ from django_pgbus.postgres.values import storable
 from django_pgbus.reprs import short_repr, shorten
 from django_pgbus.tasks import middleware, rules
 from django_pgbus.tasks.backend import PgbusBackend
-from django_pgbus.tasks.calls import check_arguments
+from django_pgbus.tasks.calls import prepare_call
 from django_pgbus.tasks.compat import AnyTask, InvalidTask
 from django_pgbus.tasks.lookup import checked_path, find_task
-from django_pgbus.tasks.payload import Payload, encode_value, prepare
+from django_pgbus.tasks.payload import Payload, encode_value
 
 MAX_REASON_LENGTH: Final = 1000
 
@@ -112,8 +112,7 @@ class Examiner:
     def _job(self, task: AnyTask, job: envelope.JobMessage, message: Incoming, *, has_secrets: bool) -> JobToEnqueue:
         if overrides := job.using(self._now):
             task = task.using(**overrides)
-        payload = prepare(job.args, job.kwargs)
-        check_arguments(task, payload.args, payload.kwargs)
+        payload = prepare_call(task, job.args, job.kwargs)
         group = (job.task, task.queue_name, task.priority, task.run_after)
         return JobToEnqueue(task, payload, self._document(job.context, message), group, _takes_locks(task), has_secrets)
 

@@ -3,9 +3,7 @@ Import schedules from Celery beat, for the `pgbus_import_beat` command. Nothing 
 
     entries.py            what both sources produce
     celery_settings.py    the settings that affect the entries
-    crontabs.py           Celery's crontab fields as a cron expression
-    tables.py             reads the tables of django-celery-beat
-    config.py             reads a `beat_schedule` dict
+    sources.py            reads a `beat_schedule` dict or the tables of django-celery-beat
     plan.py               decides what to do with each entry, and does it
     report.py             describes a plan, as text or as @recurring lines
 """

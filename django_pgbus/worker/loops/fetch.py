@@ -24,10 +24,11 @@ from django_pgbus.limits.rate.starts import PacedJobs
 from django_pgbus.postgres.listen import Calm
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import is_connection_loss
-from django_pgbus.queues import delayed, heartbeat, requirements, sweeps, wake
+from django_pgbus.queues import heartbeat, requirements, sweeps, wake
 from django_pgbus.queues.claimer import Claimer, Floor, PollResult
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
+from django_pgbus.queues.queue import MAX_JOBS_PER_MOVE
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.loops.base import ConnectedLoop
 from django_pgbus.worker.loops.fast_poll import FastPoll, NotifiedJobs
@@ -368,7 +369,7 @@ class FetchLoop(ConnectedLoop):
         self._next_due = float("inf")
         moved = recover.move_due(self._queues())
         self._may_have_work |= bool(moved)
-        if len(moved) >= delayed.MAX_JOBS_PER_MOVE:
+        if len(moved) >= MAX_JOBS_PER_MOVE:
             self._next_due = 0.0  # The batch was full, so more delayed jobs may be due.
         wake.register_levels({Level(queue, priority, suspect) for queue, priority, suspect, _ in moved})
         new = {Level(q, p, s) for q, p, s, _ in moved} - self._levels.keys()
