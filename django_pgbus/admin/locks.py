@@ -376,7 +376,7 @@ class LocksAdmin(ObjectActionAdmin):
         rows = [
             {
                 "key": formatting.shortened(key.label, MAX_KEY_CHARACTERS),
-                "limit": formatting.rate_in_words(key.rate) if key.rate else "",
+                "limit": key.rate.bind(key.key, key.name).describe(formatting) if key.rate else "",
                 "next": gettext("within a second")
                 if key.next_in < 1
                 else gettext("in %(age)s") % {"age": formatting.age(key.next_in)},

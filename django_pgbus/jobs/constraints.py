@@ -12,7 +12,9 @@ import json
 from collections.abc import Callable
 from dataclasses import dataclass, fields, replace
 from functools import cache, lru_cache
-from typing import Any, ClassVar, Protocol, Self, TypeVar
+from typing import Any, ClassVar, NamedTuple, Protocol, Self, TypeVar
+
+from django.utils.translation import gettext_lazy as _
 
 from django_pgbus import features
 from django_pgbus.postgres.keys import key_problem
@@ -22,9 +24,23 @@ from django_pgbus.queues import requirements
 class Formats(Protocol):
     """The functions with which a description formats its values."""
 
-    number: Callable[[Any], str]
-    age: Callable[[Any], str]
-    period: Callable[[Any], str]
+    def number(self, value: int, /) -> str:
+        """Format a count."""
+
+    def age(self, seconds: float, /) -> str:
+        """Format a duration roughly."""
+
+    def period(self, seconds: float, /) -> str:
+        """Format a duration exactly."""
+
+
+class Texts(NamedTuple):
+    """The lazily translated texts with which the operator's tools show a rule."""
+
+    title: Any  # the label of the job's key
+    state: Any  # the state of a job that the rule has parked
+    reason: Any  # a sentence that explains that state
+    before_key: Any  # the same in a few words, which the key follows
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,7 +52,7 @@ class Bound:
     """
 
     option: ClassVar[str]  # the argument of `task()`, and the member of the stored JSON
-    noun: ClassVar[str]  # what messages call the rule
+    texts: ClassVar[Texts]
     waits_for: ClassVar[str]  # the `waits_for` value of a job that this rule has parked
     is_exclusive: ClassVar[bool] = False  # whether the key is one that only one job or batch can hold
 
@@ -89,10 +105,6 @@ class Constraints:
                 return rule
         return None
 
-    def by_option(self) -> dict[str, Any]:
-        """Return the job's rules by the name of their option, for output that has a field for each."""
-        return {rule.option: rule for rule in self.rules}
-
     def changed(self, change: Callable[[Bound], Bound | None]) -> Constraints:
         """Return a copy with each rule replaced by the result of `change`, or left out if that is None."""
         return replace(self, rules=tuple(filter(None, map(change, self.rules))))
@@ -117,30 +129,28 @@ class Constraints:
             return json.dumps([sorted(self.requires), members])
         return json.dumps(members) if members else None
 
-    # These remain only until their last callers use `rules`, `get()` or `by_option()`.
-    @property
-    def unique(self) -> Any:
-        """Return the job's uniqueness key."""
-        return self.by_option().get("unique")
-
-    @property
-    def limit(self) -> Any:
-        """Return the job's concurrency limit."""
-        return self.by_option().get("limit")
-
-    @property
-    def rate(self) -> Any:
-        """Return the job's rate limit."""
-        return self.by_option().get("rate")
-
 
 NO_CONSTRAINTS = Constraints()
+NEWER_WORKER = Texts(
+    title="",
+    state=_("waiting for a newer worker"),
+    reason=_(
+        "The job requires a feature that a worker of its queue lacks. It will run on a newer worker, and "
+        "has used no attempt."
+    ),
+    before_key=_("Waiting for a newer worker with the queue and features"),
+)
 
 
 @cache
 def kinds() -> tuple[type[Bound], ...]:
     """Return the classes of all stored rules. A feature lists its own as `STORED` in its `rules` module."""
     return tuple(kind for module in features.modules("rules") for kind in module.STORED)
+
+
+def texts_for(waits_for: str) -> Texts:
+    """Return the texts for a parked job. If no rule here has its `waits_for` value, the job needs a newer worker."""
+    return next((kind.texts for kind in kinds() if kind.waits_for == waits_for), NEWER_WORKER)
 
 
 @lru_cache(maxsize=4096)
@@ -172,7 +182,7 @@ def _parse(kind: type[Bound], member: Any) -> Bound:
         case {"key": str(key), "name": str(name)} if key_problem(key) is None:
             if rule := kind.parse(key, name, member):
                 return rule
-    raise ValueError(f"The job's stored {kind.noun} has a missing or invalid field.")
+    raise ValueError(f"The job's stored {kind.option!r} constraint has a missing or invalid field.")
 
 
 def readable(text: str | None) -> Constraints:

@@ -279,7 +279,7 @@ def _rules_now(letter: StoredJobRow, task: AnyTask | None) -> Constraints:
     """Return a dead letter's original keys with their current terms, and the rules that its task has gained since."""
     stored = constraints.readable(letter.constraints)
     kept = stored.changed(lambda bound: rules.as_declared_now(letter.task, bound))
-    had = stored.by_option()
+    had = {rule.option for rule in stored.rules}
     if task is None or all(rule.option in had or rule.merges_calls for rule in rules.rules_of(task)):
         return kept
     try:

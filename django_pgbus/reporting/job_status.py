@@ -19,6 +19,7 @@ from django.utils.functional import Promise
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.conf import get_settings
+from django_pgbus.jobs.constraints import texts_for
 from django_pgbus.jobs.stats import discard_reason
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Pauses
@@ -170,30 +171,6 @@ DELAYS: Final[dict[str, tuple[Text, Text]]] = {
         ),
     ),
 }
-PARKED_WAITS: Final[dict[str, tuple[Text, Text]]] = {
-    "semaphore": (
-        _("waiting for a slot"),
-        _(
-            "The concurrency limit for this job's key has been reached. Parked jobs get free slots in order of "
-            "priority, oldest first."
-        ),
-    ),
-    "key": (
-        _("waiting for its key"),
-        _("A running job or a batch holds this job's uniqueness key. The job will run after the key is released."),
-    ),
-    "rate": (
-        _("waiting for its rate limit"),
-        _("The rate limit for this job's key has been reached. Parked jobs start in order of priority, oldest first."),
-    ),
-    "feature": (
-        _("waiting for a newer worker"),
-        _(
-            "The job requires a feature that a worker of its queue lacks. It will run on a newer worker, and "
-            "has used no attempt."
-        ),
-    ),
-}
 WORKFLOW_WAITS: Final[dict[str, tuple[Text, Text]]] = {
     "sleep": (_("sleeping"), _("The workflow is sleeping. It holds no thread and uses no attempt.")),
     "receive": (
@@ -313,8 +290,8 @@ def describe_parked(job: Any, now: SystemSnapshot) -> DisplayStatus:
         return DisplayStatus(
             kind=StatusKind.WAITING, state=_("queue paused"), reason=PARKED_IN_PAUSED_QUEUE % {"queue": job.queue}
         )
-    state, reason = PARKED_WAITS.get(job.waits_for, PARKED_WAITS["semaphore"])
-    return DisplayStatus(kind=StatusKind.WAITING, state=state, reason=reason)
+    texts = texts_for(job.waits_for)
+    return DisplayStatus(kind=StatusKind.WAITING, state=texts.state, reason=texts.reason)
 
 
 def flag_missing_task(standing: DisplayStatus, *, has_code: bool) -> DisplayStatus:

@@ -78,12 +78,7 @@ def names_of(ids: Collection[int]) -> dict[str, str]:
     jobs = _columns(ids, "id", "task", "constraints")
     texts = {id: text for id, _, text in jobs} | masked_constraints(jobs)
     carried = [constraints.readable(text) for text in texts.values()]
-    return {
-        part.key: part.name
-        for one in carried
-        for part in (one.unique, one.limit, one.rate)
-        if part and MASK in part.name
-    }
+    return {part.key: part.name for one in carried for part in one.rules if MASK in part.name}
 
 
 def _columns(ids: Collection[int], *columns: str) -> list[Any]:

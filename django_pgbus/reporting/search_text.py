@@ -100,7 +100,7 @@ class Matcher:
                 # The correlation and causation headers usually hold event ids.
                 yield from (one for one in _strings(headers) if self._reads_event_id or not _is_uuid(one))
         bound = constraints.readable(job.constraints)
-        keys = {part.name or part.key for part in (bound.unique, bound.limit, bound.rate) if part}
+        keys = {rule.label for rule in bound.rules}
         yield from (masked_key(key, secrets) for key in {*keys, bound.name_of(job.key)} if key)
         if attempts:
             scrub = Scrubber(secrets)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import difflib
 import inspect
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
@@ -15,8 +15,6 @@ from django_pgbus.exceptions import ChildFailed, GiveUp, InvalidHandler, Invalid
 from django_pgbus.queues.queue import check_name
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks.compat import TASK_MAX_PRIORITY, TASK_MIN_PRIORITY, AnyTask, InvalidTask, Task
-from django_pgbus.tasks.payload import decode_result
-from django_pgbus.workflows.store import DONE, Checkpoint
 
 # The function attribute in which decorators below `@task` store their options.
 OPTIONS_ATTRIBUTE: Final = "_pgbus_declared"
@@ -229,7 +227,3 @@ class SensitiveSteps:
 
     def __contains__(self, name: str) -> bool:
         return name in self.names or name.startswith(self.prefixes)
-
-    def values_in(self, steps: Mapping[str, Checkpoint]) -> list[Any]:
-        """Return the values of the finished sensitive steps. Other threads of the job may add to `steps` meanwhile."""
-        return [decode_result(step.value) for step in list(steps.values()) if step.state == DONE and step.name in self]

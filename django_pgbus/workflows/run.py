@@ -32,6 +32,8 @@ from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.execution import scope
 from django_pgbus.tasks.execution.outcomes import StepPending, Suspension, WorkerStopping
+from django_pgbus.tasks.payload import decode_result
+from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.workflows import store
 from django_pgbus.workflows.store import DONE, Checkpoint
 
@@ -82,6 +84,11 @@ class WorkflowRun:
     def known_steps(self) -> dict[str, Checkpoint]:
         """Return the steps that this run has read or written, without a query."""
         return self._stored or {}
+
+    def values_of(self, names: SensitiveSteps) -> list[Any]:
+        """Return the values of the known, finished steps with these names. Other threads may add steps meanwhile."""
+        steps = list(self.known_steps.values())
+        return [decode_result(step.value) for step in steps if step.state == DONE and step.name in names]
 
     def begin(self, name: str, kind: str) -> Checkpoint | None:
         """Start a step, and return its row if an earlier run stored one. Raises if this run must not continue."""

@@ -11,8 +11,8 @@ from django.contrib.admin.models import LogEntry
 from django.test import Client
 from django.urls import reverse
 
+from django_pgbus.jobs.constraints import texts_for
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Message, QueueState
-from django_pgbus.reporting import job_status
 from tests.admin import rows
 from tests.admin.conftest import Places
 from tests.admin.markup import outcomes
@@ -83,7 +83,7 @@ def test_a_parked_job_shows_what_it_waits_for(admin_client: Client) -> None:
         "due": rows.a_parked(due_at=rows.now() - timedelta(seconds=1)),
     }
     assert states(admin_client, MODEL) == {job.pk: state for state, job in jobs.items()}
-    assert str(job_status.PARKED_WAITS["key"][1]) in unescape(page(admin_client, jobs["waiting for its key"]))
+    assert str(texts_for("key").reason) in unescape(page(admin_client, jobs["waiting for its key"]))
 
 
 def test_the_job_page_shows_its_constraints(admin_client: Client) -> None:

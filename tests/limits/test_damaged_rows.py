@@ -13,6 +13,7 @@ from django_pgbus import limits_concurrency, task
 from django_pgbus.jobs import constraints
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits.concurrency.policy import Limit
+from django_pgbus.limits.concurrency.policy import BoundLimit, Limit
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import BlockedExecution, DeadLetter, Message, Slot
 from django_pgbus.tasks import lifecycle, rules
@@ -47,7 +48,7 @@ def test_malformed_constraints_are_rejected(document):
 
 
 def test_integer_seconds_are_read_like_float_seconds():
-    limit = constraints.read(json.dumps({"limit": LIMIT | {"duration": 9, "newer": 1}})).limit
+    limit = constraints.read(json.dumps({"limit": LIMIT | {"duration": 9, "newer": 1}})).get(BoundLimit)
     assert (limit.duration, type(limit.duration)) == (9.0, float)
 
 

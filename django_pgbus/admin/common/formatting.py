@@ -13,7 +13,6 @@ from django.utils.safestring import SafeString, mark_safe
 from django.utils.timezone import is_aware, localtime
 from django.utils.translation import gettext, ngettext, pgettext_lazy
 
-from django_pgbus.limits.rate.policy import Rate
 from django_pgbus.queues.models import DeadLetter
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.errors import message_in
@@ -218,11 +217,3 @@ def error_summary(exception: Any, traceback: Any) -> str:
     summary = message_in(str(traceback or ""), name)
     text = f"{name}: {summary}" if name and summary else name or summary
     return shortened(text, MAX_SUMMARY_CHARACTERS)
-
-
-def rate_in_words(rate: Rate) -> str:
-    """Return a rate limit as text, such as "100 per 1 min"."""
-    values = {"number": number(rate.to), "period": period(rate.seconds), "burst": number(rate.burst)}
-    if rate.burst > 1:
-        return gettext("%(number)s per %(period)s, in bursts of up to %(burst)s") % values
-    return gettext("%(number)s per %(period)s") % values

@@ -17,7 +17,7 @@ from django.db.models.functions import Left
 from django.http import HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
-from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
@@ -29,6 +29,7 @@ from django_pgbus.admin.jobs.workflows import chain_context, first_step, steps_c
 from django_pgbus.batches.models import Batch
 from django_pgbus.conf import database
 from django_pgbus.events.models import Subscription
+from django_pgbus.jobs.constraints import Bound
 from django_pgbus.limits.concurrency.models import BlockedExecution
 from django_pgbus.reporting.job import JobView
 from django_pgbus.worker.models import Worker
@@ -98,9 +99,7 @@ class BaseJobAdmin(JobListAdmin):
             (name, task), *others = found
             parent = ("child_of",) if obj.parent_id else ()
             found = [(name, {**task, "fields": (*task["fields"], *parent, "member_of")}), *others]
-        keys = obj.view.keys if obj is not None else None
-        bound = {"unique_by": keys.unique, "limited_to": keys.limit, "rate": keys.rate} if keys else {}
-        fields = tuple(name for name, part in bound.items() if part)
+        fields = tuple(map(_rule_field, obj.view.keys.rules)) if obj is not None else ()
         return [*found, (_("Constraints"), {"fields": fields})] if fields else found
 
     @admin.display(description=_("parent job"))
@@ -112,32 +111,6 @@ class BaseJobAdmin(JobListAdmin):
     def member_of(self, obj: Any) -> SafeString | str:
         """Return the batch that the job belongs to."""
         return obj.batch_shown  # type: ignore[no-any-return]
-
-    @admin.display(description=_("uniqueness key"))
-    def unique_by(self, obj: Any) -> SafeString | str:
-        """Return the job's uniqueness key and how long the job holds it."""
-        unique = obj.view.keys.unique
-        if unique.strategy == "while_executing":
-            return _key_html(unique, gettext("at most one job with this key runs at a time"))
-        return _key_html(unique, gettext("at most one job with this key, from enqueueing until it has run"))
-
-    @admin.display(description=_("concurrency key"))
-    def limited_to(self, obj: Any) -> SafeString | str:
-        """Return the job's concurrency limit, as declared when the job was enqueued."""
-        limit = obj.view.keys.limit
-        text = ngettext(
-            "at most %(number)s job with this key runs at once; a running job is presumed dead after %(age)s "
-            "without a heartbeat",
-            "at most %(number)s jobs with this key run at once; a running job is presumed dead after %(age)s "
-            "without a heartbeat",
-            limit.to,
-        )
-        return _key_html(limit, text % {"number": formatting.number(limit.to), "age": formatting.age(limit.duration)})
-
-    @admin.display(description=_("Rate limit"))
-    def rate(self, obj: Any) -> SafeString | str:
-        """Return the job's rate limit, as declared when the job was enqueued."""
-        return _key_html(obj.view.keys.rate, formatting.rate_in_words(obj.view.keys.rate.declared))
 
     @admin.display(description=_("arguments"))
     def arguments(self, obj: Any) -> SafeString:
@@ -188,6 +161,12 @@ def _worker_link(job: Any, worker: UUID | str) -> str:
     return formatting.link(url, formatting.printable(job.situation.name_of(worker)))
 
 
-def _key_html(key: Any, description: str) -> SafeString:
-    name = formatting.printable(key.name or key.key)
-    return format_html('<code class="pgbus-key">{}</code> <span class="pgbus-quiet">{}</span>', name, description)
+def _rule_field(rule: Bound) -> Any:
+    """Return a read-only field that shows one of a job's keys, with the terms that were declared at enqueue."""
+
+    @admin.display(description=rule.texts.title)
+    def key(obj: Any) -> SafeString:
+        name, description = formatting.printable(rule.label), rule.describe(formatting)
+        return format_html('<code class="pgbus-key">{}</code> <span class="pgbus-quiet">{}</span>', name, description)
+
+    return key

@@ -18,6 +18,7 @@ from django_pgbus.admin.common.formatting import dead_letter_summary, path_html
 from django_pgbus.admin.jobs.search_form import JobSearch
 from django_pgbus.conf import get_settings
 from django_pgbus.jobs import constraints, stats
+from django_pgbus.jobs.constraints import texts_for
 from django_pgbus.jobs.outcomes import EXPIRED
 from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.limits import secret_keys
@@ -93,15 +94,7 @@ def why(job: ListedJob, status: DisplayStatus, code: Code) -> str:
     if waits and job.reason == Delayed.Reason.SCHEDULED:
         return gettext("Waits until %(time)s.") % {"time": formatting.clock(job.due_at)}
     if job.place == stats.PARKED and status.kind is StatusKind.WAITING and job.due_at is None:
-        if job.waits_for == "feature":
-            return gettext("Waiting for a newer worker with the queue and features")
-        if job.waits_for == "rate":
-            return gettext("Waiting for the rate limit of the key")
-        return (
-            gettext("Waiting for the uniqueness key")
-            if job.waits_for == "key"
-            else gettext("Waiting for a concurrency slot of the key")
-        )
+        return str(texts_for(job.waits_for).before_key)
     if status.reason is job_status.TASK_NOT_FOUND:
         # The task cannot be imported. The list gives a short reason, and the detail page has the full text.
         return gettext(

@@ -6,10 +6,11 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Any, Final, Literal, Self, get_args
 
+from django.utils.translation import gettext_lazy as _
 from django.utils.translation import ngettext
 
 from django_pgbus.durations import as_seconds
-from django_pgbus.jobs.constraints import Bound, Formats
+from django_pgbus.jobs.constraints import Bound, Formats, Texts
 from django_pgbus.tasks.rules import Key, Rule, choice_problem, count_problem
 
 OnConflict = Literal["block", "discard", "raise"]
@@ -76,8 +77,16 @@ class BoundLimit(Bound):
     """The concurrency key of one job, with its limit (`to`) and the `duration` of its slot's lease in seconds."""
 
     option = "limit"
-    noun = "concurrency limit"
     waits_for = "semaphore"
+    texts = Texts(
+        title=_("concurrency key"),
+        state=_("waiting for a slot"),
+        reason=_(
+            "The concurrency limit for this job's key has been reached. Parked jobs get free slots in order of "
+            "priority, oldest first."
+        ),
+        before_key=_("Waiting for a concurrency slot of the key"),
+    )
 
     to: int
     duration: float

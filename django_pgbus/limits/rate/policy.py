@@ -8,9 +8,10 @@ from datetime import timedelta
 from typing import Any, Final, Self
 
 from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.durations import as_seconds
-from django_pgbus.jobs.constraints import Bound, Formats, readable
+from django_pgbus.jobs.constraints import Bound, Formats, Texts, readable
 from django_pgbus.tasks.rules import Key, Rule, as_declared_now, count_problem
 
 MAX_TO: Final = 1_000_000
@@ -93,8 +94,15 @@ class BoundRate(Bound):
     """The rate key of one job, with its limit. `per` is in seconds."""
 
     option = "rate"
-    noun = "rate limit"
     waits_for = "rate"
+    texts = Texts(
+        title=_("Rate limit"),
+        state=_("waiting for its rate limit"),
+        reason=_(
+            "The rate limit for this job's key has been reached. Parked jobs start in order of priority, oldest first."
+        ),
+        before_key=_("Waiting for the rate limit of the key"),
+    )
 
     to: int
     per: float

@@ -6,8 +6,9 @@ from dataclasses import dataclass
 from typing import Any, Final, Literal, Self, get_args
 
 from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.jobs.constraints import Bound, Constraints, Formats
+from django_pgbus.jobs.constraints import Bound, Constraints, Formats, Texts
 from django_pgbus.tasks.rules import Key, Rule, choice_problem
 
 Strategy = Literal["until_executed", "while_executing"]
@@ -63,8 +64,15 @@ class BoundKey(Bound):
     """The uniqueness key of one job."""
 
     option = "unique"
-    noun = "uniqueness key"
     waits_for = "key"
+    texts = Texts(
+        title=_("uniqueness key"),
+        state=_("waiting for its key"),
+        reason=_(
+            "A running job or a batch holds this job's uniqueness key. The job will run after the key is released."
+        ),
+        before_key=_("Waiting for the uniqueness key"),
+    )
     is_exclusive = True
 
     strategy: str

@@ -9,9 +9,13 @@ from typing import Final
 
 from django.core.management.base import CommandError
 
+from django_pgbus.jobs.constraints import Bound
 from django_pgbus.jobs.stats import JobDetails
 from django_pgbus.limits.concurrency import stats as concurrency_stats
+from django_pgbus.limits.concurrency.policy import BoundLimit
+from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
+from django_pgbus.limits.uniqueness.policy import BoundKey
 from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
@@ -22,6 +26,9 @@ from django_pgbus.reporting.masking import as_json
 from django_pgbus.tasks.lookup import autodiscover
 
 MAX_CELL_COLUMNS: Final = 100
+
+# The fields of the JSON output that name a job's keys.
+KEY_FIELDS: dict[str, type[Bound]] = {"unique_key": BoundKey, "concurrency_key": BoundLimit, "rate_key": BoundRate}
 
 
 def _declare(parser: ArgumentParser) -> None:
@@ -48,9 +55,7 @@ def _run(terminal: Terminal, options: Options) -> None:
         "max_attempts": view.max_attempts,
         "started_at": None if job.state == "ready" else job.started_at,
         "ended_at": job.ended_at,
-        "unique_key": keys.unique and (keys.unique.name or keys.unique.key),
-        "concurrency_key": keys.limit and (keys.limit.name or keys.limit.key),
-        "rate_key": keys.rate and (keys.rate.name or keys.rate.key),
+        **{field: rule.label if (rule := keys.get(kind)) else None for field, kind in KEY_FIELDS.items()},
         "blocked_by": _blockers(job),
         "progress": reported and {"done": reported.done, "total": reported.total, "message": reported.message},
         "parent": view.parent,

@@ -243,7 +243,7 @@ class RunnableTask(Runnable):
         """Return the values of the task's sensitive arguments and workflow steps."""
         secrets, run = secrets_of(self.task, call.args, call.kwargs), call.delivery.workflow
         if run is not None:
-            secrets += SensitiveSteps.of(self.policy.sensitive).values_in(run.known_steps)
+            secrets += run.values_of(SensitiveSteps.of(self.policy.sensitive))
         return secrets
 
     def _finished(self, call: Call, value: Any) -> Any:

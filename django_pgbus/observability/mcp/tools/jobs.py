@@ -13,6 +13,9 @@ from pydantic import Field
 from django_pgbus.jobs import constraints, stats
 from django_pgbus.jobs.document import options_in
 from django_pgbus.jobs.stats import DiscardReason
+from django_pgbus.limits.concurrency.policy import BoundLimit
+from django_pgbus.limits.rate.policy import BoundRate
+from django_pgbus.limits.uniqueness.policy import BoundKey
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.observability.mcp.payloads import REDACTED
@@ -280,7 +283,7 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False, 
     view = found(id, step)
     job, steps, bound = view.job, view.steps, view.keys
     show = payloads.may_show(include_payload)
-    unique, limit = bound.unique, bound.limit
+    unique, limit, rate = bound.get(BoundKey), bound.get(BoundLimit), bound.get(BoundRate)
     result = MASK if view.hidden else json.dumps(view.result, ensure_ascii=False)
     return JobInfo(
         **_common_fields(job, view.snapshot),
@@ -292,11 +295,11 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False, 
         started_at=formatting.utc(job.started_at) if job.state != "ready" else None,
         ended_at=formatting.utc(job.ended_at),
         leased_until=formatting.utc(job.leased_until),
-        uniqueness_key=formatting.name(unique.name or unique.key) if unique else "",
+        uniqueness_key=formatting.name(unique.label) if unique else "",
         uniqueness_strategy=unique.strategy if unique else "",
-        limited_key=formatting.name(limit.name or limit.key) if limit else "",
+        limited_key=formatting.name(limit.label) if limit else "",
         limit=limit.to if limit else None,
-        rate_key=formatting.name(bound.rate.name or bound.rate.key) if bound.rate else "",
+        rate_key=formatting.name(rate.label) if rate else "",
         payload=payloads.document(view, job.payload, show=show),
         result=None if job.result is None else payloads.text(result, show=show),
         failed_attempts=[

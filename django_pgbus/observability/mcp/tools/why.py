@@ -10,6 +10,8 @@ from typing import Final
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.stats import JobDetails
 from django_pgbus.limits.concurrency import stats as concurrency_stats
+from django_pgbus.limits.concurrency.policy import BoundLimit
+from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.observability.mcp import formatting, inputs
 from django_pgbus.observability.mcp.tools.jobs import found
@@ -116,7 +118,7 @@ def _load_context(view: JobView) -> JobFacts:
         ahead = queue_stats.ahead(job.queue, job.priority, job.suspect, job.position)
     elif job.state == "parked" and job.due_at is None:
         ahead = concurrency_stats.ahead(job.waits_for, job.key, job.priority, job.id)
-    unique_key = job.key if job.waits_for == "key" else bound.unique.key if bound.unique else ""
+    unique_key = job.key if job.waits_for == "key" else bound.exclusive.key if bound.exclusive else ""
     lock = uniqueness_stats.lock(unique_key) if unique_key else None
     limit = concurrency_stats.key(job.key) if job.waits_for == "semaphore" else None
     if lock is not None and MASK in (masked := bound.name_of(lock.key)):
@@ -128,7 +130,7 @@ def _load_context(view: JobView) -> JobFacts:
     if lock is not None and lock.message == job.id and not lock.of_batch:
         holds.append(f"the uniqueness key {formatting.name(lock.name or lock.key)}")
     if slot is not None:
-        name = bound.limit.name if bound.limit and bound.limit.key == slot.key else ""
+        name = rule.name if (rule := bound.get(BoundLimit)) and rule.key == slot.key else ""
         holds.append(f"a slot of the key {formatting.name(name or slot.key)}")
     waiting_for = concurrency_stats.waiting_for([lock.key]) if lock else {}
     return JobFacts(
@@ -220,10 +222,10 @@ def _parked(context: JobFacts) -> Iterator[str]:
     elif job.waits_for == "feature":
         yield f"It needs a worker that supports {formatting.name(', '.join(sorted(requirements.parse_key(job.key)[1])))}."
     elif job.waits_for == "rate":
-        rate = context.bound.rate
+        rate = context.bound.get(BoundRate)
         limit = f" ({rate.to:,} per {rate.per:,.10g} s when it was enqueued)" if rate else ""
         yield f"It waits for the rate limit of the key {_key(context)}{limit}."
-    else:
+    elif job.waits_for == BoundLimit.waits_for:
         yield from _behind_limit(context)
     if context.ahead:
         yield f"This key has {formatting.count_with_noun(context.ahead, 'parked job')} ahead of it."
