@@ -5,11 +5,11 @@ from django_pgbus.batches.models import Batch, BatchCount
 from django_pgbus.brokers.models import InboxState, ReceivedMessage
 from django_pgbus.events.models import EventCount, ProcessedEvent, Subscription
 from django_pgbus.insights.models import RunCount
-from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore, Slot
+from django_pgbus.limits.concurrency.models import Semaphore, Slot
 from django_pgbus.limits.rate.models import RateLimit
 from django_pgbus.limits.uniqueness.models import UniquenessKey
 from django_pgbus.progress.models import StoredProgress
-from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Level, Message, QueueState
+from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Level, Message, QueueState
 from django_pgbus.schedules.models import Schedule, ScheduleJob, ScheduleVersion
 from django_pgbus.streams.models import (
     ConsumerGroup,

@@ -41,8 +41,8 @@ from django_pgbus.batches.models import Batch
 from django_pgbus.brokers.models import InboxState
 from django_pgbus.events.models import Subscription
 from django_pgbus.insights.models import RunCount
-from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
-from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message, QueueState
+from django_pgbus.limits.concurrency.models import Semaphore
+from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, QueueState
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.streams.models import StreamLog
 from django_pgbus.worker.models import Worker

@@ -18,8 +18,7 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.errors.entry import Error
 from django_pgbus.brokers.models import InboxState
 from django_pgbus.events.models import Subscription
-from django_pgbus.limits.concurrency.models import BlockedExecution
-from django_pgbus.queues.models import DeadLetter, Message, QueueState
+from django_pgbus.queues.models import BlockedExecution, DeadLetter, Message, QueueState
 from django_pgbus.queues.stats import QueueStats
 from django_pgbus.reporting import health
 from django_pgbus.reporting.health import MAX_LISTED_NAMES, Problem

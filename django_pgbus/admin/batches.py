@@ -25,8 +25,8 @@ from django_pgbus.admin.jobs.base import MAX_DESCRIPTION_CHARACTERS
 from django_pgbus.admin.jobs.labels import MODELS, last_error
 from django_pgbus.batches import stats
 from django_pgbus.batches.stats import MAX_MEMBERS, BatchStats, Places
-from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
-from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
+from django_pgbus.limits.concurrency.models import Semaphore
+from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, Text

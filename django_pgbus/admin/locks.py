@@ -22,7 +22,7 @@ from django_pgbus.batches.models import Batch
 from django_pgbus.conf import database
 from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency import stats as concurrency_stats
-from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
+from django_pgbus.limits.concurrency.models import Semaphore
 from django_pgbus.limits.concurrency.stats import ConcurrencyTotals, KeyStats
 from django_pgbus.limits.secret_keys import ListedKey
 from django_pgbus.limits.uniqueness import keys as unique_keys
@@ -30,7 +30,7 @@ from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.limits.uniqueness.models import UniquenessKey
 from django_pgbus.limits.uniqueness.stats import LockStats
 from django_pgbus.postgres.keys import StoredKey
-from django_pgbus.queues.models import Delayed, Message
+from django_pgbus.queues.models import BlockedExecution, Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import keys as key_names
 from django_pgbus.reporting.job_status import Text

@@ -37,11 +37,11 @@ from django_pgbus.insights import stats as insights
 from django_pgbus.insights.models import RunCount
 from django_pgbus.insights.stats import Point, Window
 from django_pgbus.limits.concurrency import stats as concurrency_stats
-from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
+from django_pgbus.limits.concurrency.models import Semaphore
 from django_pgbus.limits.concurrency.stats import Parked
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues import stats
-from django_pgbus.queues.models import DeadLetter, Delayed, Message, QueueState
+from django_pgbus.queues.models import BlockedExecution, DeadLetter, Delayed, Message, QueueState
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import health, job_status
 from django_pgbus.reporting.health import OpenTransaction

@@ -29,9 +29,9 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.operations import QueueContents
-from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
+from django_pgbus.limits.concurrency.models import Semaphore
 from django_pgbus.queues import stats
-from django_pgbus.queues.models import DeadLetter, Delayed, Message, QueueState
+from django_pgbus.queues.models import BlockedExecution, DeadLetter, Delayed, Message, QueueState
 from django_pgbus.queues.stats import Count, QueueStats
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.reporting.queues import QueueStatus, QueueView, queue_views

@@ -6,7 +6,6 @@ Check the limits of new jobs: decide which unique and limited jobs may be enqueu
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Any, Final
@@ -135,7 +134,10 @@ class Admission:
         already held are rejected here. Otherwise a bulk enqueue would be repeated each time a job that holds one of the
         keys ends meanwhile.
         """
-        free = self._reserve()
+        limits = [candidate.needs_slot for candidate in self._candidates if candidate.needs_slot]
+        free = slots.reserve(limits) if limits else {}
+        # Other processes skip these keys while this transaction has them locked, so their slots are assigned afterwards.
+        self.awaited |= {(limit.waits_for, limit.key) for limit in limits}
         holders = keys.holders([key.key for key in self._keys.values()]) if check_keys_first else {}
         asked_for: set[str] = set()
         admitted = []
@@ -152,16 +154,6 @@ class Admission:
                     asked_for.add(key.key)
                 admitted.append(candidate)
         return admitted
-
-    def _reserve(self) -> dict[str, deque[int]]:
-        """Lock the concurrency keys, and return free slot numbers by key, at most one per job that needs a slot now."""
-        limits = [candidate.needs_slot for candidate in self._candidates if candidate.needs_slot]
-        if not limits:
-            return {}
-        # Remember to assign these keys' free slots to waiting jobs after the commit. Other processes skip the keys while
-        # this transaction has them locked.
-        self.awaited |= {(limit.waits_for, limit.key) for limit in limits}
-        return slots.reserve([limit.key for limit in limits], {limit.key: slots.terms_of(limit) for limit in limits})
 
     def _store(self, candidates: Sequence[Candidate]) -> None:
         if not candidates:

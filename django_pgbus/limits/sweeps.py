@@ -9,16 +9,22 @@ so that its next run can continue there.
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Final
 
 from django_pgbus.conf import get_settings
-from django_pgbus.jobs import parked
+from django_pgbus.jobs import constraints, hooks, parked
 from django_pgbus.jobs import sql as tasks_sql
 from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency import slots
+from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.concurrency.slots import delete_unused_semaphores, reap_slots
 from django_pgbus.limits.rate import pacing, tokens
+from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness.keys import reap_keys
+from django_pgbus.limits.uniqueness.policy import BoundKey
 from django_pgbus.queues.sweeps import Sweep, move_overdue
 
 IDS_PER_PAGE: Final = 500  # slots per statement
@@ -37,7 +43,7 @@ class PromotionSweep:
     """
 
     def __init__(self) -> None:
-        self._after = {"semaphore": "", "key": "", "rate": ""}
+        self._after: dict[str, str] = {}  # by `waits_for`
 
     def sweep(self) -> int:
         """
@@ -50,74 +56,50 @@ class PromotionSweep:
         count = move_overdue() if found.delayed else 0
         count += promoting.presume_dead(IDS_PER_PAGE) if found.silent else 0
         if found.parked:
-            self._make_due()
-            count += pacing.release_expired()
-            count += self._promote("semaphore") + self._promote("key") + self._promote("rate")
+            hooks.promote(parked.make_due([row.queue for row in tasks_sql.FIND_DUE_QUEUES.rows()]))
+            count += pacing.release_expired() + sum(self._promote(kind.waits_for) for kind in constraints.kinds())
         return count
-
-    @staticmethod
-    def _make_due() -> None:
-        queues = [row.queue for row in tasks_sql.FIND_DUE_QUEUES.rows()]
-        promoting.promote(parked.make_due(queues))
 
     def _promote(self, waits_for: str) -> int:
         count = 0
         for _ in range(MAX_PAGES):
-            keys = parked.awaited_keys(waits_for, self._after[waits_for], KEYS_PER_PAGE)
+            keys = parked.awaited_keys(waits_for, self._after.get(waits_for, ""), KEYS_PER_PAGE)
             self._after[waits_for] = keys[-1] if len(keys) == KEYS_PER_PAGE else ""
-            if waits_for == "rate":
-                count += pacing.release_keys(tokens.unplanned(keys))
-            else:
-                count += (
-                    promoting.promote_parked(keys) if waits_for == "semaphore" else promoting.promote_parked((), keys)
-                )
-            if len(keys) < KEYS_PER_PAGE:
+            if waits_for == BoundRate.waits_for:
+                keys = tokens.unplanned(keys)  # The workers release the others on time.
+            count += sum(hooks.promote([(waits_for, key) for key in keys]))
+            if not self._after[waits_for]:
                 break
         return count
 
 
-class SlotReaper:
-    """Frees the concurrency slots of jobs that no longer exist, and queues the jobs that wait for those slots."""
+@dataclass
+class Reaper:
+    """Frees the slots or the uniqueness keys of jobs that no longer exist, and promotes the jobs that wait for them."""
 
-    def __init__(self) -> None:
-        self._after = 0
+    reap_page: Callable[[Any], tuple[Any, Collection[str]]]  # returns the next value of `after`, and the freed keys
+    waits_for: str
+    after: int | str
 
     def reap(self) -> int:
         """
-        Free the next concurrency slots whose jobs no longer exist, and return how many keys gained a free slot.
+        Check the next pages of rows, and return how many keys were freed or gained a free slot.
 
-        Locks: semaphore_slots (skipping); then, in separate transactions, the same as `promoting.promote_parked`.
+        Locks: semaphore_slots (skipping) or uniqueness_keys (skipping); then, in separate transactions, the same as
+        `promoting.promote_parked`.
         """
         count = 0
         for _ in range(MAX_PAGES):
-            self._after, keys = reap_slots(self._after)
+            self.after, keys = self.reap_page(self.after)
             count += len(keys)
-            promoting.promote_parked(keys)
-            if not self._after:
+            promoting.promote([(self.waits_for, key) for key in keys])
+            if not self.after:
                 break
         return count
 
 
-class KeyReaper:
-    """Frees the uniqueness keys of jobs that no longer exist, and queues the jobs that wait for those keys."""
-
-    def __init__(self) -> None:
-        self._after = ""
-
-    def reap(self) -> int:
-        """
-        Free the next uniqueness keys whose jobs no longer exist, and return the count.
-
-        Locks: uniqueness_keys (skipping); then, in separate transactions, the same as `promoting.promote_parked`.
-        """
-        count = 0
-        for _ in range(MAX_PAGES):
-            self._after, keys = reap_keys(self._after)
-            count += len(keys)
-            promoting.promote_parked((), keys)
-            if not self._after:
-                break
-        return count
+SlotReaper: Final = partial(Reaper, reap_slots, BoundLimit.waits_for, 0)
+KeyReaper: Final = partial(Reaper, reap_keys, BoundKey.waits_for, "")
 
 
 def free_batch_keys() -> int:

@@ -5,6 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from django.db import models
+from django.db.models import F, Q
+from django.db.models.functions import Collate, Length
+from django.db.models.lookups import GreaterThan
 from django.utils.translation import gettext_lazy as _
 
 
@@ -196,6 +199,61 @@ class Archived(Work):
             models.Index(fields=["finished_at"], name="pgbus_archive_finished"),
             members_index("pgbus_archive_batch"),
             events_index("pgbus_archive_event"),
+        ]
+
+
+class BlockedExecution(Work):
+    """A parked job: a job that waits outside its queue for a slot, a uniqueness key, a rate limit or a newer worker."""
+
+    class WaitsFor(models.TextChoices):
+        SEMAPHORE = "semaphore", _("a slot")
+        KEY = "key", _("a uniqueness key")
+        RATE = "rate", _("a rate limit")
+        FEATURE = "feature", _("a newer worker")
+
+    waits_for = models.CharField(_("waits for"), max_length=20, choices=WaitsFor)
+    key = models.TextField(_("key"))
+    # The concurrency key of the job's limit, if any. If the job is waiting for a uniqueness key, it will need a slot of
+    # this concurrency key once it has the uniqueness key.
+    semaphore = models.TextField(_("concurrency key"), null=True)  # noqa: DJ001
+    due_at = models.DateTimeField(_("due at"), null=True)  # the job may not run before this time; NULL once it is due
+    suspect = models.BooleanField(_("suspect"), db_default=False)
+    parked_at = models.DateTimeField(_("parked since"), db_default=ClockTimestamp())
+    # When a job that waits for a rate limit expires, in seconds since 1970. The value is copied from the payload so
+    # that it can be indexed. The payload's value is authoritative.
+    deadline = models.FloatField(null=True, editable=False)
+
+    class Meta:
+        db_table = "pgbus_blocked_executions"
+        verbose_name = _("parked job")
+        verbose_name_plural = _("parked jobs")
+        default_permissions = ("view",)
+        indexes = [
+            # Lists the waiting jobs of each key in the order in which they get the slot or uniqueness key. Jobs that are
+            # due have a NULL `due_at`. The index's condition is always true. Its only purpose is to stop the planner
+            # from scanning this whole index for queries that filter only by id.
+            models.Index(
+                F("waits_for"),
+                F("key"),
+                F("due_at"),
+                F("priority").desc(),
+                F("id"),
+                name="pgbus_blocked_line",
+                condition=Q(waits_for__isnull=False),
+            ),
+            # Lets the promotion sweep find the keys of due jobs without reading the jobs that are scheduled for later.
+            # Only the sweep's statements repeat the condition on the length, so no other statement can use this index.
+            # They sort by its collation, so that the planner does not give them the index above.
+            models.Index(
+                F("waits_for"),
+                Collate("key", "C"),
+                name="pgbus_blocked_awaited",
+                condition=Q(due_at__isnull=True) & Q(GreaterThan(Length("key"), 0)),
+            ),
+            models.Index(fields=["queue", "due_at"], name="pgbus_blocked_due", condition=Q(due_at__isnull=False)),
+            models.Index(fields=["parked_at"], name="pgbus_blocked_parked"),
+            members_index("pgbus_blocked_batch"),
+            models.Index(fields=["deadline"], name="pgbus_blocked_deadline", condition=Q(deadline__isnull=False)),
         ]
 
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import contextlib
 from collections import Counter
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 
@@ -26,7 +27,6 @@ from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency import slots as slots_module
 from django_pgbus.limits.concurrency.policy import BoundLimit
-from django_pgbus.limits.concurrency.slots import DeclaredLimit
 from django_pgbus.limits.sweeps import KeyReaper, PromotionSweep, SlotReaper
 from django_pgbus.limits.uniqueness.keys import discard_lock
 from django_pgbus.limits.uniqueness.policy import while_executing
@@ -360,11 +360,11 @@ def test_limits_match_the_model(monkeypatch):
     Machine.limits = {}
     real = slots_module.limit_for_parked
 
-    def declared(path: str, text: str) -> DeclaredLimit:
+    def declared(path: str, text: str) -> BoundLimit:
         terms = real(path, text)
         limit = constraints.read(text).get(BoundLimit)
         assert limit is not None
-        return DeclaredLimit(name="", to=Machine.limits.get(limit.key, terms.to), duration=terms.duration)
+        return replace(terms, to=Machine.limits.get(limit.key, terms.to))
 
     monkeypatch.setattr(slots_module, "limit_for_parked", declared)
     run_state_machine_as_test(

@@ -34,9 +34,10 @@ from django_pgbus.events.models import Subscription
 from django_pgbus.jobs import stats
 from django_pgbus.jobs.stats import KeyUsers, ListedJob
 from django_pgbus.limits import secret_keys
-from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
+from django_pgbus.limits.concurrency.models import Semaphore
 from django_pgbus.postgres.keys import stored
 from django_pgbus.progress import reporting as progress
+from django_pgbus.queues.models import BlockedExecution
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status, keys
 from django_pgbus.reporting.job_status import SystemSnapshot, Text

@@ -30,7 +30,7 @@ from django_pgbus.batches.models import Batch
 from django_pgbus.conf import database
 from django_pgbus.events.models import Subscription
 from django_pgbus.jobs.constraints import Bound
-from django_pgbus.limits.concurrency.models import BlockedExecution
+from django_pgbus.queues.models import BlockedExecution
 from django_pgbus.reporting.job import JobView
 from django_pgbus.worker.models import Worker
 from django_pgbus.workflows import stats as step_stats

@@ -17,9 +17,9 @@ from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.conf import database
 from django_pgbus.limits import secret_keys
-from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore, Slot
+from django_pgbus.limits.concurrency.models import Semaphore, Slot
 from django_pgbus.limits.uniqueness.models import UniquenessKey
-from django_pgbus.queues.models import Message
+from django_pgbus.queues.models import BlockedExecution, Message
 
 MAX_LISTED_LOCKS: Final = 20  # The most concurrency slots, and the most uniqueness keys, that a job's page lists.
 UNTIL_FINISHED: Final = UniquenessKey.Strategy.UNTIL_FINISHED

@@ -22,9 +22,8 @@ from django_pgbus.jobs.constraints import texts_for
 from django_pgbus.jobs.outcomes import EXPIRED
 from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.limits import secret_keys
-from django_pgbus.limits.concurrency.models import BlockedExecution
 from django_pgbus.progress.reporting import JobProgress
-from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
+from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
 from django_pgbus.reporting.masking import Code, Contents, exception_class

@@ -28,10 +28,9 @@ from django_pgbus.admin.jobs.labels import MODELS, TABLES, Cells, arguments_html
 from django_pgbus.admin.jobs.search_form import STATE_GROUPS, JobSearch
 from django_pgbus.admin.jobs.tabs import tab_of, tabs
 from django_pgbus.jobs import operations
-from django_pgbus.limits.concurrency.models import BlockedExecution
 from django_pgbus.progress import reporting as progress
 from django_pgbus.queues import stats as queue_stats
-from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
+from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.reporting import job_status, keys
 from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot, Text
 from django_pgbus.reporting.masking import Codes, listed_contents

@@ -23,7 +23,8 @@ from django_pgbus.admin.jobs.event_copies import parse_event_id
 from django_pgbus.admin.jobs.list_base import BatchFilter
 from django_pgbus.admin.jobs.pages import TASK_FIELDSET
 from django_pgbus.limits import secret_keys
-from django_pgbus.limits.concurrency.models import BlockedExecution, Semaphore
+from django_pgbus.limits.concurrency.models import Semaphore
+from django_pgbus.queues.models import BlockedExecution
 from django_pgbus.reporting import job_status, keys
 from django_pgbus.reporting.job_status import DisplayStatus
 from django_pgbus.tasks.masking import MASK

@@ -13,8 +13,7 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
 from django_pgbus.admin.errors.entry import Error
 from django_pgbus.jobs import stats
-from django_pgbus.limits.concurrency.models import BlockedExecution
-from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
+from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.reporting.job_status import Text
 
 QUICK_TIMEOUT_MS: Final = 2_000  # If counting the jobs takes longer, the tabs are shown without counts.

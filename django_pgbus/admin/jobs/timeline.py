@@ -15,8 +15,7 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.jobs.document import options_in
 from django_pgbus.jobs.outcomes import EXPIRED
-from django_pgbus.limits.concurrency.models import BlockedExecution
-from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
+from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.reporting.job_status import Text
 
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from itertools import count, groupby, islice
 from typing import Any, Final, NamedTuple
 
@@ -20,7 +19,7 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.jobs import sql as jobs_sql
 from django_pgbus.jobs.constraints import readable
 from django_pgbus.limits import sql
-from django_pgbus.limits.concurrency.policy import DEFAULT_DURATION, BoundLimit
+from django_pgbus.limits.concurrency.policy import BoundLimit, Limit
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.timeouts import all_or_each
 from django_pgbus.queues.message import Delivery, token_arrays
@@ -44,55 +43,18 @@ MAX_EMPTY_ROUNDS: Final = 3
 MAX_ROUNDS: Final = 20
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DeclaredLimit:
-    """
-    The concurrency limit to apply to a job. For a job that waits for a slot, it is the limit in the running code.
-
-    name: the readable form of the concurrency key, if the stored key is a hash or contains a secret. Otherwise empty.
-    to: how many jobs with this key may run at once. None if the task's limit was removed after the job was enqueued. The
-        job then moves to its queue without a slot.
-    duration: the seconds for which a running job may miss its heartbeats before it loses its slot.
-    constraints: set only if `to` is None. It is the job's constraints without the limit, as JSON to store with the job.
-    """
-
-    name: str
-    to: int | None
-    duration: float
-    constraints: str | None = None
-
-    @property
-    def capacity(self) -> int:
-        """
-        Return the limit to store in the key's semaphore row.
-
-        The column cannot be NULL, so a removed limit is stored as 1. That value restricts no job, because slots are
-        assigned by `to`.
-        """
-        return self.to or 1
+# The limit of a job whose stored constraints are invalid. The job then fails its attempt instead of blocking others. It also
+# fills the semaphore row of a key whose task no longer declares a limit, where it restricts no job.
+FALLBACK_LIMIT: Final = Limit(to=1).bind("", "")
 
 
-FALLBACK_LIMIT: Final = DeclaredLimit(name="", to=1, duration=DEFAULT_DURATION.total_seconds())
+def limit_for_parked(path: str, text: str) -> BoundLimit | None:
+    """Return the limit that applies now to a job with this task and stored constraints, or None if it was removed."""
+    return as_declared_now(path, limit) if (limit := readable(text).get(BoundLimit)) else FALLBACK_LIMIT
 
 
-def terms_of(limit: BoundLimit) -> DeclaredLimit:
-    """Return the terms of a job's limit."""
-    return DeclaredLimit(name=limit.name, to=limit.to, duration=limit.duration)
-
-
-def limit_for_parked(path: str, text: str) -> DeclaredLimit:
-    """
-    Return the limit that applies now to a job that waits for a slot, given its task's path and its stored constraints.
-
-    If the constraints are invalid, the limit is 1. The job then fails its attempt instead of blocking others.
-    """
-    stored = readable(text)
-    if (limit := stored.get(BoundLimit)) is None:
-        return FALLBACK_LIMIT
-    if now := as_declared_now(path, limit):
-        return terms_of(now)
-    rest = stored.changed(lambda rule: None if rule is limit else rule)
-    return DeclaredLimit(name="", to=None, duration=0.0, constraints=rest.text() or "{}")
+def _without_limit(text: str) -> str:
+    return readable(text).changed(lambda rule: None if isinstance(rule, BoundLimit) else rule).text() or "{}"
 
 
 class SlotSnapshot(NamedTuple):
@@ -108,7 +70,7 @@ class SlotSnapshot(NamedTuple):
 class PromotableKey(NamedTuple):
     """A concurrency key with a free slot and a job waiting for it. `created` is True if the key has a `Semaphore` row."""
 
-    terms: DeclaredLimit
+    limit: BoundLimit | None
     created: bool
 
 
@@ -116,9 +78,8 @@ def find_promotable(keys: Sequence[str]) -> dict[str, PromotableKey]:
     """Return the concurrency keys that have both a free slot and a due job that is waiting for one. Takes no lock."""
     found: dict[str, PromotableKey] = {}
     for key, task, constraints, held, created in sql.FIND_PROMOTABLE.tuples(keys=sorted(keys)):
-        terms = limit_for_parked(task, constraints)
-        if terms.to is None or held < terms.to:
-            found[key] = PromotableKey(terms, created)
+        if (limit := limit_for_parked(task, constraints)) is None or held < limit.to:
+            found[key] = PromotableKey(limit, created)
     return found
 
 
@@ -135,9 +96,8 @@ def promote(promotable: Mapping[str, PromotableKey]) -> list[Any]:
 
     def transition(keys: Sequence[str], wait: str | None) -> list[Any]:
         if missing := _missing([key for key in keys if not promotable[key].created]):
-            _create(
-                {key: promotable[key].terms for key, _ in sql.TRY_TO_CREATE.tuples(keys=missing, lock_timeout=wait)}
-            )
+            mine = sql.TRY_TO_CREATE.tuples(keys=missing, lock_timeout=wait)
+            _create({key: promotable[key].limit or FALLBACK_LIMIT for key, _ in mine})
         locked = dict(sql.LOCK_FREE.tuples(keys=list(keys)))
         return _promote_locked(locked, promotable) if locked else []
 
@@ -208,7 +168,7 @@ def _promote_locked(locked: dict[str, int], promotable: Mapping[str, PromotableK
     priority, and then oldest first. Each job is checked against the limit that its task declares in the running code, and
     the stored capacity is updated if it differs.
     """
-    limits = [promotable[key].terms.to or UNLIMITED for key in locked]
+    limits = [limit.to if (limit := promotable[key].limit) else UNLIMITED for key in locked]
     candidates = sql.CANDIDATES.rows(keys=list(locked), limits=limits, at_once=MAX_JOBS_PER_KEY)
     candidates.sort(key=lambda candidate: (candidate.key, -candidate.priority, candidate.id))
     chosen: list[_Assignment] = []
@@ -219,14 +179,13 @@ def _promote_locked(locked: dict[str, int], promotable: Mapping[str, PromotableK
         slots_in_use = len(held)
         free = _free_ordinals(held)
         for candidate in waiting:
-            terms = limit_for_parked(candidate.task, candidate.constraints)
-            if terms.to is None:
-                chosen.append(_Assignment(candidate.id, constraints=terms.constraints))
+            if (limit := limit_for_parked(candidate.task, candidate.constraints)) is None:
+                chosen.append(_Assignment(candidate.id, constraints=_without_limit(candidate.constraints)))
                 continue
-            declared[key] = terms.to
-            if slots_in_use >= terms.to:
+            declared[key] = limit.to
+            if slots_in_use >= limit.to:
                 break  # This job is next in order. Later jobs must not overtake it, even if their limit is higher.
-            chosen.append(_Assignment(candidate.id, ordinal=next(free), duration=terms.duration))
+            chosen.append(_Assignment(candidate.id, ordinal=next(free), duration=limit.duration))
             slots_in_use += 1
     if changed := {key: to for key, to in declared.items() if locked[key] != to}:
         sql.SET_CAPACITY.count(keys=list(changed), capacities=list(changed.values()))
@@ -237,14 +196,6 @@ def _promote_locked(locked: dict[str, int], promotable: Mapping[str, PromotableK
         )
         rows += jobs_sql.PROMOTE.rows(ids=ids, ordinals=ordinals, durations=durations, constraints=constraints)
     return rows
-
-
-def _held(keys: Iterable[str]) -> dict[str, set[int]]:
-    """Return the slot numbers in use for each of these concurrency keys."""
-    held: dict[str, set[int]] = defaultdict(set)
-    for key, ordinal in sql.HELD.tuples(keys=list(keys)):
-        held[key].add(ordinal)
-    return held
 
 
 def _free_ordinals(held: set[int]) -> Iterator[int]:
@@ -261,16 +212,16 @@ def _missing(keys: Sequence[str]) -> list[str]:
     return [key for (key,) in sql.MISSING.tuples(keys=sorted(keys))] if keys else []
 
 
-def _create(missing: Mapping[str, DeclaredLimit]) -> None:
+def _create(missing: Mapping[str, BoundLimit]) -> None:
     if missing:
         sql.CREATE.count(
             keys=list(missing),
-            names=[terms.name for terms in missing.values()],
-            capacities=[terms.capacity for terms in missing.values()],
+            names=[limit.name for limit in missing.values()],
+            capacities=[limit.to for limit in missing.values()],
         )
 
 
-def reserve(wanted: Sequence[str], terms: Mapping[str, DeclaredLimit]) -> dict[str, deque[int]]:
+def reserve(wanted: Sequence[BoundLimit]) -> dict[str, deque[int]]:
     """
     Return free slot numbers for each concurrency key in `wanted`.
 
@@ -280,11 +231,10 @@ def reserve(wanted: Sequence[str], terms: Mapping[str, DeclaredLimit]) -> dict[s
     semaphores stay locked until the caller's transaction ends. Other transactions that reserve the same key wait until
     then.
 
-    `terms` holds the limits of jobs that are being enqueued, so `to` is never None here.
-
     Locks: semaphores.
     """
-    keys = sorted(set(wanted))
+    terms = {limit.key: limit for limit in wanted}
+    keys = sorted(terms)
     while True:
         if missing := _missing(keys):
             sql.WAIT_TO_CREATE.tuples(keys=missing, most=MAX_ADVISORY_LOCKS)
@@ -292,14 +242,16 @@ def reserve(wanted: Sequence[str], terms: Mapping[str, DeclaredLimit]) -> dict[s
         locked = dict(sql.LOCK.tuples(keys=keys))
         if len(locked) == len(keys):
             break  # All rows are locked. If one is missing, a cleanup has just deleted it, and the loop recreates it.
-    if changed := {key: to for key in keys if (to := terms[key].capacity) != locked[key]}:
+    if changed := {key: to for key in keys if (to := terms[key].to) != locked[key]}:
         sql.SET_CAPACITY.count(keys=list(changed), capacities=list(changed.values()))
-    held = _held(keys)
-    limits = [terms[key].capacity for key in keys]
+    held: dict[str, set[int]] = defaultdict(set)
+    for key, ordinal in sql.HELD.tuples(keys=keys):
+        held[key].add(ordinal)
+    limits = [terms[key].to for key in keys]
     parked = dict(sql.PARKED_BEFORE.tuples(keys=keys, limits=limits))
     free: dict[str, deque[int]] = {}
-    for key, times in Counter(wanted).items():
-        available = terms[key].capacity - (len(held[key]) + parked.get(key, 0))
+    for key, times in Counter(limit.key for limit in wanted).items():
+        available = terms[key].to - (len(held[key]) + parked.get(key, 0))
         free[key] = deque(islice(_free_ordinals(held[key]), max(0, min(times, available))))
     return free
 

@@ -109,7 +109,7 @@ def release_due() -> float:
 
     def transition() -> list[ReadyRow]:
         with transaction.atomic(using=database()):
-            return tokens.release(tokens.lock_due(tokens.MAX_KEYS), rate_limits.of_parked)
+            return tokens.release(tokens.lock_due(tokens.MAX_KEYS))
 
     if (seconds := tokens.next_release_in()) > 0:  # Usually another worker has been faster.
         return seconds
@@ -146,7 +146,7 @@ def release_keys(keys: Iterable[str], *, even_planned: bool = False) -> int:
     def transition(subset: Sequence[str], lock_timeout: str | None) -> tuple[list[ReadyRow], bool]:
         set_lock_timeout(lock_timeout)
         states = {key: one for key, one in tokens.lock(subset).items() if even_planned or one.wake_at is None}
-        rows = tokens.release(states, rate_limits.of_parked)
+        rows = tokens.release(states)
         return rows, any(one.wake_at is not None for one in states.values())
 
     wanted, count = sorted(set(keys))[:MAX_KEYS_PER_CALL], 0

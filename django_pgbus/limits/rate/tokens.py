@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
 from django_pgbus.limits.rate import sql
-from django_pgbus.limits.rate.policy import Rate
+from django_pgbus.limits.rate.policy import Rate, of_parked
 from django_pgbus.queues.message import StartWindow
 
 # Jobs are given start times up to this many seconds ahead, so that one transaction can serve many jobs.
@@ -56,7 +56,7 @@ def take(state: KeyState, rate: Rate, job_id: int, lead: float = 0.0) -> StartWi
     if job_id in state.released:
         state.released.remove(job_id)
         is_next = True
-    window = _next_token(state, rate, lead, HORIZON_SECONDS) if is_next else None
+    window = _next_token(state, rate, lead) if is_next else None
     if window is None and state.wake_at is None:
         state.wake_at = state.now
     return window
@@ -71,13 +71,13 @@ def replace(state: KeyState, rate: Rate, missed: StartWindow, lead: float = 0.0)
     """
     if abs(state.next_at - missed.next_at) < min(1e-5, rate.interval / 2):
         state.next_at -= rate.interval
-    return _next_token(state, rate, lead, HORIZON_SECONDS)
+    return _next_token(state, rate, lead)
 
 
-def _next_token(state: KeyState, rate: Rate, lead: float, horizon: float) -> StartWindow | None:
+def _next_token(state: KeyState, rate: Rate, lead: float) -> StartWindow | None:
     now = state.now + lead
     start = rate.token_at(state.next_at, now)
-    if start > now + horizon:
+    if start > now + HORIZON_SECONDS:
         return None
     state.next_at = rate.advance(state.next_at, now)
     earliest = clock.monotonic(start)
@@ -186,12 +186,8 @@ MAX_EXPIRED: Final = 1000  # the most expired jobs that one transaction handles
 # cannot use it.
 MIN_SECONDS_LEFT: Final = 0.05
 
-# Returns the display name of a job's key and its current limit, given its task's path and its stored constraints (JSON).
-# The limit is None if the job is no longer limited.
-RateLookup = Callable[[str, str], tuple[str, Rate | None]]
 
-
-def release(states: Mapping[str, KeyState], get_rate: RateLookup) -> list[Any]:
+def release(states: Mapping[str, KeyState]) -> list[Any]:
     """
     Queue the waiting jobs that their rate limit will soon allow to start, and return their new rows.
 
@@ -203,7 +199,7 @@ def release(states: Mapping[str, KeyState], get_rate: RateLookup) -> list[Any]:
     """
     if not states:
         return []
-    rates = {row.key: get_rate(row.task, row.constraints) for row in sql.FIRST_WAITING.rows(keys=list(states))}
+    rates = {row.key: of_parked(row.task, row.constraints) for row in sql.FIRST_WAITING.rows(keys=list(states))}
     released = [id for key in rates for id in states[key].released]
     queued = {id for (id,) in sql.STILL_QUEUED.tuples(ids=released)} if released else set()
     counts, deadlines = {}, []

@@ -168,12 +168,11 @@ class FetchLoop(ConnectedLoop):
     def _round(self) -> float:
         if self._draining:
             if not self.drained:
-                # Take back rate-limited jobs first, or their timer could refill the pools after they are emptied below.
+                # Empty the timer that holds rate-limited jobs first, or it could refill the pools after they are emptied.
                 self._to_requeue += self._paced.take()
                 self._next_requeue = 0.0
                 self._requeue([delivery for group in self._groups for delivery in group.threads.take_back()])
-                self._requeue(self._contended.all())
-                self._contended.clear()
+                self._requeue(self._contended.take())
                 self.drained = True
             self._requeue(())
             return CONTENDED_RETRY_SECONDS if self._to_requeue else 3600.0
@@ -457,7 +456,7 @@ class FetchLoop(ConnectedLoop):
         """Store the levels (queue and priority) to claim from, and requeue the unstarted jobs of paused queues."""
         self._levels = levels
         paused = {level.queue for level, stopped in levels.items() if stopped}
-        back = self._contended.take_queues(paused) + self._paced.take(paused)
+        back = self._contended.take(lambda _, job: job.queue in paused) + self._paced.take(paused)
         for group in self._groups:
             group.set_levels(levels)
             if paused and group.threads.buffered:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Container, Iterable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 from django_pgbus.jobs import claim
@@ -32,14 +32,6 @@ class ContendedJobs:
         """Add jobs that were claimed for `group`."""
         self._jobs += [(group, delivery) for delivery in deliveries]
 
-    def all(self) -> list[Delivery]:
-        """Return all jobs without removing them."""
-        return [delivery for _, delivery in self._jobs]
-
-    def clear(self) -> None:
-        """Remove all jobs."""
-        self._jobs = []
-
     def count(self, group: QueueGroup) -> int:
         """Return the number of jobs that wait here for the queue group `group`. They count against its capacity."""
         return sum(owner is group for owner, _ in self._jobs)
@@ -48,26 +40,15 @@ class ContendedJobs:
         """Return the most recently added job if it is a suspect (it was running when a process crashed), or else None."""
         return next((delivery for _, delivery in self._jobs[-1:] if delivery.level.suspect), None)
 
+    def take(self, wanted: Callable[[QueueGroup, Delivery], bool] = lambda group, delivery: True) -> list[Delivery]:
+        """Remove and return the jobs for which `wanted` is true, by default all."""
+        taken = [delivery for group, delivery in self._jobs if wanted(group, delivery)]
+        self._jobs = [job for job in self._jobs if job[1] not in taken]
+        return taken
+
     def take_for_retry(self, group: QueueGroup) -> list[Delivery]:
-        """
-        Remove and return the jobs of `group`.
-
-        A suspect (a job that was running when its process crashed) stays here until no other job is waiting for a thread.
-        """
-        taken = [
-            delivery
-            for owner, delivery in self._jobs
-            if owner is group and not (delivery.level.suspect and group.threads.buffered)
-        ]
-        ids = set(map(id, taken))
-        self._jobs = [(owner, delivery) for owner, delivery in self._jobs if id(delivery) not in ids]
-        return taken
-
-    def take_queues(self, queues: Container[str]) -> list[Delivery]:
-        """Remove and return the jobs that belong to these queues."""
-        taken = [delivery for _, delivery in self._jobs if delivery.queue in queues]
-        self._jobs = [(owner, delivery) for owner, delivery in self._jobs if delivery.queue not in queues]
-        return taken
+        """Remove and return the jobs of `group`. A suspect stays here until no other job is waiting for a thread."""
+        return self.take(lambda owner, job: owner is group and not (job.level.suspect and group.threads.buffered))
 
 
 # --- Limit a worker process to one suspect at a time --------------------------------------------------------
