@@ -13,7 +13,9 @@ from django.db import connections
 from django.db.models.signals import post_migrate
 from django.test import TestCase, TransactionTestCase, testcases
 
+from django_pgbus.events.handlers import handlers
 from django_pgbus.streams import stream
+from tests.sessions import SpareConnections
 
 # Skip views, missing tables, and tables with no pages and no statistics. Partitioned tables never have pages.
 USED_TABLES = """
@@ -30,9 +32,12 @@ RESTART_STREAM_POSITIONS = """
     FROM pg_class
     WHERE relname LIKE 'pgbus_stream_%_position' AND CASE WHEN relkind = 'S' THEN pg_sequence_last_value(oid) > 0 END
 """
+# Any write changes the result, because it creates or removes a row version.
+SUBSCRIPTION_ROWS = "SELECT array_agg((xmin, ctid) ORDER BY ctid)::text FROM pgbus_subscriptions"
 KEPT_TABLES = {"auth_permission", "django_content_type"}  # Tests only read them, and Django would fill them again.
 
 flushed = set()  # aliases that have lost the subscriptions and streams that `migrate` created
+declared = {}  # alias: the result of `subscription_state()` after the subscriptions were last stored
 
 
 @pytest.hookimpl(wrapper=True)
@@ -64,14 +69,28 @@ def run_pgbus_receivers(alias):
             receiver(using=alias)
 
 
+def subscription_state(alias):
+    with connections[alias].cursor() as cursor:
+        cursor.execute(SUBSCRIPTION_ROWS)
+        return cursor.fetchone(), dict(handlers)
+
+
+def has_declared_subscriptions(alias):
+    """Return whether the table still holds what the last reset stored, and the handlers are still the same."""
+    return alias in declared and declared[alias] == subscription_state(alias)
+
+
 def reset_pgbus(*, db, **kwargs):
     """
     Reset pgbus as `flush` would, but without creating tables for every stream that a test module declares.
 
     A test that needs a stream creates it explicitly or by appending to it.
     """
-    with mock.patch.dict(stream.streams, clear=True):
+    is_current = has_declared_subscriptions(db)
+    with mock.patch.dict(stream.streams, clear=True), mock.patch.dict(handlers, clear=is_current):
         run_pgbus_receivers(db)
+    if not is_current and db == "default":
+        declared[db] = subscription_state(db)
 
 
 def truncate_used_tables(test):
@@ -81,6 +100,8 @@ def truncate_used_tables(test):
         with connection.cursor() as cursor:
             cursor.execute(USED_TABLES, [list(tables)])
             used = [name for (name,) in cursor.fetchall()]
+        if "pgbus_subscriptions" in used and has_declared_subscriptions(alias):
+            used.remove("pgbus_subscriptions")
         connection.ops.execute_sql_flush(connection.ops.sql_flush(no_style(), used, allow_cascade=True))
         flushed.add(alias)
         if test.available_apps is None:  # Otherwise Django sends post_migrate before the next such test instead.
@@ -99,6 +120,21 @@ def restart_stream_positions(alias):
 @pytest.fixture(scope="session", autouse=True)
 def _cheap_flush():
     enter_atomics = TestCase._enter_atomics.__func__
+    pre_setup = TransactionTestCase._pre_setup.__func__
+    spares = SpareConnections()
+
+    def connect_then_set_up(cls):
+        if "default" in cls.databases:
+            spares.connect()
+        pre_setup(cls)
+
+    def truncate_then_keep_connection(test):
+        truncate_used_tables(test)
+        is_kept = spares.keep()
+        for connection in connections.all(initialized_only=True):
+            connection.close()
+        if is_kept:
+            spares.connect()
 
     def restore_then_enter_atomics(cls):
         """Tests that roll back expect a freshly migrated database, and xdist may run them after one that commits."""
@@ -111,7 +147,9 @@ def _cheap_flush():
 
     with (
         mock.patch.object(TestCase, "_enter_atomics", classmethod(restore_then_enter_atomics)),
-        mock.patch.object(TransactionTestCase, "_fixture_teardown", truncate_used_tables),
+        mock.patch.object(TransactionTestCase, "_fixture_teardown", truncate_then_keep_connection),
+        mock.patch.object(TransactionTestCase, "_pre_setup", classmethod(connect_then_set_up)),
+        mock.patch.object(TransactionTestCase, "_should_reload_connections", lambda test: False),
         mock.patch.object(testcases, "emit_post_migrate_signal", reset_pgbus),
     ):
         yield

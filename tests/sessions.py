@@ -6,15 +6,18 @@ import os
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any, TypeVar
 from unittest import mock
+from weakref import WeakKeyDictionary
 
+import psycopg
 from django.db import connection, connections, transaction
 from django.db.backends.postgresql.psycopg_any import IsolationLevel
 
 T = TypeVar("T")
 TIMEOUT_SECONDS = 20.0  # Seconds before a hanging test fails. No test should rely on this timeout to pass.
+POLL_SECONDS = 0.002  # Without a pause, polling takes the CPU from the session that it waits for.
 POOLED = "PGBUS_TEST_DIRECT_URL" in os.environ  # Behind a pooler, sessions are identified by name instead of pid.
 BLOCKED = """
     SELECT EXISTS (
@@ -33,11 +36,80 @@ NAMED = """
 """
 
 
+class SpareConnections:
+    """
+    Keep healthy connections of the default alias for the next test.
+
+    A new PostgreSQL backend must fill its catalog caches, which costs more than the statements of most tests. A kept
+    connection has its session state discarded, and passes through Django's `connect()` like a new one.
+    """
+
+    def __init__(self) -> None:
+        self._idle: list[psycopg.Connection] = []
+        self._opened_with: WeakKeyDictionary[psycopg.Connection, str] = WeakKeyDictionary()
+
+    def connect(self) -> None:
+        """Connect the current thread, with a spare connection if one was opened with the current settings."""
+        wrapper = connections["default"]
+        if POOLED or wrapper.pool or wrapper.in_atomic_block:
+            return
+        if wrapper.connection is not None and self._is_reusable(wrapper.connection):
+            return
+        wrapper.close()
+        with suppress(IndexError):
+            spare = self._idle.pop()
+            if self._reset(spare):
+                wrapper.isolation_level = spare.isolation_level or IsolationLevel.READ_COMMITTED
+                with mock.patch.object(wrapper, "get_new_connection", return_value=spare):
+                    wrapper.connect()
+                return
+            spare.close()
+        wrapper.connect()
+        self._opened_with[wrapper.connection] = _configuration(wrapper.connection)
+
+    def keep(self) -> bool:
+        """Take over the current thread's connection if it is reusable, and return whether it was."""
+        wrapper = connections["default"]
+        if wrapper.connection is None or wrapper.in_atomic_block or not self._reset(wrapper.connection):
+            return False
+        self._idle.append(wrapper.connection)
+        wrapper.connection = None
+        return True
+
+    def close(self) -> None:
+        """Close the spare connections."""
+        while self._idle:
+            self._idle.pop().close()
+
+    def _is_reusable(self, raw: psycopg.Connection) -> bool:
+        return self._opened_with.get(raw) == _configuration(raw)
+
+    def _reset(self, raw: psycopg.Connection) -> bool:
+        """Discard the session's state, and return whether the connection is as good as new."""
+        if not self._is_reusable(raw):
+            return False
+        try:
+            raw.execute("DISCARD ALL")
+        except psycopg.Error:
+            return False
+        return True
+
+
+def _configuration(raw: psycopg.Connection) -> str:
+    """Describe the settings and the client-side state of a connection, which `DISCARD ALL` does not reset."""
+    options = (raw.autocommit, raw.isolation_level, raw.read_only, raw.prepare_threshold, raw.cursor_factory)
+    return repr((connection.settings_dict, options, raw.pgconn.transaction_status, sorted(vars(raw))))
+
+
 class Session:
     """A thread with its own database connection. It runs the calls that it is given one at a time."""
 
+    spares: SpareConnections | None = None  # Set only for tests that do not count the server's sessions.
+
     def __init__(self) -> None:
         self._thread = ThreadPoolExecutor(1)
+        if self.spares:
+            self.do(self.spares.connect)
         self._atomic: Any = None
         self.name = f"{os.getpid()}/{id(self)}"
         if POOLED:
@@ -83,6 +155,7 @@ class Session:
         deadline = time.monotonic() + TIMEOUT_SECONDS
         while not self.is_blocked():
             assert time.monotonic() < deadline, "Timed out waiting for the session to block on a lock."
+            time.sleep(POLL_SECONDS)
 
     def is_blocked(self) -> bool:
         """Return whether the session's statement is blocked by another session's lock."""
@@ -93,6 +166,8 @@ class Session:
 
     def close(self) -> None:
         """Close the connection and stop the thread."""
+        if self.spares:
+            self.do(self.spares.keep)
         self.do(_close_connections)
         self._thread.shutdown()
 

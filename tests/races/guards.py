@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from contextlib import contextmanager
 from typing import Any
 
@@ -17,7 +17,7 @@ from django_pgbus.limits import hooks as limit_hooks
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.queues.message import Delivery
 from tests.limits.constrained import claim_and_pick_up, enqueue
-from tests.sessions import TIMEOUT_SECONDS, Session
+from tests.sessions import POLL_SECONDS, TIMEOUT_SECONDS, Session
 
 LIFECYCLE_MODULES = (claim, end, create, operations, recover, promoting, limit_hooks, acquiring)
 
@@ -57,6 +57,7 @@ def waits(session: Session, call: Future[Any]) -> bool:
         if session.is_blocked():
             return True
         assert time.monotonic() < deadline, "Timed out: the call neither finished nor blocked on a lock."
+        wait([call], timeout=POLL_SECONDS)
     return False
 
 
