@@ -149,7 +149,7 @@ def _cheap_flush():
         mock.patch.object(TestCase, "_enter_atomics", classmethod(restore_then_enter_atomics)),
         mock.patch.object(TransactionTestCase, "_fixture_teardown", truncate_then_keep_connection),
         mock.patch.object(TransactionTestCase, "_pre_setup", classmethod(connect_then_set_up)),
-        mock.patch.object(TransactionTestCase, "_should_reload_connections", lambda test: False),
+        mock.patch.object(TransactionTestCase, "_should_reload_connections", return_value=False),
         mock.patch.object(testcases, "emit_post_migrate_signal", reset_pgbus),
     ):
         yield
