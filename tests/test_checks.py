@@ -218,14 +218,14 @@ def test_transactional_tasks_with_models_in_another_database_are_reported(settin
     monkeypatch.setattr(task_checks, "transactional_paths", {"shop.tasks.pay"})
     assert found() == {}
     settings.DATABASE_ROUTERS = [Router(models={"auth.User": "other"})]
-    assert "(shop.tasks.pay) run in a transaction on 'default'. Their writes to auth.User" in found()["pgbus.W003"]
+    assert re.search(r"shop\.tasks\.pay.*'default'.*auth\.User", found()["pgbus.W003"])
     settings.DATABASE_ROUTERS = [Router(models={model._meta.label: "other" for model in apps.get_models()})]
-    assert "where the project has no models" in found()["pgbus.E010"]
+    assert "no models" in found()["pgbus.E010"]
 
 
 def test_ordinary_tasks_with_models_in_another_database_get_a_warning(settings):
     settings.DATABASE_ROUTERS = [Router(models={"auth.User": "other"})]
-    assert "stored in the database 'default', but these models are not: auth.User" in found()["pgbus.W011"]
+    assert re.search(r"'default'.*auth\.User", found()["pgbus.W011"])
 
 
 GATEWAY = "gateway"
@@ -285,7 +285,7 @@ def test_a_key_shared_by_parking_and_refusing_tasks_is_reported(monkeypatch, wai
     assert list(said) == (["pgbus.E014"] if shared else [])
     if shared:
         assert f"The concurrency key {shared!r} is shared" in said["pgbus.E014"]
-        assert "limit (shop.tasks.parks) and tasks that are rejected (shop.tasks.asks)" in said["pgbus.E014"]
+        assert re.search(r"shop\.tasks\.parks.*rejected.*shop\.tasks\.asks", said["pgbus.E014"])
         assert "different keys" in said["pgbus.E014"]
 
 

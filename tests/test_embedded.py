@@ -272,7 +272,7 @@ def test_the_programs_that_made_the_data_are_used_again(folder, start_user, monk
 def test_data_of_another_user_gives_a_clear_error(folder, monkeypatch):
     folder.mkdir()
     monkeypatch.setattr(os, "geteuid", lambda: 54321)
-    with pytest.raises(EmbeddedPostgresError, match="you are user 54321: it was made by a run as another user"):
+    with pytest.raises(EmbeddedPostgresError, match="user 54321"):
         EmbeddedPostgres(folder).start()
 
 

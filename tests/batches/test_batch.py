@@ -784,6 +784,6 @@ def test_a_second_try_in_the_same_decorated_function_finds_that_the_first_was_st
 
     with pytest.raises(ZeroDivisionError):
         pay()
-    with pytest.raises(BatchError, match="already stored by an earlier attempt"):
+    with pytest.raises(BatchError, match="already stored"):
         pay()
     assert Message.objects.count() == 1

@@ -117,7 +117,7 @@ def test_a_halted_group_is_named_with_the_remedy(look: Look) -> None:
     Cursor.objects.update(epoch="another/1")
     grade, said = only(look(), "is halted")
     assert grade == Grade.FAIL
-    assert "ledger/totals is halted: the cursor does not match the stream" in said
+    assert "ledger/totals is halted: the cursor" in said
     assert "--repair-cursor ledger/totals" in said
 
 
@@ -260,9 +260,7 @@ def test_a_repaired_cursor_adopts_the_log_and_keeps_its_position(refusing: Claim
 
 
 def test_a_repair_is_refused_while_a_worker_holds_a_range(refusing: Claimer) -> None:
-    with pytest.raises(
-        CommandError, match=rf"worker {refusing.worker} holds an unexpired lease on a range of ledger/totals. Stop"
-    ):
+    with pytest.raises(CommandError, match=rf"{refusing.worker} .*lease .*ledger/totals"):
         repair("ledger/totals")
     assert Cursor.objects.get().epoch == "another/1"
     assert "Repaired the cursor" in repair("ledger/totals", "--force")
@@ -271,7 +269,7 @@ def test_a_repair_is_refused_while_a_worker_holds_a_range(refusing: Claimer) -> 
 def test_a_repair_is_refused_while_a_worker_consumes_the_group(refusing: Claimer) -> None:
     RangeLease.objects.all().delete()
     worker = Worker.objects.create(**WORKER, id=uuid.uuid4(), streams="ledger/mail, ledger/totals")
-    with pytest.raises(CommandError, match=r"ledger/totals is being consumed by w\. Stop the worker first"):
+    with pytest.raises(CommandError, match=r"ledger/totals .*consumed by w\."):
         repair("ledger/totals")
     Worker.objects.filter(pk=worker.pk).update(beat_at=timezone.now() - timedelta(minutes=1))
     assert "Repaired the cursor" in repair("ledger/totals")

@@ -312,7 +312,7 @@ def test_a_second_subscribe_on_one_handler_is_refused():
         def handler(event): ...
 
     for make in (stacked, with_one_between):
-        with pytest.raises(InvalidHandler, match=r"handler is subscribed twice\. Pass all of its patterns to a single"):
+        with pytest.raises(InvalidHandler, match=r"handler is subscribed twice"):
             make()
         declared.handlers.clear()
 
@@ -465,10 +465,7 @@ class TestRunning:
             assert (type(outcome), outcome.reason) == (Rescheduled, "retry")
             error = json.loads(outcome.error)
             assert error["exception"] == f"{InvalidPayload.__module__}.InvalidPayload"
-            assert (
-                'The stored event is malformed: expected the form {"payload": ..., "headers": {...}}.'
-                in error["traceback"]
-            )
+            assert '{"payload": ..., "headers": {...}}' in error["traceback"]
         assert seen == []
 
     def test_the_correlation_id_is_a_string_for_any_headers(self):

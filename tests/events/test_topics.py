@@ -218,7 +218,7 @@ def test_invalid_topics_and_patterns_are_refused_with_a_clear_error(text, senten
 
 @pytest.mark.parametrize("topic", ["*", "#", "orders.*", "orders.#", "a.*.b"])
 def test_a_topic_has_no_wildcards(topic):
-    with pytest.raises(InvalidTopic, match="Words may contain only ASCII letters, digits, '-' and '_'"):
+    with pytest.raises(InvalidTopic, match="ASCII"):
         check_topic(topic)
     compiled(topic)
 

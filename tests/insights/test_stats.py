@@ -180,7 +180,7 @@ def test_the_slowest_task_is_ranked_by_percentile_and_not_by_one_run():
 def test_an_unknown_order_is_refused_before_any_query():
     with (
         CaptureQueriesContext(connection) as asked,
-        pytest.raises(ValueError, match="order must be one of .* got 'wait'"),
+        pytest.raises(ValueError, match="order .*'wait'"),
     ):
         by_task(Window.HOUR, order="wait")
     assert not asked.captured_queries

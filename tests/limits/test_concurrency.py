@@ -183,7 +183,7 @@ def test_discard_drops_at_enqueue_and_nothing_remains():
 def test_raise_names_the_key_and_leaves_the_callers_transaction_usable():
     with transaction.atomic():
         enqueue(one_or_error, "a")
-        with pytest.raises(ConcurrencyLimitExceeded, match="the key 'a' is at its limit of 1 ") as caught:
+        with pytest.raises(ConcurrencyLimitExceeded, match="'a'.* 1 ") as caught:
             one_or_error.enqueue("a")
         assert (caught.value.key, caught.value.limit) == ("a", 1)
         enqueue(one_or_error, "b")

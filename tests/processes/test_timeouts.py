@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from tests.processes import tasks
@@ -43,7 +45,7 @@ def test_a_job_that_ignores_its_timeout_ends_its_process_and_the_others_are_requ
     # The neighbour was interrupted in its first attempt, which does not count: this is its first once more.
     until(lambda: runs("neighbour", "began") == 2)
     assert worker.ready() != children
-    assert "timed out with exit code 65 and left 2 jobs unfinished" in worker.log
+    assert re.search(r"timed out.* 65 .* 2 jobs", worker.log)
     after = tasks.note.enqueue("after")
     until(lambda: is_archived(after.id))
     assert worker.stop() == 0

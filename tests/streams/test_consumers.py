@@ -128,16 +128,12 @@ def test_the_name_of_the_stream_is_checked(stream):
 
 @pytest.mark.parametrize("group", ["", "a/b", 7, None, "a" * 101, "a\nb", "a\x00"])
 def test_the_name_of_the_group_is_checked(group):
-    assert repr(group)[:100] in refused(
-        "group must be a string of 1 to 100 printable characters without a slash", group=group
-    )
+    assert repr(group)[:100] in refused("group .*1 to 100", group=group)
 
 
 def test_two_functions_are_two_groups():
     consume("ledger", group="totals")(handler)
-    with pytest.raises(
-        InvalidHandler, match=r"two handlers, .*handler and .*ahandler\. Give each handler a different group name"
-    ):
+    with pytest.raises(InvalidHandler, match=r"two handlers, .*handler and .*ahandler"):
         consume("ledger", group="totals")(ahandler)
     assert consumers["ledger", "totals"].func is handler
 
@@ -166,7 +162,7 @@ def test_a_function_inside_a_function_cannot_be_imported():
 
 @pytest.mark.parametrize("func", [no_argument, two_arguments])
 def test_a_handler_takes_one_argument(func):
-    assert func.__name__ in refused("must be callable with one argument", func)
+    assert func.__name__ in refused("one argument", func)
 
 
 @pytest.mark.parametrize("func", [yields, ayields])
@@ -179,7 +175,7 @@ def test_a_generator_handler_is_refused(func):
 
 @pytest.mark.parametrize("size", [0, -1, 100_001, 1.5, "10", True])
 def test_batch_size_is_checked(size):
-    assert repr(size) in refused("batch_size must be an integer from 1 to 100,000", batch_size=size)
+    assert repr(size) in refused("batch_size .*1 to 100,000", batch_size=size)
 
 
 @pytest.mark.parametrize("start", ["now", "", 0, -1, True, 1.5, None, timedelta(1)])

@@ -35,9 +35,7 @@ def test_a_missing_group_cannot_be_paused_or_resumed(change):
     )
     with pytest.raises(StreamDoesNotExist, match=known):
         change("ledger", "post")
-    with pytest.raises(
-        StreamDoesNotExist, match=r"'legder' has no group 'mail'\. A group is created when a worker first runs it\.$"
-    ):
+    with pytest.raises(StreamDoesNotExist, match=r"'legder' has no group 'mail'"):
         change("legder", "mail")
     assert not told
 

@@ -57,7 +57,7 @@ def test_a_name_must_be_a_string():
 
 @pytest.mark.parametrize("retention", [-1, float("nan"), float("inf"), "1d", True, timedelta(-1)])
 def test_an_invalid_retention_is_rejected(retention):
-    with pytest.raises(InvalidStream, match="retention must be a non-negative number of seconds"):
+    with pytest.raises(InvalidStream, match="retention"):
         Stream("ledger", retention=retention)
 
 

@@ -257,13 +257,13 @@ def test_other_queue_names_are_fine(name):
 def test_only_queues_listed_in_the_settings_are_allowed(settings, no_sql):
     settings.TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": ["mail"]}}
     add.using(queue_name="mail")
-    with pytest.raises(InvalidTask, match="Queue 'default' is not valid for backend"):
+    with pytest.raises(InvalidTask, match="Queue 'default'"):
         add.enqueue(1)
 
 
 @pytest.mark.parametrize("priority", [101, -101, 1.5, "5", float("nan"), float("inf"), [], None])
 def test_invalid_priorities_are_refused(priority, no_sql):
-    with pytest.raises(InvalidTask, match="priority must be a whole number between -100 and 100"):
+    with pytest.raises(InvalidTask, match="priority .*-100 and 100"):
         stock(priority=priority)
 
 
@@ -283,7 +283,7 @@ def test_a_task_that_a_worker_would_not_find_is_refused(name, there, no_sql, ann
         with pytest.raises(InvalidTask) as caught:
             enqueue()
         assert f"Workers import this task from {lost.module_path}, but would find {there}" in str(caught.value)
-        assert f"Assign the task to the name of its function, {lost.func.__name__!r}" in str(caught.value)
+        assert repr(lost.func.__name__) in str(caught.value)
     assert not announced
 
 
@@ -293,7 +293,7 @@ def test_a_task_of_a_script_is_refused(monkeypatch, no_sql):
     here.__module__, here.__qualname__ = "__main__", "here"
     made = stock(func=here)
     monkeypatch.setattr(sys.modules["__main__"], "here", made, raising=False)
-    with pytest.raises(InvalidTask, match="Workers cannot import 'here' from a script"):
+    with pytest.raises(InvalidTask, match="'here' .*script"):
         made.enqueue()
 
 

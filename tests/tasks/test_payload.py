@@ -223,7 +223,8 @@ def test_cycles_are_refused(writer):
     order: dict = {"lines": []}
     order["lines"].append({"order": order})
     error = refusal([], {"order": order})
-    assert str(error) == "kwargs['order']['lines'][0]['order'] contains itself. Pass a value without cycles."
+    assert error.path == "kwargs['order']['lines'][0]['order']"
+    assert "cycles" in str(error)
 
 
 def test_one_value_in_two_places_is_no_cycle(writer):

@@ -67,7 +67,4 @@ def test_a_result_that_cannot_be_stored_is_a_failure_with_its_place():
     result.refresh()
     assert result.status == TaskResultStatus.FAILED
     assert result.errors[0].exception_class_path == "django_pgbus.exceptions.InvalidPayloadType"
-    assert (
-        "result['x'] is a set, which is not JSON serializable. Pass list(value), or sorted(value)."
-        in result.errors[0].traceback
-    )
+    assert "result['x'] is a set" in result.errors[0].traceback

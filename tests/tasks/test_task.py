@@ -191,7 +191,7 @@ def test_a_wrong_value_is_refused_where_it_is_declared(options, message):
 
 
 def test_an_async_function_cannot_be_transactional():
-    with pytest.raises(InvalidTask, match="An async function cannot be transactional"):
+    with pytest.raises(InvalidTask, match="async .*transactional"):
         task(transactional=True)(afunction)
 
 

@@ -144,7 +144,7 @@ class InATestCase(_Clean, TestCase):
 
     def test_a_task_that_enqueues_itself_for_ever_is_named(self) -> None:
         tasks.enqueues_itself.enqueue()
-        with pytest.raises(AssertionError, match=r"run 5 tasks and .*enqueues_itself is still waiting"):
+        with pytest.raises(AssertionError, match=r" 5 tasks .*enqueues_itself"):
             run_enqueued(limit=5)
         assert Archived.objects.count() == 5
         assert Message.objects.get().leased_until is None

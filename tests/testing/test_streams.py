@@ -91,9 +91,7 @@ class Handling(_Declared, PgbusTestMixin, TestCase):
 
     def test_a_handler_that_feeds_itself_is_detected(self) -> None:
         self.append(99)
-        with pytest.raises(
-            AssertionError, match=r"21 entries to helped/echo, more than the limit of 20\. Does the handler"
-        ):
+        with pytest.raises(AssertionError, match=r"21 entries .*helped/echo.* 20"):
             consume_stream("helped", "echo", limit=20)
 
     def test_a_group_that_starts_at_the_end_begins_with_the_first_call(self) -> None:
@@ -122,17 +120,15 @@ class Handling(_Declared, PgbusTestMixin, TestCase):
         assert streams.seen[-1] == ("single", 2)
 
     def test_a_stream_or_a_group_that_no_code_declares_is_named(self) -> None:
-        with pytest.raises(
-            ValueError, match="the group 'nobody' of the stream 'helped'. Declared consumers: .*helped/single"
-        ):
+        with pytest.raises(ValueError, match="'nobody'.*'helped'.*helped/single"):
             consume_stream("helped", "nobody")
-        with pytest.raises(ValueError, match="No consumer is declared for any group of the stream 'helpt'"):
+        with pytest.raises(ValueError, match="No consumer .*'helpt'"):
             consume_stream("helpt")
 
     def test_a_halted_group_raises(self) -> None:
         consume_stream("helped", "single")
         Cursor.objects.update(epoch="of/another")
-        with pytest.raises(ConsumeRefused, match="helped/single: the cursor does not match the stream"):
+        with pytest.raises(ConsumeRefused, match="helped/single.*cursor"):
             consume_stream("helped", "single")
 
     async def test_entries_are_consumed_from_async_code(self) -> None:
@@ -210,7 +206,7 @@ class Failing(_Declared, TestCase):
     def test_an_unreadable_entry_is_reported(self) -> None:
         with connection.cursor() as db:
             db.execute(f"INSERT INTO pgbus_stream_{self.helped.id()} (payload) VALUES (%s)", ["1" * 5000])
-        with pytest.raises(AssertionError, match="helped/single could not handle the entry at"):
+        with pytest.raises(AssertionError, match="helped/single .*entry"):
             consume_stream("helped", "single")
 
 

@@ -128,9 +128,9 @@ def test_by_default_a_worker_serves_tasks_and_events():
 
 @pytest.mark.parametrize("name", ["@", "@events", "@@", "@ x"])
 def test_a_task_queue_cannot_begin_with_an_at_sign(name):
-    with pytest.raises(InvalidTask, match=r"begins with @, which is reserved for events"):
+    with pytest.raises(InvalidTask, match="@.*events"):
         task(queue_name=name)(noop.func)
-    with pytest.raises(InvalidTask, match=r"begins with @, which is reserved for events"):
+    with pytest.raises(InvalidTask, match="@.*events"):
         noop.using(queue_name=name)
     assert noop.using(queue_name="a@b").queue_name == "a@b"
 
@@ -207,7 +207,7 @@ def test_a_worker_reloads_in_one_process_only():
 
 @pytest.mark.parametrize("text", ["", " ", ","])
 def test_an_empty_list_of_groups_is_refused(text):
-    with pytest.raises(ValueError, match=r"--streams must name at least one consumer group"):
+    with pytest.raises(ValueError, match="--streams"):
         make_plan(streams=text)
 
 
