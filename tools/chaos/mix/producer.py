@@ -91,9 +91,12 @@ class Producer(Sender):
             execute(CALLED, int(result.id), plan["key"], plan["token"])
 
     def enqueue(self, *, in_batch: bool = False) -> None:
-        plan = self._plan(self._variant())
-        with contextlib.suppress(*REFUSED), transaction.atomic():
-            self._record("enqueue", self._task(plan).enqueue(None, plan), plan, in_batch=in_batch)
+        variant = self._variant()
+        # Two calls rarely draw the same task within its wait, so a debounced task is called twice.
+        for _ in range(2 if variant.extra == "debounce" else 1):
+            plan = self._plan(variant)
+            with contextlib.suppress(*REFUSED), transaction.atomic():
+                self._record("enqueue", self._task(plan).enqueue(None, plan), plan, in_batch=in_batch)
 
     def enqueue_many(self, *, in_batch: bool = False) -> None:
         first = self._plan(self._variant())
