@@ -47,11 +47,6 @@ def count(
         sql.COUNT.count(batches=batches, **{name: [one[id] for id in batches] for name, one in counters.items()})
 
 
-def added(batches: Iterable[int | None]) -> None:
-    """Add newly enqueued jobs to the totals of their batches. Locks: none."""
-    count(added=batches)
-
-
 def totals(ids: Iterable[int]) -> list[BatchTotals]:
     """Return the total, succeeded and failed job counts of these batches, read from one snapshot and without locking."""
     return [BatchTotals(**row._asdict()) for row in sql.MEMBER_TOTALS.rows(ids=sorted(ids))]

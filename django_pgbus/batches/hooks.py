@@ -11,7 +11,7 @@ from django_pgbus.jobs.outcomes import EndedJob, NewJob
 
 def members_added(jobs: Sequence[NewJob]) -> None:
     """Count new members."""
-    counts.added(job.batch for job in jobs)
+    counts.count(added=[job.batch for job in jobs])
 
 
 def on_end(jobs: Sequence[EndedJob]) -> None:

@@ -73,30 +73,21 @@ class EventDecisions:
         return self.picked
 
 
-def find_existing(deliveries: Sequence[Delivery]) -> dict[Key, EventClaim]:
-    """Read the idempotency claims on these jobs' events without locking. Skip the events cached as already handled."""
-    return claim_table.find(key_of(delivery) for delivery in deliveries if delivery not in completed)
-
-
 def decide(
     deliveries: Sequence[Delivery], leased: Collection[Delivery], known: Mapping[Key, EventClaim]
 ) -> EventDecisions:
     """
     Claim each job's event if possible. Otherwise archive the job as skipped, or reschedule it to wait.
 
-    The caller must have locked the message rows of `leased`. `known` is the result of `find_existing`.
+    The caller must have locked the message rows of `leased`. `known` holds the claims that were read before that.
 
     Locks: processed_events, and again messages.
     """
     decisions = EventDecisions()
     decisions.picked.lost += [delivery for delivery in deliveries if delivery not in leased]
-    remaining = []
-    for delivery in deliveries:
-        if delivery in leased:
-            if delivery in completed:
-                decisions.skipped.append((delivery, "cached", None))
-            else:
-                remaining.append(delivery)
+    cached = [delivery for delivery in deliveries if delivery in leased and delivery in completed]
+    decisions.skipped += [(delivery, "cached", None) for delivery in cached]
+    remaining = [delivery for delivery in deliveries if delivery in leased and delivery not in cached]
     current = {key: claim for key, claim in known.items() if not claim.silent}
     for _ in range(MAX_CLAIM_TRIES):
         free = [delivery for delivery in remaining if _may_be_claimed(delivery, current)]
@@ -138,8 +129,7 @@ def _decide_unclaimed(decisions: EventDecisions, delivery: Delivery, claim: Even
 
 
 def _store(decisions: EventDecisions) -> None:
-    skipped = sorted(decisions.skipped, key=lambda one: one[0].id)
-    if skipped:
+    if skipped := sorted(decisions.skipped, key=lambda one: one[0].id):
         sql.SKIP.tuples(
             ids=[delivery.id for delivery, *_ in skipped],
             deliveries=[delivery.delivery for delivery, *_ in skipped],
@@ -148,7 +138,7 @@ def _store(decisions: EventDecisions) -> None:
         end(
             EndedJob(one.id, "skipped", constrained=True, event=one.event, delivery=one.delivery) for one, *_ in skipped
         )
-        claim_table.count_skipped((reason, delivery.task) for delivery, reason, _ in skipped)
+        claim_table.count_skipped([(reason, delivery.task) for delivery, reason, _ in skipped])
     if waiting := sorted(decisions.waiting, key=lambda one: one[0].id):
         sql.RESCHEDULE.tuples(
             **token_arrays([delivery for delivery, _ in waiting]),
@@ -164,7 +154,7 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
     """Let each job of an idempotent handler claim its event, be skipped, or wait. Locks: messages, processed_events."""
     if not (deliveries := list(filter(claims, deliveries))):
         return PickedUp()
-    known = find_existing(deliveries)
+    known = claim_table.find(key_of(delivery) for delivery in deliveries if delivery not in completed)
 
     def requeue_unresponsive(holders: Sequence[tuple[int, int]], lock_timeout: str | None) -> set[int]:
         set_lock_timeout(lock_timeout)

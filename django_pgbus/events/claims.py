@@ -117,9 +117,7 @@ def take(deliveries: Sequence[Delivery]) -> set[int]:
 
     Locks: processed_events.
     """
-    if not deliveries:
-        return set()
-    return {id for (id,) in sql.TAKE.tuples(**_claim_arrays(deliveries), lease=_lease())}
+    return {id for (id,) in sql.TAKE.tuples(**_claim_arrays(deliveries), lease=_lease())} if deliveries else set()
 
 
 def complete(deliveries: Sequence[Delivery]) -> set[int]:
@@ -139,7 +137,8 @@ def release(pairs: Sequence[tuple[int, int]]) -> set[int]:
 
     Locks: processed_events.
     """
-    return {id for (id,) in sql.RELEASE.tuples(**_holder_arrays(pairs))} if pairs else set()
+    rows = sql.RELEASE.tuples(ids=[id for id, _ in pairs], deliveries=[number for _, number in pairs]) if pairs else []
+    return {id for (id,) in rows}
 
 
 def renew_leases(deliveries: Sequence[Delivery]) -> None:
@@ -154,14 +153,9 @@ def renew_leases(deliveries: Sequence[Delivery]) -> None:
         sql.RENEW_LEASES.count(**token_arrays(running), lease=_lease())
 
 
-def count_skipped(skipped: Iterable[tuple[str, str]]) -> None:
+def count_skipped(rows: Sequence[tuple[str, str]]) -> None:
     """Count jobs that were skipped as duplicates of an event, given as (reason, handler path) pairs. Locks: none."""
-    if rows := list(skipped):
-        sql.COUNT_SKIPPED.count(reasons=[reason for reason, _ in rows], handlers=[handler for _, handler in rows])
-
-
-def _holder_arrays(pairs: Sequence[tuple[int, int]]) -> dict[str, list[int]]:
-    return {"ids": [id for id, _ in pairs], "deliveries": [delivery for _, delivery in pairs]}
+    sql.COUNT_SKIPPED.count(reasons=[reason for reason, _ in rows], handlers=[handler for _, handler in rows])
 
 
 def _claim_arrays(deliveries: Sequence[Delivery]) -> dict[str, list[Any]]:

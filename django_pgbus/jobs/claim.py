@@ -5,12 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from uuid import UUID
 
-from django.db import transaction
-
-from django_pgbus.conf import database
 from django_pgbus.jobs import hooks, parked
 from django_pgbus.jobs.outcomes import PickedUp, ReadyRow
-from django_pgbus.postgres import retrying
+from django_pgbus.postgres import atomically
 from django_pgbus.queues import requirements, sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level, token_arrays
@@ -44,12 +41,7 @@ def promote_supported(key: str, limit: int) -> list[ReadyRow]:
 
     Locks: blocked_executions (skipping).
     """
-
-    def transition() -> list[ReadyRow]:
-        with transaction.atomic(using=database()):
-            return parked.promote(parked.of_key(requirements.WAITS_FOR, key, 2**63 - 1, limit))
-
-    return retrying(transition)
+    return atomically(lambda: parked.promote(parked.of_key(requirements.WAITS_FOR, key, 2**63 - 1, limit)))
 
 
 def pick_up(deliveries: Sequence[Delivery]) -> PickedUp:

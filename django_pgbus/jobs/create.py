@@ -40,7 +40,7 @@ from django_pgbus.jobs.outcomes import (
     notify_ready,
 )
 from django_pgbus.jobs.sql import FIND
-from django_pgbus.postgres import retrying
+from django_pgbus.postgres import atomically
 from django_pgbus.postgres.values import from_microseconds, microseconds_of_binary, texts
 from django_pgbus.queues import requirements, sql, wake
 from django_pgbus.queues.message import Delivery, Level
@@ -308,20 +308,19 @@ def redrive(ids: Iterable[int]) -> Redriven:
     wanted = sorted(set(ids))
 
     def transition() -> tuple[Redriven, list[ReadyRow]]:
-        with transaction.atomic(using=database()):
-            letters: list[StoredJobRow] = sql.LOCK_DEAD.rows(ids=wanted)
-            tasks = {path: task_at(path) for path in {letter.task for letter in letters if letter.topic is None}}
-            ruled = {letter.id: job for letter in letters if (job := _with_rules(letter, tasks.get(letter.task)))}
-            outcomes = dict(zip(ruled, create(list(ruled.values()), REDRIVE), strict=True))
-            refused = {id: one for id, one in outcomes.items() if not isinstance(one, Enqueued)}
-            if admitted := [id for id in ruled if id not in refused]:
-                sql.DELETE_DEAD.count(ids=admitted)
-            ready = _move_back([letter for letter in letters if letter.id not in ruled])
-            moved = {*admitted, *(row.id for row in ready)}
-            members = {one.id: one.batch_id for one in letters if one.batch_id is not None and one.id in moved}
-            return Redriven(ids=sorted(moved), refused=refused, members=members), ready
+        letters: list[StoredJobRow] = sql.LOCK_DEAD.rows(ids=wanted)
+        tasks = {path: task_at(path) for path in {letter.task for letter in letters if letter.topic is None}}
+        ruled = {letter.id: job for letter in letters if (job := _with_rules(letter, tasks.get(letter.task)))}
+        outcomes = dict(zip(ruled, create(list(ruled.values()), REDRIVE), strict=True))
+        refused = {id: one for id, one in outcomes.items() if not isinstance(one, Enqueued)}
+        if admitted := [id for id in ruled if id not in refused]:
+            sql.DELETE_DEAD.count(ids=admitted)
+        ready = _move_back([letter for letter in letters if letter.id not in ruled])
+        moved = {*admitted, *(row.id for row in ready)}
+        members = {one.id: one.batch_id for one in letters if one.batch_id is not None and one.id in moved}
+        return Redriven(ids=sorted(moved), refused=refused, members=members), ready
 
-    redriven, ready = retrying(transition)
+    redriven, ready = atomically(transition)
     notify_ready(ready)
     return redriven
 

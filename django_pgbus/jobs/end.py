@@ -14,10 +14,7 @@ import json
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, TypeVar
 
-from django.db import transaction
-
 from django_pgbus import signals
-from django_pgbus.conf import database
 from django_pgbus.exceptions import TaskTimeout
 from django_pgbus.jobs import document, hooks
 from django_pgbus.jobs.outcomes import (
@@ -32,7 +29,7 @@ from django_pgbus.jobs.outcomes import (
     is_expired_parent,
 )
 from django_pgbus.jobs.sql import FIND
-from django_pgbus.postgres import retrying
+from django_pgbus.postgres import atomically, retrying
 from django_pgbus.postgres.values import from_microseconds, seconds, texts
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, Level, token_arrays
@@ -175,16 +172,15 @@ def _store(
         return retrying(lambda: write(ordered)) if ordered else {}
 
     def transition() -> tuple[dict[int, bool], list[Callable[[], None]]]:
-        with transaction.atomic(using=database()):
-            written = write(ordered)
-            return written, end(
-                EndedJob.from_outcome(one, "discarded" if written[id] else state)
-                for id, one in affected.items()
-                if id in written
-            )
+        written = write(ordered)
+        return written, end(
+            EndedJob.from_outcome(one, "discarded" if written[id] else state)
+            for id, one in affected.items()
+            if id in written
+        )
 
     try:
-        written, afterwards = retrying(transition)
+        written, afterwards = atomically(transition)
     except OutcomesRefused as refused:
         return _store(write, [one for one in ordered if one.delivery.id not in refused.ids], state)
     for function in afterwards:

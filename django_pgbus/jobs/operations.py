@@ -18,7 +18,7 @@ from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import Discarded, DiscardedRow, EndedJob, FoundJobRow, ReadyRow, RunNow, notify_ready
 from django_pgbus.jobs.recover import requeue
 from django_pgbus.jobs.sql import FIND
-from django_pgbus.postgres import retrying
+from django_pgbus.postgres import atomically, retrying
 from django_pgbus.queues import queue, sql, wake
 from django_pgbus.queues.queue import check_name
 from django_pgbus.queues.stats import Count
@@ -41,13 +41,12 @@ def run_now(ids: Iterable[int]) -> RunNow:
     wanted = sorted(asked)
 
     def transition() -> tuple[list[ReadyRow], set[int]]:
-        with transaction.atomic(using=database()):
-            moved: list[ReadyRow] = sql.RUN_NOW.rows(ids=wanted)
-            due = parked.make_due_now(wanted)
-            parked.promote_after_commit(due.values())
-            return moved, set(due)
+        moved: list[ReadyRow] = sql.RUN_NOW.rows(ids=wanted)
+        due = parked.make_due_now(wanted)
+        parked.promote_after_commit(due.values())
+        return moved, set(due)
 
-    moved, candidates = retrying(transition)
+    moved, candidates = atomically(transition)
     notify_ready(moved)
     in_line = frozenset(row.id for row in moved)
     return RunNow(in_line=in_line, parked=frozenset(candidates), left=asked - in_line - candidates)
@@ -121,12 +120,11 @@ def cancel_queued(ids: Iterable[int]) -> list[int]:
     wanted = sorted(set(ids))
 
     def transition() -> list[int]:
-        with transaction.atomic(using=database()):
-            gone: list[DiscardedRow] = sql.DISCARD_READY.rows(ids=wanted) + sql.DISCARD_DELAYED.rows(ids=wanted)
-            end(map(EndedJob.from_row, gone))
-            return sorted(row.id for row in gone)
+        gone: list[DiscardedRow] = sql.DISCARD_READY.rows(ids=wanted) + sql.DISCARD_DELAYED.rows(ids=wanted)
+        end(map(EndedJob.from_row, gone))
+        return sorted(row.id for row in gone)
 
-    return retrying(transition)
+    return atomically(transition)
 
 
 def discard_dead(ids: Iterable[int]) -> list[int]:

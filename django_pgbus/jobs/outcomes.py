@@ -112,11 +112,15 @@ class DeadLettered:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Cancelled:
-    """A run that stopped, or never started, because its job was cancelled."""
+class BareOutcome:
+    """The base of the outcomes that have no result and no error to store."""
 
     delivery: Delivery
     ran_for: float
+
+
+class Cancelled(BareOutcome):
+    """A run that stopped, or never started, because its job was cancelled."""
 
 
 StoredOutcome = Success | Rescheduled | DeadLettered | Cancelled

@@ -5,13 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from django.db import transaction
-
-from django_pgbus.conf import database, get_settings
+from django_pgbus.conf import get_settings
 from django_pgbus.jobs import parked
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import (
-    DiscardedRow,
     EndedJob,
     HeldMessage,
     LeaseStateRow,
@@ -19,7 +16,7 @@ from django_pgbus.jobs.outcomes import (
     RequeuedRow,
     notify_ready,
 )
-from django_pgbus.postgres import retrying
+from django_pgbus.postgres import atomically, retrying
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
 from django_pgbus.queues import queue, sql
 from django_pgbus.queues.message import Delivery, Token
@@ -107,7 +104,7 @@ def reap(held: Iterable[HeldMessage]) -> list[int]:
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
     held = sorted(held, key=lambda message: message.id)
-    running_suspects = _running_suspects(held)
+    running_suspects = {m.id for m in held if m.suspect and m.started and m.running is not False}
     return requeue_runs(
         [
             RequeueRequest(
@@ -122,11 +119,6 @@ def reap(held: Iterable[HeldMessage]) -> list[int]:
     )
 
 
-def _running_suspects(held: Iterable[HeldMessage]) -> set[int]:
-    """Return the ids of the jobs suspected of an earlier crash that may have been running when their process died."""
-    return {message.id for message in held if message.suspect and message.started and message.running is not False}
-
-
 def requeue_expired(ids: Iterable[int], lease: float) -> list[int]:
     """
     Requeue jobs whose leases have expired, mark them to be rerun in isolation, and return their ids.
@@ -139,20 +131,17 @@ def requeue_expired(ids: Iterable[int], lease: float) -> list[int]:
     wanted = sorted(set(ids))
 
     def transition() -> list[ReadyRow]:
-        with transaction.atomic(using=database()):
-            released: list[ReadyRow] = sql.REQUEUE_EXPIRED.rows(
-                ids=wanted, lease=f"{lease} seconds", lost=queue.WORKER_LOST_MESSAGE
-            )
-            requeued_ids = {row.id for row in released}
-            if rest := [id for id in wanted if id not in requeued_ids]:
-                unknown = [None] * len(rest)
-                marked: list[DiscardedRow] = sql.DISCARD_MARKED.rows(
-                    ids=rest, deliveries=unknown, claimed_at=unknown, lease=f"{lease} seconds"
-                )
-                end(map(EndedJob.from_row, marked))
-            return released
+        released: list[ReadyRow] = sql.REQUEUE_EXPIRED.rows(
+            ids=wanted, lease=f"{lease} seconds", lost=queue.WORKER_LOST_MESSAGE
+        )
+        requeued_ids = {row.id for row in released}
+        if rest := [id for id in wanted if id not in requeued_ids]:
+            unknown = [None] * len(rest)
+            marked = sql.DISCARD_MARKED.rows(ids=rest, deliveries=unknown, claimed_at=unknown, lease=f"{lease} seconds")
+            end(map(EndedJob.from_row, marked))
+        return released
 
-    released = retrying(transition) if wanted else []
+    released = atomically(transition) if wanted else []
     notify_ready(released)
     return [row.id for row in released]
 
@@ -166,22 +155,20 @@ def requeue_holders(holders: Sequence[tuple[int, int]]) -> set[int]:
 
     Locks: messages (skipping).
     """
-    ids = sorted({message for message, _ in holders})
+    locked, states = lock_lease_states(sorted({id for id, _ in holders}))
+    expired = [
+        RequeueRequest(row.id, row.delivery, counted=row.started, suspect=True)
+        for row in sorted(states, key=lambda row: row.id)
+        if row.id in locked and (row.id, row.delivery) in holders and row.leased and row.lease_expired
+    ]
+    return set(requeue_runs(expired))
+
+
+def lock_lease_states(ids: Sequence[int]) -> tuple[set[int], list[LeaseStateRow]]:
+    """Lock the ready or running jobs that no one else has locked. Return their ids, and the leases of all such jobs."""
     locked = {id for (id,) in sql.LOCK_UNLESS_LOCKED.tuples(ids=ids)}
     # A second statement gets a new snapshot, so it sees renewals that committed before the rows were locked.
-    states: dict[int, LeaseStateRow] = {
-        row.id: row for row in sql.LEASE_STATES.rows(ids=ids, lease=f"{get_settings().VISIBILITY_TIMEOUT} seconds")
-    }
-    return set(
-        requeue_runs(
-            [
-                RequeueRequest(row.id, row.delivery, counted=row.started, suspect=True)
-                for message, delivery in sorted(set(holders))
-                if (row := states.get(message)) and row.id in locked
-                if row.delivery == delivery and row.leased and row.lease_expired
-            ]
-        )
-    )
+    return locked, sql.LEASE_STATES.rows(ids=ids, lease=f"{get_settings().VISIBILITY_TIMEOUT} seconds")
 
 
 def requeue_runs(
@@ -197,25 +184,24 @@ def requeue_runs(
     """
 
     def transition() -> list[RequeuedRow]:
-        with transaction.atomic(using=database()):
-            returned: list[RequeuedRow] = sql.REQUEUE.rows(
-                **_token_arrays(runs),
-                counted=[run.counted for run in runs],
-                suspects=[run.suspect for run in runs],
-                lost=error_message,
-            )
-            requeued = {row.id: row for row in returned}
-            jobs = [
-                EndedJob(run.id, "waiting", constrained=row.constrained, event=row.event_id, delivery=run.delivery)
-                for run in runs
-                if (row := requeued.get(run.id))
-            ]
-            if rest := [run for run in runs if run.id not in requeued]:
-                jobs += map(EndedJob.from_row, sql.DISCARD_MARKED.rows(**_token_arrays(rest), lease="0 seconds"))
-            end(job for job in jobs if not (keeps_claims and job.event))
-            return returned
+        returned: list[RequeuedRow] = sql.REQUEUE.rows(
+            **_token_arrays(runs),
+            counted=[run.counted for run in runs],
+            suspects=[run.suspect for run in runs],
+            lost=error_message,
+        )
+        requeued = {row.id: row for row in returned}
+        jobs = [
+            EndedJob(run.id, "waiting", constrained=row.constrained, event=row.event_id, delivery=run.delivery)
+            for run in runs
+            if (row := requeued.get(run.id))
+        ]
+        if rest := [run for run in runs if run.id not in requeued]:
+            jobs += map(EndedJob.from_row, sql.DISCARD_MARKED.rows(**_token_arrays(rest), lease="0 seconds"))
+        end(job for job in jobs if not (keeps_claims and job.event))
+        return returned
 
-    returned = retrying(transition) if runs else []
+    returned = atomically(transition) if runs else []
     notify_ready(returned)
     return [row.id for row in returned]
 

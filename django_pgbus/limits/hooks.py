@@ -4,9 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from django.db import transaction
-
-from django_pgbus.conf import database
 from django_pgbus.jobs import constraints, parked
 from django_pgbus.jobs.claim import lock_leased
 from django_pgbus.jobs.end import end
@@ -20,7 +17,7 @@ from django_pgbus.limits.promoting import promote as promote
 from django_pgbus.limits.promoting import promote_parked_after_commit
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.limits.uniqueness.policy import BoundKey
-from django_pgbus.postgres import retrying
+from django_pgbus.postgres import atomically
 
 
 def on_end(jobs: Sequence[EndedJob]) -> None:
@@ -51,20 +48,19 @@ def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:
     ]
 
     def transition() -> list[EndedJob]:
-        with transaction.atomic(using=database()):
-            lock_leased([one.delivery for one, _ in limited], None)
-            gone = parked.park(
-                parked.ParkRequest(one.delivery, limit, limit, due_in=one.delay, fenced=False) for one, limit in limited
-            )
-            jobs = [
-                EndedJob.from_outcome(one, "discarded" if gone[one.delivery.id].discarded else "waiting")
-                for one, _ in limited
-                if one.delivery.id in gone
-            ]
-            end(jobs)
-            return jobs
+        lock_leased([one.delivery for one, _ in limited], None)
+        gone = parked.park(
+            parked.ParkRequest(one.delivery, limit, limit, due_in=one.delay, fenced=False) for one, limit in limited
+        )
+        jobs = [
+            EndedJob.from_outcome(one, "discarded" if gone[one.delivery.id].discarded else "waiting")
+            for one, _ in limited
+            if one.delivery.id in gone
+        ]
+        end(jobs)
+        return jobs
 
-    return retrying(transition) if limited else []
+    return atomically(transition) if limited else []
 
 
 def before_cancel_parked(queued: Sequence[EndedJob]) -> None:

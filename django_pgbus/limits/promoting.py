@@ -6,14 +6,12 @@ from collections.abc import Collection, Iterable, Sequence
 from itertools import product
 from typing import Any, Final
 
-from django.db import transaction
-
 from django_pgbus import signals
-from django_pgbus.conf import database, get_settings
+from django_pgbus.conf import get_settings
 from django_pgbus.jobs import operations, parked
 from django_pgbus.jobs.end import end
-from django_pgbus.jobs.outcomes import LeaseStateRow, ReadyRow
-from django_pgbus.jobs.recover import RequeueRequest, requeue_holders, requeue_runs
+from django_pgbus.jobs.outcomes import ReadyRow
+from django_pgbus.jobs.recover import RequeueRequest, lock_lease_states, requeue_holders, requeue_runs
 from django_pgbus.limits import sql as limits_sql
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
@@ -22,10 +20,10 @@ from django_pgbus.limits.rate import pacing
 from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.limits.uniqueness.policy import BoundKey
-from django_pgbus.postgres import retrying
+from django_pgbus.postgres import atomically
 from django_pgbus.postgres.keys import stored
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
-from django_pgbus.queues import queue, sql
+from django_pgbus.queues import queue
 
 # The most concurrency keys, and the most uniqueness keys, whose waiting jobs are checked in one call of `promote_parked`; a
 # sweep handles the rest
@@ -126,13 +124,12 @@ def free_expired_keys(wanted: Sequence[str]) -> None:
         return
 
     def transition() -> list[str]:
-        with transaction.atomic(using=database()):
-            requeued = requeue_holders([(h.message, h.delivery) for h in expired if h.delivery is not None])
-            # Requeued jobs have already released their keys. A job whose row was locked is still alive, and `keys.revoke`
-            # checks its lease again, so it keeps its key.
-            return [holder.key for holder in expired if holder.message in requeued] + keys.revoke(expired)
+        requeued = requeue_holders([(h.message, h.delivery) for h in expired if h.delivery is not None])
+        # Requeued jobs have already released their keys. A job whose row was locked is still alive, and `keys.revoke`
+        # checks its lease again, so it keeps its key.
+        return [holder.key for holder in expired if holder.message in requeued] + keys.revoke(expired)
 
-    for key in retrying(transition):
+    for key in atomically(transition):
         signals.key_taken_over.send_robust(sender=None, key=key)
 
 
@@ -165,31 +162,24 @@ def _free_slots(
     """
     if not seen:
         return 0
-    lease = f"{get_settings().VISIBILITY_TIMEOUT} seconds"
-    ids = sorted(slot.message for slot in seen)
 
     def transition() -> int:
-        with transaction.atomic(using=database()):
-            locked_here = {id for (id,) in sql.LOCK_UNLESS_LOCKED.tuples(ids=ids)}
-            # A second statement gets a new snapshot, so it sees renewals that committed before the rows were locked.
-            states: dict[int, LeaseStateRow] = {row.id: row for row in sql.LEASE_STATES.rows(ids=ids, lease=lease)}
-            to_requeue = [
-                RequeueRequest(row.id, row.delivery, counted=row.started, suspect=True)
-                for row in states.values()
-                if row.id in locked_here and row.leased
-                if row.lease_expired or (even_running and (only is None or (row.id, row.delivery) in only))
-            ]
-            running = {row.id for row in states.values() if row.id not in locked_here or row.leased}
-            freed = [key for _, key in slots.free_if_unchanged([slot for slot in seen if slot.message not in running])]
-            freed += slots.free(
-                sorted(
-                    requeue_runs(to_requeue, queue.SLOT_RELEASED_MESSAGE if even_running else queue.WORKER_LOST_MESSAGE)
-                )
-            )
-            promote_parked_after_commit(freed, ())
-            return len(freed)
+        locked_here, states = lock_lease_states(sorted(slot.message for slot in seen))
+        to_requeue = [
+            RequeueRequest(row.id, row.delivery, counted=row.started, suspect=True)
+            for row in states
+            if row.id in locked_here and row.leased
+            if row.lease_expired or (even_running and (only is None or (row.id, row.delivery) in only))
+        ]
+        running = {row.id for row in states if row.id not in locked_here or row.leased}
+        freed = [key for _, key in slots.free_if_unchanged([slot for slot in seen if slot.message not in running])]
+        freed += slots.free(
+            sorted(requeue_runs(to_requeue, queue.SLOT_RELEASED_MESSAGE if even_running else queue.WORKER_LOST_MESSAGE))
+        )
+        promote_parked_after_commit(freed, ())
+        return len(freed)
 
-    return retrying(transition)
+    return atomically(transition)
 
 
 def release(key: str, *, even_running: bool = False, only: Collection[tuple[int, int]] | None = None) -> int:
@@ -221,13 +211,12 @@ def discard_parked(
     highest = 2**63 - 1 if up_to is None else up_to
 
     def transition() -> int:
-        with transaction.atomic(using=database()):
-            ids = parked.of_key(waits_for, stored(key), highest, operations.MAX_DISCARDS_PER_TRANSACTION, seen_at)
-            gone = parked.discard(ids)
-            end(gone)
-            return len(gone)
+        ids = parked.of_key(waits_for, stored(key), highest, operations.MAX_DISCARDS_PER_TRANSACTION, seen_at)
+        gone = parked.discard(ids)
+        end(gone)
+        return len(gone)
 
     total = 0
-    while count := retrying(transition):
+    while count := atomically(transition):
         total += count
     return total

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import TypeVar
 
 import psycopg
-from django.db import InterfaceError, OperationalError, connections
+from django.db import InterfaceError, OperationalError, connections, transaction
 
 from django_pgbus.conf import database
 
@@ -76,3 +76,8 @@ def retrying(transition: Callable[[], T], *, attempts: int = MAX_ATTEMPTS) -> T:
                 raise
             time.sleep(random.uniform(0, 0.01 * 2**attempt))  # noqa: S311
     raise AssertionError("unreachable")
+
+
+def atomically(transition: Callable[[], T]) -> T:
+    """Call `transition` in a transaction, or in a savepoint of the caller's, and retry it as `retrying` does."""
+    return retrying(transaction.atomic(using=database())(transition))

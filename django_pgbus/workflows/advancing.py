@@ -122,6 +122,6 @@ def _stop_cancelled(links: Mapping[int, NewJob]) -> set[int]:
     stopped = {id for (id,) in rows}
     # A chain that was cut short is a failure of its batch, although each link that ran has succeeded.
     batches = {work.id: work.batch for work in works if work.id is not None and work.id in stopped}
-    counts.added(batches.values())
+    counts.count(added=batches.values())
     end(EndedJob(id, "discarded", batch) for id, batch in batches.items())
     return stopped

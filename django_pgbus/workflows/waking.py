@@ -14,12 +14,9 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from django.db import transaction
-
-from django_pgbus.conf import database
 from django_pgbus.jobs import hooks, parked
 from django_pgbus.jobs.outcomes import ReadyRow, Rescheduled, notify_ready
-from django_pgbus.postgres import retrying
+from django_pgbus.postgres import atomically
 from django_pgbus.postgres.after_commit import collect
 from django_pgbus.queues import sql, wake
 from django_pgbus.workflows import mailbox
@@ -109,14 +106,13 @@ def _wake(sleepers: Sequence[Sleeper]) -> int:
     waits = mailbox.arrays(sleepers)
 
     def transition() -> tuple[list[ReadyRow], set[parked.Awaited], int]:
-        with transaction.atomic(using=database()):
-            delayed = [id for (id,) in mailbox_sql.LOCK_DELAYED.tuples(**waits)]
-            ready: list[ReadyRow] = sql.RUN_NOW.rows(ids=delayed) if delayed else []
-            limited = mailbox_sql.LOCK_PARKED.tuples(**waits) if len(delayed) < len(sleepers) else []
-            awaited = set(parked.make_due_now([id for (id,) in limited]).values())
-            return ready, awaited, mailbox_sql.END_WAITS.count(**waits)
+        delayed = [id for (id,) in mailbox_sql.LOCK_DELAYED.tuples(**waits)]
+        ready: list[ReadyRow] = sql.RUN_NOW.rows(ids=delayed) if delayed else []
+        limited = mailbox_sql.LOCK_PARKED.tuples(**waits) if len(delayed) < len(sleepers) else []
+        awaited = set(parked.make_due_now([id for (id,) in limited]).values())
+        return ready, awaited, mailbox_sql.END_WAITS.count(**waits)
 
-    ready, awaited, ended = retrying(transition)
+    ready, awaited, ended = atomically(transition)
     notify_ready(ready)
     if awaited:
         hooks.promote(awaited)

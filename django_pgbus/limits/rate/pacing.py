@@ -6,16 +6,13 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from django.db import transaction
-
-from django_pgbus.conf import database
 from django_pgbus.jobs import parked
 from django_pgbus.jobs.document import options_in
 from django_pgbus.jobs.outcomes import ReadyRow
 from django_pgbus.limits.rate import policy as rate_limits
 from django_pgbus.limits.rate import tokens
 from django_pgbus.limits.rate.policy import BoundRate
-from django_pgbus.postgres import retrying
+from django_pgbus.postgres import atomically
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery, StartWindow
@@ -106,14 +103,9 @@ def release_due() -> float:
 
     Locks: rate_limits (skipping), blocked_executions (skipping).
     """
-
-    def transition() -> list[ReadyRow]:
-        with transaction.atomic(using=database()):
-            return tokens.release(tokens.lock_due(tokens.MAX_KEYS))
-
     if (seconds := tokens.next_release_in()) > 0:  # Usually another worker has been faster.
         return seconds
-    parked.announce(retrying(transition))
+    parked.announce(atomically(lambda: tokens.release(tokens.lock_due(tokens.MAX_KEYS))))
     return tokens.next_release_in()
 
 
@@ -125,12 +117,7 @@ def release_expired() -> int:
 
     Locks: blocked_executions (skipping).
     """
-
-    def transition() -> list[ReadyRow]:
-        with transaction.atomic(using=database()):
-            return parked.promote(tokens.lock_expired())
-
-    return parked.announce(retrying(transition))
+    return parked.announce(atomically(lambda: parked.promote(tokens.lock_expired())))
 
 
 def release_keys(keys: Iterable[str], *, even_planned: bool = False) -> int:

@@ -63,9 +63,9 @@ from django_pgbus.tasks.execution.reporting import (
     send_safely,
 )
 from django_pgbus.tasks.execution.runnable import Call, Runnable, load
-from django_pgbus.tasks.execution.running_result import history
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS, TimeoutWatch
 from django_pgbus.tasks.masking import Masked
+from django_pgbus.tasks.results import history
 
 __all__ = ["START_RETRY_SECONDS", "Committed", "Executor", "JobRun", "Outcome", "Requeued", "Superseded"]
 

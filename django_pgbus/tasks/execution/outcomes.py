@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import time
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any, Final
 
 from django_pgbus import signals
@@ -14,6 +14,7 @@ from django_pgbus.jobs.document import options_in
 from django_pgbus.jobs.outcomes import (
     EXPIRED,
     AwaitedStep,
+    BareOutcome,
     Cancelled,
     DeadLettered,
     Rescheduled,
@@ -28,28 +29,16 @@ from django_pgbus.tasks.execution.reporting import send_safely
 from django_pgbus.tasks.execution.runnable import Call
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Committed:
+class Committed(BareOutcome):
     """A transactional job succeeded. Its own transaction archived it, so there is nothing left to write."""
 
-    delivery: Delivery
-    ran_for: float
 
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Superseded:
+class Superseded(BareOutcome):
     """The job lost its lease, and another worker may have claimed it. Nothing is written for this run."""
 
-    delivery: Delivery
-    ran_for: float
 
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Requeued:
+class Requeued(BareOutcome):
     """The run was stopped by a shutdown, or started too late for its rate limit. It does not count as an attempt."""
-
-    delivery: Delivery
-    ran_for: float
 
 
 Outcome = StoredOutcome | Requeued | Committed | Superseded

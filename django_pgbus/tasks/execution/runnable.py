@@ -28,7 +28,7 @@ from django_pgbus.jobs.document import PLAIN_PREFIX, JobOptions, options_in
 from django_pgbus.postgres.values import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery, current_job
 from django_pgbus.signals import asend_to_each, send_to_each
-from django_pgbus.tasks import payload
+from django_pgbus.tasks import payload, results
 from django_pgbus.tasks.compat import (
     AnyTask,
     AnyTaskResult,
@@ -38,7 +38,6 @@ from django_pgbus.tasks.compat import (
     task_finished,
     task_started,
 )
-from django_pgbus.tasks.execution import running_result
 from django_pgbus.tasks.listeners import has_effect, only_django_listens
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import secrets_of, without
@@ -164,7 +163,7 @@ class RunnableTask(Runnable):
             delivery, task = call.delivery, self.task
             if (task.queue_name, task.priority, task.backend) != (delivery.queue, delivery.priority, delivery.backend):
                 task = as_stored(task, delivery, task.backend)
-            call.subject = running_result.running(
+            call.subject = results.running(
                 task=task,
                 id=delivery.id,
                 backend=delivery.backend,
