@@ -29,6 +29,8 @@ from typing import Any, Literal, get_args, get_origin, get_type_hints
 DOCS = Path(__file__).resolve().parent
 ROOT = DOCS.parent
 PACKAGE = ROOT / "django_pgbus"
+LOCKS = re.compile(r"Locks: ([^.]*)\.")
+JOB_TABLES = re.compile(r"\b(messages|delayed|dead_letters|blocked_executions|batches|rate_limits)\b")
 
 
 # --- settings -----------------------------------------------------------------------------------------
@@ -915,17 +917,31 @@ def layers() -> str:
     return _table(("Layer (imports only from the rows below it)",), rows)
 
 
-def transitions() -> str:
-    """Return the functions that change the state of a job or a batch, with the locks that they take."""
-    homes = sorted((PACKAGE / "jobs").glob("*.py"))
-    rows = []
-    for function in (node for home in homes for node in ast.parse(home.read_text(encoding="utf-8")).body):
-        if not isinstance(function, ast.FunctionDef) or function.name.startswith("_"):
+def find_transitions() -> Iterator[tuple[str, str, str]]:
+    """
+    Yield the module, name and docstring of each function that changes the state of a job, a batch or a queue.
+
+    These are the public functions with a `Locks:` line in the modules that begin transactions, or call an operation that
+    does. Outside `jobs/`, they must lock one of JOB_TABLES. Sweeps have a table of their own.
+    """
+    for file in sorted(PACKAGE.rglob("*.py"), key=lambda file: (file.parent.name != "jobs", file)):
+        source = file.read_text(encoding="utf-8")
+        if file.name == "sweeps.py" or not re.search(r"\b(retrying|atomically|all_or_each|operations\.\w+)\(", source):
             continue
-        text = " ".join((ast.get_docstring(function) or "").split())
-        locks = re.search(r"Locks: ([^.]*)\.", text)
-        if locks:
-            rows.append((f"`{function.name}`", _first_sentence(text), locks[1]))
+        for node in ast.parse(source).body:
+            if isinstance(node, ast.FunctionDef) and not node.name.startswith("_"):
+                text = " ".join((ast.get_docstring(node) or "").split())
+                locks = LOCKS.search(text)
+                if locks and (file.parent == PACKAGE / "jobs" or JOB_TABLES.search(locks[1])):
+                    yield ".".join(file.relative_to(PACKAGE).with_suffix("").parts), node.name, text
+
+
+def transitions() -> str:
+    """Return the transitions, with the locks that they take."""
+    rows = [
+        (f"`{module}.{name}`", _first_sentence(text), LOCKS.findall(text)[0])
+        for module, name, text in find_transitions()
+    ]
     return _table(("Function", "What it does", "Locks"), rows)
 
 
@@ -1082,7 +1098,7 @@ PAGES: dict[str, tuple[str, Callable[[], str]]] = {
     "reference/tables.md": ("the models", lambda: f"{TABLES_INTRO}\n\n{tables()}"),
     "architecture/_lock_order.md": ("django_pgbus/postgres/locks.py", lock_order),
     "architecture/_layers.md": ("pyproject.toml", layers),
-    "architecture/_transitions.md": ("django_pgbus/jobs/", transitions),
+    "architecture/_transitions.md": ("django_pgbus/", transitions),
 }
 
 

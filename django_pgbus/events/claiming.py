@@ -81,7 +81,7 @@ def decide(
 
     The caller must have locked the message rows of `leased`. `known` holds the claims that were read before that.
 
-    Locks: processed_events, and again messages.
+    Locks: processed_events (and again the rows of `leased`).
     """
     decisions = EventDecisions()
     decisions.picked.lost += [delivery for delivery in deliveries if delivery not in leased]

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import inspect
 import json
 import re
 import uuid
 from collections.abc import Callable
 from datetime import timedelta
+from functools import partial
+from operator import attrgetter
 from typing import Any
 
 import pytest
@@ -16,11 +17,13 @@ from django.utils import timezone
 
 from django_pgbus import Batch, limits_rate, task
 from django_pgbus.batches import finish
-from django_pgbus.jobs import claim as job_claim
-from django_pgbus.jobs import end, operations, recover
-from django_pgbus.jobs.claim import pick_up, promote_supported, supported_keys
-from django_pgbus.jobs.outcomes import HeldMessage
-from django_pgbus.limits import promoting
+from django_pgbus.events import claiming
+from django_pgbus.jobs import constraints, create, end, operations, parked, recover
+from django_pgbus.jobs.claim import lock_leased, pick_up, promote_supported
+from django_pgbus.jobs.outcomes import Cancelled, EndedJob, HeldMessage
+from django_pgbus.limits import acquiring, promoting
+from django_pgbus.limits.concurrency import slots
+from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.rate import pacing
 from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.models import (
@@ -40,15 +43,16 @@ from django_pgbus.models import (
 )
 from django_pgbus.postgres import LOCK_ORDER
 from django_pgbus.queues import sql
-from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import StartWindow
 from django_pgbus.streams import appending, logs
 from django_pgbus.tasks import lifecycle, rules
 from django_pgbus.worker.loops.sweeps import SWEEPS
-from django_pgbus.workflows import hooks, mailbox
+from django_pgbus.workflows import hooks, mailbox, waking
 from tests.architecture.statements import LockGuard, LockOrderBroken
+from tests.docs.pages import generator
 from tests.events.sample_handlers import claim_events, publish_once
 from tests.jobs import noop
+from tests.jobs.option_tasks import debounced
 from tests.limits.constrained import (
     alone,
     enqueue,
@@ -60,7 +64,6 @@ from tests.limits.constrained import (
 )
 from tests.queueing import (
     COMMITTED,
-    DEFAULT,
     LEASE,
     claim,
     complete,
@@ -71,6 +74,7 @@ from tests.queueing import (
     make_due,
     put,
     requeue,
+    snooze,
     work,
 )
 from tests.races.guards import skipping_promotion_check
@@ -273,71 +277,126 @@ def pairs(*deliveries: Any) -> list[tuple[int, int]]:
     return [(d.id, d.delivery) for d in deliveries]
 
 
-# One case for each public function of `tasks.lifecycle`; a function without one fails below.
-CALLS: dict[str, Callable[[World], Any]] = {
-    "create": lambda w: unique_or_error.enqueue("new"),
-    "redrive": lambda w: lifecycle.redrive([w.dead.id, w.limited_dead]),
-    "promote_parked": lambda w: (w.make_room(), promoting.promote_parked(["limit-gone"], ["runs"])),
-    "promote_parked_after_commit": lambda w: promoting.promote_parked_after_commit(["limit-gone"]),
-    "release_keys": lambda w: pacing.release_keys([waiting_for_a_rate()], even_planned=True),
-    "release_due": lambda w: (waiting_for_a_rate(), pacing.release_due()),
-    "release_expired": lambda w: (expired_while_waiting(), pacing.release_expired()),
-    "replace_token": lambda w: replace_a_token(w.running),
-    "finish_batches": lambda w: finish.finish_batches([w.ended]),
-    "repair_batches": lambda w: finish.repair_batches([w.deserted]),
-    "pick_up": lambda w: pick_up(claim()),
-    "supported_keys": lambda w: supported_keys(),
-    "promote_supported": lambda w: promote_supported("default: teleport", 10),
-    "presume_dead": lambda w: promoting.presume_dead(10),
-    "release": lambda w: promoting.release("limit-runs", even_running=True),
-    "settled": lambda w: lifecycle.settled([w.limited_running.id], claimed=pairs(w.event_running)),
-    "discard_parked": lambda w: promoting.discard_parked("limit-runs"),
-    "claim": lambda w: job_claim.claim(Claimer(), [DEFAULT], 10, uuid.uuid4(), LEASE),
-    "move_due": lambda w: recover.move_due(["default"]),
-    "run_now": lambda w: lifecycle.run_now([w.snoozed.id, w.parked_until_due, w.ready]),
-    "hand_back_running": lambda w: lifecycle.hand_back_running(
-        [w.running.id, w.marked.id, w.limited_running.id, w.event_running.id]
-    ),
-    "requeue": lambda w: recover.requeue(
-        pairs(w.running, w.marked, w.limited_running, w.event_running, w.event_marked)
-    ),
-    "requeue_uncontested": lambda w: recover.requeue_uncontested(
-        [w.running, w.marked, w.limited_running, w.event_running, w.event_marked]
-    ),
-    "reap": lambda w: recover.reap(held(w.running, w.marked, w.limited_running, w.event_running)),
-    "requeue_expired": lambda w: recover.requeue_expired([w.lapsed.id, w.marked.id, w.over.id], LEASE),
-    "complete": lambda w: complete(*map(with_next_link, (w.running, w.marked, w.limited_running)), w.event_running),
-    "reschedule": lambda w: fail(w.running, w.marked, w.limited_failing, w.event_failing),
-    "dead_letter": lambda w: dead_letter(w.running, w.marked, w.limited_running, w.event_running),
-    "settled_before": lambda w: end.settled_before([w.running, w.done]),
-    "discard": lambda w: lifecycle.discard([*w.all, w.handed_back, w.event_back]),
-    "cancel_children": lambda w: hooks.cancel_children([w.parent_of(*w.all, w.handed_back, w.event_back)]),
-    "discard_dead": lambda w: lifecycle.discard_dead([w.dead.id]),
-    "discard_queued": lambda w: operations.cancel_queued([*w.all, w.handed_back, w.event_back]),
-    "fail_timed_out": lambda w: end.fail_timed_out(
-        w.limited_running.id, w.limited_running.delivery, max_attempts=5, ran_for=1, worker="w"
-    ),
-    "find": lambda w: operations.find(w.running.id),
-    "pause_queue": lambda w: lifecycle.pause_queue("other"),
-    "resume_queue": lambda w: lifecycle.resume_queue("paused"),
+def limit_of(delivery: Any) -> Any:
+    return constraints.read(delivery.constraints).get(BoundLimit)
+
+
+def cancel_runs(*deliveries: Any) -> None:
+    end.archive_cancelled([Cancelled(delivery=delivery, ran_for=0.0) for delivery in deliveries], 0.0)
+
+
+def bind_a_link(delivery: Any) -> None:
+    delivery.task = one.module_path
+    create.bind_late(delivery, ["key"], {})
+
+
+def key_of_a_silent_run() -> str:
+    id = enqueue(alone, "unanswered")
+    pick_up([delivery for delivery in claim() if delivery.id == id])
+    expire_leases(id)
+    return "unanswered"
+
+
+def time_out(delivery: Any) -> None:
+    end.fail_timed_out(delivery.id, delivery.delivery, max_attempts=5, ran_for=1, worker="w")
+
+
+# A case for each transition that the architecture page lists. It prepares the call and returns it, so that the locks of
+# the preparation do not count. A transition's cases together must lock every table that its docstring names.
+Case = Callable[[World], Callable[[], Any]]
+EVERY_KIND = attrgetter("running", "marked", "limited_running", "event_running", "event_marked")
+CASES: dict[str, list[Case]] = {
+    "jobs.create.create": [
+        lambda w: partial(debounced.enqueue, "new"),
+        lambda w: partial(unique_or_error.enqueue, "new"),
+    ],
+    "jobs.create.bind_late": [lambda w: partial(bind_a_link, w.running)],
+    "jobs.create.redrive": [lambda w: partial(create.redrive, [w.dead.id, w.limited_dead])],
+    "jobs.claim.claim": [lambda w: claim],
+    "jobs.claim.promote_supported": [lambda w: partial(promote_supported, "default: teleport", 10)],
+    "jobs.claim.pick_up": [lambda w: partial(pick_up, claim()), lambda w: partial(pick_up, claim_events())],
+    "jobs.claim.lock_leased": [lambda w: partial(lock_leased, [w.running], None)],
+    "jobs.end.end": [
+        lambda w: partial(
+            end.end,
+            [
+                EndedJob(run.id, "dead", constrained=True, event=run.event, delivery=run.delivery)
+                for run in (w.limited_running, w.event_running)
+            ],
+        )
+    ],
+    "jobs.end.complete": [
+        lambda w: partial(complete, *map(with_next_link, (w.running, w.marked, w.limited_running)), w.event_running)
+    ],
+    "jobs.end.retry": [lambda w: partial(fail, *EVERY_KIND(w))],
+    "jobs.end.snooze": [
+        lambda w: partial(snooze, w.limited_running),
+        lambda w: partial(snooze, w.running, w.marked, w.event_running),
+        lambda w: partial(suspend, w.limited_failing),
+    ],
+    "jobs.end.dead_letter": [lambda w: partial(dead_letter, *EVERY_KIND(w))],
+    "jobs.end.archive_cancelled": [lambda w: partial(cancel_runs, *EVERY_KIND(w))],
+    "jobs.end.fail_timed_out": [
+        lambda w: partial(time_out, w.limited_running),
+        lambda w: partial(time_out, w.event_running),
+    ],
+    "jobs.operations.run_now": [lambda w: partial(operations.run_now, [w.snoozed.id, w.parked_until_due, w.ready])],
+    "jobs.operations.requeue_running": [lambda w: partial(operations.requeue_running, [d.id for d in EVERY_KIND(w)])],
+    "jobs.operations.cancel": [lambda w: partial(operations.cancel, [*w.all, w.handed_back, w.event_back])],
+    "jobs.operations.cancel_queued": [
+        lambda w: partial(operations.cancel_queued, [*w.all, w.handed_back, w.event_back])
+    ],
+    "jobs.operations.discard_dead": [lambda w: partial(operations.discard_dead, [w.dead.id])],
+    "jobs.operations.pause_queue": [lambda w: partial(operations.pause_queue, "other")],
+    "jobs.operations.resume_queue": [lambda w: partial(operations.resume_queue, "paused")],
+    "jobs.parked.park": [
+        lambda w: partial(parked.park, [parked.ParkRequest(w.limited_running, limit_of(w.limited_running), None)])
+    ],
+    "jobs.parked.make_due": [lambda w: partial(parked.make_due, ["default"])],
+    "jobs.parked.make_due_now": [lambda w: partial(parked.make_due_now, [w.parked_until_due])],
+    "jobs.parked.promote_after_commit": [lambda w: partial(parked.promote_after_commit, [("semaphore", "limit-gone")])],
+    "jobs.parked.of_key": [lambda w: partial(parked.of_key, "semaphore", "limit-runs", 2**62, 10)],
+    "jobs.parked.discard": [lambda w: partial(parked.discard, [w.parked_until_due])],
+    "jobs.recover.move_due": [lambda w: partial(recover.move_due, ["default"])],
+    "jobs.recover.requeue": [lambda w: partial(recover.requeue, pairs(*EVERY_KIND(w)))],
+    "jobs.recover.requeue_uncontested": [lambda w: partial(recover.requeue_uncontested, EVERY_KIND(w))],
+    "jobs.recover.reap": [lambda w: partial(recover.reap, held(*EVERY_KIND(w)))],
+    "jobs.recover.requeue_expired": [
+        lambda w: partial(recover.requeue_expired, [w.lapsed.id, w.marked.id, w.over.id], LEASE)
+    ],
+    "jobs.recover.requeue_holders": [lambda w: partial(recover.requeue_holders, pairs(w.lapsed))],
+    "jobs.recover.requeue_runs": [
+        lambda w: partial(recover.requeue_runs, [recover.RequeueRequest(*d.token) for d in EVERY_KIND(w)])
+    ],
+    "batches.finish.reopen": [lambda w: partial(finish.reopen, w.deserted)],
+    "batches.finish.finish_batches": [lambda w: partial(finish.finish_batches, [w.ended])],
+    "batches.finish.repair_batches": [lambda w: partial(finish.repair_batches, [w.deserted])],
+    "events.claiming.acquire": [lambda w: partial(claiming.acquire, claim_events())],
+    "limits.acquiring.acquire": [lambda w: partial(acquiring.acquire, claim())],
+    "limits.concurrency.slots.promote": [lambda w: w.make_room() or partial(slots.promote_until_full, ["limit-gone"])],
+    "limits.promoting.promote_parked": [
+        lambda w: w.make_room() or partial(promoting.promote_parked, ["limit-gone"], ["runs"])
+    ],
+    "limits.promoting.free_expired_keys": [lambda w: partial(promoting.free_expired_keys, [key_of_a_silent_run()])],
+    "limits.promoting.presume_dead": [lambda w: partial(promoting.presume_dead, 10)],
+    "limits.promoting.release": [lambda w: partial(promoting.release, "limit-runs", even_running=True)],
+    "limits.promoting.discard_parked": [lambda w: partial(promoting.discard_parked, "limit-runs")],
+    "limits.rate.pacing.replace_token": [lambda w: partial(replace_a_token, w.running)],
+    "limits.rate.pacing.release_due": [lambda w: waiting_for_a_rate() and pacing.release_due],
+    "limits.rate.pacing.release_expired": [lambda w: expired_while_waiting() or pacing.release_expired],
+    "limits.rate.pacing.release_keys": [
+        lambda w: partial(pacing.release_keys, [waiting_for_a_rate()], even_planned=True)
+    ],
+    "workflows.hooks.cancel_children": [
+        lambda w: partial(hooks.cancel_children, [w.parent_of(*w.all, w.handed_back, w.event_back)])
+    ],
+    "workflows.waking.wake_missed": [lambda w: w.leave_behind() or waking.wake_missed],
 }
-# A second case for the functions that lock more tables for an event handler's job or for a workflow.
-SECOND_CALLS: dict[str, Callable[[World], Any]] = {
-    "pick_up": lambda w: pick_up(claim_events()),
-    "reschedule": lambda w: suspend(w.failing),
-    "fail_timed_out": lambda w: end.fail_timed_out(
-        w.event_running.id, w.event_running.delivery, max_attempts=5, ran_for=1, worker="w"
-    ),
-}
-FUNCTIONS = {
-    name: value
-    for name, value in vars(lifecycle).items()
-    if inspect.isfunction(value) and value.__module__.startswith(lifecycle.__name__) and not name.startswith("_")
-}
+TRANSITIONS = {f"{module}.{name}": doc for module, name, doc in generator().find_transitions()}
 
 
 def test_every_transition_has_a_case() -> None:
-    assert set(CALLS) == set(FUNCTIONS)
+    assert set(CASES) == set(TRANSITIONS)
 
 
 def locked_by(call: Callable[[], Any], doc: str) -> list[str]:
@@ -357,12 +416,10 @@ def locked_by(call: Callable[[], Any], doc: str) -> list[str]:
             return list(guard.held)
 
 
-@pytest.mark.parametrize("name", FUNCTIONS)
+@pytest.mark.parametrize("name", TRANSITIONS)
 def test_a_transition_takes_only_its_declared_locks_and_in_order(name: str) -> None:
-    world, doc = World(), FUNCTIONS[name].__doc__ or ""
-    locked = locked_by(lambda: CALLS[name](world), doc)
-    if name in SECOND_CALLS:
-        locked += [table for table in locked_by(lambda: SECOND_CALLS[name](world), doc) if table not in locked]
+    world, doc = World(), TRANSITIONS[name]
+    locked = list(dict.fromkeys(table for case in CASES[name] for table in locked_by(case(world), doc)))
     (promised,) = re.findall(r"Locks: ([^.]*)\.", doc) or ["none"]
     tables = [table for table in re.sub(r"\(.*?\)", "", promised).replace(" ", "").split(",") if table != "none"]
     assert locked == tables
