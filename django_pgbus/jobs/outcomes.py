@@ -140,6 +140,7 @@ class EndedJob:
     delivery: int = 0  # the number of the job's last claim; set if `event` is
     is_parent: bool = False  # whether the job may have child jobs, which must be cancelled with it
     force: bool = False  # whether the job was cancelled with `force=True`
+    parked_for: str = ""  # what the job was parked for, if it was and the caller knows
     outcome: StoredOutcome | None = None  # set if a worker is storing the outcome of a run
 
     @classmethod

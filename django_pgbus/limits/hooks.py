@@ -33,7 +33,9 @@ def on_end(jobs: Sequence[EndedJob]) -> None:
     ended = [job.id for job in jobs if job.state != "waiting"]
     waiting = [job.id for job in jobs if job.state == "waiting"]
     semaphores: list[str] = []
-    if may_hold_anything or any(one.get(BoundLimit) for one in bound):
+    # Of the parked jobs, only those that wait for a rate limit hold a slot.
+    may_hold_slots = may_hold_anything and any(job.parked_for not in ("semaphore", "key") for job in jobs)
+    if may_hold_slots or any(one.get(BoundLimit) for one in bound):
         snoozed = {job.id for job in jobs if isinstance(job.outcome, Rescheduled) and job.outcome.reason == "snoozed"}
         semaphores = slots.free(sorted({*ended, *snoozed}))
         slots.stop_leases([id for id in waiting if id not in snoozed])

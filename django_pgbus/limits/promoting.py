@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
 from itertools import product
 from typing import Any, Final
 
@@ -116,7 +117,7 @@ def free_expired_keys(wanted: Sequence[str]) -> None:
     """
     Free those of the given uniqueness keys that are held by a job without a valid lease. Requeue each such job first.
 
-    Locks: messages (skipping), uniqueness_keys.
+    Locks: messages (skipping), semaphore_slots, uniqueness_keys.
     """
     lease = get_settings().VISIBILITY_TIMEOUT
     expired = keys.expired_holders(wanted, lease)
@@ -213,7 +214,7 @@ def discard_parked(
     def transition() -> int:
         ids = parked.of_key(waits_for, stored(key), highest, operations.MAX_DISCARDS_PER_TRANSACTION, seen_at)
         gone = parked.discard(ids)
-        end(gone)
+        end(replace(job, parked_for=waits_for) for job in gone)
         return len(gone)
 
     total = 0
