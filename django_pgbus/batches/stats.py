@@ -114,7 +114,7 @@ class Unfinished:
 def unfinished() -> Unfinished:
     """Return the number of unfinished batches and the age of the oldest one."""
     row = sql.COUNT_UNFINISHED.row(limit=MAX_COUNT)
-    return Unfinished(number=Count.capped(row.number), oldest=row.oldest)
+    return Unfinished(number=Count.capped(row.number, MAX_COUNT), oldest=row.oldest)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -144,11 +144,11 @@ def member_counts(id: int) -> Places:
     # If counting stopped at the limit, the ready and running counts are both lower bounds: an unread job may be either.
     more = row.in_line > MAX_COUNT
     return Places(
-        ready=Count.capped(row.ready, more=more),
-        running=Count.capped(row.running, more=more),
-        delayed=Count.capped(row.delayed),
-        parked=Count.capped(row.parked),
-        dead=Count.capped(row.dead),
+        ready=Count.capped(row.ready, MAX_COUNT, more=more),
+        running=Count.capped(row.running, MAX_COUNT, more=more),
+        delayed=Count.capped(row.delayed, MAX_COUNT),
+        parked=Count.capped(row.parked, MAX_COUNT),
+        dead=Count.capped(row.dead, MAX_COUNT),
     )
 
 

@@ -86,11 +86,11 @@ def counts() -> Counts:
     # If counting stopped at the limit, the ready and running counts are both lower bounds: an unread job may be either.
     more = row.in_line > MAX_COUNT
     return Counts(
-        ready=Count.capped(row.ready, more=more),
-        running=Count.capped(row.running, more=more),
-        delayed=Count.capped(row.delayed),
-        dead=Count.capped(row.dead),
-        processed=Count.capped(row.processed),
+        ready=Count.capped(row.ready, MAX_COUNT, more=more),
+        running=Count.capped(row.running, MAX_COUNT, more=more),
+        delayed=Count.capped(row.delayed, MAX_COUNT),
+        dead=Count.capped(row.dead, MAX_COUNT),
+        processed=Count.capped(row.processed, MAX_COUNT),
     )
 
 
@@ -200,9 +200,9 @@ def counters() -> ClaimCounts:
     row = stats_sql.COUNTERS.row(limit=MAX_COUNT, lease=_lease())
     more = row.pending > MAX_COUNT
     return ClaimCounts(
-        running=Count.capped(row.pending - row.silent, more=more),
-        silent=Count.capped(row.silent, more=more),
-        completed=Count.capped(row.completed),
+        running=Count.capped(row.pending - row.silent, MAX_COUNT, more=more),
+        silent=Count.capped(row.silent, MAX_COUNT, more=more),
+        completed=Count.capped(row.completed, MAX_COUNT),
     )
 
 

@@ -297,7 +297,7 @@ def test_no_claim_is_unresponsive_for_one_lease_after_a_server_restart(
     monkeypatch: pytest.MonkeyPatch, admin_client: Client
 ) -> None:
     monkeypatch.undo()
-    for name in ("COUNTS", "CLAIMS"):
+    for name in ("COUNTERS", "CLAIMS"):
         now = getattr(stats_sql, name).sql.replace(UP_SINCE, "statement_timestamp()")
         monkeypatch.setattr(stats_sql, name, Statement(sql=now))
     rows.a_claim(rows.a_delayed(**rows.event()), leased_until=rows.now() - timedelta(seconds=20))
