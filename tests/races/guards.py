@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from django_pgbus.batches import finish
+from django_pgbus.events import claiming
 from django_pgbus.jobs import claim, constraints, create, end, operations, parked, recover
 from django_pgbus.limits import acquiring, promoting
 from django_pgbus.limits import hooks as limit_hooks
@@ -19,7 +20,7 @@ from django_pgbus.queues.message import Delivery
 from tests.limits.constrained import claim_and_pick_up, enqueue
 from tests.sessions import POLL_SECONDS, TIMEOUT_SECONDS, Session
 
-LIFECYCLE_MODULES = (claim, end, create, operations, recover, promoting, limit_hooks, acquiring)
+LIFECYCLE_MODULES = (claim, end, create, operations, recover, promoting, limit_hooks, acquiring, claiming)
 
 
 def patch_lifecycle(monkeypatch: pytest.MonkeyPatch, name: str, replacement: Any) -> None:
