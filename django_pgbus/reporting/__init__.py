@@ -1,1 +1,1 @@
-"""Read-only analysis for operators: overall health, why a job waits, and the checks of `pgbus_doctor`."""
+"""What operators see: masked views, searches and health, which the admin, the command line and MCP only render."""

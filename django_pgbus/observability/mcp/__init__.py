@@ -8,7 +8,7 @@ Arguments, results, tracebacks and event data are redacted unless `PGBUS["MCP_PA
 them. Values declared as sensitive stay masked even then. Names and keys are returned, since they explain why a job
 waits.
 
-    manage.py pgbus_mcp          serves over stdin and stdout, for a local client (`stdio.py`)
+    manage.py pgbus_mcp          serves over stdin and stdout, for a local client
     asgi.with_mcp(application)   serves over HTTP next to a Django application, with a bearer token
 
 This package requires the `mcp` extra. The rest of pgbus does not depend on it.
