@@ -9,7 +9,7 @@ from datetime import timedelta
 
 import pytest
 from asgiref.sync import async_to_sync
-from django.db import connection, transaction
+from django.db import connection
 from django.utils import timezone
 
 from django_pgbus import Batch, cancel, enqueue_many, run_schedule, schedule, workflows
@@ -282,11 +282,11 @@ def test_an_option_applies_and_leaves_nothing_behind(option, way, endings, annou
     assert_applies(task, way, id)
     for ending in endings:
         tasks.depths.clear()
-        created = transaction.savepoint()  # Not atomic(), inside which a workflow cannot run.
+        execute("SAVEPOINT created")  # Not atomic(), inside which a workflow cannot run.
         assert ending(id) == operations.find(id).state, ending.__name__
         run_enqueued(raise_failures=False)  # the rest of its chain, its parent and the end of its batch
         assert_nothing_is_left()
-        transaction.savepoint_rollback(created)
+        execute("ROLLBACK TO SAVEPOINT created")
 
 
 def assert_nothing_is_left():
