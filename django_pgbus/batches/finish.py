@@ -20,7 +20,7 @@ from django.db import connections, transaction
 from django_pgbus import signals
 from django_pgbus.batches import counts, sql
 from django_pgbus.conf import database
-from django_pgbus.jobs import create
+from django_pgbus.jobs import create, hooks
 from django_pgbus.jobs.document import Document, storable_headers
 from django_pgbus.jobs.outcomes import AdmissionResult, KeyConflict, NewJob
 from django_pgbus.limits.promoting import promote_parked_after_commit
@@ -29,7 +29,6 @@ from django_pgbus.postgres import is_connection_loss, retrying
 from django_pgbus.postgres.after_commit import collect
 from django_pgbus.postgres.keys import shown, stored
 from django_pgbus.tasks import tracing
-from django_pgbus.workflows import mailbox, store, waking
 
 # The most times that one call of `finish_batches` checks whether its batches have ended. A periodic sweep finishes
 # any that are left.
@@ -120,7 +119,7 @@ def finish_batches(ids: Iterable[int]) -> int:
     Locks: batches (skipping), batch_counts, uniqueness_keys.
     """
     pending_ids = set(ids)
-    finished, freed, to_wake = 0, [], []
+    finished, freed, awaited = 0, [], []
     for _ in range(MAX_ROUNDS):
         unfinished = [one for one in counts.totals(pending_ids) if one.finished_at is None] if pending_ids else []
         ended = [one.id for one in unfinished if not one.outstanding]
@@ -142,14 +141,15 @@ def finish_batches(ids: Iterable[int]) -> int:
             if row is not None:
                 finished += 1
                 if row.awaited:
-                    to_wake.append(store.wake_key(id))
+                    awaited.append(id)
                 signals.batch_finished.send_robust(
                     sender=None, id=row.id, total=row.total, succeeded=row.succeeded, failed=row.failed
                 )
         if not locked:
             break  # Other processes have locked all these batches, and will check them again.
         pending_ids &= {one.id for one in unfinished}
-    waking.wake_after_commit(to_wake)
+    if awaited:
+        hooks.after_awaited_batches(awaited)
     promote_parked_after_commit((), freed)
     return finished
 
@@ -184,7 +184,7 @@ def _finish_one(id: int) -> tuple[Any, list[str], bool]:
             freed = keys.free([id])
             callbacks.extend(_enqueue_callbacks(row))
             if row.awaited:
-                mailbox.post(store.wake_key(id))
+                hooks.on_awaited_batch_finished(id)
             return row, freed, True
 
     outcome = retrying(transition)

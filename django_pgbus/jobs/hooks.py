@@ -119,3 +119,16 @@ def promote(awaited: Collection[tuple[str, str]], *, eager: bool = False) -> int
 
     `awaited` holds (`waits_for`, key) pairs. With `eager`, also do the work that is normally left to running workers.
     """
+
+
+# --- Batches that a job waits for -----------------------------------------------------------------------------
+
+
+@Hook
+def on_awaited_batch_finished(id: int) -> None:
+    """Record for the waiting job that the batch has finished, in the transaction that finishes it."""
+
+
+@Hook
+def after_awaited_batches(ids: Sequence[int]) -> None:
+    """Wake the jobs that wait for these batches. The `atomic()` blocks that finished them have ended."""

@@ -47,8 +47,6 @@ def _statement(template: LogStatement, stream: int) -> Statement:
     return Statement(sql=template.sql.replace(ANY_LOG, log_table(stream)), locks=template.locks)
 
 
-# The statements for consumer groups are in `sql/`.
-
 # --- streams --------------------------------------------------------------------------------------------
 
 # Finds a stream by name. `is_settled` is false if the current transaction created the row. It may still roll back, so

@@ -833,7 +833,7 @@ READ_POSITIONS = LogStatement(
     """
 )
 # Stores the outcome of handling several postponed entries of one key together. The retry entries at `positions` are
-# updated and kept, and the others are deleted. As with the COMMIT statement in ranges.py, nothing is written if the worker
+# updated and kept, and the others are deleted. As with the statement that commits a range, nothing is written if the worker
 # has lost the lease on any of them.
 END_BACKLOG = Statement(
     sql="""

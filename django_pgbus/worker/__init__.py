@@ -5,11 +5,12 @@ The worker: the long-running processes that `manage.py runworker` starts.
 `run.py` for the supervisor and at `process.py` for a worker process.
 
 - `supervisor/` starts, replaces and stops worker processes, and requeues their jobs after a crash.
-- `loops/` holds the background threads that claim jobs, store outcomes, send heartbeats and do maintenance.
+- `loops/` holds the background threads that claim jobs, store outcomes, send heartbeats and do maintenance. Streams,
+  schedules and inboxes have a `loop.py` in their own folders.
 - `pools/` holds the threads and the event loop in which jobs run.
 - `isolation/` keeps one job's connections, threads and subprocesses from affecting the next job.
-- `ipc/` holds the pipe and shared memory between a worker process and the supervisor.
-- `config.py` and `options.py` parse the configuration, and `shutdown.py` handles stop signals.
+- `reports.py` and `shared_memory.py` are the pipe and shared memory between a worker process and the supervisor.
+- `config.py` parses the configuration, and `shutdown.py` handles stop signals.
 - `models.py`, `sql.py` and `stats.py` cover the tables of running workers and of leader election.
 
 A job that a shutdown interrupts is requeued once its process has exited, and no attempt is counted. After a crash, a

@@ -8,7 +8,7 @@ from django_pgbus.jobs import create, operations
 from django_pgbus.jobs.outcomes import EndedJob, Rescheduled
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery
-from django_pgbus.workflows import advancing, store, waking
+from django_pgbus.workflows import advancing, mailbox, store, waking
 
 
 def on_link_returned(delivery: Delivery, result: str) -> None:
@@ -36,6 +36,16 @@ def on_cancel_requested(ids: Collection[int], *, force: bool) -> None:
     its children while the request waited for its row.
     """
     wake.once_committed(lambda: cancel_children(ids, force=force))
+
+
+def on_awaited_batch_finished(id: int) -> None:
+    """Leave a message for the workflow that gathers the batch."""
+    mailbox.post(store.wake_key(id))
+
+
+def after_awaited_batches(ids: Sequence[int]) -> None:
+    """Wake the workflows that gather these batches."""
+    waking.wake_after_commit([store.wake_key(id) for id in ids])
 
 
 def cancel_children(parents: Iterable[int], *, force: bool = False) -> int:

@@ -52,7 +52,7 @@ class ChildState:
         self.done = 0
         self.timed_out: TimedOut | None = None
         self.leaving: int | None = None
-        self.start_error: tuple[str, bool] | None = None  # the exception that ended the process; see start_failures.py
+        self.start_error: tuple[str, bool] | None = None  # the exception that ended the process; see exit_codes.py
         self.declared = False  # the process has written its event subscriptions
         self.ran: frozenset[int] | None = None  # the running job ids, as last read from shared memory
         # The leases on stream entries that the process last reported, by consumer group. Some may have ended since.
