@@ -41,26 +41,28 @@ FILL = {
     "pgbus_stream_exceptions": "(id, group_id, position, key) SELECT n, n / 100, n, 'k' || n",
     "pgbus_stream_routed": "(group_id, position) SELECT n / 100, n",
 }
-MODULES = {"queues", "concurrency", "uniqueness", "idempotency", "tasks", "batches", "streams"}
+MODULES = {"queues", "jobs", "limits", "uniqueness", "events", "batches", "streams"}
+# Reports for operators, which share a module with the workers' statements.
+REPORTS = {"jobs.AT_KEYS", "jobs.CONTENTS", "jobs.COUNTS", "uniqueness.KEYS", "uniqueness.OLDEST", "uniqueness.TOTAL"}
 
 # What is read from its beginning on purpose, by the name it has in the statement.
 WALKED = {
     # as far as the first row
     "queues.FIND_LEVELS": {"pgbus_messages"},
     "queues.FIND_DELAYED_QUEUES": {"pgbus_delayed"},
-    "concurrency.FIND_DUE_QUEUES": {"pgbus_blocked_executions"},
-    "tasks.ANY_WAITING": {"pgbus_blocked_executions", "pgbus_blocked_executions_1", "pgbus_delayed"},
+    "jobs.FIND_DUE_QUEUES": {"pgbus_blocked_executions"},
+    "jobs.ANY_WAITING": {"pgbus_blocked_executions", "pgbus_blocked_executions_1", "pgbus_delayed"},
     # by a sweep, once in a minute or in five
     "batches.PURGE_COUNTS": {"one"},
-    "idempotency.PURGE_ORPHANED": {"claim_1"},
+    "events.PURGE_ORPHANED": {"claim_1"},
     "streams.PURGE_DEAD": {"exception_1"},
-    "tasks.FREE_BATCH_KEYS": {"held_1"},
+    "jobs.FREE_BATCH_KEYS": {"held_1"},
     # when a process has ended, or a person rewinds
     "streams.EXPIRE_LEASES": {"lease_1"},
     "streams.DROP_LEASES": {"lease_1"},
     "streams.DROP_RETRY_ENTRIES": {"exception_1"},
 }
-OF_A_PERSON = {"concurrency.MAKE_DUE_NOW", "streams.REDRIVE"}  # no sweep runs them
+OF_A_PERSON = {"jobs.MAKE_DUE_NOW", "streams.REDRIVE"}  # no sweep runs them
 
 
 def statements():
@@ -68,9 +70,10 @@ def statements():
     return {
         f"{component}.{statement}": found
         for name, found in all_statements()
-        if (match := re.fullmatch(r"django_pgbus\.(\w+)\.sql\.(\w+)", name))
+        if (match := re.fullmatch(r"django_pgbus\.(?:limits\.)?(\w+)\.sql\.(\w+)", name))
         and (component := match[1]) in MODULES
         and (statement := match[2])
+        and f"{component}.{statement}" not in REPORTS
         and "pgbus_" in found.sql
     }
 
@@ -189,7 +192,7 @@ def passed_over(sql, params, *before):
 
 
 @pytest.mark.parametrize("planner", ["drained, then a burst"], indirect=True)
-@pytest.mark.parametrize("name", ["concurrency.PROMOTE", "concurrency.SET_CAPACITY", "uniqueness.RESERVE"])
+@pytest.mark.parametrize("name", ["jobs.PROMOTE", "limits.SET_CAPACITY", "uniqueness.RESERVE"])
 def test_on_a_callers_connection_a_table_is_read_once_at_most(planner, name):
     ids = list(range(2000, 2300))
     params = {"ids": ids, "keys": [f"k{id}" for id in ids], "capacities": ids}
@@ -226,7 +229,7 @@ def test_neither_the_dead_letters_nor_the_backlog_of_a_key_are_read(planner, nam
 
 @pytest.mark.parametrize("planner", ["full"], indirect=True)
 def test_a_bulk_that_does_not_fit_into_memory_reads_its_keys_once(planner):
-    sql, rows = statements()["tasks.ADMIT"].sql, 6000
+    sql, rows = statements()["limits.ADMIT"].sql, 6000
     params = {name: [None] * rows for name in re.findall(r"%\((\w+)\)s::\w+\[\]", sql)} | {
         "due_at": None,
         "due_in": None,
