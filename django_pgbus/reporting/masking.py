@@ -188,7 +188,13 @@ class Contents:
 
     @cached_property
     def attempts(self) -> list[AttemptInfo]:
-        """Return the recorded failed attempts, latest first. Fields that are missing or invalid are empty."""
+        """
+        Return the recorded failed attempts, latest first. Fields that are missing or invalid are empty.
+
+        Without the code, tracebacks stay as the worker masked them when it stored them. They are the only explanation of
+        a job whose task was renamed, or can be imported only on workers.
+        """
+        scrub = self.text if self.code.importable else str
         try:
             entries = json.loads(self._errors) if isinstance(self._errors, str) else self._errors
         except UNREADABLE:
@@ -197,7 +203,7 @@ class Contents:
             AttemptInfo(
                 number=entry["attempt"] if type(entry.get("attempt")) is int else None,
                 exception=exception_class(entry.get("exception")),
-                traceback=self.text(str(entry.get("traceback") or "")),
+                traceback=scrub(str(entry.get("traceback") or "")),
                 worker=str(entry.get("worker") or ""),
                 started_at=_utc(entry.get("started_at")),
                 failed_at=_utc(entry.get("failed_at")),

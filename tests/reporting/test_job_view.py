@@ -50,8 +50,8 @@ CASES = {
         {"payload": MASKED_BODY},
         SCRUBBED,
     ),
-    "missing task": ({"task": rows.GONE, "payload": rows.payload(OPEN, SECRET)}, MASK, MASK),
-    "missing handler": (rows.event({SECRET: OPEN}, task=rows.GONE_HANDLER), MASK, MASK),
+    "missing task": ({"task": rows.GONE, "payload": rows.payload(OPEN, SECRET)}, MASK, SCRUBBED),
+    "missing handler": (rows.event({SECRET: OPEN}, task=rows.GONE_HANDLER), MASK, SCRUBBED),
     "malformed payload": ({"task": f"{HERE}.guarded", "payload": MALFORMED}, MASK, MASK),
 }
 
@@ -72,7 +72,9 @@ def render(admin_client, settings):
 
 
 def failing(fields):
-    return {**fields, "errors": [rows.error(exception="builtins.ValueError", traceback=ERROR)]}
+    """Add an error. For missing code it is stored masked, as a worker stores it, because it is shown unchanged."""
+    stored = SCRUBBED if fields["task"] in (rows.GONE, rows.GONE_HANDLER) else ERROR
+    return {**fields, "errors": [rows.error(exception="builtins.ValueError", traceback=stored)]}
 
 
 @pytest.mark.parametrize("case", CASES)
@@ -87,7 +89,7 @@ def test_the_payload_and_the_traceback_are_masked(case, render):
     assert traceback in page
     assert (shown["arguments"], shown["errors"][0]["traceback"]) == (masked, traceback)
     assert answer.payload == (MASK if masked == MASK else json.dumps(masked))
-    assert answer.failed_attempts[0].traceback == traceback
+    assert answer.failed_attempts[0].traceback == (MASK if case.startswith("missing") else traceback)
 
 
 @pytest.mark.parametrize("make", [rows.a_message, rows.a_running, rows.a_delayed, rows.a_parked, rows.an_archived])

@@ -306,7 +306,7 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False, 
             replace(
                 one,
                 exception=formatting.name(one.exception),
-                traceback=payloads.text(one.traceback, show=show),
+                traceback=payloads.text(view.text(one.traceback), show=show),
                 worker=formatting.name(one.worker),
             )
             for one in view.attempts[:MAX_ATTEMPTS_SHOWN]
