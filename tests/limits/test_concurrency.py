@@ -47,7 +47,7 @@ from tests.queueing import (
 pytestmark = COMMITTED
 
 
-@fails_if(without_code("DeclaredLimit(name=limit.name, to=limit.to", "DeclaredLimit(name=limit.name, to=limit.to + 1"))
+@fails_if(without_code("replace(self, to=rule.to, duration=", "replace(self, to=rule.to + 1, duration="))
 def test_after_an_enqueue_a_task_is_ready_with_a_slot_or_parked():
     first, second = enqueue(one, "a"), enqueue(one, "a")
     assert (state(first), state(second)) == ("ready", "parked")

@@ -156,11 +156,11 @@ def test_two_movers_of_due_parked_jobs_skip_each_others_rows():
 
 def counted_with_the_lock(monkeypatch):
     """if slots were counted before the lock is had"""
-    real = slots_module._held
+    real = sql.HELD
 
     def lock(**params):
-        early = real(params["keys"])
-        monkeypatch.setattr(slots_module, "_held", lambda keys: early)
+        early = real.tuples(keys=params["keys"])
+        monkeypatch.setattr(sql, "HELD", type("Held", (), {"tuples": staticmethod(lambda keys: early)})())
         return lock_real.tuples(**params)
 
     lock_real = sql.LOCK
