@@ -198,6 +198,14 @@ def _promote_locked(locked: dict[str, int], promotable: Mapping[str, PromotableK
     return rows
 
 
+def _held(keys: Iterable[str]) -> dict[str, set[int]]:
+    """Return the slot numbers in use for each of these concurrency keys."""
+    held: dict[str, set[int]] = defaultdict(set)
+    for key, ordinal in sql.HELD.tuples(keys=list(keys)):
+        held[key].add(ordinal)
+    return held
+
+
 def _free_ordinals(held: set[int]) -> Iterator[int]:
     """
     Return an endless iterator over the slot numbers that are not in `held`, in ascending order from 1.
@@ -244,9 +252,7 @@ def reserve(wanted: Sequence[BoundLimit]) -> dict[str, deque[int]]:
             break  # All rows are locked. If one is missing, a cleanup has just deleted it, and the loop recreates it.
     if changed := {key: to for key in keys if (to := terms[key].to) != locked[key]}:
         sql.SET_CAPACITY.count(keys=list(changed), capacities=list(changed.values()))
-    held: dict[str, set[int]] = defaultdict(set)
-    for key, ordinal in sql.HELD.tuples(keys=keys):
-        held[key].add(ordinal)
+    held = _held(keys)
     limits = [terms[key].to for key in keys]
     parked = dict(sql.PARKED_BEFORE.tuples(keys=keys, limits=limits))
     free: dict[str, deque[int]] = {}

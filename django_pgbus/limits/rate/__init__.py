@@ -6,7 +6,7 @@ Each key has one row in `pgbus_rate_limits`. Its timestamp `next_at` is the whol
 
 1. It waits as a parked job, with `waits_for = 'rate'`. Workers do not read it meanwhile. They only poll the earliest
    `wake_at` of all keys.
-2. Shortly before a token is due, a worker *releases* the next job to its queue (`waiting.py`). Released jobs that have
+2. Shortly before a token is due, a worker *releases* the next job to its queue (`pacing.py`). Released jobs that have
    not been claimed count against the next release, so a backlog never moves into the queue.
 3. The worker that claims the job takes a *token*: an exact start time, less than half a second ahead (`tokens.py`).
    It holds the job until then, without a thread. A job that misses its start time needs a new token.
