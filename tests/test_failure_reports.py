@@ -25,7 +25,7 @@ from tests.queueing import COMMITTED
 from tests.running import run_burst
 from tests.tasks import troubled
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
 
 BODY = {"token": SECRET, "in": {"cards": [SECRET]}}
 

@@ -1,7 +1,7 @@
 """
 The three test tiers, as a pytest plugin.
 
-    default   unmarked tests; property tests run few examples from a fixed seed
+    default   unmarked tests and the first case of sampled tests; property tests run few examples from a fixed seed
     CI        the default tier, then the tests marked extended, mutation, processes or browser
     --all     every test, including those marked slow; property tests run at full depth from a new seed
 
@@ -51,11 +51,24 @@ def pytest_report_header(config: pytest.Config) -> str | None:
 
 @pytest.hookimpl(wrapper=True)  # After pytest-django has sorted the tests.
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]):
+    mark_further_cases(items)  # Before pytest applies `-m`.
     result = yield
     if not config.option.all:
         deselect_later_tiers(config, items)
     spread_long_tests(items)
     return result
+
+
+def mark_further_cases(items: list[pytest.Item]) -> None:
+    """Move all but the first case of each test marked `sampled` from the default tier to the CI tier."""
+    seen = set()
+    for item in items:
+        marks = {mark.name for mark in item.iter_markers()}
+        if "sampled" in marks and not marks & LATER_TIERS:
+            test = item.nodeid.partition("[")[0]
+            if test in seen:
+                item.add_marker(pytest.mark.extended)
+            seen.add(test)
 
 
 def spread_long_tests(items: list[pytest.Item]) -> None:

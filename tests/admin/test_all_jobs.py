@@ -24,7 +24,7 @@ from tests.admin.markup import outcomes
 from tests.admin.test_bounds import seed
 from tests.sessions import exceed_statement_timeout
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 
 JOBS = "admin:pgbus_message_changelist"
 SECOND = timedelta(seconds=1)

@@ -38,7 +38,7 @@ from tests.jobs import noop
 from tests.limits.constrained import one
 from tests.queueing import claim, complete, dead_letter, fail, long_server_uptime  # noqa: F401
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 MODEL = "batch"
 
 

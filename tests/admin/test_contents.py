@@ -13,7 +13,7 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.models import Message
 from tests.admin import rows
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
 
 CHARGE = "tests.admin.tasks.charge"
 SECRET = "tok_live_31337"

@@ -36,7 +36,7 @@ from tests.events import sample_handlers
 from tests.events.sample_handlers import ONCE
 from tests.queueing import complete
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 PAGE = "admin:pgbus_subscription_changelist"
 RECEIPT = "tests.admin.handlers.receipt"
 SECRET = "tok_live_31337"

@@ -25,7 +25,7 @@ from tools.scale import pages
 from tools.scale.pages import Examples, Page, every_page
 from tools.scale.seed import seed
 
-pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300), pytest.mark.extended]
 
 ROWS: Final = 200
 ANN: Final = """<b title="'a&b">"""  # a person, who is named on every page

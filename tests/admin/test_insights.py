@@ -18,7 +18,7 @@ from tests.admin import rows
 from tests.admin.conftest import Login
 from tests.admin.test_markup import EVIL, harmless
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 CHARGE = "tests.admin.tasks.charge"
 
 

@@ -13,7 +13,7 @@ from django.urls import reverse
 from django_pgbus.admin.common.params import parse_timestamp
 from tests.admin.conftest import Places
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 
 QUERIES = [
     *(("message", name) for name in ("q", "below", "queue", "batch", "event", "kind", "state")),

@@ -18,7 +18,7 @@ from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count
 from tests.admin import rows
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 
 JOBS = "admin:pgbus_message_changelist"
 CHARGE = "tests.admin.tasks.charge"

@@ -19,7 +19,7 @@ from django_pgbus.reporting import job_status
 from tests.admin import rows
 from tests.admin.conftest import Login, Places
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 
 
 def listed(client: Client, model: str, **query: Any) -> Any:

@@ -23,7 +23,7 @@ from tests.limits.constrained import alone, claim_and_pick_up, enqueue, keys, on
 from tests.queueing import complete, expire_leases, long_server_uptime, snooze, state  # noqa: F401
 from tests.sessions import sessions
 
-pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("stats_long_up")]
+pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("stats_long_up"), pytest.mark.sampled]
 PAGE = "admin:pgbus_semaphore_changelist"
 ODD = ["a/b?c#d&e=f", "x\ny\r\nz", "'\"<b>", " %2F ", "Ümläut 💿", "k" * 300]
 

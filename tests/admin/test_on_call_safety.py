@@ -24,7 +24,7 @@ from django_pgbus.tasks.masking import MASK
 from tests.admin import rows
 from tests.observability.mcp.asking import ask
 
-pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("unlogged_refusals")]
+pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("unlogged_refusals"), pytest.mark.extended]
 
 CARD, WRONG = "4111222233334444", "4111222233335555"
 NOOP = "tests.jobs.noop"

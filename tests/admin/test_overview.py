@@ -28,7 +28,7 @@ from tests.admin.stream_rows import a_dead, a_group, a_stream
 from tests.admin.test_markup import EVIL, harmless
 from tests.sessions import exceed_statement_timeout, sessions
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 
 TABLES = ("queues", "workers", "database", "streams")
 SEEN: dict[str, tuple[set[str], set[str]]] = {

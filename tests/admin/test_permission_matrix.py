@@ -254,7 +254,7 @@ def every(seeded: list[Page], db: None, short_lists: None, unlogged_refusals: No
 # --- the matrix ---------------------------------------------------------------------------------------
 
 
-# These two get most pages rendered, which is slow. `test_permissions.py` checks them in the default tier.
+# These two get most pages rendered, which is slow. `test_permissions.py` checks them in CI.
 @pytest.mark.parametrize(
     "who", [pytest.param(who, marks=pytest.mark.slow) if who in {Who.VIEWER, Who.SUPERUSER} else who for who in Who]
 )

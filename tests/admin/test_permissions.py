@@ -1,15 +1,14 @@
 """
-Who may open and do what: every URL of every page, every method, every permission by itself.
+Each permission is tested by itself, on every URL and with every method.
 
 Each test loops over the URLs and lists all offenders, so that the rows are created once. Anonymous users, non-staff
-users and staff without any permission are covered by `test_permission_matrix.py`.
+users, staff without any permission and CSRF tokens are covered by `test_permission_matrix.py`.
 """
 
 from __future__ import annotations
 
 import json
 from collections import defaultdict
-from typing import Any
 from urllib.parse import quote
 
 import pytest
@@ -48,7 +47,12 @@ from tests.admin.conftest import Login, Places
 from tests.admin.permissions import DECISIONS, EDITORS, VIEWS
 from tests.mutations import fails_if, without_code
 
-pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300), pytest.mark.usefixtures("unlogged_refusals")]
+pytestmark = [
+    pytest.mark.django_db,
+    pytest.mark.timeout(300),
+    pytest.mark.usefixtures("unlogged_refusals"),
+    pytest.mark.extended,
+]
 
 TABLES = [
     Message,
@@ -243,15 +247,6 @@ def test_only_a_post_to_an_action_changes_anything(method: str, places: Places, 
         getattr(admin_client, method)(
             f"{path}{more}post=yes&action=discard&_selected_action={places.ready.pk}&up_to=99&after=0&drops=yes"
         )
-    assert dump() == before
-
-
-def test_an_action_without_a_csrf_token_is_refused(places: Places, admin_user: Any) -> None:
-    before = dump()
-    client = Client(enforce_csrf_checks=True)
-    client.force_login(admin_user)
-    statuses = {pair: client.post(address(*pair, places), {"post": "yes"}).status_code for pair in DECISIONS}
-    assert statuses == dict.fromkeys(DECISIONS, 403)
     assert dump() == before
 
 

@@ -16,7 +16,7 @@ from django_pgbus.queues import stats
 from tests.admin import rows
 from tests.admin.conftest import Login
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
 PAGE = "admin:pgbus_queuestate_changelist"
 
 

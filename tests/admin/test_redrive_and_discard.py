@@ -24,7 +24,7 @@ from tests.admin.conftest import Login, Places
 from tests.admin.markup import outcomes
 from tests.mutations import fails_if, without_code
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
 
 
 def told(response: Any) -> list[str]:

@@ -22,6 +22,8 @@ from tests.admin.crawling import crawl
 from tests.observability.mcp.asking import ask
 from tests.queueing import COMMITTED, claim_one, dead_letter
 
+pytestmark = pytest.mark.extended
+
 TOKEN = "s3cr3t-t0ken"
 
 

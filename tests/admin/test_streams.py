@@ -45,7 +45,7 @@ from tests.sessions import exceed_statement_timeout, sessions
 from tests.settings import server_is_shared
 from tests.streams.following import wait_for_other_transactions
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 SECRET = "tok_live_31337"
 
 

@@ -40,7 +40,7 @@ from tests.observability.reading import Scraped
 from tests.queueing import make_due
 from tests.workflows.scripted import running, scripted
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 CODE = "code-918273"
 
 

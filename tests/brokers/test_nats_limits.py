@@ -16,7 +16,7 @@ from tests.brokers.test_nats_transport import retried
 from tests.brokers.test_transport_contract import Client, ids, until
 from tools.brokers.cluster import HOST, NatsCluster
 
-pytestmark = pytest.mark.usefixtures("nats_installed")
+pytestmark = [pytest.mark.usefixtures("nats_installed"), pytest.mark.extended]
 
 ACCOUNT = "accounts {{ shop {{ users: [{{user: shop, password: shop}}]\n{} }} }}\nno_auth_user: shop"
 

@@ -22,6 +22,8 @@ from django_pgbus.brokers.transports import BrokerUnavailable, get_transport, re
 from django_pgbus.conf import get_settings, problems
 from tools.brokers.cluster import HOST, NatsCluster
 
+pytestmark = pytest.mark.extended
+
 # Random, because a debug page shows the source code around each frame.
 RIGHT, WRONG = f"s{secrets.token_hex(12)}", f"s{secrets.token_hex(12)}"
 

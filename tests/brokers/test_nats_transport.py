@@ -20,6 +20,8 @@ from tests.brokers.test_transport_contract import Client, ids, until
 from tools.brokers import cluster
 from tools.brokers.cluster import HOST, NatsCluster, NatsServerMissing
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 def broker(settings, nats_broker):

@@ -14,7 +14,7 @@ from tests import jobs, queueing
 from tests.cli.terminal import Keyboard, Screen, dead, document, listed, pgbus
 from tests.limits import constrained
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
 
 BULK = [("cancel", "--queue", "default"), ("cancel", "--all"), ("purge", "default")]
 

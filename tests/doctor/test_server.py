@@ -17,7 +17,10 @@ from tests.doctor.support import healthy as healthy
 from tests.sessions import execute
 from tests.streams.following import a_stream
 
-pytestmark = pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions")
+pytestmark = [
+    pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions"),
+    pytest.mark.extended,
+]
 
 # --- settings -----------------------------------------------------------------------------------------
 

@@ -21,6 +21,8 @@ from tests.doctor.support import findings
 from tests.sessions import execute, until
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries, nothing
 
+pytestmark = pytest.mark.extended
+
 Look = Callable[..., list[tuple[str, str]]]
 WORKER: dict[str, Any] = {
     "name": "w",

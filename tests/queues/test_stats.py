@@ -14,7 +14,7 @@ from django_pgbus.queues.stats import Count
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
 
 
 def by_name() -> dict[str, stats.QueueStats]:

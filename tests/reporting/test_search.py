@@ -16,7 +16,7 @@ from django_pgbus.reporting.search import Count, JobFilter, argument_previews, c
 from django_pgbus.tasks import payload
 from tests.admin import rows
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
 
 MAKERS = (rows.a_message, rows.a_running, rows.a_delayed, rows.a_parked, rows.an_archived, rows.a_dead_letter)
 NOOP = "tests.jobs.noop"

@@ -33,7 +33,10 @@ from tests.running import a_plan, a_worker, run_burst
 from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 
-pytestmark = [pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"])]
+pytestmark = [
+    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"]),
+    pytest.mark.sampled,
+]
 
 FOLLOW: dict[str, Any] = {"streams": ("*",), "poll": 0.05}
 UNREADABLE = "1" * 5000  # JSON, and longer than a number that Python reads

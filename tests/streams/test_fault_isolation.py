@@ -24,7 +24,10 @@ from tests.sessions import execute, sessions, until
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries
 from tests.streams.producing import append, cursor, followed, lapse_ranges
 
-pytestmark = [pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"])]
+pytestmark = [
+    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"]),
+    pytest.mark.sampled,
+]
 
 FOLLOW: dict[str, Any] = {"streams": ("*",), "poll": 0.05}
 seen: list[Any] = []

@@ -36,7 +36,10 @@ from tests.streams.test_consuming import (
     top,
 )
 
-pytestmark = [pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"])]
+pytestmark = [
+    pytest.mark.django_db(transaction=True, available_apps=["django_pgbus", "django.contrib.auth"]),
+    pytest.mark.sampled,
+]
 
 HOUR = 3600
 

@@ -32,7 +32,11 @@ from tests.running import a_worker
 from tests.sessions import TIMEOUT_SECONDS, execute, until
 from tests.worker.proxy import Proxy
 
-pytestmark = [COMMITTED, pytest.mark.needs_session("the tests tell sessions apart by their backend pid")]
+pytestmark = [
+    COMMITTED,
+    pytest.mark.needs_session("the tests tell sessions apart by their backend pid"),
+    pytest.mark.sampled,
+]
 
 LONG = 600
 DEFAULTS = {"CONN_MAX_AGE": 0, "CONN_HEALTH_CHECKS": False}

@@ -19,6 +19,7 @@ from tests.sessions import execute, sessions, until
 pytestmark = [
     pytest.mark.django_db(transaction=True, databases=["default", "other"]),
     pytest.mark.needs_session("the tests read the settings of a session"),
+    pytest.mark.sampled,
 ]
 
 

@@ -31,7 +31,11 @@ from tests.sessions import TIMEOUT_SECONDS, execute, until
 from tests.streams.following import a_group, a_stream, empty_registries
 from tests.worker.test_coroutines import delivery
 
-pytestmark = [COMMITTED, pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="reads /proc")]
+pytestmark = [
+    COMMITTED,
+    pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="reads /proc"),
+    pytest.mark.sampled,
+]
 
 PF_EXITING = 0x4
 

@@ -10,6 +10,8 @@ from django_pgbus.observability.mcp import server
 from tests.admin import rows
 from tests.observability.mcp.asking import ask, refusal
 
+pytestmark = pytest.mark.sampled
+
 IDS: list[Any] = [
     0,
     -1,
