@@ -17,7 +17,7 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import cancel, workflows
 from django_pgbus.exceptions import WorkflowError
-from django_pgbus.jobs.outcomes import Rescheduled, Success
+from django_pgbus.jobs.outcomes import Cancelled, Rescheduled, Success
 from django_pgbus.models import DeadLetter, Message
 from django_pgbus.queues.message import current_job
 from django_pgbus.tasks import lifecycle
@@ -355,7 +355,7 @@ def test_a_cancelled_job_stores_its_running_step_and_starts_no_other():
     with running(workflow):
         outcome = outcome_of(claim_one())
 
-    assert isinstance(outcome, Requeued)
+    assert isinstance(outcome, Cancelled)
     assert (outcome.delivery.discard, stored(job), effects()) == (True, {"a": True}, [])
 
 
