@@ -35,7 +35,7 @@ class PgbusConfig(AppConfig):
             return  # System check E007 reports that the django-tasks backport is missing.
         from django_pgbus.log import core  # noqa: F401
         from django_pgbus.postgres import values  # noqa: F401  (it notes the encoding of each new connection)
-        from django_pgbus.queues.models import NextId
+        from django_pgbus.queues.models import Message, NextId
 
         features.modules("log")
         for ready in features.attributes("apps", "ready"):
@@ -45,7 +45,7 @@ class PgbusConfig(AppConfig):
         for model in self.get_models():
             if isinstance(model._meta.pk.db_default, NextId):
                 pre_save.connect(_reserve_ids, sender=model, dispatch_uid="pgbus.fixtures.id")
-        pre_save.connect(_assign_position, sender=self.get_model("Message"), dispatch_uid="pgbus.fixtures.position")
+        pre_save.connect(_assign_position, sender=Message, dispatch_uid="pgbus.fixtures.position")
 
 
 def _before_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:
