@@ -14,7 +14,7 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.postgres import retrying
 from django_pgbus.reprs import short_repr
-from django_pgbus.streams import logs, logs_sql, partitions, retention_lock, sql
+from django_pgbus.streams import logs, logs_sql, partitions, sql
 from django_pgbus.streams.consumers import Consumer, Start, consumers
 from django_pgbus.streams.consuming import backing_off
 from django_pgbus.streams.consuming.fence import FENCE_VERSION
@@ -56,7 +56,7 @@ def _declare(consumer: Consumer) -> None:
             routes=consumer.route_to is not None,
         )[0]
         if is_new:
-            retention_lock.keep_entries(stream)
+            partitions.keep_entries(stream)
             start = _start(stream, log.partition_size, consumer.start)
             sql.ADD_CURSOR.count(group=group, stream=stream, start=start, fence=FENCE_VERSION)
             signals.group_created.send_robust(sender=None, stream=consumer.stream, group=consumer.group, position=start)
@@ -217,7 +217,7 @@ def rewind(stream: str, group: str, position: int, *, by: str = "", force: bool 
 
     def transition() -> int:
         with transaction.atomic(using=database()):
-            retention_lock.keep_entries(found.stream)
+            partitions.keep_entries(found.stream)
             ((claimed, _, _),) = sql.LOCK_CURSOR.tuples(group=found.id)
             if position > claimed:
                 raise ValueError(

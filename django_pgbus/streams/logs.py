@@ -23,7 +23,7 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.sequences import advance
-from django_pgbus.streams import logs_sql, partitions, retention_lock
+from django_pgbus.streams import logs_sql, partitions
 from django_pgbus.streams.logs_sql import log_table
 from django_pgbus.streams.partitions import run
 
@@ -203,7 +203,7 @@ def set_retention(name: str, retention: timedelta | None) -> bool:
     """
     changed = bool(retrying(lambda: logs_sql.SET_RETENTION.count(name=name, retention=retention)))
     if changed and (found := logs_sql.FIND.row(name=name)) is not None:
-        retention_lock.keep_entries(found.id)
+        partitions.keep_entries(found.id)
     return changed
 
 

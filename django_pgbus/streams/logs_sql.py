@@ -340,7 +340,7 @@ RETAINED = Statement(
     """
 )
 # Takes the advisory lock that keeps retention from removing a stream's entries until this transaction ends. See
-# retention_lock.py.
+# partitions.py.
 KEEP_ENTRIES = Statement(
     sql="SELECT pg_advisory_xact_lock_shared(hashtextextended('pgbus retention', %(stream)s::bigint))"
 )

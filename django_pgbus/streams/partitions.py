@@ -25,7 +25,7 @@ from django_pgbus.postgres import retrying
 from django_pgbus.postgres.pooler import is_pooled
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.timeouts import set_lock_timeout
-from django_pgbus.streams import logs_sql, retention_lock
+from django_pgbus.streams import logs_sql
 from django_pgbus.streams.logs_sql import log_table
 
 # How many partitions are created beyond the one that holds the stream's last position.
@@ -227,7 +227,7 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
             locked_row = logs_sql.TRY_LOCK_STREAM.row(stream=stream)
             if locked_row is None:
                 return 0
-            if not autocommit and retention_lock.try_for_transaction(stream):
+            if not autocommit and try_retention_lock(stream):
                 detach()
             numbers = [found.number for found in expired(logs_sql.DETACHED.rows(log=log_table(stream)))]
             for number in numbers:
@@ -243,7 +243,7 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
 
 
 def _detach_concurrently(stream: int, detach: Callable[..., None]) -> None:
-    with retention_lock.try_for_session(stream) as is_locked:
+    with _session_retention_lock(stream) as is_locked:
         if is_locked:
             detach("CONCURRENTLY")
 
@@ -252,7 +252,7 @@ def _detach_with_short_lock(stream: int, detach: Callable[..., None]) -> None:
     """Detach partitions in one transaction with a short lock timeout, because appends are blocked while it waits."""
     with transaction.atomic(using=database()):
         set_lock_timeout(SHORT_LOCK_TIMEOUT)
-        if logs_sql.TRY_LOCK_STREAM.row(stream=stream) is not None and retention_lock.try_for_transaction(stream):
+        if logs_sql.TRY_LOCK_STREAM.row(stream=stream) is not None and try_retention_lock(stream):
             detach()
 
 
@@ -279,3 +279,37 @@ def _session_lock_timeout(timeout: str) -> Iterator[None]:
     finally:
         if connections[database()].is_usable():
             logs_sql.SET_LOCK_TIMEOUT.row(lock_timeout=before)
+
+
+# ------------------------------------------------------------------------------------------------------------
+# The lock that keeps the periodic deletion of expired entries (the sweep) from removing any that are needed again.
+#
+# Three changes make retention keep more entries: a rewind, a new group, and a longer retention period. A sweep takes the
+# lock, reads what it may remove, and removes it before it releases the lock. So once such a change has committed, no
+# sweep can remove entries based on the earlier state. The lock is an advisory lock because DETACH PARTITION CONCURRENTLY
+# runs outside a transaction, where no row lock can be held.
+
+
+def keep_entries(stream: int) -> None:
+    """Keep this stream's expired entries from being deleted until the transaction ends. Waits for a deletion in progress."""
+    logs_sql.KEEP_ENTRIES.tuples(stream=stream)
+
+
+def try_retention_lock(stream: int) -> bool:
+    """Take the lock for deleting expired entries, until the transaction ends. Return False if another session holds it."""
+    return bool(logs_sql.TRY_RETENTION_LOCK.row(stream=stream).is_locked)
+
+
+@contextmanager
+def _session_retention_lock(stream: int) -> Iterator[bool]:
+    """
+    Take the lock for deleting expired entries, across several transactions. Yield False if another session holds it.
+
+    This is a session lock, so do not use it through a connection pooler.
+    """
+    is_locked = bool(logs_sql.TRY_RETENTION_SESSION_LOCK.row(stream=stream).is_locked)
+    try:
+        yield is_locked
+    finally:
+        if is_locked and connections[database()].is_usable():
+            logs_sql.RELEASE_RETENTION_SESSION_LOCK.tuples(stream=stream)

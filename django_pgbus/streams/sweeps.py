@@ -14,7 +14,7 @@ from django.db import DatabaseError, transaction
 from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres import is_conflict, retrying
 from django_pgbus.queues.sweeps import Sweep
-from django_pgbus.streams import groups, logs_sql, partitions, retention_lock, sql
+from django_pgbus.streams import groups, logs_sql, partitions, sql
 
 # The most rows that one DELETE statement removes.
 MAX_DELETE_ROWS: Final = 1000
@@ -90,7 +90,7 @@ def _trim(log: Any) -> int:
 
     def transition() -> int:
         with transaction.atomic(using=database()):
-            if logs_sql.TRY_LOCK_STREAM.row(stream=log.id) is None or not retention_lock.try_for_transaction(log.id):
+            if logs_sql.TRY_LOCK_STREAM.row(stream=log.id) is None or not partitions.try_retention_lock(log.id):
                 return 0
             # Read the groups' progress again now that the retention lock is held: a consumer group may have been rewound or
             # added meanwhile, and need older entries.

@@ -24,7 +24,7 @@ from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.conf import database
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.reporting.job_status import Text
-from django_pgbus.streams import groups, retention_lock, stats
+from django_pgbus.streams import groups, partitions, stats
 from django_pgbus.streams.models import StreamLog
 from django_pgbus.streams.stats import GroupState, StreamState
 from django_pgbus.tasks.results import parsed_id
@@ -172,7 +172,7 @@ class OverrideRetention(ObjectAction):
                 .filter(pk=found.id, drops_unhandled=not drops)
                 .update(drops_unhandled=drops)
             ):
-                retention_lock.keep_entries(found.id)
+                partitions.keep_entries(found.id)
                 log(logged_as(found), text)
         yield text, messages.SUCCESS
 
