@@ -30,7 +30,7 @@ from tools.scale import pages
 from tools.scale.pages import MONITORS, OURS, Examples, NoExample
 from tools.scale.seed import analyze, seed
 
-pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300), pytest.mark.sampled]
 
 ROWS: Final = 200
 LOGIN: Final = "/admin/login/?next="

@@ -28,7 +28,7 @@ from tests.docs.pages import Block, blocks_of, text_of
 from tests.observability import traced
 from tests.sessions import execute as execute_sql
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 
 BLOCKS = {block.mark: block for block in blocks_of("guides/tracing.md")}
 

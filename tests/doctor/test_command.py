@@ -29,7 +29,10 @@ from tests.doctor.support import complaint, complaints, findings, message, worke
 from tests.doctor.support import healthy as healthy
 from tests.jobs import noop
 
-pytestmark = pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions")
+pytestmark = [
+    pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions"),
+    pytest.mark.extended,
+]
 
 SUBJECTS = {"configuration", "routing", "clock", "snapshots", *doctor.CHECKS}
 

@@ -11,7 +11,10 @@ from tests.doctor.support import complaint, complaints, flush_statistics
 from tests.doctor.support import healthy as healthy
 from tests.sessions import execute, sessions
 
-pytestmark = pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions")
+pytestmark = [
+    pytest.mark.needs_session("the doctor has something to say about a pooler, and looks at sessions"),
+    pytest.mark.extended,
+]
 
 
 @pytest.mark.parametrize("options", ["autovacuum_enabled = false", "toast.autovacuum_enabled = off"])

@@ -17,7 +17,11 @@ from tests.queueing import COMMITTED, long_server_uptime, state  # noqa: F401
 from tests.running import a_worker
 from tests.sessions import until
 
-pytestmark = [COMMITTED, pytest.mark.needs_session("it never polls, and is woken by notifications", listen="none")]
+pytestmark = [
+    COMMITTED,
+    pytest.mark.needs_session("it never polls, and is woken by notifications", listen="none"),
+    pytest.mark.sampled,
+]
 NEVER = 60.0  # seconds between polls: longer than the test has patience
 
 most = {"now": 0, "ever": 0, "awaited": 0}

@@ -20,7 +20,7 @@ from tests.observability.reading import Scraped
 from tests.queueing import COMMITTED
 from tests.sessions import execute
 
-pytestmark = COMMITTED
+pytestmark = [COMMITTED, pytest.mark.extended]
 
 RUNS = Metric("pgbus_things_total", "Things.", ("task",), MetricKind.COUNTER)
 

@@ -26,7 +26,7 @@ from tests.docs.pages import blocks_of
 from tests.observability.mcp.test_tools import questions
 from tests.queueing import COMMITTED
 
-pytestmark = COMMITTED
+pytestmark = [COMMITTED, pytest.mark.extended]
 
 TOKEN = "of-the-tests-4711"
 PATIENCE = 40

@@ -24,7 +24,7 @@ from tests.insights.rows import a_row
 from tests.observability.mcp.asking import ask, refusal
 from tests.queueing import COMMITTED
 
-pytestmark = COMMITTED
+pytestmark = [COMMITTED, pytest.mark.extended]
 
 EVENT = uuid.UUID("0192b3f4-0000-7000-8000-0123456789ab")
 
