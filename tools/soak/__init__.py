@@ -1,1 +1,1 @@
-"""A long, steady mix of jobs without faults that shows whether anything grows. See docs/operations/soak.md."""
+"""A long, steady mix of jobs without faults that shows whether anything grows. See tools/soak/README.md."""

@@ -2,7 +2,7 @@
 Kill the primary of a Patroni cluster under load, and check what survives.
 
 By default there are four runs: synchronous and asynchronous replication, each directly and through PgBouncer.
-The exit status is 1 if a check fails, and 2 if a run could not be made. See docs/operations/failover.md.
+The exit status is 1 if a check fails, and 2 if a run could not be made. See tools/chaos/failover/README.md.
 """
 
 from __future__ import annotations
@@ -22,7 +22,6 @@ from tools.chaos.run import as_json, tell
 
 REPLICATION = ("synchronous", "asynchronous")
 ROUTES = ("direct", "pgbouncer")
-
 
 def main(argv: list[str] | None = None) -> int:
     """Make the selected runs, print the report and return the exit status."""
