@@ -216,7 +216,7 @@ def test_the_guide_lists_every_json_field(django_capture_on_commit_callbacks):
     django_pgbus.schedule("nightly", jobs.noop, cron="0 2 * * *")
     arguments = {"show": [letter], "enqueue": ["tests.jobs.noop"], "pause": ["default"], "resume": ["default"]}
     arguments |= {"retry": [letter], "cancel": ["--all", "--dry-run"], "purge": ["default", "--dry-run"]}
-    guide = (ROOT / "docs/guides/command-line.md").read_text(encoding="utf-8").partition("## JSON")[2]
+    guide = (ROOT / "docs/reference/json-output.md").read_text(encoding="utf-8")
     for name in SUBCOMMANDS:
         rows = [row for row in guide.splitlines() if row.startswith("|") and f"`{name}`" in row.split("|")[1]]
         assert fields(document(name, *arguments.get(name, []))) <= set(re.findall(r"`(\w+)", "".join(rows))), name
