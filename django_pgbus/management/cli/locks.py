@@ -60,7 +60,7 @@ def _run(terminal: Terminal, options: Options) -> None:
 
 def _render(terminal: Terminal, locks: Document) -> None:
     tables = {
-        ("~unique key", "strategy", "held by", ">held for", ">parked"): [
+        ("~uniqueness key", "strategy", "held by", ">held for", ">parked"): [
             (
                 one["key"],
                 one["strategy"],

@@ -92,7 +92,7 @@ def _render(terminal: Terminal, job: Document, *, all_errors: bool, start: int |
         "Result": "" if job["result"] is None else as_json(job["result"]),
         "Waiting in": step and f"step {step['number']}, {step['name']}: {_detail(step)}",
         "Blocked by job": ", ".join(map(str, job["blocked_by"])),
-        "Unique key": job["unique_key"],
+        "Uniqueness key": job["unique_key"],
         "Concurrency key": job["concurrency_key"],
         "Rate key": job["rate_key"],
         "Queue": f"{job['queue']}, priority {job['priority']}",
