@@ -1014,7 +1014,7 @@ SIGNALS_INTRO = """# Signals
 
 Import the signals from `django_pgbus.signals`. The log lines go to the `django_pgbus` logger and never contain task
 arguments. pgbus also sends Django's `task_enqueued`, `task_started` and `task_finished`. `task_finished` is sent before the
-job's outcome is stored."""
+job's outcome is stored. A redrive sends no `task_enqueued`, and neither does a call merged into a waiting job."""
 
 CHECKS_INTRO = """# System checks
 
