@@ -27,7 +27,7 @@ ANY_SERVER = ("%(server)s::text <>", "NULL::text <>")
 def fail_over(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let the statements see another start time from now on."""
     for name, statement in list(vars(sql).items()):
-        if name.isupper() and STARTED in statement.sql:
+        if name.isupper() and STARTED in getattr(statement, "sql", ""):
             monkeypatch.setattr(sql, name, replace(statement, sql=statement.sql.replace(STARTED, f"({STARTED} + 1)")))
 
 
