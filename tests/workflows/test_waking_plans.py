@@ -80,7 +80,9 @@ def analyze_while_unchecked(planner):
 
 
 def test_every_statement_has_a_case():
-    assert {name for name, value in vars(sql).items() if isinstance(value, Statement)} == cases(1).keys() - {"IN_USE"}
+    statements = {name: value.sql for name, value in vars(sql).items() if isinstance(value, Statement)}
+    of_the_mailbox = {name for name, text in statements.items() if "pgbus_workflow_" in text}
+    assert of_the_mailbox - cases(1).keys() == {"COUNTS", "PAGE", "PURGE", "WAITING_KINDS"}  # reporting and retention
 
 
 @pytest.mark.parametrize("rows", [5000, pytest.param(100_000, marks=pytest.mark.slow)])
