@@ -98,6 +98,8 @@ class Block:
 
     def end(self) -> list[BufferedJob]:
         """Close the block to new jobs, and return the buffered jobs."""
+        if current.get() is self:
+            current.set(self.outer)  # Later enqueues in this context then skip the hook.
         with self._lock:
             self.ended = True
             # Drop the buffered jobs, because a copied context may keep this block alive for a long time.

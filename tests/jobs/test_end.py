@@ -8,7 +8,7 @@ import pytest
 
 from django_pgbus import Batch, workflows
 from django_pgbus.batches import hooks as batch_hooks
-from django_pgbus.jobs import end, hooks, operations, recover
+from django_pgbus.jobs import create, end, hooks, operations, recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.jobs.outcomes import Cancelled, Success
 from django_pgbus.limits import promoting
@@ -78,6 +78,9 @@ def test_the_end_of_a_plain_run_reaches_no_feature(way, ended):
 
 
 def test_a_plain_job_is_enqueued_run_and_completed_without_a_hook(monkeypatch):
+    create.open_batch.set(None)  # An earlier test may have abandoned a block.
+    with Batch():
+        pass
     monkeypatch.setattr(hooks.Hook, "functions", lambda hook: pytest.fail(f"{hook.name} was called"))
     id = int(noop.enqueue().id)
     end.complete([Executor(worker="w", watch=TimeoutWatch()).prepare(claim_one()).sync()], time.monotonic())
