@@ -54,7 +54,7 @@ class JobFilter:
     def __post_init__(self) -> None:
         for name in ("task", "queue", "exception", "text", "name", "error_group"):
             _check_string(name, getattr(self, name))
-        since, until = _aware("since", self.since), _aware("until", self.until)
+        since, until = _in_utc("since", self.since), _in_utc("until", self.until)
         if since and until and since > until:
             raise ValueError(f"since must not be later than until, got {since.isoformat()} and {until.isoformat()}.")
         cleaned = {"states": _states(self.states), "worker": _worker(self.worker), "text": self.text.strip()}
@@ -75,7 +75,7 @@ def parse_time(text: str) -> datetime:
             raise ValueError(f"Expected an age of at most {MAX_AGE_DAYS} days, got {short_repr(text)}.")
         return datetime.fromtimestamp(sql.NOW.row().epoch - seconds, UTC)
     try:
-        parsed = _aware("The time", parse_datetime(cleaned))
+        parsed = _in_utc("The time", parse_datetime(cleaned))
     except ValueError:
         parsed = None
     if parsed is None:
@@ -83,6 +83,11 @@ def parse_time(text: str) -> datetime:
             f"Expected an age such as 30m, 1h or 7d, or an ISO 8601 time such as 2030-01-31T14:00, got {short_repr(text)}."
         )
     return parsed
+
+
+def aware(at: datetime) -> datetime:
+    """Return `at` with a time zone. Without USE_TZ, the database returns naive times in the current zone."""
+    return at if is_aware(at) else make_aware(at)
 
 
 def _check_string(name: str, value: object) -> None:
@@ -111,12 +116,12 @@ def _worker(given: object) -> UUID | None:
         raise ValueError(f"worker must be a worker's id (a UUID), got {short_repr(given)}.") from None
 
 
-def _aware(name: str, given: object) -> datetime | None:
+def _in_utc(name: str, given: object) -> datetime | None:
     if given is None:
         return None
     if not isinstance(given, datetime):
         raise ValueError(f"{name} must be a datetime, got {type(given).__name__}.")
     try:
-        return (given if is_aware(given) else make_aware(given)).astimezone(UTC)
+        return aware(given).astimezone(UTC)
     except OverflowError:
         raise ValueError(f"{name} must be within the years 1 to 9999 in UTC, got {given.isoformat()}.") from None

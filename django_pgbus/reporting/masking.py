@@ -16,14 +16,13 @@ from functools import cached_property
 from typing import Any, Final, Literal
 from uuid import UUID
 
-from django.utils.timezone import is_aware, make_aware
-
 from django_pgbus.conf import get_settings
 from django_pgbus.events import running
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.jobs.document import options_in
 from django_pgbus.reporting import sql
+from django_pgbus.reporting.filters import aware
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.tasks import masking
 from django_pgbus.tasks.execution.runnable import kind_of
@@ -264,7 +263,6 @@ def exception_class(recorded: Any) -> str:
 
 def _utc(stored: Any) -> datetime | None:
     try:
-        at = datetime.fromisoformat(str(stored))
-        return (at if is_aware(at) else make_aware(at)).astimezone(UTC)
+        return aware(datetime.fromisoformat(str(stored))).astimezone(UTC)
     except (ValueError, OverflowError):
         return None

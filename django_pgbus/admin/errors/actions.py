@@ -21,7 +21,6 @@ from django.core.exceptions import BadRequest, PermissionDenied
 from django.db.models import Model
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect, QueryDict
 from django.urls import URLPattern
-from django.utils.timezone import is_aware, make_aware
 from django.utils.translation import gettext
 
 from django_pgbus.admin.common import formatting
@@ -48,6 +47,7 @@ from django_pgbus.queues import stats
 from django_pgbus.queues.models import DeadLetter, Delayed
 from django_pgbus.reporting import errors
 from django_pgbus.reporting.errors import GroupState
+from django_pgbus.reporting.filters import aware
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.reporting.search import JobFilter, parse_time
 
@@ -265,8 +265,3 @@ def job_filter(chosen: Mapping[str, str], *, states: tuple[str, ...] = (), group
         raise ValueError(gettext("The start of the time range must not be after its end."))
     exact = {name: chosen.get(name, "") for name in ("task", "queue", "exception")}
     return JobFilter(states=states, since=since, until=until, error_group=group, **exact)
-
-
-def aware(at: datetime) -> datetime:
-    """Return `at` with a time zone. Without USE_TZ, the database returns naive times in the current zone."""
-    return at if is_aware(at) else make_aware(at)

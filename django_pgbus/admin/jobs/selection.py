@@ -21,7 +21,6 @@ from django.contrib import messages
 from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect, QueryDict
-from django.utils import timezone
 from django.utils.translation import gettext, ngettext_lazy
 from django.utils.translation import gettext_lazy as _
 
@@ -47,6 +46,7 @@ from django_pgbus.jobs import stats
 from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.queues.stats import MAX_COUNT, Count, pauses
 from django_pgbus.reporting import job_status
+from django_pgbus.reporting.filters import aware
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.reporting.search import JobFilter, count, find
 from django_pgbus.tasks.results import parsed_id
@@ -172,12 +172,13 @@ class SelectionAdmin(BaseJobAdmin):
         actions = {state: actions[state] for state in states}
         if confirmed:
             return self._run_matching(request, search, replace(wanted, states=states), actions)
-        return self._confirm_matching(request, search, replace(wanted, states=states), actions, snapshot.pauses.now)
+        return self._confirm_matching(
+            request, search, replace(wanted, states=states), actions, aware(snapshot.pauses.now)
+        )
 
     def _confirm_matching(
         self, request: HttpRequest, search: JobSearch, wanted: JobFilter, actions: TableActions, now: datetime
     ) -> HttpResponse:
-        now = now if timezone.is_aware(now) else timezone.make_aware(now)
         nothing = gettext("Nothing was changed. This action applies to none of the matching jobs.")
         if wanted.since and wanted.since > now:
             return self._refuse(request, nothing)

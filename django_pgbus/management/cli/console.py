@@ -18,6 +18,7 @@ from django.utils import timezone
 
 from django_pgbus.management.cli.base import Document, UsageError
 from django_pgbus.queues.stats import Count
+from django_pgbus.reporting.filters import aware
 from django_pgbus.reporting.health import age
 from django_pgbus.reprs import escaped as escaped
 
@@ -176,11 +177,6 @@ def _padded(text: str, size: int, *, right: bool) -> str:
 def counted(number: int, noun: str, *, more: bool = False) -> str:
     """Return "1 job" or "2,000 jobs". `more` marks the number as a lower bound."""
     return f"{number:,}{'+' if more else ''} {noun}{'' if number == 1 and not more else 's'}"
-
-
-def aware(at: datetime) -> datetime:
-    """Return `at` with a time zone. The database returns naive times if USE_TZ is off."""
-    return at if timezone.is_aware(at) else timezone.make_aware(at)
 
 
 def timestamp(at: datetime | None) -> str:

@@ -19,6 +19,7 @@ from django_pgbus.management.cli import console
 from django_pgbus.management.cli.base import Options, UsageError
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.reporting import errors
+from django_pgbus.reporting.filters import aware
 from django_pgbus.reporting.search import JobFilter, parse_time
 from django_pgbus.reprs import short_repr
 from django_pgbus.worker import stats as worker_stats
@@ -154,7 +155,7 @@ def future(options: Options, name: str) -> datetime | timedelta | None:
     if match := DURATION.fullmatch(value):
         return timedelta(seconds=int(match[1]) * UNIT_SECONDS[match[2]])
     try:
-        return console.aware(datetime.fromisoformat(value))
+        return aware(datetime.fromisoformat(value))
     except ValueError:
         raise UsageError(
             f"--{name.replace('_', '-')} must be a duration such as 30s, 10m, 2h or 1d, or an ISO 8601 time, "

@@ -5,8 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 from typing import Final
 
-from django.utils.timezone import is_aware, make_aware
-
+from django_pgbus.reporting.filters import aware
 from django_pgbus.reporting.health import age as age
 from django_pgbus.reporting.health import count_with_noun as count_with_noun
 
@@ -25,7 +24,7 @@ def utc(at: datetime | None) -> datetime | None:
 
 def known_utc(at: datetime) -> datetime:
     """Convert a timestamp to UTC. A naive timestamp is taken to be in the current time zone."""
-    return (at if is_aware(at) else make_aware(at)).astimezone(UTC)
+    return aware(at).astimezone(UTC)
 
 
 def format_timestamp(at: datetime) -> str:
