@@ -194,10 +194,6 @@ class Contents:
         a job whose task was renamed, or can be imported only on workers.
         """
         scrub = self.text if self.code.importable else str
-        try:
-            entries = json.loads(self._errors) if isinstance(self._errors, str) else self._errors
-        except UNREADABLE:
-            return []
         return [
             AttemptInfo(
                 number=entry["attempt"] if type(entry.get("attempt")) is int else None,
@@ -207,8 +203,7 @@ class Contents:
                 started_at=_utc(entry.get("started_at")),
                 failed_at=_utc(entry.get("failed_at")),
             )
-            for entry in reversed(entries if isinstance(entries, list) else [])
-            if isinstance(entry, dict)
+            for entry in reversed(stored_attempts(self._errors))
         ]
 
     @property
@@ -217,6 +212,15 @@ class Contents:
         if self._shown is None:
             return ELLIPSIS if self._payload is None else MASK
         return one_line(*arguments_of(self.code, self._shown))
+
+
+def stored_attempts(errors: Any) -> list[dict[str, Any]]:
+    """Return the well-formed entries of an error history, which may still be JSON text. They are not masked."""
+    try:
+        entries = json.loads(errors) if isinstance(errors, str) else errors
+    except UNREADABLE:
+        return []
+    return [entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else []
 
 
 def listed_contents(jobs: Iterable[Any]) -> dict[int, Contents]:

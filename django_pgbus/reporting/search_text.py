@@ -17,7 +17,7 @@ from uuid import UUID
 from django_pgbus.jobs import constraints
 from django_pgbus.postgres.keys import key_problem
 from django_pgbus.postgres.values import first_missing
-from django_pgbus.reporting.masking import Codes, arguments_of, masked_payload
+from django_pgbus.reporting.masking import Codes, arguments_of, masked_payload, stored_attempts
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.tasks.scrubbing import Scrubber, masked_key
@@ -87,7 +87,7 @@ class Matcher:
         yield from (job.task, job.topic or "")
         if job.event_id is not None and self._reads_event_id:
             yield str(job.event_id)
-        attempts = _attempts(job.errors)
+        attempts = stored_attempts(job.errors)
         yield from (str(attempt.get("exception") or "") for attempt in attempts)
         shown = masked_payload(code, job.payload)
         if shown is None and not code.plain:
@@ -106,14 +106,6 @@ class Matcher:
             scrub = Scrubber(secrets)
             # Mask before removing the frames: a secret of several lines may itself look like one.
             yield from (_FRAMES.sub("", scrub(str(attempt.get("traceback") or ""))) for attempt in attempts)
-
-
-def _attempts(errors: str | None) -> list[dict[str, Any]]:
-    try:
-        entries = json.loads(errors) if errors else None
-    except (ValueError, RecursionError):
-        return []
-    return [entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else []
 
 
 def _is_uuid(found: object) -> bool:
