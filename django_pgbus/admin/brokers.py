@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from itertools import groupby
+from collections.abc import Iterator
 from typing import Any, Final
 
 from django.http import HttpRequest
@@ -97,15 +96,9 @@ def _shard_rows(remote: RemoteConfig) -> Iterator[dict[str, str]]:
             "name": remote.alias,
             "broker": remote.broker,
             "database": database,
-            "shards": _ranges(shards),
+            "shards": ", ".join(formatting.ranges(shards, "\N{EN DASH}")),
             "share": formatting.percent(len(shards) / remote.shards),
         }
-
-
-def _ranges(numbers: Sequence[int]) -> str:
-    """Format ascending numbers, joining each run of consecutive ones into a range."""
-    runs = ([number for _index, number in run] for _key, run in groupby(enumerate(numbers), lambda at: at[1] - at[0]))
-    return ", ".join(str(run[0]) if len(run) == 1 else f"{run[0]}\N{EN DASH}{run[-1]}" for run in runs)
 
 
 def _inbox(inbox: InboxStats, dead_url: str) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from django.db import connection
 from django.test import Client
 from django.urls import reverse
 
-from django_pgbus.admin.common import actions, progress
+from django_pgbus.admin.common import formatting, actions, progress
 from django_pgbus.admin.common.lists import NEW_ADMIN_MARKUP
 from django_pgbus.admin.jobs.actions import HAND_BACK
 from django_pgbus.jobs import operations
@@ -270,7 +270,7 @@ def test_counts_above_a_million_are_shown_as_estimates(
     ("ids", "told"), [([], []), ([1], ["1"]), ([1, 2, 3], ["1-3"]), ([1, 3, 4, 9], ["1", "3-4", "9"])]
 )
 def test_consecutive_ids_are_logged_as_ranges(ids: list[int], told: list[str]) -> None:
-    assert list(progress._id_ranges(ids)) == told
+    assert list(formatting.ranges(ids)) == told
 
 
 # --- run now and hand back ----------------------------------------------------------------------------

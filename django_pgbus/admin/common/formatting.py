@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
+from itertools import groupby
 from typing import Any, Final
 
 from django.utils.formats import date_format, number_format
@@ -34,6 +35,18 @@ LAYOUT: Final = re.compile(r"(\r?\n|\t)")  # The control characters that traceba
 def number(value: int) -> str:
     """Format an integer with the active language's thousands separators."""
     return str(number_format(value, use_l10n=True, force_grouping=True))
+
+
+def rounded(estimate: int) -> int:
+    """Round an estimate to three significant digits, so that it does not look exact."""
+    return round(estimate, -max(0, len(str(estimate)) - 3))
+
+
+def ranges(numbers: Iterable[int], dash: str = "-") -> Iterator[str]:
+    """Yield ascending numbers as strings, with consecutive ones collapsed to "first-last"."""
+    for _offset, run in groupby(enumerate(numbers), key=lambda pair: pair[1] - pair[0]):
+        first, *rest = (value for _index, value in run)
+        yield f"{first}{dash}{rest[-1]}" if rest else str(first)
 
 
 def count(value: Count) -> str:

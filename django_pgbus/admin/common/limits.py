@@ -92,16 +92,10 @@ class BoundedPaginator(AnyPaginator):
         if not self.more:
             return formatting.number(self.found)
         if estimate > MAX_COUNT:
-            return gettext("about %(number)s") % {"number": formatting.number(_rounded(estimate))}
+            return gettext("about %(number)s") % {"number": formatting.number(formatting.rounded(estimate))}
         return f"{formatting.number(MAX_COUNT)}+"
 
 
 def estimated_row_count(model: Any) -> int:
     """Return PostgreSQL's estimate of the table's row count, rounded to three significant digits."""
-    return _rounded(int(ESTIMATE.row(table=model._meta.db_table).number))
-
-
-def _rounded(estimate: int) -> int:
-    """Round an estimate to three significant digits, so that it does not look exact."""
-    digits = max(0, len(str(estimate)) - 3)
-    return int(round(estimate, -digits))
+    return formatting.rounded(int(ESTIMATE.row(table=model._meta.db_table).number))

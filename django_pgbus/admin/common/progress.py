@@ -8,9 +8,8 @@ again.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import groupby
 from typing import Any, Final
 
 from django.contrib.admin.models import CHANGE, LogEntry
@@ -123,12 +122,6 @@ def log_bulk_action(request: HttpRequest, rows: Sequence[Any], log: str) -> None
         object_repr=gettext("%(number)s jobs, from %(first)s to %(last)s")
         % {"number": formatting.number(len(ids)), "first": ids[0], "last": ids[-1]},
         action_flag=CHANGE,
-        change_message=text % {"log": log, "number": formatting.number(len(ids)), "ids": ", ".join(_id_ranges(ids))},
+        change_message=text
+        % {"log": log, "number": formatting.number(len(ids)), "ids": ", ".join(formatting.ranges(ids))},
     )
-
-
-def _id_ranges(ids: Iterable[int]) -> Iterator[str]:
-    """Yield ascending ids as strings, with consecutive ids collapsed to "first-last"."""
-    for _, run in groupby(enumerate(ids), key=lambda pair: pair[1] - pair[0]):
-        first, *rest = (id for _, id in run)
-        yield f"{first}-{rest[-1]}" if rest else str(first)

@@ -185,12 +185,7 @@ def size(number: int) -> str:
 
 def estimate(number: int) -> str:
     """Format an estimate as "about N", rounded to three significant digits."""
-    return gettext("about %(number)s") % {"number": rounded(number)} if number else "0"
-
-
-def rounded(number: int) -> str:
-    """Format a number rounded to three significant digits."""
-    return formatting.number(int(round(number, -max(0, len(str(number)) - 3))))
+    return gettext("about %(number)s") % {"number": formatting.number(formatting.rounded(number))} if number else "0"
 
 
 def _blocker_params(hold: Hold, situation: SystemSnapshot) -> dict[str, str]:

@@ -310,7 +310,11 @@ def _cards(stream: StreamState) -> Iterator[dict[str, Any]]:
     oldest = ""
     if stream.oldest_seconds is not None:
         oldest = gettext("oldest %(age)s") % {"age": formatting.age(stream.oldest_seconds)}
-    yield {"label": _("entries kept (estimate)"), "number": stream_labels.rounded(stream.entries), "note": oldest}
+    yield {
+        "label": _("entries kept (estimate)"),
+        "number": formatting.number(formatting.rounded(stream.entries)),
+        "note": oldest,
+    }
     parts = ngettext("%(number)s partition", "%(number)s partitions", stream.partitions.number)
     yield {
         "label": _("on disk"),
