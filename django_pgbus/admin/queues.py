@@ -109,8 +109,7 @@ class QueueAdmin(SinglePageAdmin):
 
     def may(self, request: HttpRequest, permission: str) -> bool:
         """Return whether the user may view queues and has this permission."""
-        user: Any = request.user
-        return self.has_view_permission(request) and user.has_perm(permission)
+        return self.has_view_permission(request) and self.has_all(request, permission)
 
     def page_context(self, request: HttpRequest) -> dict[str, Any]:
         """Return the context for the list of queues."""

@@ -132,8 +132,7 @@ class JobActionAdmin(PgbusAdmin):
 
     def may(self, request: HttpRequest, action: JobAction) -> bool:
         """Return whether the user has both the view permission and the action's permission."""
-        user: Any = request.user
-        return self.has_view_permission(request) and user.has_perm(action.permission)
+        return self.has_view_permission(request) and self.has_all(request, action.permission)
 
     def current_url(self, request: HttpRequest, pk: Any) -> str:
         """Return the URL of the job's page, which changes with its state, or "" if the user cannot view one."""

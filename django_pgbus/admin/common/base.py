@@ -98,6 +98,11 @@ class PgbusAdmin(ModelAdmin):
         """Return False. Jobs are discarded instead of deleted, which frees their concurrency slots and uniqueness keys."""
         return False
 
+    def has_all(self, request: HttpRequest, *permissions: str) -> bool:
+        """Return whether the user has all of these permissions."""
+        user: Any = request.user
+        return bool(user.has_perms(permissions))
+
     def lookup_allowed(self, lookup: str, value: Any, request: HttpRequest | None = None) -> bool:
         """Allow only the declared filters. Arbitrary lookups would let a user guess a masked payload piece by piece."""
         return lookup in {declared.parameter_name for declared in self.list_filter}  # type: ignore[union-attr]

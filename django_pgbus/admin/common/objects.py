@@ -111,11 +111,6 @@ class ObjectActionAdmin(SinglePageAdmin):
         """Return whether the user has all permissions that the action requires, including the view permission."""
         return self.has_all(request, *action.permissions)
 
-    def has_all(self, request: HttpRequest, *permissions: str) -> bool:
-        """Return whether the user has all of these permissions."""
-        user: Any = request.user
-        return bool(user.has_perms(permissions))
-
     def action_url(self, action: ObjectAction, **query: Any) -> str:
         """Return the URL of an action's confirmation page."""
         return f"{self.url(action.name)}?{urlencode(query)}"

@@ -199,16 +199,15 @@ class AllJobsAdmin(SelectionAdmin):
 
     def _at_key(self, request: HttpRequest, search: str) -> KeyUsers:
         """Return the jobs and batches that hold or wait for a uniqueness or concurrency key, if the user may view them."""
-        user: Any = request.user
         key = secret_keys.resolve(search)
         found = stats.at_key(key, PER_PAGE)
         if key == search and found.jobs and stored(key) in keys.names_of(found.jobs):
             # The key contains a sensitive value, and a match would confirm a guess. Only its encrypted reference finds it.
             return NO_KEY_MATCHES
-        unique = user.has_perm("pgbus.view_uniquenesskey")
+        unique = self.has_all(request, "pgbus.view_uniquenesskey")
         return KeyUsers(
             parked=found.parked if self.link(request, BlockedExecution) else (),
-            slots=found.slots if user.has_perm("pgbus.view_semaphore") else (),
+            slots=found.slots if self.has_all(request, "pgbus.view_semaphore") else (),
             locks=found.locks if unique else (),
             batches=found.batches if unique else (),
         )

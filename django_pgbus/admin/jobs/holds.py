@@ -27,11 +27,10 @@ UNTIL_FINISHED: Final = UniquenessKey.Strategy.UNTIL_FINISHED
 
 def lock_rows(page: PgbusAdmin, request: HttpRequest, job: Any) -> list[dict[str, Any]]:
     """Return rows for the locks that a job holds or waits for, limited to the kinds that the user may view."""
-    user: Any = request.user
     rows: list[dict[str, Any]] = []
-    if user.has_perm("pgbus.view_semaphore"):
+    if page.has_all(request, "pgbus.view_semaphore"):
         rows += _slots(page, request, job)
-    if user.has_perm("pgbus.view_uniquenesskey"):
+    if page.has_all(request, "pgbus.view_uniquenesskey"):
         rows += _keys(page, request, job)
     return rows
 
