@@ -176,7 +176,7 @@ class BatchAdmin(PgbusAdmin):
                 "standing": batch.standing,
                 "progress": self.progress(batch),
                 "cards": list(self._cards(request, batch, places)),
-                "callbacks": list(self._callbacks(request, batch)),
+                "callbacks": list(callbacks(self, request, batch)),
                 "outstanding": self._outstanding(request, batch),
                 "failed": self._failed(request, batch),
                 "missing": missing_members_notice(batch.stats, places),
@@ -235,12 +235,6 @@ class BatchAdmin(PgbusAdmin):
         url = self.link(request, DeadLetter, **batch_filter) if places.dead else ""
         failed = batch.stats.failed
         yield {**card(ngettext("failed", "failed", failed.number), failed), "url": url, "alarm": bool(failed)}
-
-    def _callbacks(self, request: HttpRequest, batch: Any) -> Iterator[dict[str, Any]]:
-        """Yield the callback rows. Once the batch has finished, each row links to the jobs of its task."""
-        for callback in callbacks(batch):
-            task = callback["task"]
-            yield {**callback, "url": self.link(request, Message, q=task) if task and batch.finished_at else ""}
 
     def _outstanding(self, request: HttpRequest, batch: Any) -> dict[str, Any]:
         members = stats.outstanding(batch.pk, MAX_MEMBERS + 1)
@@ -323,8 +317,8 @@ def missing_members_notice(found: BatchStats, places: Places) -> str:
     return text % {"number": formatting.number(number)}
 
 
-def callbacks(batch: Any) -> Iterator[dict[str, Any]]:
-    """Yield a table row for each of the batch's callbacks."""
+def callbacks(page: PgbusAdmin, request: HttpRequest, batch: Any) -> Iterator[dict[str, Any]]:
+    """Yield a table row for each callback. Once the batch has finished, each row links to the jobs of its task."""
     try:
         stored = json.loads(batch.callbacks)
     except (ValueError, RecursionError):  # The column was edited manually and is not valid JSON.
@@ -332,12 +326,13 @@ def callbacks(batch: Any) -> Iterator[dict[str, Any]]:
     known = stored.items() if isinstance(stored, dict) else ()
     for event, callback in list(known)[:MAX_CALLBACKS]:
         one = callback if isinstance(callback, dict) else {}
-        later = one.get("due_in")
+        task, later = str(one.get("task", "")), one.get("due_in")
         when, may_be_enqueued = _when(str(event), batch)
         yield {
             "event": formatting.shortened(str(event), MAX_DESCRIPTION_CHARACTERS),
-            "task": str(one.get("task", "")),
-            "path": path_html(str(one.get("task", ""))),
+            "task": task,
+            "path": path_html(task),
+            "url": page.link(request, Message, q=task) if task and batch.finished_at else "",
             "queue": formatting.printable(str(one.get("queue", ""))),
             "when": when,
             "later": formatting.age(later)

@@ -18,7 +18,7 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.actions import JOBS_PER_TRANSACTION, MAX_LISTED_JOBS
+from django_pgbus.admin.common.actions import JOBS_PER_TRANSACTION, MAX_LISTED_JOBS, SelectedJob
 from django_pgbus.admin.common.objects import AdminLog, ObjectAction, UserMessage
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.admin.streams.group_actions import (
@@ -87,7 +87,7 @@ class SelectionAction(ObjectAction):
     def find(self, query: QueryDict) -> SelectedEntries | None:
         """Return the selected entries that this action applies to, or None if there are none."""
         ids = [id for id in map(parsed_id, query.getlist("entry")[:MAX_SELECTED]) if id is not None]
-        stream = find_stream(query) if ids else None
+        stream = find_stream(query.get("stream", "")) if ids else None
         if stream is None:
             return None
         entries = tuple(filter(self.change.applies_to, stats.failed(stream.id, ids)))
@@ -98,7 +98,7 @@ class SelectionAction(ObjectAction):
         left = len(found.entries) - MAX_LISTED_JOBS
         return {
             **self.change.confirmation(Count(len(found.entries)), ""),
-            "rows": [_ConfirmationRow(entry) for entry in found.entries[:MAX_LISTED_JOBS]],
+            "rows": [_confirmation_row(entry) for entry in found.entries[:MAX_LISTED_JOBS]],
             "not_listed": formatting.number(left) if left > 0 else "",
         }
 
@@ -157,18 +157,10 @@ def _shown_at(form: QueryDict) -> datetime | None:
     return seen if seen is not None and seen.tzinfo is not None else None
 
 
-class _ConfirmationRow:
-    """A failed entry as listed on the confirmation page."""
-
-    # The confirmation template is shared with jobs, and marks a row as not importable unless this is true.
-    found_task = True
-
-    def __init__(self, entry: FailedEntryDetail) -> None:
-        self.entry = entry
-
-    def __str__(self) -> str:
-        params = {"position": formatting.number(self.entry.position), "group": formatting.printable(self.entry.group)}
-        return gettext("entry %(position)s of group %(group)s") % params
+def _confirmation_row(entry: FailedEntryDetail) -> SelectedJob:
+    """Return a failed entry in the form in which the confirmation page lists jobs."""
+    params = {"position": formatting.number(entry.position), "group": formatting.printable(entry.group)}
+    return SelectedJob(gettext("entry %(position)s of group %(group)s") % params, found_task=True, preview="")
 
 
 def _redrive_confirmation(count: Count, group: str) -> dict[str, Any]:

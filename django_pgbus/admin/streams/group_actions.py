@@ -127,7 +127,7 @@ class OverrideRetention(ObjectAction):
 
     def find(self, query: QueryDict) -> StreamState | None:
         """Return the stream, or None if it no longer exists."""
-        return find_stream(query)
+        return find_stream(query.get("stream", ""))
 
     def ask(self, found: StreamState) -> dict[str, Any]:
         """Return the context of the confirmation page. When allowing deletion, list the groups that could lose entries."""
@@ -182,9 +182,9 @@ RESUME: Final = ResumeGroup()
 OVERRIDE: Final = OverrideRetention()
 
 
-def find_stream(query: QueryDict) -> StreamState | None:
-    """Return the stream named in the query string, or None if it does not exist."""
-    id = parsed_id(query.get("stream", ""))
+def find_stream(given: str) -> StreamState | None:
+    """Return the stream with the id from a URL, or None if it does not exist."""
+    id = parsed_id(given)
     return None if id is None else stats.stream(id)
 
 

@@ -23,7 +23,7 @@ from django_pgbus.admin.common.objects import ObjectAction, ObjectActionAdmin
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.admin.streams.entry_actions import DISCARD, DISCARD_DEAD, REDRIVE, REDRIVE_DEAD
-from django_pgbus.admin.streams.group_actions import OVERRIDE, PAUSE, RESUME, REWIND
+from django_pgbus.admin.streams.group_actions import OVERRIDE, PAUSE, RESUME, REWIND, find_stream
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job_status import StatusKind, SystemSnapshot, Text
@@ -109,7 +109,7 @@ class StreamsAdmin(ObjectActionAdmin):
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
         """Show one stream. A `group` in the query string limits the failed entries and leases to that group."""
-        stream = self._get_stream(object_id)
+        stream = find_stream(unquote(object_id))
         if stream is None:
             return self.not_found(request, object_id)
         chosen = next((group for group in stream.groups if group.name == request.GET.get("group")), None)
@@ -131,10 +131,6 @@ class StreamsAdmin(ObjectActionAdmin):
             "partitions": _partitions(stream, parts),
         }
         return self.page(request, "streams/stream.html", {**context, **(extra_context or {})})
-
-    def _get_stream(self, object_id: str) -> StreamState | None:
-        id = parsed_id(unquote(object_id))
-        return None if id is None else stats.stream(id)
 
     def _groups(self, request: HttpRequest, stream: StreamState, situation: SystemSnapshot) -> dict[str, Any]:
         rows = [self._group(request, stream, group, situation) for group in stream.groups]
@@ -253,7 +249,7 @@ class StreamsAdmin(ObjectActionAdmin):
     @viewing
     def entry_view(self, request: HttpRequest, object_id: str, entry: int) -> HttpResponse:
         """Show a failed entry with its payload and last error."""
-        stream = self._get_stream(object_id)
+        stream = find_stream(unquote(object_id))
         found = next(iter(stats.failed(stream.id, [entry], 1)), None) if stream and parsed_id(entry) else None
         if stream is None or found is None:
             return self.not_found(request, object_id if stream is None else str(entry))
