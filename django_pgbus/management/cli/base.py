@@ -15,7 +15,6 @@ if TYPE_CHECKING:
 Options = Mapping[str, Any]
 Document = dict[str, Any]
 
-EXIT_FAILED: Final = 1
 EXIT_USAGE: Final = 2  # the same as argparse
 EXIT_DATABASE: Final = 3
 EXIT_INTERRUPTED: Final = 130  # 128 + SIGINT, as a shell reports it

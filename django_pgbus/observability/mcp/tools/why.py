@@ -15,7 +15,7 @@ from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.observability.mcp import formatting, inputs
 from django_pgbus.observability.mcp.tools.jobs import found
-from django_pgbus.observability.mcp.tools.locks import LimitedKey, Lock, limited_key, lock_of, locked_by
+from django_pgbus.observability.mcp.tools.locks import LimitedKey, Lock, limited_key, lock_of
 from django_pgbus.queues import requirements
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count
@@ -69,12 +69,6 @@ class JobFacts:
     lock: Lock | None
     limit: LimitedKey | None
     holds: list[str]
-    held_by: str
-
-    @property
-    def paused(self) -> bool:
-        """Return whether the job's queue is paused."""
-        return self.job.queue in self.now.pauses.queues
 
 
 def pgbus_why(id: inputs.Id) -> WhyAnswer:
@@ -142,7 +136,6 @@ def _load_context(view: JobView) -> JobFacts:
         lock=None if lock is None else lock_of(lock, waiting_for.get(lock.key, Count(0))),
         limit=None if limit is None else limited_key(limit),
         holds=holds,
-        held_by="" if limit is None else locked_by(limit),
     )
 
 
@@ -257,8 +250,8 @@ def _behind_limit(context: JobFacts) -> Iterator[str]:
             f"No heartbeat{since} from {formatting.count_with_noun(limit.silent, 'slot holder')}. The slot is freed "
             "automatically after the timeout set for the limit, or immediately with the Release action."
         )
-    if context.held_by:
-        yield f"No parked job of this key can start until the transaction of {context.held_by} ends."
+    if limit.locked_by:
+        yield f"No parked job of this key can start until the transaction of {limit.locked_by} ends."
 
 
 def _holders(limit: LimitedKey) -> Iterator[str]:
@@ -341,7 +334,7 @@ def _elapsed(since: datetime, job: JobDetails) -> str:
 
 def _suggested_actions(context: JobFacts) -> Iterator[SuggestedAction]:
     job = context.job
-    if context.paused and job.state in WAITING_STATES:
+    if job.queue in context.now.pauses.queues and job.state in WAITING_STATES:
         yield RESUME
     if job.state == "parked" and job.due_at is None:
         yield from _actions_for_key(context)
