@@ -13,7 +13,7 @@ from django.db import connection
 from django.test import Client
 from django.urls import reverse
 
-from django_pgbus.admin.common import formatting, actions, progress
+from django_pgbus.admin.common import actions, formatting, progress
 from django_pgbus.admin.common.lists import NEW_ADMIN_MARKUP
 from django_pgbus.admin.jobs.actions import HAND_BACK
 from django_pgbus.jobs import operations

@@ -21,11 +21,9 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.jobs.holds import lock_rows
 from django_pgbus.admin.jobs.labels import is_event_copy, progress_bar
 from django_pgbus.admin.jobs.list_base import JobListAdmin
-from django_pgbus.admin.jobs.timeline import timeline
-from django_pgbus.admin.jobs.workflows import chain_context, first_step, steps_context
+from django_pgbus.admin.jobs.sections import chain_context, first_step, lock_rows, steps_context, timeline
 from django_pgbus.batches.models import Batch
 from django_pgbus.conf import database
 from django_pgbus.events.models import Subscription
