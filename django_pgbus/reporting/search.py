@@ -55,7 +55,9 @@ def find(
     if isinstance(limit, bool) or not isinstance(limit, int) or not 1 <= limit <= MAX_LIMIT:
         raise ValueError(f"limit must be an integer from 1 to {MAX_LIMIT:,}, got {short_repr(limit)}.")
     _check_limits(seconds, steps)
-    start = MAX_JOB_ID if cursor == "" else _id("cursor", cursor)
+    start = MAX_JOB_ID if cursor == "" else parsed_id(cursor)
+    if start is None:
+        raise ValueError(f"cursor must be a positive integer, got {short_repr(cursor)}.")
     scan = Scan(filter, start)
     spelled = scan.matcher.id if scan.matcher else None
     first = [spelled] if cursor == "" and spelled and scan.exact_match() else []
@@ -81,25 +83,16 @@ def count(filter: JobFilter, *, seconds: float = 1.5, steps: int | None = None) 
     return Count(len(scan.run(MAX_COUNTED, seconds, steps)), not scan.complete)
 
 
-def matching_ids(filter: JobFilter, *, before: int | None = None) -> Iterator[list[int]]:
+def matching_ids(filter: JobFilter) -> Iterator[list[int]]:
     """
-    Yield the ids of all matching jobs below the id `before`, highest first, in batches of at most `BATCH_SIZE`.
+    Yield the ids of all matching jobs, highest first, in batches of at most `BATCH_SIZE`.
 
     No transaction stays open between batches, so the caller may change or delete the jobs as it goes.
     """
-    return _batches(Scan(filter, MAX_JOB_ID if before is None else _id("before", before)))
-
-
-def _batches(scan: Scan) -> Iterator[list[int]]:
+    scan = Scan(filter)
     while not scan.complete:
         if ids := scan.run(BATCH_SIZE, BATCH_SECONDS):
             yield ids
-
-
-def _id(name: str, given: object) -> int:
-    if (id := parsed_id(given)) is None:
-        raise ValueError(f"{name} must be a positive integer, got {short_repr(given)}.")
-    return id
 
 
 def _check_limits(seconds: object, steps: object) -> None:
