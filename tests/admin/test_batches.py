@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from datetime import timedelta
-from functools import partial
 from html import unescape
 from typing import Any
 
@@ -217,7 +216,6 @@ def test_the_member_list_is_cut_at_the_limit_with_a_notice(admin_client: Client)
 
 def test_members_are_counted_to_the_limit(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stats, "MAX_COUNT", 2)
-    monkeypatch.setattr(Count, "capped", partial(Count.capped, most=2))
     batch = rows.a_batch(14)
     for make in (rows.a_message, rows.a_delayed, rows.a_parked, rows.a_dead_letter):
         for _ in range(3):
