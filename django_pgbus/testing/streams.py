@@ -221,7 +221,7 @@ class _InlineGroup:
         if handled.backoff is not None:
             self.backed_off = True
             backing_off.begin(self.consumer, held, handled.backoff)
-            backing_off.hand_back(held, handled.upto, handled.failures)
+            handling.end_lease(held, handled.upto, handled.failures)
         self.handled += handled.entries
         self._count(entries)
         self._raise([(failure.position, failure.exception) for failure in handled.failures if failure.attempts])

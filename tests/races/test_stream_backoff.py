@@ -34,7 +34,7 @@ def test_a_worker_that_has_not_seen_the_backoff_claims_nothing():
     consumer, claimer, (held,) = claimed_ranges(1)
     EntryException.objects.bulk_create(EntryException(group=stored(), position=n, key=str(n)) for n in (8, 9))
     backing_off.begin(consumer, held, LONG)
-    assert backing_off.hand_back(held, held.low, [])
+    assert handling.end_lease(held, held.low, [])
 
     def claims():
         lease = {"token": uuid.uuid4(), "lease": 30.0}
@@ -82,7 +82,7 @@ def test_a_worker_that_lost_its_lease_begins_no_backoff():
     consumer, _, (held,) = claimed_ranges(1)
     groups.rewind("ledger", "totals", 0)
     backing_off.begin(consumer, held, LONG)
-    assert not backing_off.hand_back(held, held.low, [])
+    assert not handling.end_lease(held, held.low, [])
     assert stored().backoff_since is None
 
 
@@ -114,7 +114,7 @@ def test_entries_that_overtook_a_blocked_key_stay_finished(recalled):
     held = Worker(consumer, limit=3).claim()
     held.recalled = recalled
     outcome = handling.handle(consumer, held, Around(), keys.keys_of(consumer, held.rows))
-    assert backing_off.hand_back(held, outcome.upto, outcome.failures)
+    assert handling.end_lease(held, outcome.upto, outcome.failures)
     assert seen == ([3, 4] if recalled else [3])
     assert sorted(RangeLease.objects.values_list("low", "high")) == ([(0, 1)] if recalled else [(0, 1), (3, 4)])
     assert list(EntryException.objects.values_list("position", "attempts", "key")) == [(2, 0, "a")]

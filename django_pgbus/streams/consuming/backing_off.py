@@ -8,17 +8,16 @@ back, so that no other worker can claim them in between.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
 from django_pgbus import signals
 from django_pgbus.postgres.values import storable
-from django_pgbus.streams import retry_entries, sql
+from django_pgbus.streams import sql
 from django_pgbus.streams.consumers import Consumer
-from django_pgbus.streams.consuming import leases
 from django_pgbus.streams.consuming.calling import scrub_of
-from django_pgbus.streams.consuming.leases import EntryFailure, Range, Row
+from django_pgbus.streams.consuming.leases import Range, Row
 from django_pgbus.streams.retry_entries import RetryEntry
 from django_pgbus.tasks.execution import backoff
 from django_pgbus.tasks.masking import MASK
@@ -78,16 +77,3 @@ def end(stream: str, group: str, id: int, *, force: bool = False) -> bool:
     for (seconds,) in found:
         signals.group_backoff_ended.send_robust(sender=None, stream=stream, group=group, seconds=seconds)
     return bool(found)
-
-
-def hand_back(held: Range | RetryEntry, upto: int, failures: Sequence[EntryFailure]) -> bool:
-    """
-    Store the outcome up to position `upto`, and release the later entries without counting an attempt or a reclaim.
-
-    Return False if the lease was lost. Locks: stream_leases, stream_keys, stream_exceptions.
-    """
-    if isinstance(held, Range):
-        return leases.requeue(held.token, upto, failures) if upto < held.high else leases.commit(held.token, failures)
-    if held.begun:
-        return bool(sql.UNDO_RETRY.count(id=held.id, token=held.token))
-    return retry_entries.end_backlog(held, upto, failures)

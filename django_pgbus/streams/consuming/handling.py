@@ -26,7 +26,7 @@ from django_pgbus.conf import database
 from django_pgbus.exceptions import TaskSuperseded
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.postgres.after_commit import isolate_commit_hooks
-from django_pgbus.streams import retry_entries
+from django_pgbus.streams import retry_entries, sql
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.consuming import keys, leases
 from django_pgbus.streams.consuming.backing_off import BackoffRequest, request_in
@@ -77,6 +77,19 @@ class RangeOutcome:
     backoff: BackoffRequest | None = None
 
 
+def end_lease(held: Range | RetryEntry, upto: int, failures: Sequence[EntryFailure]) -> bool:
+    """
+    Store the outcome up to position `upto`, and release any later entries without counting an attempt or a reclaim.
+
+    Return False if the lease was lost. Locks: stream_leases, stream_keys, stream_exceptions.
+    """
+    if isinstance(held, Range):
+        return leases.requeue(held.token, upto, failures) if upto < held.high else leases.commit(held.token, failures)
+    if held.begun:
+        return bool(sql.UNDO_RETRY.count(id=held.id, token=held.token))
+    return retry_entries.end_backlog(held, upto, failures)
+
+
 class HandlerRun:
     """
     Calls the handler for the entries under one lease and collects the failures.
@@ -114,14 +127,6 @@ class HandlerRun:
         upto = self.high if self.stopped_at is None else self.stopped_at - 1
         failures = [self.failures[position] for position in sorted(self.failures) if position <= upto]
         return RangeOutcome(upto=upto, failures=failures, entries=len(self.finished), backoff=self.backoff, **more)
-
-    def end(self, result: RangeOutcome) -> bool:
-        """Store which entries were handled or failed, and end the lease on them. Return False if the lease was lost."""
-        if isinstance(self.held, RetryEntry):
-            return retry_entries.end_backlog(self.held, result.upto, result.failures)
-        if self.stopped_at is None:
-            return leases.commit(self.held.token, result.failures)
-        return leases.requeue(self.held.token, result.upto, result.failures)
 
     def reset(self) -> None:
         """Forget which entries were handled or failed, because the handler's transaction was rolled back."""
@@ -285,8 +290,7 @@ def handle(
             entries = _wait_for_keys(run, entries)
             return RangeOutcome(upto=held.low) if held.recalled else in_transaction(run, entries)
         if consumer.key is None:
-            if entries:
-                run.in_batches(entries)
+            run.in_batches(entries)
         else:
             _handle_in_key_order(run, entries)
         return run.result()
@@ -317,13 +321,10 @@ def _handle_in_key_order(run: HandlerRun, entries: list[Entry]) -> None:
                 run.defer(entry)
             else:
                 later.append(entry)
-        if now:
-            run.in_batches(now)
+        run.in_batches(now)
         if run.backoff is not None or (later and run.held.recalled):
             return run.stop_after_finished(entries)
-        if run.stopped_at is not None:
-            return _stop_before(run, later)
-        if later and not run.control.wait():
+        if run.stopped_at is not None or (later and not run.control.wait()):
             return _stop_before(run, later)
         rest = later
     return None
@@ -386,7 +387,7 @@ def in_transaction(run: HandlerRun, entries: list[Entry]) -> RangeOutcome:
                         call(run.consumer, batch, run.held, run.control)
                     run.finished = list(entries)
                 result = run.result(ended=True)
-                if not run.end(result):
+                if not end_lease(run.held, result.upto, result.failures):
                     raise LeaseLost
                 isolate_commit_hooks(
                     connections[database()], partial(report_hook_failure, run.consumer, run.rows.values())

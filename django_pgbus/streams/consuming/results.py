@@ -10,7 +10,7 @@ from django_pgbus.streams import retry_entries
 from django_pgbus.streams.consuming import backing_off, handling, leases
 from django_pgbus.streams.consuming.claiming import StreamLoopState
 from django_pgbus.streams.consuming.group_runner import GroupRunner, WorkResult
-from django_pgbus.streams.consuming.leases import EntryFailure
+from django_pgbus.streams.consuming.leases import EntryFailure, Range
 from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
 
 
@@ -50,16 +50,10 @@ class ResultWriter:
                 self._shared.resume(runner, found, lease.confirmed_at)
             return
         stored = not handled.lost
-        dead = leases.dead_positions(handled.failures)
         if handled.ended or handled.lost:
             self._shared.release(runner, lease, ended=stored)
-        elif handled.upto < lease.high:
-            hand_back = partial(leases.requeue, lease.token, handled.upto, handled.failures)
-            stored = leases.settle(lease, hand_back, dead=dead)
-            self._shared.release(runner, lease, ended=stored)
-        elif handled.failures or runner.consumer.key is not None:
-            stored = leases.settle(lease, partial(leases.commit, lease.token, handled.failures), dead=dead)
-            self._shared.release(runner, lease, ended=stored)
+        elif handled.upto < lease.high or handled.failures or runner.consumer.key is not None:
+            stored = self._settle(runner, lease, handled)
         else:
             # Avoid adding the lease twice: write() is called again for this result if the connection is lost below.
             if lease not in runner.done:
@@ -69,6 +63,13 @@ class ResultWriter:
         self._report_handled(
             runner, handled if stored else handling.RangeOutcome(upto=lease.low, lost=True), ended.seconds
         )
+
+    def _settle(self, runner: GroupRunner, lease: Range | RetryEntry, handled: handling.RangeOutcome) -> bool:
+        """Store the outcome, end the lease and stop tracking it. Return False if the lease was lost."""
+        write = partial(handling.end_lease, lease, handled.upto, handled.failures)
+        stored = leases.settle(lease, write, dead=leases.dead_positions(handled.failures))
+        self._shared.release(runner, lease, ended=stored)
+        return stored
 
     def _back_off(
         self,
@@ -82,9 +83,7 @@ class ResultWriter:
         if runner.backoff_in is not None and handled.entries:  # The service worked in between, so a new backoff begins.
             self.end_backoff(runner)
         backing_off.begin(runner.consumer, lease, request)
-        hand_back = partial(backing_off.hand_back, lease, handled.upto, handled.failures)
-        stored = leases.settle(lease, hand_back, dead=leases.dead_positions(handled.failures))
-        self._shared.release(runner, lease, ended=stored)
+        stored = self._settle(runner, lease, handled)
         if isinstance(lease, RetryEntry) and not stored:
             retry_entries.release(lease)
         if stored and (handled.entries or handled.failures):

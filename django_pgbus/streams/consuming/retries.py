@@ -36,7 +36,7 @@ from django_pgbus.streams.consuming.calling import (
     scrub_of,
     traced,
 )
-from django_pgbus.streams.consuming.handling import HandlerRun, LeaseLost, RangeOutcome, in_transaction
+from django_pgbus.streams.consuming.handling import HandlerRun, LeaseLost, RangeOutcome, end_lease, in_transaction
 from django_pgbus.streams.consuming.leases import Row
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.retry_entries import RetryEntry, RetryOutcome
@@ -103,7 +103,8 @@ def _handle_backlog(run: HandlerRun, retry: RetryEntry) -> RangeOutcome:
     if run.backoff is not None:
         return run.result()
     result = run.result(ended=True)
-    stored = _store(retry, run.control, partial(run.end, result), dead=leases.dead_positions(result.failures))
+    write = partial(end_lease, retry, result.upto, result.failures)
+    stored = _store(retry, run.control, write, dead=leases.dead_positions(result.failures))
     return result if stored else RangeOutcome(upto=run.low, lost=True)
 
 
