@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from django.db import DatabaseError, connections, transaction
 
@@ -23,8 +23,6 @@ from django_pgbus.queues import wake
 from django_pgbus.streams import logs, logs_sql, partitions
 from django_pgbus.streams.logs import StreamTable
 from django_pgbus.streams.logs_sql import log_table
-
-T = TypeVar("T")
 
 MAX_ATTEMPTS: Final = 5
 # The most entries that one append writes with INSERT. Larger appends use COPY.
@@ -59,7 +57,7 @@ def append_many(stream: str, payloads: Sequence[str]) -> int:
     return _insert_with_retries(stream, len(payloads), insert if len(payloads) <= MAX_INSERT_ENTRIES else copy)
 
 
-def _insert_with_retries(stream: str, entries: int, insert: Callable[[StreamTable], T]) -> T:
+def _insert_with_retries(stream: str, entries: int, insert: Callable[[StreamTable], int]) -> int:
     """Call `insert`. If a partition is missing or the stream's cached id is stale, fix that and try again."""
     for attempt in range(1, MAX_ATTEMPTS + 1):
         log = logs.find(stream)

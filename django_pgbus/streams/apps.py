@@ -30,7 +30,7 @@ def after_migrate(using: str, *, is_flush: bool) -> None:
         stream.declare_after_flush()
     else:
         for name in sorted(stream.streams):
-            run_with_retries(connections[using], f"Declaring the stream {name!r}", partial(stream.declare, [name]))
+            run_with_retries(connections[using], f"Declaring the stream {name!r}", partial(stream.ensure, name))
 
 
 def _replace_stream(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:

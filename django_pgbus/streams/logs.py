@@ -44,20 +44,15 @@ CATALOG_INTERVAL_SECONDS: Final = 1.0
 class Headroom:
     """Tracks the last position that this process appended, and how far committed partitions reach beyond it."""
 
-    __slots__ = ("_end", "_position", "_queried_at", "_seen_at")
+    __slots__ = ("_end", "_queried_at", "_seen_at", "position")
 
     def __init__(self) -> None:
-        self._position = self._end = 0
+        self.position = self._end = 0
         self._seen_at = self._queried_at = float("-inf")
-
-    @property
-    def position(self) -> int:
-        """Return the last recorded position, or 0 if there is none."""
-        return self._position
 
     def record_position(self, position: int) -> None:
         """Remember the stream position that an append in this process has just received."""
-        self._position = position
+        self.position = position
         self._seen_at = time.monotonic()
 
     def is_enough(self, stream: int, size: int, entries: int) -> bool:
@@ -70,17 +65,17 @@ class Headroom:
         if now - self._seen_at > POSITION_TTL_SECONDS:
             return False
         if (
-            self._end - self._position < MIN_HEADROOM_POSITIONS + entries
+            self._end - self.position < MIN_HEADROOM_POSITIONS + entries
             and now - self._queried_at > CATALOG_INTERVAL_SECONDS
         ):
             self._queried_at = now
             self._end = self._find_end(stream, size)
-        return self._end - self._position >= MIN_HEADROOM_POSITIONS + entries
+        return self._end - self.position >= MIN_HEADROOM_POSITIONS + entries
 
     def _find_end(self, stream: int, size: int) -> int:
         # Ignore partitions created by a running transaction, including our own: it may still roll back.
         committed = {found.number for found in partitions.attached(stream) if found.is_settled}
-        number = self._position // size
+        number = self.position // size
         while number in committed:
             number += 1
         return number * size

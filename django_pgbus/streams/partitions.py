@@ -197,7 +197,8 @@ def drop_before(stream: int, size: int, kept_from: Callable[[], int]) -> int:
     by_function = needs_functions(log_table(stream))
 
     def expired(found: Iterable[Any]) -> list[Any]:
-        return _first_below(found, kept_from() // size)
+        below = kept_from() // size
+        return [row for row in found if row.number < below][:MAX_DROPS_PER_CALL]
 
     def detach(how: str = "") -> None:
         for found in expired(attached(stream)):
@@ -264,10 +265,6 @@ def _detach(stream: int, found: Any, how: str = "") -> None:
     """
     way = "FINALIZE" if found.is_pending else how
     run([f"ALTER TABLE {log_table(stream)} DETACH PARTITION {partition(stream, found.number)} {way}"])
-
-
-def _first_below(found: Iterable[Any], below: int) -> list[Any]:
-    return [row for row in found if row.number < below][:MAX_DROPS_PER_CALL]
 
 
 @contextmanager

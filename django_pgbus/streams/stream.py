@@ -210,18 +210,17 @@ def register_name(name: str) -> None:
 
 
 def ensure(name: str) -> bool:
-    """Create a stream with its declared options if it does not exist, and return whether it was created."""
-    return _ensure(streams.get(name) or Declared(name=name))
-
-
-def declare(names: Iterable[str] | None = None) -> int:
     """
-    Create the streams declared in this process, store their declared retention, and return how many were created.
+    Create a stream with its declared options, or store its declared retention if it exists.
 
-    `names` selects some of them. Other streams in the database are not changed, because they may belong to another
-    application. Locks: streams.
+    Return whether it was created. Locks: streams.
     """
-    return sum(_ensure(streams[name]) for name in sorted(streams if names is None else names))
+    declared = streams.get(name) or Declared(name=name)
+    options = _options(declared)
+    new = logs.ensure(name, **options)
+    if "retention" in options and not new:
+        logs.set_retention(name, declared.retention)
+    return new
 
 
 def declare_after_flush() -> int:
@@ -232,15 +231,7 @@ def declare_after_flush() -> int:
     """
     logs.forget()
     logs.drop_orphaned_tables(logs.StreamSpec(name=name, **_options(declared)) for name, declared in streams.items())
-    return declare()
-
-
-def _ensure(declared: Declared) -> bool:
-    options = _options(declared)
-    new = logs.ensure(declared.name, **options)
-    if "retention" in options and not new:
-        logs.set_retention(declared.name, declared.retention)
-    return new
+    return sum(ensure(name) for name in sorted(streams))
 
 
 def _options(declared: Declared) -> dict[str, Any]:

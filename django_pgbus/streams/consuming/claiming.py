@@ -120,14 +120,8 @@ class StreamClaimer:
         if found is None:
             return False
         if found.reclaims > 0:
-            low, high = found.span
             signals.range_reclaimed.send_robust(
-                sender=self._shared.sender,
-                stream=runner.consumer.stream,
-                group=runner.consumer.group,
-                low=low,
-                high=high,
-                reclaims=found.reclaims,
+                sender=self._shared.sender, **self._shared.signal_args(runner, found), reclaims=found.reclaims
             )
         runner.has_expired_range = True  # More leases may have expired, so look again.
         self._shared.resume(runner, found, sent)

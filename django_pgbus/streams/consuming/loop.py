@@ -219,7 +219,7 @@ class StreamLoop(ConnectedLoop):
         if time.monotonic() < runner.backoff_until:
             return False
         try:
-            done = step(runner)
+            return step(runner)
         except Exception as error:
             if self.is_loss(error):
                 raise
@@ -231,7 +231,6 @@ class StreamLoop(ConnectedLoop):
                 sender=type(self), part=f"{self.part} of {runner.consumer.name}", exception=error
             )
             return False
-        return done
 
     def _settle(self, runner: GroupRunner) -> bool:
         self._claimer.find_lost_claim(runner)
