@@ -8,7 +8,7 @@ import sys
 import time
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from django_pgbus.brokers.config import BrokerSubscription
@@ -22,7 +22,14 @@ from django_pgbus.brokers.transports.base import (
     SendResult,
     rejection,
 )
-from django_pgbus.brokers.transports.nats_connection import NatsConnection, NoResponders, Refused, StaleLimit, status_of
+from django_pgbus.brokers.transports.nats_connection import (
+    Forbidden,
+    NatsConnection,
+    NoResponders,
+    Refused,
+    StaleLimit,
+    status_of,
+)
 from django_pgbus.exceptions import BrokerUnavailable
 
 if TYPE_CHECKING:
@@ -37,10 +44,12 @@ MIN_FETCH_SECONDS: Final = 0.05  # A shorter request could expire before the ser
 # A fetch asks for what the link carries in about this time. The server disconnects a client if a write takes 10 s.
 TRANSFER_SECONDS: Final = 1.0
 RECORD_BYTES: Final = 35  # A stream needs this much room for a message, besides its subject, headers and body.
+CREATED_TOLERANCE: Final = 10**8  # nanoseconds; the time on disk is slightly later than the one that is first reported
 OWNER_PREFIX: Final = "pgbus database "  # A consumer's description is this, followed by its database's identity.
 
 # JetStream's error codes
 CONSUMER_NOT_FOUND: Final = 10014
+MESSAGE_NOT_FOUND: Final = 10037
 STREAM_NOT_FOUND: Final = 10059
 TOO_LARGE: Final = frozenset({10054, 10097})
 STORE_FAILED: Final = 10077
@@ -261,6 +270,71 @@ async def claim(connection: NatsConnection, subscription: BrokerSubscription, id
     if subscription in connection.prepared:
         connection.prepared[subscription] = wanted  # Its limits may have been raised.
     return True
+
+
+async def recover(connection: NatsConnection, subscription: BrokerSubscription, seen: Sequence[str]) -> bool:
+    """
+    Return whether the stream has lost messages. If so, move the consumer back to the first that it may have missed.
+
+    After a power cut or a restore, a stream issues sequences again that its consumer has already passed. A sequence
+    together with the time at which it was stored identifies a message, so comparing the time shows a loss even if the
+    stream has since grown past its former end.
+    """
+    names = [broker_id.rsplit(":", 2) for broker_id in seen]
+    marks = {(int(name[1]), int(name[2])) for name in names if name[0] == connection.config.stream}
+    stream = await stream_info(connection)
+    consumer = await consumer_info(connection, subscription)
+    if consumer["delivered"]["stream_seq"] > stream["state"]["last_seq"]:
+        stream = await stream_info(connection)  # It may only have grown since it was read.
+    is_lost: bool = max([consumer["delivered"]["stream_seq"], *(seq for seq, _ in marks)]) > stream["state"]["last_seq"]
+    # Comparing times downloads messages. Once per connection is enough, because a loss interrupts the connection's calls.
+    if not is_lost and ("compared", subscription) not in connection.prepared:
+        is_lost = any([await _is_replaced(connection, stream, *mark) for mark in marks])
+    if is_lost and consumer["delivered"]["stream_seq"]:
+        await _move_back(connection, stream, consumer, min((stored_at for _, stored_at in marks), default=0))
+    connection.prepared["compared", subscription] = True
+    return is_lost
+
+
+async def _is_replaced(connection: NatsConnection, stream: dict[str, Any], sequence: int, stored_at: int) -> bool:
+    if not sequence:  # The stream was still empty, and `stored_at` is when it was created.
+        return nanoseconds(stream["created"]) > stored_at + CREATED_TOLERANCE
+    return await _stored_at(connection, sequence) not in {None, stored_at}
+
+
+async def _stored_at(connection: NatsConnection, sequence: int) -> int | None:
+    """Return when a message was stored, or None if it has been deleted or the user may not read it."""
+    try:
+        call = f"STREAM.MSG.GET.{connection.config.stream}"
+        found = await connection.api(call, {"seq": sequence}, missing=MESSAGE_NOT_FOUND)
+    except Forbidden:
+        return None
+    return nanoseconds(found["message"]["time"]) if found else None
+
+
+async def _move_back(connection: NatsConnection, stream: dict[str, Any], consumer: dict[str, Any], since: int) -> None:
+    """
+    Replace the consumer, since its position cannot be changed. `since` is a time before the loss.
+
+    Starting at the oldest message would also lose nothing, and happens if this process dies between the two requests.
+    That would delay new messages, though, and repeat those whose ids the database does not have.
+    """
+    floor = consumer["ack_floor"]["stream_seq"]
+    start: dict[str, Any]
+    if stream["config"]["retention"] != "limits" or not floor:  # Such a stream keeps no acknowledged messages.
+        start = {"deliver_policy": "all"}
+    elif (stored_at := await _stored_at(connection, floor)) is not None and stored_at <= since:
+        start = {"deliver_policy": "by_start_sequence", "opt_start_seq": floor + 1}
+    elif stored_at is None and floor <= stream["state"]["last_seq"]:
+        start = {"deliver_policy": "all"}
+    else:  # The floor is in the lost part, so all older messages that remain have been acknowledged.
+        seconds, fraction = divmod(since + 1, NANOSECONDS)
+        start_time = f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%dT%H:%M:%S}.{fraction:09d}Z"
+        start = {"deliver_policy": "by_start_time", "opt_start_time": start_time}
+    options = {name: value for name, value in consumer["config"].items() if not name.startswith("opt_start_")}
+    call = f"CONSUMER.DELETE.{connection.config.stream}.{consumer['name']}"
+    await connection.api(call, missing=CONSUMER_NOT_FOUND)
+    await save_consumer(connection, options | start)
 
 
 async def subscriptions(connection: NatsConnection) -> list[BrokerSubscription] | None:

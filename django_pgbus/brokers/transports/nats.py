@@ -19,7 +19,7 @@ from typing import Final, TypeVar
 from django.core.exceptions import ImproperlyConfigured
 
 from django_pgbus.brokers.config import BrokerConfig, BrokerSubscription
-from django_pgbus.brokers.transports import jetstream, jetstream_recovery
+from django_pgbus.brokers.transports import jetstream
 from django_pgbus.brokers.transports.base import BrokerStatus, Incoming, Outgoing, SendResult, Transport
 from django_pgbus.brokers.transports.nats_connection import (
     CLOSE_SECONDS,
@@ -75,7 +75,7 @@ class NatsTransport(Transport):
 
     def recover(self, subscription: BrokerSubscription, seen: Sequence[str]) -> bool:
         """Look for a stream that was replaced or has lost its end, and move the consumer back if necessary."""
-        return self._call(jetstream_recovery.recover, subscription, seen)
+        return self._call(jetstream.recover, subscription, seen)
 
     def subscriptions(self) -> list[BrokerSubscription] | None:
         """List the stream's consumers, or return None if the stream does not exist."""
