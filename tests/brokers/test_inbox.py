@@ -63,6 +63,14 @@ def arguments(table="pgbus_messages"):
     return [json.loads(text)["args"] for text in documents(table)]
 
 
+def receive():
+    """Fetch, store and acknowledge one batch of the default inbox, without a worker."""
+    config, broker = get_config().inboxes["default"], get_transport()
+    batch = receiving.store(config, broker.fetch(config.subscription, receiving.BATCH_SIZE, 0.0))
+    broker.acknowledge(batch.stored)
+    return batch
+
+
 def shown(letter):
     return repr(tasks.ship.get_backend().get_result(str(letter.id)))
 
@@ -71,7 +79,7 @@ def test_a_message_becomes_one_job_and_is_acknowledged():
     broker, order = get_transport(), uuid.uuid4()
     for _ in range(2):
         broker.inject(SUBJECT, job(tasks.ship, str(order), types=[[["args", 0], "uuid"]]), id="a")
-        receiving.receive()
+        receive()
     assert [result.return_value for result in run_enqueued()] == [order]
     assert broker.status(get_config().inboxes["default"].subscription).unacknowledged == 0
 
@@ -266,9 +274,9 @@ def test_a_database_outage_stores_and_acknowledges_nothing():
     broker = get_transport()
     broker.inject(SUBJECT, job(tasks.ship, 1), id="a")
     with connection.execute_wrapper(fail), pytest.raises(OperationalError):
-        receiving.receive()
+        receive()
     broker.redeliver()
-    assert receiving.receive().totals == {"accepted": 1}
+    assert receive().totals == {"accepted": 1}
 
 
 @committed
@@ -284,9 +292,9 @@ def test_a_lost_commit_reply_leaves_the_message_unacknowledged(monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(connection, "commit", lose_reply)
         with pytest.raises(OperationalError):
-            receiving.receive()
+            receive()
     broker.redeliver()
-    assert (receiving.receive().totals, arguments()) == ({"duplicates": 1}, [[1]])
+    assert (receive().totals, arguments()) == ({"duplicates": 1}, [[1]])
 
 
 @committed

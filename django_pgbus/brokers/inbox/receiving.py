@@ -16,7 +16,7 @@ from django.db import connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.brokers import envelope, sql
-from django_pgbus.brokers.config import InboxConfig, get_config
+from django_pgbus.brokers.config import InboxConfig
 from django_pgbus.brokers.envelope import OWN_ID_PREFIX
 from django_pgbus.brokers.inbox import dead_letters
 from django_pgbus.brokers.inbox.examining import (
@@ -28,7 +28,6 @@ from django_pgbus.brokers.inbox.examining import (
     Verdict,
     reason_for,
 )
-from django_pgbus.brokers.transports import get_transport
 from django_pgbus.brokers.transports.base import Incoming
 from django_pgbus.conf import database
 from django_pgbus.events import publishing
@@ -65,20 +64,6 @@ class _InboxItem(NamedTuple):
     id: str  # as it is recorded
     message: Incoming
     verdict: Verdict
-
-
-def receive(inbox: str = "default", *, limit: int = BATCH_SIZE, timeout: float = 0.0) -> ReceivedBatch:
-    """
-    Fetch, store and acknowledge one batch in this thread, without a worker. Raises BrokerUnavailable.
-
-    This is for tests. Inside `atomic()`, the messages are acknowledged before that transaction commits.
-    """
-    config = get_config().inboxes[inbox]
-    transport = get_transport(config.broker)
-    batch = store(config, transport.fetch(config.subscription, limit, timeout))
-    if batch.stored:
-        transport.acknowledge(batch.stored)
-    return batch
 
 
 def store(inbox: InboxConfig, messages: Sequence[Incoming], batch: ReceivedBatch | None = None) -> ReceivedBatch:
