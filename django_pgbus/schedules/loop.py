@@ -8,9 +8,6 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
-from django.db import connections
-
-from django_pgbus.conf import database
 from django_pgbus.postgres.own_connection import IN_INDEX_ORDER
 from django_pgbus.schedules import clock
 from django_pgbus.schedules.definition import Definition
@@ -138,8 +135,4 @@ class Scheduler(ConnectedLoop):
         try:
             return bool(self._firer.fire(now).schedules)
         finally:
-            # Close stale connections to other databases, which a key function or a signal receiver may have opened in this
-            # thread.
-            for connection in connections.all(initialized_only=True):
-                if connection.alias != database():
-                    connection.close_if_unusable_or_obsolete()
+            self.close_other_connections()

@@ -10,7 +10,6 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from django.core.exceptions import ImproperlyConfigured
-from django.db import connections
 
 from django_pgbus import signals
 from django_pgbus.brokers.config import InboxConfig, get_config
@@ -19,7 +18,6 @@ from django_pgbus.brokers.inbox.receiving import BATCH_SIZE
 from django_pgbus.brokers.inbox.state import BrokerContact, KnownInbox
 from django_pgbus.brokers.transports import get_transport
 from django_pgbus.brokers.transports.base import Incoming, Transport
-from django_pgbus.conf import database
 from django_pgbus.exceptions import BrokerUnavailable
 from django_pgbus.postgres.own_connection import BY_INDEX
 from django_pgbus.worker.config import ProcessPlan
@@ -33,7 +31,7 @@ class _RunningInbox:
     fetcher: Fetcher
     unsaved: Counter[str] = field(default_factory=Counter)
     received_at: float | None = None
-    saved: state.BrokerContact = field(default_factory=state.BrokerContact)
+    saved: BrokerContact = field(default_factory=BrokerContact)
     saved_at: float = float("-inf")
 
     @property
@@ -124,10 +122,7 @@ class InboxLoop(ConnectedLoop):
         finally:
             inbox.unsaved += batch.totals
             self._dead_lettered += batch.totals["dead_lettered"]
-            # A key function or a signal receiver may have opened a connection to another database in this thread.
-            for connection in connections.all(initialized_only=True):
-                if connection.alias != database():
-                    connection.close_if_unusable_or_obsolete()
+            self.close_other_connections()
         inbox.received_at = time.monotonic()
         self._on_progress()  # before the batch leaves `fetched`, so that `--burst` looks for its jobs
         if batch.stored:

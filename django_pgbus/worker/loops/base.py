@@ -14,9 +14,10 @@ import threading
 import time
 from typing import Any, ClassVar, Final
 
-from django.db import OperationalError
+from django.db import OperationalError, connections
 
 from django_pgbus import signals
+from django_pgbus.conf import database
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.own_connection import BASE_SETTINGS, close, own_connection, prepare_statements
 from django_pgbus.postgres.stall_detection import NoAnswer
@@ -235,6 +236,12 @@ class ConnectedLoop(Loop):
         """
         session = self._connection and self._connection.connection
         return session is None or session is not self._session or session.closed
+
+    def close_other_connections(self) -> None:
+        """Close stale connections to other databases, which a key function or a signal receiver may have opened."""
+        for connection in connections.all(initialized_only=True):
+            if connection.alias != database():
+                connection.close_if_unusable_or_obsolete()
 
     def disconnect(self) -> None:
         """Close the connection. The next step opens a new one."""
