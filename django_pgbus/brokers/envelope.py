@@ -124,11 +124,6 @@ def event_body(topic: str, payload: str) -> bytes:
     return f'{{"topic":{json.dumps(topic)},"payload":{payload}}}'.encode()
 
 
-def max_body_bytes() -> int:
-    """Return the size of the largest body that is parsed."""
-    return get_settings().MAX_PAYLOAD_BYTES + MAX_OVERHEAD_BYTES
-
-
 # --- parsing --------------------------------------------------------------------------------------
 
 
@@ -194,7 +189,7 @@ _decode: Final = json.JSONDecoder(parse_constant=_reject_constant).decode
 
 
 def _document(body: bytes) -> dict[str, Any]:
-    if len(body) > (limit := max_body_bytes()):
+    if len(body) > (limit := get_settings().MAX_PAYLOAD_BYTES + MAX_OVERHEAD_BYTES):
         raise InvalidMessage(
             f"The body has {len(body):,} bytes; the limit is {limit:,}, which is PGBUS['MAX_PAYLOAD_BYTES'] plus "
             f"{MAX_OVERHEAD_BYTES:,}. Store the data and send its key."

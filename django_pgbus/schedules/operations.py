@@ -25,7 +25,6 @@ from django_pgbus.schedules.definition import (
     check_task,
     encode_arguments,
 )
-from django_pgbus.schedules.jobs import track, unfinished_jobs
 from django_pgbus.schedules.missed import Missed
 from django_pgbus.schedules.registry import registry
 from django_pgbus.schedules.store import StoredSchedule
@@ -157,13 +156,13 @@ def run_schedule(name: str) -> AnyTaskResult:
     with transaction.atomic(using=database()):
         stored = _lock_existing(name)
         now = store.database_now()
-        unfinished_jobs([stored])
+        jobs.unfinished_jobs([stored])
         (outcome,) = jobs.enqueue_slots(stored.definition.target.load(), [(stored.definition, now)])
         if isinstance(outcome, Exception):
             raise outcome
         job_id = int(outcome.id)
         sql.RECORD_MANUAL_RUN.count(id=stored.id, slot=now, job_id=job_id, history=stored.history.encode(job_id))
-        track([(stored, job_id)])
+        jobs.track([(stored, job_id)])
     return outcome
 
 

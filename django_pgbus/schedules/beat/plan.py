@@ -18,7 +18,6 @@ from django_pgbus.schedules.beat.entries import BeatEntry, UntranslatableError
 from django_pgbus.schedules.definition import DEFAULT_MAX_MISSED, Definition, Target, check_name, encode_arguments
 from django_pgbus.schedules.jobs import backend_of
 from django_pgbus.schedules.operations import pause_schedule, schedule
-from django_pgbus.schedules.registry import MODULES
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task
 from django_pgbus.tasks.lookup import imported
@@ -246,7 +245,7 @@ def as_code(steps: Sequence[Step], notes: Sequence[str]) -> Iterator[str]:
             yield _printable(f"# {LABELS[step.action][0]} {entry.name!r}: {step.reason}")
         else:
             yield f"# Above the @task of {definition.target.path}:"
-            if not set(MODULES) & set(definition.target.path.split(".")[:-1]):
+            if not set(registry.MODULES) & set(definition.target.path.split(".")[:-1]):
                 yield "# Workers only discover it if an installed app's tasks.py or schedules.py imports that module."
             yield from (_printable(f"# {note}") for note in entry.notes)
             if definition.target.queue:

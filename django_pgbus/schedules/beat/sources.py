@@ -12,9 +12,17 @@ from django.conf import settings
 from django.db import connections
 
 from django_pgbus.exceptions import InvalidSchedule
-from django_pgbus.schedules.beat import entries as crontabs
 from django_pgbus.schedules.beat.celery_settings import CelerySettings
-from django_pgbus.schedules.beat.entries import ONCE, SOLAR, BeatEntry, SourceError, UntranslatableError
+from django_pgbus.schedules.beat.entries import (
+    FIELDS,
+    ONCE,
+    SOLAR,
+    BeatEntry,
+    SourceError,
+    UntranslatableError,
+    expand,
+    to_cron,
+)
 from django_pgbus.schedules.timing import Timing, parse_timing
 from django_pgbus.tasks.lookup import imported
 
@@ -95,7 +103,7 @@ def _timing(value: Any, timezone: Any) -> Timing:
                 "Its crontab has its own clock (nowfun), so its time zone is unknown. Declare it with "
                 "@recurring(..., timezone=...)."
             )
-        expression = crontabs.to_cron({name: getattr(value, name) for name in crontabs.FIELDS})
+        expression = to_cron({name: getattr(value, name) for name in FIELDS})
         return parse_timing(expression, timezone=timezone)
     if kind in ("solar", "clocked"):
         raise UntranslatableError(SOLAR if kind == "solar" else ONCE)
@@ -161,7 +169,7 @@ def _row_timing(row: Row, cron: Row | None, interval: Row | None, timezone: str)
             ) from None
         return parse_timing(every=every, timezone=timezone)
     if cron:
-        expression = crontabs.to_cron({name: crontabs.expand(name, cron[name]) for name in crontabs.FIELDS})
+        expression = to_cron({name: expand(name, cron[name]) for name in FIELDS})
         own_zone = cron.get("timezone") if getattr(settings, "DJANGO_CELERY_BEAT_TZ_AWARE", True) else None
         return parse_timing(expression, timezone=own_zone or timezone)
     raise UntranslatableError(SOLAR if row.get("solar_id") else "It has no schedule. Give it one, or delete the row.")
