@@ -12,8 +12,12 @@ children: list = []
 depths: list[int] = []
 
 
+# With a literal key, the system checks would report these tasks' different limits in every other test.
+KEY = "key"
+
+
 def key(value):
-    return "key"
+    return KEY
 
 
 def run(value):

@@ -23,6 +23,7 @@ from tools.chaos.run import as_json, tell
 REPLICATION = ("synchronous", "asynchronous")
 ROUTES = ("direct", "pgbouncer")
 
+
 def main(argv: list[str] | None = None) -> int:
     """Make the selected runs, print the report and return the exit status."""
     parser = argparse.ArgumentParser(
