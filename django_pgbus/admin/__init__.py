@@ -29,10 +29,12 @@ action's `permission` (on jobs) or `permissions` (on other objects).
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
 
 from django.contrib import admin
 from django.contrib.admin.sites import AdminSite
+from django.forms.widgets import MediaDefiningClass
 from django.utils.functional import SimpleLazyObject
 from django.utils.module_loading import import_string
 
@@ -49,7 +51,7 @@ from django_pgbus.worker.models import Worker
 
 __all__ = ["PAGES", "register"]
 
-PAGES = {
+_PATHS: dict[Any, str] = {
     Message: "django_pgbus.admin.jobs.pages.MessageAdmin",
     Delayed: "django_pgbus.admin.jobs.pages.DelayedAdmin",
     BlockedExecution: "django_pgbus.admin.jobs.parked.ParkedAdmin",
@@ -68,19 +70,51 @@ PAGES = {
 }
 
 
+class _Pages(Mapping[Any, Any]):
+    """The ModelAdmin class of each model. A class is imported when it is looked up."""
+
+    def __getitem__(self, model: Any) -> Any:
+        return import_string(_PATHS[model])
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(_PATHS)
+
+    def __len__(self) -> int:
+        return len(_PATHS)
+
+
+PAGES: Final = _Pages()
+
+
 def register(site: AdminSite) -> None:
     """Register every page with a site."""
-    for model in PAGES:
-        site.register(model, _lazy_page)  # type: ignore[arg-type]
+    for model, page in PAGES.items():
+        site.register(model, page)
 
 
-def _lazy_page(model: Any, site: AdminSite) -> Any:
-    """
-    Return a proxy that imports and creates the model's ModelAdmin when it is first used, as for the URLs or the checks.
+class _StandIn(MediaDefiningClass):
+    """The metaclass of the classes from `_lazy_page()`. A project that subclasses one gets a subclass of the real page."""
 
-    Every Django process imports this module, but many of them never use the admin.
-    """
-    return SimpleLazyObject(lambda: import_string(PAGES[model])(model, site))
+    stands_for: Any  # a model
+
+    def __new__(cls, name: str, bases: tuple[Any, ...], namespace: dict[str, Any]) -> Any:
+        if "stands_for" in namespace:
+            return type.__new__(cls, name, bases, namespace)
+        return type(name, tuple(PAGES[base.stands_for] if type(base) is cls else base for base in bases), namespace)
 
 
-register(admin.site)
+def _lazy_page(of_model: Any) -> Any:
+    """Return a class of proxies that import the model's ModelAdmin when they are first used, as for the URLs or checks."""
+
+    class LazyPage(SimpleLazyObject, metaclass=_StandIn):  # type: ignore[type-arg]
+        stands_for = of_model
+
+        def __init__(self, model: Any, site: AdminSite) -> None:
+            super().__init__(lambda: PAGES[of_model](model, site))
+
+    return LazyPage
+
+
+# Every Django process imports this module, but many of them never use the admin.
+for _model in PAGES:
+    admin.site.register(_model, _lazy_page(_model))

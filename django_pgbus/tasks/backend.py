@@ -94,7 +94,7 @@ class PgbusBackend(BaseTaskBackend):
         """
         self._validate_once(task)
         checked_path(task)
-        [result] = self.store(task, [prepare_call(task, args, kwargs)], create.ENQUEUE, single=True)
+        [result] = self._create_jobs(task, [prepare_call(task, args, kwargs)], create.ENQUEUE, single=True)
         return cast("TaskResult[P, R]", result)
 
     def enqueue_many(self, task: AnyTask, rows: Rows) -> list[ResultOrError]:
@@ -102,9 +102,9 @@ class PgbusBackend(BaseTaskBackend):
         self._validate_once(task)
         checked_path(task)
         calls = [prepare_row(task, index, row) for index, row in enumerate(rows)]
-        return self.store(task, calls, create.ENQUEUE) if calls else []
+        return self._create_jobs(task, calls, create.ENQUEUE) if calls else []
 
-    def store(
+    def _create_jobs(
         self,
         task: AnyTask,
         calls: Sequence[Payload],
@@ -114,7 +114,7 @@ class PgbusBackend(BaseTaskBackend):
         sensitive: Sequence[str] = (),
     ) -> list[ResultOrError]:
         """
-        Create the jobs of validated calls, with the caller's middleware context and trace. This is internal.
+        Create the jobs of validated calls, with the caller's middleware context and trace. `gather()` uses it too.
 
         With `single`, there is one call, and its error is raised instead of returned. `sensitive` names the parameters
         that receive a secret of the caller.

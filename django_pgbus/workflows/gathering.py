@@ -126,7 +126,7 @@ def _enqueue(run: WorkflowRun, name: str, calls: Sequence[Call]) -> int:
                 first = calls[indexes[0]]
                 first.backend.validate_task(first.task)
                 payloads = [calls[index].payload for index in indexes]
-                stored = first.backend.store(first.task, payloads, create.CHILD, sensitive=sensitive)
+                stored = first.backend._create_jobs(first.task, payloads, create.CHILD, sensitive=sensitive)
                 for index, result in zip(indexes, stored, strict=True):
                     if isinstance(result, Exception):
                         raise result

@@ -10,7 +10,6 @@ from django.contrib import admin
 from django.test import Client, override_settings
 from django.urls import clear_script_prefix, path, reverse, set_script_prefix
 from django.utils import translation
-from django.utils.module_loading import import_string
 
 from django_pgbus import admin as pages
 from django_pgbus.models import DeadLetter, QueueState
@@ -22,7 +21,7 @@ pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 site = admin.AdminSite(name="office")
 pages.register(site)
 partly = admin.AdminSite(name="partly")
-partly.register(QueueState, import_string(pages.PAGES[QueueState]))
+partly.register(QueueState, pages.PAGES[QueueState])
 urlpatterns = [
     path("admin/", admin.site.urls),
     path("office/", site.urls),
@@ -189,3 +188,19 @@ def test_the_index_opens_without_the_numbers(admin_client: Client, monkeypatch: 
     text = index(admin_client)
     assert "Currently unavailable: queues." in text
     assert "Dead letters" in text
+
+
+def test_the_class_of_a_registered_page_can_be_subclassed():
+    class Mixin(admin.ModelAdmin):
+        list_per_page = 5
+
+    class Page(Mixin, type(admin.site.get_model_admin(DeadLetter))):
+        def get_urls(self):
+            return super().get_urls()
+
+    own = admin.AdminSite(name="own")
+    own.register(DeadLetter, Page)
+
+    assert issubclass(Page, pages.PAGES[DeadLetter])
+    assert own.get_model_admin(DeadLetter).list_per_page == 5
+    assert own.get_urls()
