@@ -195,7 +195,7 @@ class JobView(Contents):
                     id=chain.ids[index],
                     task=found.task if found else link.task if link else "",
                     state=found.state if found else "pending" if index > furthest else "deleted",
-                    arguments=_link_arguments(link) if link else "",
+                    arguments=_link_arguments(link, self.secrets) if link else "",
                 )
             )
         return shown, len(chain.ids)
@@ -222,10 +222,11 @@ def published_event(copies: Sequence[Copy]) -> Any:
         return MASK
 
 
-def _link_arguments(link: links.Link) -> str:
-    """Return a later link's masked arguments on one line. An ellipsis stands for the previous link's result."""
-    if (shown := links.masked_arguments(link, None)) is None:
+def _link_arguments(link: links.Link, secrets: list[Any] | None) -> str:
+    """Return a later link's arguments on one line, without its or this job's secrets. An ellipsis is the previous result."""
+    if secrets is None or (own := links.masked_arguments(link, None)) is None:
         return MASK
+    shown = [value_without(part, Scrubber(secrets)) for part in own]
     args = [ELLIPSIS] * link.takes_result + [
         json.dumps(one, ensure_ascii=False) for one in shown[0][link.takes_result :]
     ]

@@ -8,13 +8,16 @@ from html import unescape
 import pytest
 from django.urls import reverse
 
+from django_pgbus import workflows
 from django_pgbus.admin.common import formatting
+from django_pgbus.models import Message
 from django_pgbus.progress import reporting
 from django_pgbus.queues.message import ProgressReport
 from django_pgbus.reporting.job import read_job
 from django_pgbus.tasks.masking import MASK
 from tests.admin import rows
 from tests.cli.terminal import document
+from tests.jobs import option_tasks
 from tests.queueing import claim_one
 
 pytestmark = pytest.mark.django_db
@@ -164,3 +167,13 @@ def test_attempts_are_listed_newest_first():
     attempts = read_job(job.pk).attempts
     assert [attempt.number for attempt in attempts] == [3, 2, 1]
     assert attempts[0].failed_at is not None
+
+
+def test_a_secret_is_masked_in_the_arguments_of_a_later_link(render):
+    chain = workflows.chain(option_tasks.sensitive, workflows.ignore_previous(option_tasks.plain, [SECRET])).enqueue(
+        SECRET
+    )
+    first = Message.objects.get(pk=chain.job_ids[0])
+
+    render(first)  # fails if any of the three shows the secret
+    assert MASK in read_job(first.pk).chain()[0][1].arguments
