@@ -11,6 +11,7 @@ The job's `Scope` is a different matter: it leaves out daemon threads, and close
 from __future__ import annotations
 
 import inspect
+import sys
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
@@ -68,7 +69,9 @@ def is_importing() -> bool:
     """Return whether the caller runs as part of an import. A job may be the first to import a module that all jobs use."""
     frame = inspect.currentframe()
     while frame is not None:
-        if frame.f_code.co_name == "<module>" and frame.f_globals.get("__name__") not in {"__main__", "__mp_main__"}:
+        # Code that exec() runs, as in the workers of pytest-xdist, has the same kind of frame but is not a module.
+        name = frame.f_globals.get("__name__")
+        if frame.f_code.co_name == "<module>" and name in sys.modules and name not in {"__main__", "__mp_main__"}:
             return True
         frame = frame.f_back
     return False
