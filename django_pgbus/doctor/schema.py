@@ -22,6 +22,7 @@ from django_pgbus.worker import sequences
 # Constraints and functions that migrations create with raw SQL, so no model declares them. A test compares these lists
 # with the migrations.
 CHECKS: Final = {"pgbus_subscriptions": ("pgbus_subscriptions_regex",)}
+TRIGGER: Final = "pgbus_check_features"
 FUNCTIONS: Final = (
     "pgbus_take_transaction_id",
     "pgbus_check_features",
@@ -206,6 +207,11 @@ def _constraints(model: Any, existing: list[Any]) -> Iterator[Finding]:
 
 
 def _functions() -> Iterator[Finding]:
+    if (TRIGGER,) not in sql.ENABLED_TRIGGERS.tuples():
+        remedy = (
+            f"Enable it if it is disabled. Otherwise `manage.py sqlmigrate {APP_LABEL} 0024` shows how it is created."
+        )
+        yield _missing("trigger", TRIGGER, remedy, "pgbus_messages")
     for name in FUNCTIONS:
         if not sql.FUNCTION_EXISTS.row(name=name).is_there:
             yield _missing(

@@ -425,6 +425,12 @@ CONSTRAINTS = Statement(
     LIMIT 5000
     """
 )
+ENABLED_TRIGGERS = Statement(
+    sql="""
+    SELECT tgname FROM pg_trigger WHERE tgrelid = to_regclass('pgbus_messages') AND tgenabled IN ('O', 'A')
+    """
+)
+
 FUNCTION_EXISTS = Statement(
     sql="""
     SELECT to_regproc(%(name)s::text) IS NOT NULL AS is_there

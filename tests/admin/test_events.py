@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import uuid
 from datetime import timedelta
-from functools import partial
 from html import unescape
 from typing import Any
 
@@ -157,7 +156,6 @@ def test_the_cards_show_counts_and_link_to_the_lists(admin_client: Client) -> No
 
 def test_capped_counts_are_marked_as_capped(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stats, "MAX_COUNT", 2)
-    monkeypatch.setattr(Count, "capped", partial(Count.capped, most=2))
     for _ in range(3):
         a_copy_everywhere()
     counted = stats.counts()

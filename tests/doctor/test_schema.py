@@ -166,6 +166,11 @@ def test_a_default_that_is_missing_is_named(healthy):
             "ALTER TABLE pgbus_subscriptions RENAME CONSTRAINT gone TO pgbus_subscriptions_regex",
             "pgbus_subscriptions_regex",
         ),
+        (
+            "ALTER TABLE pgbus_messages DISABLE TRIGGER pgbus_check_features",
+            "ALTER TABLE pgbus_messages ENABLE TRIGGER pgbus_check_features",
+            "pgbus_check_features",
+        ),
     ],
 )
 def test_missing_objects_from_raw_sql_migrations_are_detected(healthy, breaks, mends, where):
@@ -194,7 +199,7 @@ def test_the_doctor_knows_every_object_from_raw_sql_migrations():
     }
     assert set(re.findall(r"CREATE FUNCTION (?:%I\.)?(\w+)", text)) == set(schema.FUNCTIONS)
     assert set(re.findall(r"CREATE SEQUENCE (\w+)", text)) == {schema.IDS, schema.POSITIONS}
-    assert "CREATE TRIGGER" not in text
+    assert re.findall(r"CREATE TRIGGER (\w+)", text) == [schema.TRIGGER]
     ours = apps.get_app_config("pgbus").get_models()
     expected = {index.name for model in ours for index in schema._expected_indexes(model)}
     assert set(re.findall(r"CREATE (?:UNIQUE )?INDEX (?:CONCURRENTLY )?(\w+)", text)) <= expected
