@@ -63,10 +63,10 @@ def arguments(table="pgbus_messages"):
     return [json.loads(text)["args"] for text in documents(table)]
 
 
-def receive():
+def receive(timeout=0.0):
     """Fetch, store and acknowledge one batch of the default inbox, without a worker."""
     config, broker = get_config().inboxes["default"], get_transport()
-    batch = receiving.store(config, broker.fetch(config.subscription, receiving.BATCH_SIZE, 0.0))
+    batch = receiving.store(config, broker.fetch(config.subscription, receiving.BATCH_SIZE, timeout))
     broker.acknowledge(batch.stored)
     return batch
 

@@ -9,11 +9,11 @@ from django.db import connection
 
 from django_pgbus import Stream, relay, remote, task
 from django_pgbus.brokers.config import get_config
-from django_pgbus.brokers.inbox.receiving import receive
 from django_pgbus.brokers.remote import STREAM, declare
 from django_pgbus.brokers.transports import Outgoing, get_transport
 from django_pgbus.streams import groups, logs
 from django_pgbus.testing import consume_stream
+from tests.brokers.test_inbox import receive
 from tests.processes.harness import count, execute, started, until, value
 from tests.streams.following import empty_registries
 
