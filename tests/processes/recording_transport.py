@@ -17,6 +17,6 @@ class RecordingTransport(NatsTransport):
         os.write(1, f"<send {len(messages)}>\n".encode())
         try:
             return super().send(messages)
-        except BrokerUnavailable:
-            os.write(1, b"<unavailable>\n")
+        except BrokerUnavailable as error:
+            os.write(1, f"<unavailable> {error}\n".encode())
             raise

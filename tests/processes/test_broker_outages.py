@@ -15,11 +15,13 @@ from tests.processes.harness import count, suspend, until
 from tests.streams.following import empty_registries
 from tools.brokers.cluster import NatsCluster, NatsServerMissing
 
-pytestmark = [pytest.mark.processes, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.processes, pytest.mark.timeout(600)]
 
 JOBS = 50  # in each step
 MAX_ATTEMPTS = 2
 ELECTION_SECONDS = 90  # on a loaded machine
+# After a write that it could not replicate, NATS 2.10 refuses the message's id for this long, and the relay must wait.
+DUPLICATE_WINDOW_SECONDS = 120
 
 
 @pytest.fixture
@@ -59,11 +61,15 @@ def test_a_relay_outlasts_a_killed_leader_and_a_lost_quorum(cluster, runworker, 
         "BACKOFF_BASE": 0.05,
         "BACKOFF_CAP": 0.2,
     }
+    # Wait for the stream's first election here, so that the relay meets only the faults that the test injects.
+    stream = {"name": "pgbus", "subjects": ["pgbus.>"], "num_replicas": 3}
+    until(lambda: "error" not in cluster.request("$JS.API.STREAM.CREATE.pgbus", stream, timeout=30), ELECTION_SECONDS)
+    cluster.leader()
     worker = runworker("--streams=*", "--processes=1", pgbus=settings.PGBUS)
     until(lambda: count("pgbus_stream_cursors"))
 
     def assert_all_arrive_once(total):
-        until(lambda: lag() == 0, ELECTION_SECONDS)
+        until(lambda: lag() == 0, ELECTION_SECONDS + DUPLICATE_WINDOW_SECONDS)
         assert cluster.message_count() == total
         assert count("pgbus_stream_exceptions") == 0
         assert set(send_sizes(worker)) == {JOBS}  # No entry was tried singly.
