@@ -25,6 +25,8 @@ from pathlib import Path
 from typing import Any
 
 HOST = "127.0.0.1"
+START_TRIES = 5
+JOIN_SECONDS = 15
 WAIT_SECONDS = 60
 
 
@@ -93,17 +95,34 @@ class NatsCluster:
     def start(self) -> NatsCluster:
         """Start all nodes, and wait until streams can be created."""
         try:
-            for node in range(len(self.names)):
-                self.restart(node)
-            if len(self.names) > 1:
-                self._wait(lambda: "error" not in self.request("$JS.API.INFO", timeout=0.25), "a JetStream leader")
-                # A stream with three replicas needs every node.
-                logs = [self.folder / f"node{node}.log" for node in self.running]
-                self._wait(lambda: all("metadata leader" in log.read_text() for log in logs), "all nodes to join")
+            # NATS 2.10 sometimes forms a cluster that one node never joins. Only starting afresh mends that.
+            for _ in range(START_TRIES):
+                for node in range(len(self.names)):
+                    self.restart(node)
+                if len(self.names) == 1 or self._replicates_within(JOIN_SECONDS):
+                    break
+                for node in range(len(self.names)):
+                    self.kill(node)
+                    shutil.rmtree(self.folder / f"node{node}", ignore_errors=True)
+            else:
+                raise TimeoutError(f"The nodes did not form a cluster in {START_TRIES} tries.")
         except BaseException:
             self.stop()
             raise
         return self
+
+    def _replicates_within(self, seconds: float) -> bool:
+        """Return whether a stream can get a current replica on every node."""
+        deadline = time.monotonic() + seconds
+        while time.monotonic() < deadline:
+            with contextlib.suppress(OSError):
+                self.request("$JS.API.STREAM.CREATE.probe", {"name": "probe", "num_replicas": 3}, timeout=1)
+                group = self.request("$JS.API.STREAM.INFO.probe", timeout=1).get("cluster", {})
+                if group.get("leader") and [one["current"] for one in group.get("replicas", ())] == [True, True]:
+                    self.request("$JS.API.STREAM.DELETE.probe")
+                    return True
+            time.sleep(0.1)
+        return False
 
     def stop(self) -> None:
         for node in list(self.processes):
