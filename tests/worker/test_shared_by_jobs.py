@@ -16,7 +16,6 @@ import pytest
 from django.db import connection, connections
 
 from django_pgbus.postgres import cleanup
-from django_pgbus.tasks.execution import programs
 from django_pgbus.tasks.execution.scope import Scope, thread_state
 from django_pgbus.worker.isolation import helper_threads, interception
 from tests.queueing import COMMITTED
@@ -115,24 +114,29 @@ def test_a_program_gets_its_environment(monkeypatch, as_bytes):
     assert output == (b"red\n" if as_bytes else b"blue\n")
 
 
-def test_a_program_gets_a_whole_environment_while_another_thread_changes_it(monkeypatch):
+CHANGING_ENVIRONMENT = """
+import os, sys
+from django_pgbus.tasks.execution import programs
+
+removed, kept = [f"REMOVED_{n}" for n in range(50)], [f"KEPT_{n}" for n in range(50)]
+os.environ.update(dict.fromkeys(removed + kept, "1"))
+
+def remove_one(frame, event, arg):
+    if removed and frame.f_locals.get("entry") == b"KEPT_0=1":
+        os.unsetenv(removed.pop())
+    return remove_one
+
+sys.settrace(remove_one)
+environment = programs.marked_environment(None, "mark")
+sys.settrace(None)
+assert set(kept) <= set(environment)
+"""
+
+
+def test_a_program_gets_a_whole_environment_while_another_thread_changes_it():
     """A thread switch is possible wherever Python code runs. The trace function acts as the other thread there."""
-    removed, kept = [f"REMOVED_{n}" for n in range(50)], [f"KEPT_{n}" for n in range(50)]
-    for name in removed + kept:
-        monkeypatch.setenv(name, "1")
-
-    def remove_one(frame, event, arg):
-        if removed and frame.f_locals.get("entry") == b"KEPT_0=1":
-            os.unsetenv(removed.pop())
-        return remove_one
-
-    before = sys.gettrace()
-    sys.settrace(remove_one)
-    try:
-        environment = programs.marked_environment(None, "mark")
-    finally:
-        sys.settrace(before)
-    assert set(kept) <= set(environment)
+    # Use a new process, because tracing can hang Python 3.11 after other tests have interrupted threads.
+    subprocess.run([sys.executable, "-c", CHANGING_ENVIRONMENT], check=True, timeout=TIMEOUT_SECONDS)
 
 
 def test_a_streamed_statement_counts_as_a_change(executor):
