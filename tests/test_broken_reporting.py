@@ -31,7 +31,7 @@ class Mail(AdminEmailHandler):
         self.setLevel(logging.ERROR)
         self.sent = []
 
-    def send_mail(self, subject, message, html_message):
+    def send_mail(self, subject, message, html_message, **kwargs):  # Django 5.2 also passes fail_silently.
         self.sent.append(subject + message + html_message)
 
 
