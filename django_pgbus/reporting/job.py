@@ -40,7 +40,7 @@ from django_pgbus.tasks.payload import RESULT_SEPARATOR, decode_result
 from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.tasks.scrubbing import Scrubber, key_masker
 from django_pgbus.workflows import links, stats
-from django_pgbus.workflows.sql import STORED_LINKS
+from django_pgbus.workflows.children_sql import STORED_LINKS
 
 PAGE_SIZE: Final = 50
 # A page leaves out larger values instead of cutting them, because a secret that is cut in two might not be recognized.

@@ -30,7 +30,7 @@ from django_pgbus.tasks.execution.executor import Executor, JobRun, Outcome, Req
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.testing import sql
 from django_pgbus.worker.config import QueueGroupSpec
-from django_pgbus.workflows import hooks, store, waking
+from django_pgbus.workflows import children, hooks, waking
 
 T = TypeVar("T")
 MAX_BATCHES: Final = 1000
@@ -175,7 +175,7 @@ def skip_next_delay(queues: list[str], ids: list[int] | None = None, time_out: l
 def _promote_and_finish_batches() -> None:
     """Do the work of commit hooks: cancel orphaned children, finish batches, and queue the jobs that can continue."""
     if batches := counts.unfinished(0, MAX_BATCHES):
-        hooks.cancel_children(store.discarded_parents(batches))
+        hooks.cancel_children(children.discarded_parents(batches))
         finish.finish_batches(batches)
     waking.wake_missed()
     if waited_for := sql.AWAITED_KEYS.rows():

@@ -26,7 +26,7 @@ from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import receiving_secrets
 from django_pgbus.tasks.task import with_sensitive
 from django_pgbus.workflows import links
-from django_pgbus.workflows.sql import STOP_CANCELLED
+from django_pgbus.workflows.children_sql import STOP_CANCELLED
 
 
 def next_job(delivery: Delivery, result: str) -> NewJob | None:

@@ -26,7 +26,7 @@ from django_pgbus.tasks.compat import (
 )
 from django_pgbus.tasks.payload import Payload
 from django_pgbus.workflows import links
-from django_pgbus.workflows.sql import STORED_LINKS
+from django_pgbus.workflows.children_sql import STORED_LINKS
 
 
 class ChainResult:

@@ -23,11 +23,12 @@ from django_pgbus.tasks.execution.failures import path_of
 from django_pgbus.tasks.execution.runnable import scrubber_of
 from django_pgbus.tasks.masking import receiving_secrets
 from django_pgbus.tasks.payload import decode_result
-from django_pgbus.workflows import mailbox, store
+from django_pgbus.workflows import children, mailbox
 from django_pgbus.workflows.calls import Call, CallLike, checked_call, count_for_schedule
 from django_pgbus.workflows.chains import Chain
+from django_pgbus.workflows.children import PENDING, SUCCEEDED
 from django_pgbus.workflows.run import WorkflowRun, current_run, decode, in_thread
-from django_pgbus.workflows.store import DONE, FAILED, PENDING, SUCCEEDED, WAITING, Checkpoint
+from django_pgbus.workflows.store import DONE, FAILED, WAITING, Checkpoint
 
 MAX_CHILDREN: Final = 10_000
 # A worker of an older release finishes a batch without waking the parent, so the parent also checks at this interval.
@@ -62,7 +63,7 @@ def gather(name: str, calls: Iterable[CallLike]) -> list[Any]:
     step = run.begin(name, "gather")
     if step is None:
         if checked := _checked_calls(run, name, calls):
-            run.suspend(RECHECK_SECONDS, store.wake_key(retrying(lambda: _enqueue(run, name, checked))), step=name)
+            run.suspend(RECHECK_SECONDS, children.wake_key(retrying(lambda: _enqueue(run, name, checked))), step=name)
         step = run.write(name, value="[]")
     elif step.state == WAITING or (step.state == FAILED and _may_change(run, step)):
         step = _collect(run, step)
@@ -132,7 +133,7 @@ def _enqueue(run: WorkflowRun, name: str, calls: Sequence[Call]) -> int:
                         raise result
                     ids[index] = int(result.id)
         count_for_schedule(ids)
-        if store.lock_parent(run.delivery.id):
+        if children.lock_parent(run.delivery.id):
             run.delivery.discard = True
         run.check()
         run.write(name, state=WAITING, value=json.dumps({"children": ids}), batch_id=batch.id)
@@ -142,14 +143,14 @@ def _enqueue(run: WorkflowRun, name: str, calls: Sequence[Call]) -> int:
 def _collect(run: WorkflowRun, step: Checkpoint) -> Checkpoint:
     """Store the step's outcome and return its row, or suspend if a child has not ended."""
     assert step.batch_id is not None
-    key = store.wake_key(step.batch_id)
+    key = children.wake_key(step.batch_id)
     if any(batch.finished_at is None for batch in counts.totals([step.batch_id])):
         run.suspend(RECHECK_SECONDS, key, step=step.name)
     mailbox.clear(key)
     stored = decode(step)
     ids: list[int] = stored["children"]
     # Other members of the batch that had failed are looked up by id too, since a redrive takes them out of the batch.
-    states = store.states([*ids, *(one[1] for one in stored.get("failures", ()))], step.batch_id)
+    states = children.states([*ids, *(one[1] for one in stored.get("failures", ()))], step.batch_id)
     if any(one.state == PENDING for one in states.values()):
         if step.state != WAITING:
             run.write(step.name, state=WAITING, value=step.value)
@@ -174,7 +175,7 @@ def _encoded_results(run: WorkflowRun, name: str, ids: Sequence[int], *, size: i
             f"The results of gather({name!r}) take {size:,} bytes, and PGBUS['MAX_PAYLOAD_BYTES'] allows {limit:,}. "
             "Let the children store their data and return its key."
         )
-    results = store.results(ids)
+    results = children.results(ids)
     try:
         return run.encode(name, [decode_result(results.get(id)) for id in ids])
     except InvalidPayload as error:

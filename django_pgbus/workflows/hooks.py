@@ -8,7 +8,7 @@ from django_pgbus.jobs import create, operations
 from django_pgbus.jobs.outcomes import EndedJob, Rescheduled
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery
-from django_pgbus.workflows import advancing, mailbox, store, waking
+from django_pgbus.workflows import advancing, children, mailbox, waking
 
 
 def on_link_returned(delivery: Delivery, result: str) -> None:
@@ -40,12 +40,12 @@ def on_cancel_requested(ids: Collection[int], *, force: bool) -> None:
 
 def on_awaited_batch_finished(id: int) -> None:
     """Leave a message for the workflow that gathers the batch."""
-    mailbox.post(store.wake_key(id))
+    mailbox.post(children.wake_key(id))
 
 
 def after_awaited_batches(ids: Sequence[int]) -> None:
     """Wake the workflows that gather these batches."""
-    waking.wake_after_commit([store.wake_key(id) for id in ids])
+    waking.wake_after_commit([children.wake_key(id) for id in ids])
 
 
 def cancel_children(parents: Iterable[int], *, force: bool = False) -> int:
@@ -58,7 +58,7 @@ def cancel_children(parents: Iterable[int], *, force: bool = False) -> int:
     """
     count, pending = 0, [list(parents)]
     while pending:
-        ids = store.of_parents(pending.pop())
+        ids = children.of_parents(pending.pop())
         for start in range(0, len(ids), operations.MAX_DISCARDS_PER_TRANSACTION):
             chunk = ids[start : start + operations.MAX_DISCARDS_PER_TRANSACTION]
             outcome = operations.cancel(chunk, force=force, children=False)

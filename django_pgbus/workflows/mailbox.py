@@ -14,7 +14,7 @@ from django_pgbus import signals
 from django_pgbus.conf import get_settings
 from django_pgbus.durations import as_seconds
 from django_pgbus.queues.message import Delivery
-from django_pgbus.workflows import sql
+from django_pgbus.workflows import mailbox_sql
 
 MAX_ROWS: Final = 1000
 RESERVED_PREFIX: Final = "pgbus:"
@@ -38,23 +38,23 @@ def post(key: str, value: str = "null", expires: float | datetime | None = None)
     if expires is None:
         expires = as_seconds(get_settings().WORKFLOW_MESSAGE_RETENTION)
     at, seconds = (expires, None) if isinstance(expires, datetime) else (None, expires)
-    sql.POST.count(key=key, value=value, at=at, seconds=seconds)
+    mailbox_sql.POST.count(key=key, value=value, at=at, seconds=seconds)
 
 
 def take(key: str) -> str | None:
     """Delete the oldest unexpired message of a key, and return its encoded value or None. Locks: workflow_messages."""
-    rows = sql.TAKE.tuples(key=key)
+    rows = mailbox_sql.TAKE.tuples(key=key)
     return rows[0][0] if rows else None
 
 
 def clear(key: str) -> None:
     """Delete all messages of a key. Locks: workflow_messages."""
-    sql.CLEAR.count(key=key)
+    mailbox_sql.CLEAR.count(key=key)
 
 
 def purge_expired() -> int:
     """Delete unread messages that have expired, and return how many. Locks: workflow_messages (skipping)."""
-    keys = [key for (key,) in sql.PURGE_EXPIRED.tuples(limit=MAX_ROWS)]
+    keys = [key for (key,) in mailbox_sql.PURGE_EXPIRED.tuples(limit=MAX_ROWS)]
     if count := sum(not key.startswith(RESERVED_PREFIX) for key in keys):
         signals.workflow_messages_expired.send_robust(sender=None, count=count)
     return len(keys)
@@ -62,14 +62,14 @@ def purge_expired() -> int:
 
 def end_wait(run: Delivery) -> None:
     """Delete the wait that an earlier run of this job stored, if no message has ended it. Locks: workflow_waits."""
-    sql.END_EARLIER_WAIT.count(job=run.id, delivery=run.delivery)
+    mailbox_sql.END_EARLIER_WAIT.count(job=run.id, delivery=run.delivery)
 
 
 def with_messages(sleepers: Sequence[Sleeper]) -> list[Sleeper]:
     """Return the sleepers whose key has an unexpired message."""
     if not sleepers:
         return []
-    keys = {key for (key,) in sql.KEYS_WITH_MESSAGES.tuples(keys=sorted({one.key for one in sleepers}))}
+    keys = {key for (key,) in mailbox_sql.KEYS_WITH_MESSAGES.tuples(keys=sorted({one.key for one in sleepers}))}
     return [one for one in sleepers if one.key in keys]
 
 

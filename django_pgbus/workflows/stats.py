@@ -9,7 +9,7 @@ from typing import Final
 
 from django_pgbus.conf import get_settings
 from django_pgbus.queues.stats import MAX_COUNT, Count
-from django_pgbus.workflows import sql
+from django_pgbus.workflows import stats_sql
 from django_pgbus.workflows.mailbox import RESERVED_PREFIX
 
 WAITING_KINDS: Final = ("sleep", "receive", "gather")
@@ -61,31 +61,31 @@ def page(job: int, *, start: int | None, limit: int, max_bytes: int) -> list[Lis
     """
     start = start if start is not None and 1 <= start <= MAX_POSITION else None
     most = max(get_settings().MAX_WORKFLOW_STEPS, MIN_STEPS_READ)
-    rows = sql.PAGE.rows(job=job, start=start, limit=limit, most=most, max_bytes=max_bytes)
+    rows = stats_sql.PAGE.rows(job=job, start=start, limit=limit, most=most, max_bytes=max_bytes)
     return [ListedStep(**row._asdict()) for row in rows]
 
 
 def values(job: int, *, names: Sequence[str], prefixes: Sequence[str], max_bytes: int) -> list[str] | None:
     """Return the values of the job's finished steps with these names or prefixes, or None if they exceed `max_bytes`."""
-    rows = sql.VALUES_BY_NAME.tuples(job=job, names=list(names), prefixes=list(prefixes), max_bytes=max_bytes)
+    rows = stats_sql.VALUES_BY_NAME.tuples(job=job, names=list(names), prefixes=list(prefixes), max_bytes=max_bytes)
     found = [value for (value,) in rows]
     return None if None in found else found
 
 
 def waiting_kinds(ids: Sequence[int]) -> dict[int, str]:
     """Return the kind of step that each job is suspended in, for those of the jobs that are."""
-    return {id: kind for id, kind in sql.WAITING_KINDS.tuples(ids=list(ids)) if kind}
+    return {id: kind for id, kind in stats_sql.WAITING_KINDS.tuples(ids=list(ids)) if kind}
 
 
 def parent_of(batch: int) -> int | None:
     """Return the id of the job whose gather created this batch, or None."""
-    row = sql.PARENT.row(batch=batch)
+    row = stats_sql.PARENT.row(batch=batch)
     return None if row is None else int(row.job_id)
 
 
 def counts() -> WorkflowCounts:
     """Count up to `MAX_COUNT` suspended jobs and as many unread messages, with one query."""
-    row = sql.COUNTS.row(limit=MAX_COUNT, reserved=RESERVED_PREFIX)
+    row = stats_sql.COUNTS.row(limit=MAX_COUNT, reserved=RESERVED_PREFIX)
     more_waits, more_messages = row.waits > MAX_COUNT, row.messages > MAX_COUNT
     return WorkflowCounts(
         waiting={kind: Count(min(getattr(row, kind), MAX_COUNT), more_waits) for kind in WAITING_KINDS},

@@ -8,7 +8,7 @@ from typing import Final
 from django_pgbus.batches.sweeps import BatchWalker
 from django_pgbus.postgres.values import numbers
 from django_pgbus.queues.sweeps import Sweep
-from django_pgbus.workflows import hooks, mailbox, sql, store, waking
+from django_pgbus.workflows import children, hooks, mailbox, sql, waking
 
 STEPS_PER_STATEMENT: Final = 10_000
 MAX_STATEMENTS: Final = 50  # per call of `on_purged()`; the orphan sweep deletes the rest
@@ -53,7 +53,9 @@ class ChildCanceller(BatchWalker):
         Locks: messages, delayed, semaphore_slots, blocked_executions, uniqueness_keys, processed_events; then the same as
         `promoting.promote_parked` and `finish.finish_batches`.
         """
-        return sum(hooks.cancel_children(parents) for ids in self.pages() if (parents := store.discarded_parents(ids)))
+        return sum(
+            hooks.cancel_children(parents) for ids in self.pages() if (parents := children.discarded_parents(ids))
+        )
 
 
 SWEEPS: Final = (

@@ -19,8 +19,7 @@ from django_pgbus.jobs.outcomes import ReadyRow, Rescheduled, notify_ready
 from django_pgbus.postgres import atomically
 from django_pgbus.postgres.after_commit import collect
 from django_pgbus.queues import sql, wake
-from django_pgbus.workflows import mailbox
-from django_pgbus.workflows import sql as mailbox_sql
+from django_pgbus.workflows import mailbox, mailbox_sql
 from django_pgbus.workflows.mailbox import Sleeper
 
 # How many more waits than messages one look reads per key. It gets past this many stale waits, such as those of

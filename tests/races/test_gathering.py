@@ -11,7 +11,7 @@ from django_pgbus.batches import finish
 from django_pgbus.models import Batch, Message, StoredStep
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
-from django_pgbus.workflows import store
+from django_pgbus.workflows import children
 from django_pgbus.workflows.run import WorkflowRun
 from tests.queueing import COMMITTED, claim_one, complete
 from tests.races.guards import waits
@@ -84,7 +84,7 @@ def test_the_parent_goes_to_sleep_while_the_batch_is_being_finished(other):
 
 
 def test_a_cancel_during_the_enqueueing_rolls_the_children_back(other):
-    with before(store, "lock_parent", lambda: other.do(cancel, parent_id())):
+    with before(children, "lock_parent", lambda: other.do(cancel, parent_id())):
         job = start([echo])
     assert state_of(job) == {"discarded"}
     assert (Message.objects.count(), Batch.objects.count(), StoredStep.objects.count()) == (0, 0, 0)

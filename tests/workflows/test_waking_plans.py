@@ -8,10 +8,17 @@ from django.db import connection
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.own_connection import BY_INDEX, PIN_PLANS
 from django_pgbus.worker import sql as worker_sql
-from django_pgbus.workflows import sql
+from django_pgbus.workflows import children_sql, mailbox_sql, sql, stats_sql
 from tests.architecture.plans import explained
 from tests.queueing import COMMITTED
 from tests.sessions import sessions
+
+STATEMENTS = {
+    name: value
+    for module in (sql, children_sql, mailbox_sql, stats_sql)
+    for name, value in vars(module).items()
+    if isinstance(value, Statement)
+}
 
 pytestmark = [COMMITTED, pytest.mark.extended]
 
@@ -59,7 +66,7 @@ def cases(rows):
 
 def rows_read(name, pins, params):
     """Run a statement, roll it back, and return how many rows its scans of tables read."""
-    statement = worker_sql.IN_USE if name == "IN_USE" else getattr(sql, name)
+    statement = worker_sql.IN_USE if name == "IN_USE" else STATEMENTS[name]
     with connection.connection.transaction(force_rollback=True):
         if pins:
             pins.tuples()
@@ -80,7 +87,7 @@ def analyze_while_unchecked(planner):
 
 
 def test_every_statement_has_a_case():
-    statements = {name: value.sql for name, value in vars(sql).items() if isinstance(value, Statement)}
+    statements = {name: value.sql for name, value in STATEMENTS.items()}
     of_the_mailbox = {name for name, text in statements.items() if "pgbus_workflow_" in text}
     assert of_the_mailbox - cases(1).keys() == {"COUNTS", "PAGE", "PURGE", "WAITING_KINDS"}  # reporting and retention
 

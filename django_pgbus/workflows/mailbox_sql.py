@@ -1,0 +1,221 @@
+"""The statements for workflow messages, and for the waits of the jobs that expect them."""
+
+from django_pgbus.postgres import Statement
+
+# A key is matched with `BETWEEN key AND key` and named in ORDER BY. With `=`, the planner may read the table in id order
+# and filter it, if its statistics say that one key is very common.
+
+POST = Statement(
+    sql="""
+    INSERT INTO pgbus_workflow_messages (key, value, sent_at, expires_at)
+    VALUES (%(key)s::text, %(value)s::text, statement_timestamp(),
+            coalesce(%(at)s::timestamptz, statement_timestamp() + make_interval(secs => %(seconds)s::float8)))
+    """
+)
+
+# Delete the oldest message of a key and return its value. This waits for a locked message instead of skipping it: the
+# other receiver may roll back, or the sweep may only be marking the message, and a skip would break the order.
+TAKE = Statement(
+    sql="""
+    DELETE FROM pgbus_workflow_messages AS message
+    WHERE message.id = (
+        SELECT oldest.id
+        FROM pgbus_workflow_messages AS oldest
+        WHERE oldest.key BETWEEN %(key)s::text AND %(key)s::text
+          AND oldest.expires_at > statement_timestamp()
+        ORDER BY oldest.key, oldest.id
+        LIMIT 1
+        FOR UPDATE
+    )
+    RETURNING message.value
+    """,
+    locks=("workflow_messages",),
+)
+
+CLEAR = Statement(
+    sql="""
+    DELETE FROM pgbus_workflow_messages AS message
+    WHERE message.id = ANY (ARRAY(
+        SELECT unread.id
+        FROM pgbus_workflow_messages AS unread
+        WHERE unread.key BETWEEN %(key)s::text AND %(key)s::text
+        ORDER BY unread.key, unread.id
+        FOR UPDATE
+    ))
+    """,
+    locks=("workflow_messages",),
+)
+
+KEYS_WITH_MESSAGES = Statement(
+    sql="""
+    SELECT wanted.key
+    FROM unnest(%(keys)s::text[]) AS wanted (key)
+    CROSS JOIN LATERAL (
+        SELECT message.id
+        FROM pgbus_workflow_messages AS message
+        WHERE message.key BETWEEN wanted.key AND wanted.key
+          AND message.expires_at > statement_timestamp()
+        ORDER BY message.key, message.id
+        LIMIT 1
+    ) AS oldest
+    """
+)
+
+PURGE_EXPIRED = Statement(
+    sql="""
+    DELETE FROM pgbus_workflow_messages AS message
+    WHERE message.id = ANY (ARRAY(
+        SELECT expired.id
+        FROM pgbus_workflow_messages AS expired
+        WHERE expired.expires_at <= statement_timestamp()
+        ORDER BY expired.expires_at
+        LIMIT %(limit)s::int
+        FOR UPDATE SKIP LOCKED
+    ))
+    RETURNING message.key
+    """,
+    locks=("workflow_messages",),
+)
+
+# --- Waits ----------------------------------------------------------------------------------------------
+
+# The wait of a sleep has no key, so the sweep has nothing to check.
+RECORD_WAITS = Statement(
+    sql="""
+    INSERT INTO pgbus_workflow_waits (job_id, delivery, step, key, checked)
+    SELECT job_id, delivery, step, key, key IS NULL
+    FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(steps)s::text[], %(keys)s::text[])
+         AS wait (job_id, delivery, step, key)
+    ORDER BY job_id
+    ON CONFLICT (job_id) DO UPDATE
+    SET delivery = excluded.delivery, step = excluded.step, key = excluded.key, checked = excluded.checked
+    """,
+    locks=("workflow_waits",),
+)
+
+END_EARLIER_WAIT = Statement(
+    sql="DELETE FROM pgbus_workflow_waits WHERE job_id = %(job)s::bigint AND delivery < %(delivery)s::int",
+    locks=("workflow_waits",),
+)
+
+# Whether the job of the row `wait` is still in the sleep that the row was written for. Every claim increments the
+# delivery number, so a wait that has become stale stays stale, and cannot shorten a later sleep or retry backoff.
+IS_ASLEEP = """(
+    EXISTS (SELECT FROM pgbus_delayed AS job WHERE job.id = wait.job_id AND job.delivery = wait.delivery OFFSET 0)
+    OR EXISTS (
+        SELECT
+        FROM pgbus_blocked_executions AS job
+        WHERE job.id = wait.job_id AND (job.due_at IS NOT NULL AND job.delivery = wait.delivery) IS TRUE
+        OFFSET 0
+    )
+)"""
+
+# For each key, read up to `most` waits, oldest job first.
+FIND_WAITS = Statement(
+    sql=f"""
+    SELECT wait.job_id, wait.delivery, wait.key, {IS_ASLEEP} AS is_asleep
+    FROM unnest(%(keys)s::text[], %(limits)s::int[]) AS wanted (key, most)
+    CROSS JOIN LATERAL (
+        SELECT candidate.job_id, candidate.delivery, candidate.key
+        FROM pgbus_workflow_waits AS candidate
+        WHERE candidate.key BETWEEN wanted.key AND wanted.key
+        ORDER BY candidate.key, candidate.job_id
+        LIMIT wanted.most
+    ) AS wait
+    """
+)
+
+# Lock the sleeping jobs of these waits. A locked job is skipped, so that a sender never blocks. Its wait remains, and
+# the sweep tries again.
+LOCK_DELAYED = Statement(
+    sql="""
+    SELECT job.id
+    FROM pgbus_delayed AS job
+    WHERE job.id = ANY (%(ids)s::bigint[])
+      AND job.delivery = (%(deliveries)s::int[])[array_position(%(ids)s::bigint[], job.id)]
+    FOR UPDATE SKIP LOCKED
+    """,
+    locks=("delayed",),
+)
+
+# The same for jobs with a concurrency limit. `IS TRUE` keeps the planner from reading the partial index on `due_at`.
+LOCK_PARKED = Statement(
+    sql="""
+    SELECT job.id
+    FROM pgbus_blocked_executions AS job
+    WHERE job.id = ANY (%(ids)s::bigint[])
+      AND (job.due_at IS NOT NULL
+           AND job.delivery = (%(deliveries)s::int[])[array_position(%(ids)s::bigint[], job.id)]) IS TRUE
+    FOR UPDATE SKIP LOCKED
+    """,
+    locks=("blocked_executions",),
+)
+
+# Delete those of the given waits whose jobs are no longer asleep.
+END_WAITS = Statement(
+    sql=f"""
+    DELETE FROM pgbus_workflow_waits AS ended
+    WHERE ended.job_id = ANY (ARRAY(
+        SELECT wait.job_id
+        FROM pgbus_workflow_waits AS wait
+        WHERE wait.job_id = ANY (%(ids)s::bigint[])
+          AND wait.delivery = (%(deliveries)s::int[])[array_position(%(ids)s::bigint[], wait.job_id)]
+          AND NOT {IS_ASLEEP}
+        FOR UPDATE OF wait SKIP LOCKED
+    ))
+    """,
+    locks=("workflow_waits",),
+)
+
+# --- The sweep ------------------------------------------------------------------------------------------
+
+# The key of an expired message is returned as NULL, because that message must not wake a job.
+UNCHECKED_MESSAGES = Statement(
+    sql="""
+    SELECT id, CASE WHEN expires_at > statement_timestamp() THEN key END
+    FROM pgbus_workflow_messages
+    WHERE NOT checked
+    ORDER BY id
+    LIMIT %(limit)s::int
+    """
+)
+
+UNCHECKED_WAITS = Statement(
+    sql="""
+    SELECT job_id, delivery, key
+    FROM pgbus_workflow_waits
+    WHERE NOT checked
+    ORDER BY job_id
+    LIMIT %(limit)s::int
+    """
+)
+
+MARK_MESSAGES = Statement(
+    sql="""
+    UPDATE pgbus_workflow_messages AS message
+    SET checked = true
+    WHERE message.id = ANY (ARRAY(
+        SELECT seen.id
+        FROM pgbus_workflow_messages AS seen
+        WHERE seen.id = ANY (%(ids)s::bigint[])
+        FOR UPDATE SKIP LOCKED
+    ))
+    """,
+    locks=("workflow_messages",),
+)
+
+# The delivery number must match, because the job may have begun another wait since the sweep read this one.
+MARK_WAITS = Statement(
+    sql="""
+    UPDATE pgbus_workflow_waits AS wait
+    SET checked = true
+    WHERE wait.job_id = ANY (ARRAY(
+        SELECT seen.job_id
+        FROM pgbus_workflow_waits AS seen
+        WHERE seen.job_id = ANY (%(ids)s::bigint[])
+          AND seen.delivery = (%(deliveries)s::int[])[array_position(%(ids)s::bigint[], seen.job_id)]
+        FOR UPDATE SKIP LOCKED
+    ))
+    """,
+    locks=("workflow_waits",),
+)

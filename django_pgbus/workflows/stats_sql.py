@@ -1,0 +1,98 @@
+"""The read-only statements behind `stats.py`."""
+
+from django_pgbus.postgres import Statement
+from django_pgbus.workflows.mailbox_sql import IS_ASLEEP
+
+# Each reads one job's steps or a bounded number of rows.
+
+# Reads `limit` steps from position `start`, or the last ones if there is no such step, and the step that the job is
+# suspended in. octet_length() does not read a value from TOAST, so large values cost nothing unless they are returned.
+#
+# A gather's value is never returned: a child's result may contain secrets that only the child's task declares.
+PAGE = Statement(
+    sql=f"""
+    WITH numbered AS MATERIALIZED (
+        SELECT name, row_number() OVER (ORDER BY number, name) AS position, count(*) OVER () AS total
+        FROM (SELECT name, number FROM pgbus_steps WHERE job_id = %(job)s::bigint LIMIT %(most)s::bigint) AS step
+    ), chosen AS MATERIALIZED (
+        SELECT numbered.name, numbered.position, numbered.total,
+               numbered.position BETWEEN page.start AND page.start + %(limit)s::int - 1 AS listed,
+               (numbered.name = (
+                   SELECT wait.step FROM pgbus_workflow_waits AS wait WHERE wait.job_id = %(job)s::bigint AND {IS_ASLEEP}
+               )) IS TRUE AS awaited
+        FROM numbered
+        CROSS JOIN LATERAL (
+            SELECT CASE WHEN %(start)s::bigint <= numbered.total THEN %(start)s::bigint
+                        ELSE numbered.total - %(limit)s::int + 1 END AS start
+        ) AS page
+    )
+    SELECT chosen.position, chosen.total, chosen.listed, chosen.awaited, step.name, step.kind, step.state, step.atomic,
+           step.key, step.batch_id, step.due_at, step.started_at, step.finished_at,
+           CASE WHEN step.kind <> 'gather' THEN octet_length(step.value) END AS size,
+           CASE WHEN step.kind <> 'gather'
+                 AND (octet_length(step.value) <= %(max_bytes)s::int OR chosen.position = %(start)s::bigint)
+                THEN step.value END AS value
+    FROM chosen
+    CROSS JOIN LATERAL (
+        SELECT * FROM pgbus_steps WHERE job_id = %(job)s::bigint AND name = chosen.name OFFSET 0
+    ) AS step
+    WHERE chosen.listed OR chosen.awaited
+    ORDER BY chosen.position
+    """
+)
+
+# Reads the values of the finished steps with these names or prefixes. All are NULL if together they exceed `max_bytes`.
+VALUES_BY_NAME = Statement(
+    sql="""
+    SELECT CASE WHEN sum(octet_length(value)) OVER () <= %(max_bytes)s::int THEN value END AS value
+    FROM pgbus_steps
+    WHERE job_id = %(job)s::bigint
+      AND state = 'done'
+      AND value IS NOT NULL
+      AND (name = ANY (%(names)s::text[]) OR name ^@ ANY (%(prefixes)s::text[])) IS TRUE
+    """
+)
+
+_KIND = "(SELECT step.kind FROM pgbus_steps AS step WHERE step.job_id = wait.job_id AND step.name = wait.step)"
+
+WAITING_KINDS = Statement(
+    sql=f"""
+    SELECT wait.job_id, {_KIND} AS kind
+    FROM pgbus_workflow_waits AS wait
+    WHERE wait.job_id = ANY (%(ids)s::bigint[])
+      AND {IS_ASLEEP}
+    """
+)
+
+PARENT = Statement(sql="SELECT job_id FROM pgbus_steps WHERE batch_id = %(batch)s::bigint LIMIT 1")
+
+# Counts the newest `limit` + 1 waits by kind, and as many unread messages, starting with those that expire first. A wait
+# whose job has moved on has no kind. Keys that start with `reserved` carry the wake-ups of gathers, not users' messages.
+COUNTS = Statement(
+    sql=f"""
+    WITH waits AS MATERIALIZED (
+        SELECT CASE WHEN {IS_ASLEEP} THEN {_KIND} END AS kind
+        FROM (SELECT * FROM pgbus_workflow_waits ORDER BY job_id DESC LIMIT %(limit)s::int + 1) AS wait
+    )
+    SELECT waiting.*, messages.*
+    FROM (
+        SELECT count(*) AS waits,
+               count(*) FILTER (WHERE kind = 'sleep') AS sleep,
+               count(*) FILTER (WHERE kind = 'receive') AS receive,
+               count(*) FILTER (WHERE kind = 'gather') AS gather
+        FROM waits
+    ) AS waiting, (
+        SELECT count(*) AS messages,
+               count(*) FILTER (WHERE of_user) AS unread,
+               count(*) FILTER (WHERE of_user AND is_expiring) AS expiring
+        FROM (
+            SELECT NOT starts_with(key, %(reserved)s::text) AS of_user,
+                   expires_at - statement_timestamp() < (expires_at - sent_at) / 10 AS is_expiring
+            FROM pgbus_workflow_messages
+            WHERE expires_at > statement_timestamp()
+            ORDER BY expires_at
+            LIMIT %(limit)s::int + 1
+        ) AS first
+    ) AS messages
+    """
+)
