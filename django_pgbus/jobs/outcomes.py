@@ -76,10 +76,15 @@ class Success:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AwaitedStep:
-    """The step at which a workflow is suspended, and the key of the messages that wake it, if any."""
+    """
+    The step at which a workflow is suspended, and the key of the messages that wake it, if any.
+
+    `also` has the step and key of each other wait, if the workflow is suspended at several concurrently.
+    """
 
     step: str
     key: str | None = field(default=None, repr=False)
+    also: tuple[tuple[str, str | None], ...] = field(default=(), repr=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

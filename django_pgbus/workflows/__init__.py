@@ -20,8 +20,9 @@ if TYPE_CHECKING:
     from django_pgbus.workflows.chain_results import ChainResult, aget_chain, get_chain
     from django_pgbus.workflows.chains import Chain, chain, ignore_previous
     from django_pgbus.workflows.gathering import agather, gather
+    from django_pgbus.workflows.sending import asend, send
     from django_pgbus.workflows.steps import Step, aget_steps, astep, get_steps, idempotency_key, step
-    from django_pgbus.workflows.waiting import areceive, asend, asleep, receive, send, sleep
+    from django_pgbus.workflows.waiting import areceive, asleep, receive, sleep
 
 __all__ = [
     "Chain",
@@ -52,7 +53,7 @@ __all__ = [
 
 
 def __getattr__(name: str) -> Any:
-    for module in ("steps", "waiting", "gathering", "chains", "chain_results") if name in __all__ else ():
+    for module in ("steps", "waiting", "sending", "gathering", "chains", "chain_results") if name in __all__ else ():
         if value := getattr(import_module(f"{__name__}.{module}"), name, None):
             globals()[name] = value
             return value

@@ -6,7 +6,6 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import Any, Final
 
-from asgiref.sync import sync_to_async
 from django.db import transaction
 
 from django_pgbus.conf import database
@@ -15,13 +14,12 @@ from django_pgbus.exceptions import InvalidPayload, ReceiveTimeout, WorkflowErro
 from django_pgbus.postgres import retrying
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import payload
-from django_pgbus.workflows import mailbox, waking
+from django_pgbus.workflows import mailbox
 from django_pgbus.workflows.run import (
     MAX_DELAY_SECONDS,
     WorkflowRun,
     current_run,
     decode,
-    encode_value,
     in_thread,
     require_name,
 )
@@ -136,29 +134,6 @@ def _require_room(run: WorkflowRun, name: str, value: str) -> None:
 def _is_due(step: Checkpoint) -> bool:
     remaining = step.remaining
     return remaining is not None and remaining <= 0
-
-
-# --- Send messages to workflows -----------------------------------------------------------------------------
-
-
-def send(key: str, value: Any = None, *, expires: float | timedelta | datetime | None = None) -> None:
-    """
-    Send `value` to one `receive()` of `key`, which may start before or after this call.
-
-    The message is part of the caller's transaction. If nothing receives it, it is deleted after `expires` (seconds, a
-    timedelta or an aware datetime), which defaults to PGBUS["WORKFLOW_MESSAGE_RETENTION"].
-    """
-    require_key(key)
-    end = None if expires is None else checked_time(expires, "expires")
-    if isinstance(end, float) and end <= 0:
-        raise ValueError(f"expires must be positive, got {short_repr(expires)}. Use None for the default retention.")
-    mailbox.post(key, encode_value(value, "value"), end)
-    waking.wake_after_commit([key])
-
-
-async def asend(key: str, value: Any = None, *, expires: float | timedelta | datetime | None = None) -> None:
-    """See send()."""
-    await sync_to_async(send)(key, value, expires=expires)
 
 
 def require_key(key: str) -> None:
