@@ -14,11 +14,11 @@ from django_pgbus.tasks.execution.timeouts import INTERRUPTS
 from django_pgbus.workflows.run import encode_value
 
 
-def error_to_value(error: Exception, *, with_details: bool = True) -> dict[str, Any]:
+def error_to_value(error: BaseException, *, with_details: bool = True) -> dict[str, Any]:
     """Return the exception's class and bases, and those of its arguments and attributes that can be stored."""
-    bases = [kind for kind in type(error).__mro__ if issubclass(kind, Exception)]
+    bases = [kind for kind in type(error).__mro__ if issubclass(kind, BaseException)]
     value: dict[str, Any] = {"classes": [f"{kind.__module__}:{kind.__qualname__}" for kind in bases]}
-    if isinstance(error, ExceptionGroup):
+    if isinstance(error, BaseExceptionGroup):
         value["message"] = _storable(error.message)
         value["group"] = [error_to_value(one, with_details=with_details) for one in error.exceptions]
     elif with_details and isinstance(error, ValidationError):  # Its attributes refer to other exceptions and to itself.
@@ -37,13 +37,14 @@ def error_to_value(error: Exception, *, with_details: bool = True) -> dict[str, 
     return value
 
 
-def error_from_value(value: dict[str, Any]) -> Exception:
+def error_from_value(value: dict[str, Any]) -> BaseException:
     """Rebuild an exception without calling its constructor. If its class is gone, use the nearest base that exists."""
+    error: BaseException
     error, path = Exception(), value["classes"][0]
     group = (value["message"] or "", [error_from_value(one) for one in value["group"]]) if "group" in value else ()
     for path in value["classes"]:
         with contextlib.suppress(ImportError, AttributeError, ValueError, TypeError):
-            if issubclass(kind := resolve_name(path), Exception):
+            if issubclass(kind := resolve_name(path), BaseException):
                 builtin: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
                 error = builtin.__new__(kind, *group)
                 break
