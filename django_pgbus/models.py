@@ -21,13 +21,14 @@ from django_pgbus.streams.models import (
     StreamLog,
 )
 from django_pgbus.worker.models import Election, Worker
-from django_pgbus.workflows.models import StoredStep, WorkflowMessage, WorkflowWait
+from django_pgbus.workflows.models import Compensation, StoredStep, WorkflowMessage, WorkflowWait
 
 __all__ = [
     "Archived",
     "Batch",
     "BatchCount",
     "BlockedExecution",
+    "Compensation",
     "ConsumerGroup",
     "Cursor",
     "DeadLetter",

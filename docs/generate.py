@@ -684,7 +684,7 @@ COLUMNS = {
         "check_at": "When a sweep next checks whether the row can be deleted.",
     },
     "pgbus_steps": {
-        "kind": "`step`, `sleep`, `receive` or `gather`.",
+        "kind": "`step`, `sleep`, `receive`, `gather` or `on_cancel`.",
         "number": "The order in which the job's steps started.",
         "state": "`waiting`, `done`, `timed_out` or `failed`.",
         "value": "JSON. If it has typed values such as dates, a newline and the list of their types follow.",
@@ -692,6 +692,13 @@ COLUMNS = {
         "batch_id": "The batch of a gather's children.",
         "due_at": "The end of a sleep, or the timeout of a receive.",
         "delivery": "The job's delivery number when the row was last written.",
+    },
+    "pgbus_compensations": {
+        "job_id": "The workflow that called `on_cancel()`.",
+        "name": "The step that registered the job.",
+        "due_at": "The job's `run_after`, if that is a time.",
+        "due_in": "The job's `run_after`, if that is a delay.",
+        "is_dead": "Whether the workflow was a dead letter when it was last checked.",
     },
     "pgbus_workflow_waits": {
         "delivery": "The job's delivery number while it is suspended. The row is ignored once that has changed.",

@@ -88,7 +88,7 @@ CHILD       = Source(joins_batch=True,  merges=False, drops=False, signal="now")
 BUFFERED    = Source(joins_batch=False, merges=False, drops=True,  signal="now")    # the end of `async with Batch()`
 SCHEDULE    = Source(joins_batch=False, merges=False, drops=False, signal="now")
 INBOX       = Source(joins_batch=False, merges=True,  drops=False, signal="now")
-LINK        = Source(joins_batch=False, merges=False, drops=False, signal="later")  # a later link of a chain
+LINK        = Source(joins_batch=False, merges=False, drops=False, signal="later")  # also restart() and on_cancel()
 CALLBACK    = Source(joins_batch=False, merges=False, drops=False, signal="later")  # the end of a batch
 PLACEHOLDER = Source(joins_batch=False, merges=False, drops=False, signal="never")  # keeps a batch open for on_commit hooks
 REDRIVE     = Source(joins_batch=False, merges=False, drops=False, signal="never")

@@ -51,11 +51,16 @@ def end(jobs: Iterable[EndedJob]) -> list[Callable[[], None]]:
     Let each feature clean up after jobs that have ended, or whose runs have ended.
 
     Call this in the transaction that has moved their rows. It releases slots, keys and event claims, counts the members of
-    batches, continues chains and cancels children. Return the functions to call after that transaction.
+    batches, continues chains, cancels children and enqueues compensations. Return the functions to call after that
+    transaction.
 
     Locks: semaphore_slots, uniqueness_keys, processed_events.
     """
-    affected = [job for job in jobs if job.constrained or job.batch is not None or job.is_parent or job.outcome]
+    affected = [
+        job
+        for job in jobs
+        if job.constrained or job.batch is not None or job.is_parent or job.has_compensations or job.outcome
+    ]
     return list(filter(None, hooks.on_end(sorted(affected, key=lambda job: job.id)))) if affected else []
 
 
@@ -190,7 +195,7 @@ def _store(
 
 def _uses_feature(outcome: StoredOutcome) -> bool:
     run = outcome.delivery
-    if run.constraints is not None or run.batch is not None or run.next_link is not None:
+    if run.constraints is not None or run.batch is not None or run.next_link is not None or run.has_compensations:
         return True
     return type(outcome) is not Success and (getattr(outcome, "wait", None) is not None or is_expired_parent(outcome))
 

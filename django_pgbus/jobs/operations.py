@@ -130,10 +130,17 @@ def cancel_queued(ids: Iterable[int]) -> list[int]:
 def discard_dead(ids: Iterable[int]) -> list[int]:
     """Archive dead letters as discarded, and return the ids of those that existed. Locks: dead_letters."""
     wanted = sorted(set(ids))
-    rows = retrying(lambda: sql.DISCARD_DEAD.rows(ids=wanted))
-    # A dead letter has already released what it held, and its batch has counted it.
-    end(EndedJob(row.id, "discarded", is_parent=row.is_parent) for row in rows)
-    return [row.id for row in rows]
+
+    def transition() -> list[int]:
+        rows = sql.DISCARD_DEAD.rows(ids=wanted)
+        # A dead letter has already released what it held, and its batch has counted it.
+        end(
+            EndedJob(row.id, "discarded", is_parent=row.is_parent, has_compensations=row.has_compensations)
+            for row in rows
+        )
+        return [row.id for row in rows]
+
+    return atomically(transition)
 
 
 def find(id: int) -> FoundJobRow | None:

@@ -144,6 +144,7 @@ class EndedJob:
     event: UUID | None = None
     delivery: int = 0  # the number of the job's last claim; set if `event` is
     is_parent: bool = False  # whether the job may have child jobs, which must be cancelled with it
+    has_compensations: bool = False  # whether the job may have registered jobs with on_cancel()
     force: bool = False  # whether the job was cancelled with `force=True`
     parked_for: str = ""  # what the job was parked for, if it was and the caller knows
     outcome: StoredOutcome | None = None  # set if a worker is storing the outcome of a run
@@ -152,15 +153,32 @@ class EndedJob:
     def from_row(cls, row: DiscardedRow) -> EndedJob:
         """Return the job that a statement has archived as discarded."""
         is_parent = getattr(row, "is_parent", False)
-        return cls(row.id, "discarded", row.batch_id, row.constrained, row.event_id, row.delivery, is_parent)
+        return cls(
+            row.id,
+            "discarded",
+            row.batch_id,
+            row.constrained,
+            row.event_id,
+            row.delivery,
+            is_parent,
+            row.has_compensations,
+        )
 
     @classmethod
     def from_outcome(cls, outcome: StoredOutcome, state: EndState) -> EndedJob:
         """Return the job whose outcome has been stored."""
         run = outcome.delivery
-        constrained = run.constraints is not None
+        constrained, expired = run.constraints is not None, is_expired_parent(outcome)
         return cls(
-            run.id, state, run.batch, constrained, run.event, run.delivery, is_expired_parent(outcome), outcome=outcome
+            run.id,
+            state,
+            run.batch,
+            constrained,
+            run.event,
+            run.delivery,
+            expired,
+            expired or run.has_compensations,
+            outcome=outcome,
         )
 
 
@@ -365,6 +383,7 @@ class DiscardedRow(Protocol):
     batch_id: int | None
     event_id: UUID | None
     is_parent: bool  # whether the job is a workflow with child jobs; not returned by DISCARD_MARKED
+    has_compensations: bool
 
 
 class LeaseStateRow(Protocol):

@@ -133,7 +133,17 @@ def discard(ids: Sequence[int]) -> list[EndedJob]:
     Locks: blocked_executions.
     """
     rows = sql.DISCARD_PARKED.rows(ids=list(ids)) if ids else []
-    return [EndedJob(row.id, "discarded", row.batch_id, constrained=True, is_parent=row.is_parent) for row in rows]
+    return [
+        EndedJob(
+            row.id,
+            "discarded",
+            row.batch_id,
+            constrained=True,
+            is_parent=row.is_parent,
+            has_compensations=row.has_compensations,
+        )
+        for row in rows
+    ]
 
 
 def awaited_keys(waits_for: str, after: str, limit: int) -> list[str]:

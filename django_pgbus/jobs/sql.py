@@ -1,7 +1,7 @@
 """The statements that read or write several job tables."""
 
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import JOB, SERVER_IDENTITY, job, lease_expired, same_claim
+from django_pgbus.queues.fragments import HAS_COMPENSATIONS, JOB, SERVER_IDENTITY, job, lease_expired, same_claim
 
 # --- Parked jobs (see `parked.py`) ----------------------------------------------------------------------------
 
@@ -222,7 +222,8 @@ DISCARD_PARKED = Statement(
     RETURNING id, batch_id,
               EXISTS (
                   SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
-              ) AS is_parent
+              ) AS is_parent,
+              {HAS_COMPENSATIONS}
     """,
     locks=("blocked_executions",),
 )

@@ -24,6 +24,7 @@ LOCK_ORDER: Final = {
     "uniqueness_keys": "A key is acquired or released for a job whose row is already locked.",
     "processed_events": "An event claim is taken, completed or released for a job whose row is already locked.",
     "workflow_messages": "A job takes a message after it has locked its own row. Sending a message locks nothing.",
+    "compensations": "A job withdraws one after it has locked its own row. Enqueueing them skips locked rows.",
     "steps": "A step is stored or purged by a transaction that has already locked its job.",
     "workflow_waits": "A wait is written for a job whose row is already locked. Waking and sweeps skip locked waits.",
     "event_counts": "A sweep merges these event counts in separate transactions.",

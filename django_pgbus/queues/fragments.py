@@ -12,6 +12,11 @@ JOB: Final = (
     "enqueued_at"
 )
 
+# A column for the RETURNING clause of an INSERT into `pgbus_archive`: whether the job has called on_cancel().
+HAS_COMPENSATIONS: Final = (
+    "EXISTS (SELECT FROM pgbus_compensations WHERE job_id = pgbus_archive.id) AS has_compensations"
+)
+
 # Changes whenever commits may have been lost. The postmaster's start time changes on failover and restart, and the reset
 # time of the statistics changes on crash recovery, which the postmaster survives. Any role may read both.
 SERVER_IDENTITY: Final = (

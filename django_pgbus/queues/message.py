@@ -102,6 +102,7 @@ class Delivery:
     draining: bool = False  # the process is stopping, so a workflow is to be requeued before its next step
     workflow: Any = field(default=None, repr=False)  # the `WorkflowRun`, once the job has called a workflow function
     halt: BaseException | None = field(default=None, repr=False)  # why a workflow function has ended this run
+    has_compensations: bool = False  # this run has reached a call of on_cancel()
     next_link: Any = field(default=None, repr=False)  # the `NewJob` that follows in a chain, once this run has returned
 
     @property

@@ -14,6 +14,7 @@ which a float8 holds exactly.
 
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import (
+    HAS_COMPENSATIONS,
     JOB,
     LEASES_CAN_EXPIRE,
     SERVER_IDENTITY,
@@ -690,7 +691,7 @@ DISCARD_MARKED = Statement(
     INSERT INTO pgbus_archive ({JOB}, outcome, note, worker, started_at)
     SELECT {JOB}, 'discarded', '', worker, claimed_at
     FROM gone
-    RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery
+    RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery, {HAS_COMPENSATIONS}
     """,
     locks=("messages",),
     again=("messages",),
@@ -720,7 +721,8 @@ DISCARD_READY = Statement(
     RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery,
               EXISTS (
                   SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
-              ) AS is_parent
+              ) AS is_parent,
+              {HAS_COMPENSATIONS}
     """,
     locks=("messages",),
 )
@@ -744,7 +746,8 @@ DISCARD_DELAYED = Statement(
     RETURNING id, constraints IS NOT NULL AS constrained, batch_id, event_id, delivery,
               EXISTS (
                   SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
-              ) AS is_parent
+              ) AS is_parent,
+              {HAS_COMPENSATIONS}
     """,
     locks=("delayed",),
 )
@@ -906,7 +909,8 @@ DISCARD_DEAD = Statement(
     RETURNING id,
               EXISTS (
                   SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
-              ) AS is_parent
+              ) AS is_parent,
+              {HAS_COMPENSATIONS}
     """,
     locks=("dead_letters",),
 )
@@ -1089,6 +1093,7 @@ PURGE_ARCHIVE = Statement(
         SELECT id
         FROM pgbus_archive AS job
         WHERE finished_at < statement_timestamp() - %(age)s::interval
+          AND NOT EXISTS (SELECT FROM pgbus_compensations WHERE job_id = job.id OFFSET 0) -- `settle()` needs the outcome
           AND CASE
                   WHEN job.batch_id IS NOT NULL THEN NOT EXISTS (
                       SELECT FROM pgbus_steps AS step WHERE step.batch_id = job.batch_id AND step.state <> 'done' OFFSET 0
@@ -1116,8 +1121,9 @@ PURGE_DEAD_LETTERS = Statement(
     DELETE FROM pgbus_dead_letters
     WHERE id = ANY (ARRAY(
         SELECT id
-        FROM pgbus_dead_letters
+        FROM pgbus_dead_letters AS letter
         WHERE died_at < statement_timestamp() - %(age)s::interval
+          AND NOT EXISTS (SELECT FROM pgbus_compensations WHERE job_id = letter.id AND NOT is_dead OFFSET 0)
         ORDER BY died_at
         LIMIT %(limit)s::int
         FOR UPDATE SKIP LOCKED

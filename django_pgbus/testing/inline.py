@@ -30,7 +30,7 @@ from django_pgbus.tasks.execution.executor import Executor, JobRun, Outcome, Req
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.testing import sql
 from django_pgbus.worker.config import QueueGroupSpec
-from django_pgbus.workflows import children, hooks, waking
+from django_pgbus.workflows import children, compensations, hooks, waking
 
 T = TypeVar("T")
 MAX_BATCHES: Final = 1000
@@ -178,6 +178,7 @@ def _promote_and_finish_batches() -> None:
         hooks.cancel_children(children.discarded_parents(batches))
         finish.finish_batches(batches)
     waking.wake_missed()
+    compensations.Unsettled().sweep()
     if waited_for := sql.AWAITED_KEYS.rows():
         promote({(row.waits_for, row.key) for row in waited_for}, eager=True)
 

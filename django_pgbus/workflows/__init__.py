@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 from django_pgbus.exceptions import ChildFailed, FailedChild, ReceiveTimeout, WorkflowError
 
 if TYPE_CHECKING:
+    from django_pgbus.workflows.cancelling import aon_cancel, awithdraw_on_cancel, on_cancel, withdraw_on_cancel
     from django_pgbus.workflows.chain_results import ChainResult, aget_chain, get_chain
     from django_pgbus.workflows.chains import Chain, chain, ignore_previous
     from django_pgbus.workflows.gathering import agather, gather
@@ -35,25 +36,30 @@ __all__ = [
     "agather",
     "aget_chain",
     "aget_steps",
+    "aon_cancel",
     "areceive",
     "asend",
     "asleep",
     "astep",
+    "awithdraw_on_cancel",
     "chain",
     "gather",
     "get_chain",
     "get_steps",
     "idempotency_key",
     "ignore_previous",
+    "on_cancel",
     "receive",
     "send",
     "sleep",
     "step",
+    "withdraw_on_cancel",
 ]
+_MODULES = ("steps", "waiting", "sending", "gathering", "chains", "chain_results", "cancelling")
 
 
 def __getattr__(name: str) -> Any:
-    for module in ("steps", "waiting", "sending", "gathering", "chains", "chain_results") if name in __all__ else ():
+    for module in _MODULES if name in __all__ else ():
         if value := getattr(import_module(f"{__name__}.{module}"), name, None):
             globals()[name] = value
             return value

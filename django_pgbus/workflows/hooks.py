@@ -8,7 +8,7 @@ from django_pgbus.jobs import create, operations
 from django_pgbus.jobs.outcomes import EndedJob, Rescheduled
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery
-from django_pgbus.workflows import advancing, children, mailbox, waking
+from django_pgbus.workflows import advancing, children, compensations, mailbox, waking
 
 
 def on_link_returned(delivery: Delivery, result: str) -> None:
@@ -17,7 +17,8 @@ def on_link_returned(delivery: Delivery, result: str) -> None:
 
 
 def on_end(jobs: Sequence[EndedJob]) -> Callable[[], None] | None:
-    """Store the waits of suspended workflows, cancel the children of discarded ones, and continue chains."""
+    """Store the waits of suspended workflows, clean up after discarded ones, and enqueue next links and successors."""
+    compensations.settle([job.id for job in jobs if job.has_compensations and job.state != "waiting"])
     waking.record_waits(
         [job.outcome for job in jobs if job.state == "waiting" and isinstance(job.outcome, Rescheduled)]
     )

@@ -11,7 +11,7 @@ class StoredStep(models.Model):
     pk = models.CompositePrimaryKey("job_id", "name")
     job_id = models.BigIntegerField()  # Not a foreign key, because a job moves between tables.
     name = models.CharField(max_length=255)
-    kind = models.TextField()  # "step", "sleep", "receive" or "gather"
+    kind = models.TextField()  # "step", "sleep", "receive", "gather" or "on_cancel"
     number = models.IntegerField()  # the order in which the job's steps started, from 1
     state = models.TextField()  # "waiting", "done", "timed_out" or "failed"
     value = models.TextField(null=True)  # noqa: DJ001  (encoded like a task's result; NULL if there is none)
@@ -76,3 +76,27 @@ class WorkflowMessage(models.Model):
 
     def __str__(self) -> str:
         return f"Message {self.id}"
+
+
+class Compensation(models.Model):
+    """A job that on_cancel() has registered. The row is deleted when it is enqueued, withdrawn or no longer needed."""
+
+    pk = models.CompositePrimaryKey("job_id", "name")
+    job_id = models.BigIntegerField()  # the workflow
+    name = models.CharField(max_length=255)  # the step that registered it
+    task = models.TextField()
+    queue = models.TextField()
+    priority = models.SmallIntegerField()
+    backend = models.TextField()
+    payload = models.TextField()
+    constraints = models.TextField(null=True)  # noqa: DJ001  (NULL if the job has no rules)
+    due_at = models.DateTimeField(null=True)  # the job's `run_after`, if that is a time
+    due_in = models.DurationField(null=True)  # the job's `run_after`, if that is a delay
+    is_dead = models.BooleanField(db_default=False)  # whether the workflow was a dead letter when it was last checked
+
+    class Meta:
+        db_table = "pgbus_compensations"
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return f"#{self.job_id}: {self.name}"

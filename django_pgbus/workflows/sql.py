@@ -142,5 +142,6 @@ IN_USE = {
     (SELECT min(id) FROM pgbus_workflow_messages WHERE NOT checked) IS NOT NULL
         OR (SELECT min(job_id) FROM pgbus_workflow_waits WHERE NOT checked) IS NOT NULL
     """,
+    "compensations": "(SELECT min(job_id) FROM pgbus_compensations) IS NOT NULL",
     "expired_messages": "((SELECT min(expires_at) FROM pgbus_workflow_messages) <= statement_timestamp()) IS TRUE",
 }

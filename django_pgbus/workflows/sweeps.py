@@ -8,7 +8,7 @@ from typing import Final
 from django_pgbus.batches.sweeps import BatchWalker
 from django_pgbus.postgres.values import numbers
 from django_pgbus.queues.sweeps import Sweep
-from django_pgbus.workflows import children, hooks, mailbox, sql, waking
+from django_pgbus.workflows import children, compensations, hooks, mailbox, sql, waking
 
 STEPS_PER_STATEMENT: Final = 10_000
 MAX_STATEMENTS: Final = 50  # per call of `on_purged()`; the orphan sweep deletes the rest
@@ -16,7 +16,8 @@ JOBS_PER_PAGE: Final = 5_000  # the jobs that one run of the orphan sweep checks
 
 
 def on_purged(jobs: Sequence[int]) -> int:
-    """Delete the steps and waits of these deleted jobs, and return the number of steps."""
+    """Enqueue the compensations of deleted dead letters. Delete the jobs' steps and waits, and count the steps."""
+    compensations.settle_in_chunks(jobs)
     count = 0
     for _ in range(MAX_STATEMENTS if jobs else 0):
         deleted = sql.PURGE.count(jobs=numbers(jobs), limit=STEPS_PER_STATEMENT)
@@ -61,6 +62,7 @@ class ChildCanceller(BatchWalker):
 SWEEPS: Final = (
     Sweep("wake workflows", 5, waking.wake_missed, waking.SPARE_WAITS, needs="unchecked_waits"),
     Sweep("cancel orphaned children", 60, ChildCanceller().sweep, needs="batches"),
+    Sweep("enqueue compensations", 10, compensations.Unsettled().sweep, needs="compensations"),
     Sweep("purge orphaned steps", 300, OrphanedSteps().purge, STEPS_PER_STATEMENT),
     Sweep("purge workflow messages", 60, mailbox.purge_expired, mailbox.MAX_ROWS, needs="expired_messages"),
 )

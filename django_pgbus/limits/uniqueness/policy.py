@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final, Literal, Self, get_args
 
 from django.utils.translation import gettext
@@ -91,8 +91,9 @@ class BoundKey(Bound):
             return gettext("at most one job with this key, from enqueueing until it has run")
         return gettext("at most one job with this key runs at a time")
 
-    def without_rejection(self) -> None:
-        """Leave the rule out."""
+    def without_rejection(self) -> Self:
+        """Make the job wait for the key before each run."""
+        return replace(self, strategy="while_executing", on_conflict="reject")
 
     @property
     def is_held_from_enqueue(self) -> bool:

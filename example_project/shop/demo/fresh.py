@@ -18,6 +18,7 @@ from django_pgbus.models import (
     Batch,
     BatchCount,
     BlockedExecution,
+    Compensation,
     DeadLetter,
     Delayed,
     EventCount,
@@ -88,6 +89,7 @@ def _delete_workflows() -> None:
         _delete_batches(Batch.objects.filter(id__in=steps.values("batch_id")))
         steps.delete()
         WorkflowWait.objects.filter(job_id__in=ids).delete()
+        Compensation.objects.filter(job_id__in=ids).delete()
 
 
 def _delete_batches(batches: QuerySet[Batch]) -> None:

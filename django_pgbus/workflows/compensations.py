@@ -1,0 +1,88 @@
+"""
+Store the jobs that `on_cancel()` registers, and enqueue them when their workflow is discarded.
+
+A row describes its job completely, so enqueueing it imports no task. One transaction deletes the row and inserts the job,
+which therefore happens once, whichever process gets there first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+from typing import Final
+
+from django_pgbus.jobs import constraints, create
+from django_pgbus.jobs.outcomes import NewJob
+from django_pgbus.postgres import atomically
+from django_pgbus.postgres.values import numbers
+from django_pgbus.queues import wake
+from django_pgbus.workflows import compensations_sql as sql
+
+ROWS_PER_PAGE: Final = 5_000  # the rows that one run of the sweep checks
+JOBS_PER_TRANSACTION: Final = 500
+
+
+def add(workflow: int, name: str, job: NewJob) -> None:
+    """Register a job, in the transaction that stores its step. Locks: none."""
+    sql.ADD.count(
+        job=workflow,
+        name=name,
+        task=job.task,
+        queue=job.queue,
+        priority=job.priority,
+        backend=job.backend,
+        payload=job.payload,
+        constraints=job.constraints.text(),
+        due_at=job.due if isinstance(job.due, datetime) else None,
+        due_in=job.due if isinstance(job.due, timedelta) else None,
+    )
+
+
+def withdraw(workflow: int, name: str) -> None:
+    """Delete a registered job, if it still exists. Locks: compensations, steps."""
+    sql.WITHDRAW.count(job=workflow, name=name)
+
+
+def settle(workflows: Sequence[int]) -> int:
+    """
+    Enqueue the compensations of discarded workflows, delete those of successful ones, and return the number enqueued.
+
+    Call this in a transaction. Workflows that have not ended may be passed too.
+
+    Locks: compensations (skipping), steps.
+    """
+    jobs = [
+        NewJob(
+            id=row.id,
+            task=row.task,
+            payload=row.payload,
+            queue=row.queue,
+            priority=row.priority,
+            backend=row.backend,
+            due=row.due_at or row.due_in,
+            constraints=constraints.readable(row.constraints),
+        )
+        for row in (sql.SETTLE.rows(jobs=numbers(workflows)) if workflows else ())
+    ]
+    if enqueued := list(zip(jobs, create.create(jobs, create.LINK), strict=True)):
+        wake.once_committed(lambda: create.announce(enqueued))
+    return len(enqueued)
+
+
+def settle_in_chunks(workflows: Sequence[int]) -> int:
+    """Call `settle()` in separate transactions. Locks: compensations (skipping), steps."""
+    chunks = (workflows[at : at + JOBS_PER_TRANSACTION] for at in range(0, len(workflows), JOBS_PER_TRANSACTION))
+    return sum(atomically(lambda: settle(chunk)) for chunk in chunks)  # noqa: B023
+
+
+class Unsettled:
+    """Finds the workflows that were ended by an older release, or by a run that had not reached its on_cancel()."""
+
+    def __init__(self) -> None:
+        self._after = 0
+
+    def sweep(self) -> int:
+        """Check the next workflows, and return the number of jobs enqueued. Locks: compensations (skipping), steps."""
+        ids = [id for (id,) in sql.NEXT_JOBS.tuples(after=self._after, limit=ROWS_PER_PAGE)]
+        self._after = ids[-1] if len(ids) == ROWS_PER_PAGE else 0
+        return settle_in_chunks(sorted(set(ids)))

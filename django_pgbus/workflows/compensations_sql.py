@@ -1,0 +1,99 @@
+"""The statements behind `compensations.py`."""
+
+from django_pgbus.postgres import Statement
+
+ADD = Statement(
+    sql="""
+    INSERT INTO pgbus_compensations (job_id, name, task, queue, priority, backend, payload, constraints, due_at, due_in)
+    VALUES (%(job)s::bigint, %(name)s::text, %(task)s::text, %(queue)s::text, %(priority)s::smallint, %(backend)s::text,
+            %(payload)s::text, %(constraints)s::text, %(due_at)s::timestamptz, %(due_in)s::interval)
+    """
+)
+
+WITHDRAW = Statement(
+    sql="""
+    WITH gone AS (
+        DELETE FROM pgbus_compensations
+        WHERE job_id = %(job)s::bigint
+          AND name = %(name)s::text
+        RETURNING task
+    )
+    UPDATE pgbus_steps
+    SET value = json_build_object('task', gone.task, 'withdrawn', true)::text
+    FROM gone
+    WHERE job_id = %(job)s::bigint
+      AND name = %(name)s::text
+    """,
+    locks=("compensations", "steps"),
+)
+
+# Acts on the present state of each workflow, and returns the jobs to enqueue with their new ids. A job moves between tables
+# in one transaction, so one snapshot always finds it.
+#
+# The retention of dead letters deletes a job without a trace, and so does that of the archive in a worker of 0.2.0.
+# `is_dead` tells the two apart. A locked row is left to the sweep.
+SETTLE = Statement(
+    sql="""
+    WITH job AS MATERIALIZED (
+        SELECT wanted.id,
+               coalesce(
+                   (SELECT 'live' FROM pgbus_delayed WHERE id = wanted.id),
+                   (SELECT outcome FROM pgbus_archive WHERE id = wanted.id),
+                   (SELECT 'live' FROM pgbus_messages WHERE id = wanted.id),
+                   (SELECT 'live' FROM pgbus_blocked_executions WHERE id = wanted.id),
+                   (SELECT 'dead' FROM pgbus_dead_letters WHERE id = wanted.id),
+                   'missing'
+               ) AS state
+        FROM unnest(%(jobs)s::bigint[]) AS wanted (id)
+    ), mine AS MATERIALIZED (
+        SELECT one.job_id, one.name, job.state
+        FROM job
+        CROSS JOIN LATERAL (
+            SELECT job_id, name
+            FROM pgbus_compensations
+            WHERE job_id = job.id
+              AND (job.state, is_dead) NOT IN (('live', false), ('dead', true))
+            FOR UPDATE SKIP LOCKED
+        ) AS one
+    ), marked AS (
+        UPDATE pgbus_compensations AS one
+        SET is_dead = mine.state = 'dead'
+        FROM mine
+        WHERE one.job_id = ANY (ARRAY[mine.job_id])
+          AND one.name = mine.name
+          AND mine.state IN ('live', 'dead')
+    ), gone AS (
+        DELETE FROM pgbus_compensations AS one
+        USING mine
+        WHERE one.job_id = ANY (ARRAY[mine.job_id])
+          AND one.name = mine.name
+          AND mine.state NOT IN ('live', 'dead')
+        RETURNING one.*, mine.state
+    ), due AS MATERIALIZED (
+        SELECT nextval('pgbus_task_id') AS id, gone.*
+        FROM gone
+        WHERE state = 'discarded' OR (state = 'missing' AND is_dead)
+    ), noted AS (
+        UPDATE pgbus_steps AS step
+        SET value = json_build_object('task', due.task, 'enqueued_as', due.id::text)::text
+        FROM due
+        WHERE step.job_id = ANY (ARRAY[due.job_id])
+          AND step.name = due.name
+          AND due.state = 'discarded'
+    )
+    SELECT id, task, queue, priority, backend, payload, constraints, due_at, due_in
+    FROM due
+    ORDER BY due_at, due_in, id
+    """,
+    locks=("compensations", "steps"),
+)
+
+NEXT_JOBS = Statement(
+    sql="""
+    SELECT job_id
+    FROM pgbus_compensations
+    WHERE job_id > %(after)s::bigint
+    ORDER BY job_id
+    LIMIT %(limit)s::int
+    """
+)

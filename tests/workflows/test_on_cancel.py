@@ -1,0 +1,286 @@
+"""Jobs that on_cancel() enqueues when their workflow is cancelled, discarded or expires."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from unittest import mock
+
+import pytest
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+from django.utils import timezone, translation
+
+from django_pgbus import GiveUp, InvalidPayload, Limit, Unique, cancel, task, workflows
+from django_pgbus.jobs import create, operations, recover
+from django_pgbus.jobs.document import context_in
+from django_pgbus.models import Compensation, Message
+from django_pgbus.queues import sql as queues_sql
+from django_pgbus.queues.sweeps import purge_archive, purge_dead_letters
+from django_pgbus.reporting.job import read_job
+from django_pgbus.tasks.execution import scope
+from django_pgbus.testing import run_workflow
+from django_pgbus.workflows import WorkflowError, compensations
+from tests import queueing
+from tests.sessions import execute
+from tests.workflows.families import SCRIPT, error_of, limited_parent, parent, run, script, start, state_of  # noqa: F401
+
+pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("script")]
+
+SECRET = "s3cr3t-value"
+
+
+@task(queue_name="undo")
+def refund(order):
+    SCRIPT.setdefault("refunded", []).append(order)
+
+
+@task(queue_name="undo", unique=Unique(key=lambda order: f"refund-{order}", on_conflict="discard"))
+def unique_refund(order):
+    refund.func(order)
+
+
+@task(queue_name="undo", limit=Limit(to=1, key=lambda order: f"refunds-{order}", on_conflict="raise"))
+def limited_refund(order):
+    refund.func(order)
+
+
+@task(sensitive=("token",))
+def with_secret(token):
+    order(call=(refund, [token]))
+
+
+@task
+async def async_order():
+    await workflows.aon_cancel("refund", (refund, [7]))
+    await workflows.aon_cancel("release", (refund, [8]))
+    await workflows.awithdraw_on_cancel("release")
+    await workflows.areceive("paid", key="paid")
+
+
+@task
+def child():
+    order()
+
+
+def order(call=(refund, [7])):
+    workflows.on_cancel("refund", call)
+    if SCRIPT.get("fails"):
+        raise GiveUp("broken")
+    workflows.receive("paid", key="paid")
+
+
+def refunds():
+    """Return the refunds that were enqueued without the sweep's help, after checking that the sweep adds none."""
+    assert compensations.Unsettled().sweep() == 0
+    run()
+    return SCRIPT.get("refunded", [])
+
+
+def dead_order():
+    SCRIPT["fails"] = True
+    job = start(order)
+    SCRIPT["fails"] = False
+    assert (state_of(job), refunds()) == ({"dead"}, [])
+    return int(job.id)
+
+
+def age_everything():
+    execute("UPDATE pgbus_archive SET finished_at = finished_at - interval '10 years'")
+    execute("UPDATE pgbus_dead_letters SET died_at = died_at - interval '10 years'")
+
+
+def cancel_sleeping():
+    cancel(start(order))
+
+
+def cancel_ready():
+    job = start(order)
+    operations.run_now([int(job.id)])
+    cancel(job)
+
+
+def cancel_parked():
+    job = start(order, limited_parent, "key")
+    assert state_of(job) == {"parked"}
+    cancel(job)
+
+
+def cancel_and_lose_lease():
+    id = int(start(order).id)
+    operations.run_now([id])
+    queueing.claim()
+    cancel(id, force=True)
+    queueing.expire_leases(id)
+    recover.requeue_expired([id], 0)
+
+
+def cancel_parent():
+    cancel(start([child]))
+    run("nothing")
+
+
+def purge_queue():
+    start(order)
+    list(operations.purge_queue("default", timezone.now() + timedelta(seconds=5)))
+
+
+def discard_dead_letter():
+    operations.discard_dead([dead_order()])
+
+
+def outlive_retention():
+    dead_order()
+    age_everything()
+    assert purge_dead_letters() == 1
+
+
+def expire():
+    start(lambda: (workflows.on_cancel("refund", (refund, [7])), workflows.sleep("s", 900)), parent.using(expires=60))
+
+
+def expire_while_waiting():
+    id = int(start(order, parent.using(expires=60)).id)
+    execute("UPDATE pgbus_delayed SET enqueued_at = enqueued_at - interval '1 hour'")
+    operations.run_now([id])
+    run("default")
+
+
+def cancel_async():
+    cancel(run_workflow(async_order.enqueue()))
+
+
+def cancel_during_the_step_before():
+    start(lambda: (workflows.step("charge", lambda: cancel(scope.running_job().id)), order()))
+
+
+@pytest.mark.parametrize(
+    "ending",
+    [
+        cancel_sleeping,
+        cancel_ready,
+        cancel_parked,
+        cancel_and_lose_lease,
+        cancel_parent,
+        purge_queue,
+        discard_dead_letter,
+        outlive_retention,
+        expire,
+        expire_while_waiting,
+        cancel_async,
+        cancel_during_the_step_before,
+    ],
+)
+def test_the_job_is_enqueued_once(ending):
+    with mock.patch.object(compensations.Unsettled, "sweep", return_value=0):
+        ending()
+    assert refunds() == [7]
+    assert not Compensation.objects.exists()
+
+
+def test_a_redriven_workflow_that_succeeds_enqueues_nothing():
+    id = dead_order()
+    create.redrive([id])
+    workflows.send("paid")
+    run()
+    assert state_of(id) == {"succeeded"}
+    age_everything()
+    assert (purge_archive(), refunds(), Compensation.objects.count()) == (1, [], 0)
+
+
+def test_the_sweep_finds_a_cancel_by_an_older_release():
+    job = start(order)
+    queues_sql.DISCARD_DELAYED.rows(ids=[int(job.id)])
+    age_everything()
+    assert purge_archive() == 0
+    assert compensations.Unsettled().sweep() == 1
+    assert (purge_archive(), refunds()) == (1, [7])
+
+
+def test_the_sweep_tells_a_deleted_dead_letter_from_a_deleted_success():
+    dead_order()
+    start(lambda: order((refund, [8])))
+    execute("DELETE FROM pgbus_dead_letters")
+    execute("DELETE FROM pgbus_delayed")
+    with mock.patch.object(compensations, "ROWS_PER_PAGE", 1):
+        sweep = compensations.Unsettled().sweep
+        assert [sweep(), sweep(), Compensation.objects.count()] == [1, 0, 0]
+    assert refunds() == [7]
+
+
+def test_a_failure_to_enqueue_rolls_the_cancel_back():
+    id = dead_order()
+    with mock.patch.object(create, "insert", side_effect=KeyboardInterrupt), pytest.raises(KeyboardInterrupt):
+        operations.discard_dead([id])
+    assert operations.discard_dead([id]) == [id]
+    assert refunds() == [7]
+
+
+@pytest.mark.parametrize("undo", [unique_refund, limited_refund])
+def test_a_taken_key_or_slot_only_delays_the_job(undo):
+    job = start(lambda: order((undo, [7])))
+    undo.enqueue(7)
+    with mock.patch.dict("sys.modules", {__name__: None}):  # The cancelling process cannot import the task.
+        assert cancel(job)
+    assert refunds() == [7, 7]
+
+
+@pytest.mark.parametrize("fails", [False, True])
+def test_an_atomic_step_withdraws_the_job_only_if_it_is_stored(fails):
+    def ship():
+        workflows.withdraw_on_cancel("refund")
+        if fails:
+            raise ValueError
+
+    def body():
+        workflows.on_cancel("refund", (refund, [7]))
+        workflows.step("ship", ship, atomic=True)
+        workflows.sleep("review", 900)
+
+    job = start(body)
+    operations.run_now([int(job.id)])
+    run("default")
+    assert cancel(job)
+    assert refunds() == [7] * fails
+
+
+def test_a_suspension_does_not_withdraw_the_job():
+    def body():
+        try:
+            order()
+        finally:
+            workflows.withdraw_on_cancel("refund")
+
+    cancel(start(body))
+    assert refunds() == [7]
+
+
+def test_the_step_names_the_job_and_hides_its_arguments(settings):
+    settings.PGBUS = {"MIDDLEWARE": ["django_pgbus.middleware.LanguageMiddleware"]}
+    with translation.override("de"):
+        job = run_workflow(with_secret.enqueue(SECRET))
+    cancel(job)
+    id = Message.objects.get().id
+    assert read_job(int(job.id)).steps.steps[0].value == {"task": refund.module_path, "enqueued_as": str(id)}
+    assert SECRET not in repr(refund.get_result(str(id)))
+    assert "de" in context_in(operations.find(id).payload).values()
+    assert refunds() == [SECRET]
+
+
+@pytest.mark.parametrize(
+    ("body", "error"),
+    [
+        (lambda: workflows.on_cancel("refund", refund), InvalidPayload),
+        (lambda: workflows.on_cancel("refund", lambda: None), TypeError),
+        (lambda: workflows.withdraw_on_cancel("unknown"), WorkflowError),
+    ],
+)
+def test_a_mistake_registers_nothing(body, error):
+    assert issubclass(error_of(start(body)), error)
+    assert not Compensation.objects.exists()
+
+
+def test_cancelling_another_workflow_gains_no_statement():
+    job = start(lambda: workflows.sleep("s", 900))
+    with CaptureQueriesContext(connection) as queries:
+        operations.cancel([int(job.id)])
+    assert len([query for query in queries if "SAVEPOINT" not in query["sql"]]) == 4  # ready, running, delayed, parked
