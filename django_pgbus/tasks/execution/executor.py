@@ -420,6 +420,8 @@ class Executor:
             return snoozed(type(self), run.call, seconds)
         if isinstance(error, StepPending):
             return snoozed(type(self), run.call, error.seconds, error.wait)
+        if isinstance(error, outcomes.Restarting):
+            return outcome_if_cancelled(run.call) or outcomes.restarted(run.call, error.successor)
         if isinstance(error, WorkerStopping):
             return outcome_if_cancelled(run.call) or Requeued(
                 delivery=run.delivery, ran_for=time.monotonic() - run.call.began

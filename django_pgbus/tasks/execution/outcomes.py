@@ -17,6 +17,7 @@ from django_pgbus.jobs.outcomes import (
     BareOutcome,
     Cancelled,
     DeadLettered,
+    NewJob,
     Rescheduled,
     StoredOutcome,
     Success,
@@ -170,6 +171,23 @@ class StepPending(Suspension):
 
 class WorkerStopping(Suspension):
     """The worker is stopping, so the workflow is requeued before its next step."""
+
+
+class Restarting(Suspension):
+    """The workflow has called restart(), so it succeeds and `successor` is enqueued."""
+
+    def __init__(self, successor: NewJob) -> None:
+        super().__init__("The workflow restarts.")
+        self.successor = successor
+
+
+def restarted(call: Call, successor: NewJob) -> Success:
+    """Return the outcome of a run that has called restart(), and send its signal."""
+    assert call.runnable is not None
+    ended, result = time.monotonic(), {"restarted_as": str(successor.id)}
+    call.delivery.next_link = successor
+    send_safely(call.runnable.send_succeeded, call, result)
+    return Success(call.delivery, json.dumps(result), ended - call.began, ended)
 
 
 def snoozed(sender: type, call: Call, seconds: float, wait: AwaitedStep | None = None) -> Rescheduled | DeadLettered:
