@@ -158,7 +158,9 @@ class FailedChild(NamedTuple):
     position: int | None  # its index in the calls; None for a job that a child added to the batch
     id: str
     task: str | None  # the task's import path; None if the job is missing
-    state: str  # "dead" (a dead letter), "cancelled", "expired", or "missing" if the job was deleted
+    state: (
+        str  # "dead" (a dead letter), "cancelled", "expired", "timed_out" (late for the gather) or "missing" (deleted)
+    )
     error: str | None  # the import path of its last exception's class, if it raised one
 
 

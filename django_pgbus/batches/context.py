@@ -24,7 +24,7 @@ from psycopg.pq import TransactionStatus
 from django_pgbus.batches import finish, sql
 from django_pgbus.conf import database
 from django_pgbus.exceptions import BatchError, BatchFinished, JobNotUnique
-from django_pgbus.jobs import create, operations
+from django_pgbus.jobs import create, hooks, operations
 from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, KeyConflict, NewJob
 from django_pgbus.jobs.sql import ALLOCATE_IDS, SERVER
 from django_pgbus.postgres import retrying
@@ -154,6 +154,8 @@ class Block:
                     f"{job.task} needs the key {key.label[:200]!r}, which its own batch holds until all "
                     "members have ended: the job would never run. Use a different key for the job or the batch."
                 )
+        if self.id is not None:
+            hooks.check_members(self.id, jobs)
         if self.buffers and (buffered := self._buffer(jobs)) is not None:
             return buffered
         # In an on_commit hook, the batch's transaction has already committed.

@@ -295,7 +295,7 @@ def _rules_now(letter: StoredJobRow, task: AnyTask | None) -> Constraints:
 # --- redrive --------------------------------------------------------------------------------------
 
 
-def redrive(ids: Iterable[int]) -> Redriven:
+def redrive(ids: Iterable[int], *, bulk: bool | None = None) -> Redriven:
     """
     Enqueue dead letters again under their original ids, and report those that a uniqueness key or limit rejected.
 
@@ -303,12 +303,21 @@ def redrive(ids: Iterable[int]) -> Redriven:
     batch: the batch has already counted it as failed and is not reopened. It also loses its deadline. The rules that
     its task declares now apply to it.
 
+    A bulk redrive skips the children of a workflow that has ended or moved on. By default, every call is one unless `ids`
+    is a list, tuple or set of one id. A queryset therefore is, however many rows it has.
+
     Locks: dead_letters, semaphores (under `discard` and `raise`).
     """
     wanted = sorted(set(ids))
+    if bulk is None:
+        bulk = len(wanted) > 1 or not isinstance(ids, (list, tuple, set, frozenset))
 
     def transition() -> tuple[Redriven, list[ReadyRow]]:
         letters: list[StoredJobRow] = sql.LOCK_DEAD.rows(ids=wanted)
+        skipped: dict[int, int] = {}
+        for found in hooks.abandoned([letter.id for letter in letters]) if bulk else ():
+            skipped |= found
+        letters = [letter for letter in letters if letter.id not in skipped]
         tasks = {path: task_at(path) for path in {letter.task for letter in letters if letter.topic is None}}
         ruled = {letter.id: job for letter in letters if (job := _with_rules(letter, tasks.get(letter.task)))}
         outcomes = dict(zip(ruled, create(list(ruled.values()), REDRIVE), strict=True))
@@ -318,7 +327,7 @@ def redrive(ids: Iterable[int]) -> Redriven:
         ready = _move_back([letter for letter in letters if letter.id not in ruled])
         moved = {*admitted, *(row.id for row in ready)}
         members = {one.id: one.batch_id for one in letters if one.batch_id is not None and one.id in moved}
-        return Redriven(ids=sorted(moved), refused=refused, members=members), ready
+        return Redriven(ids=sorted(moved), refused=refused, members=members, skipped=skipped), ready
 
     redriven, ready = atomically(transition)
     notify_ready(ready)

@@ -55,6 +55,11 @@ def members_added(jobs: Sequence[NewJob]) -> None:
 
 
 @Hook
+def check_members(batch: int, jobs: Sequence[NewJob]) -> None:
+    """Raise if jobs that are about to join a batch could never run there."""
+
+
+@Hook
 def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
     """Merge calls into waiting jobs, or return None if no rule of their task does. Only one feature defines this hook."""
 
@@ -62,6 +67,11 @@ def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
 @Hook
 def admit(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
     """Insert the new jobs that their rules accept, and return an outcome for each. Only one feature defines this hook."""
+
+
+@Hook
+def abandoned(ids: Sequence[int]) -> dict[int, int]:
+    """Return {id: ancestor's id} for those of the locked dead letters that a bulk redrive must skip."""
 
 
 # --- Running jobs -------------------------------------------------------------------------------------------

@@ -315,11 +315,13 @@ class Redriven:
     ids: the jobs that were enqueued again.
     refused: for each job that remains a dead letter, the uniqueness key or limit that rejected it.
     members: {job id: batch id} for redriven jobs that were in a batch. The batch still counts them as failed.
+    skipped: {job id: workflow's id} for children that remain dead letters because that workflow has ended or moved on.
     """
 
     ids: list[int]
     refused: dict[int, Refusal]
     members: dict[int, int] = field(default_factory=dict)
+    skipped: dict[int, int] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

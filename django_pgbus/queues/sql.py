@@ -1084,8 +1084,11 @@ NOTIFY_ONE = Statement(
     """
 )
 
-# Keeps the children of a workflow until it has stored their results. A redriven child has left its batch, so it is found
-# in the step's list of ids. That list is read at most once, and only for a job that may have been redriven.
+# Keeps three kinds of jobs:
+# - The children of a workflow, until it has stored their results. A redriven child has left its batch, so it is found in
+#   the step's list of ids. That list is read at most once, and only for a job that may have been redriven.
+# - A workflow that has a child among the dead letters. Its steps tell a bulk redrive to skip that child.
+# - The first link of a chain, whose id is the chain's, for as long as another link is kept (see `workflows/links.py`).
 PURGE_ARCHIVE = Statement(
     sql="""
     DELETE FROM pgbus_archive
@@ -1107,6 +1110,34 @@ PURGE_ARCHIVE = Statement(
                   ))
                   ELSE true
               END
+          AND NOT EXISTS (
+              SELECT
+              FROM pgbus_steps AS step
+              WHERE step.job_id = job.id
+                AND CASE WHEN step.batch_id IS NOT NULL AND step.state <> 'done' THEN EXISTS (
+                        SELECT FROM pgbus_dead_letters WHERE batch_id BETWEEN step.batch_id AND step.batch_id
+                        UNION ALL
+                        SELECT
+                        FROM pgbus_dead_letters
+                        WHERE id = ANY (ARRAY(SELECT json_array_elements_text(step.value::json -> 'children')::bigint))
+                    ) END
+              OFFSET 0
+          )
+          AND CASE WHEN strpos(job.payload::text, '"chain":{"ids":[' || job.id || ',') = 0 THEN true ELSE NOT EXISTS (
+                  SELECT
+                  FROM unnest(string_to_array(
+                      substring(job.payload::text FROM '"chain":[{]"ids":[[]([0-9]{1,18}(?:,[0-9]{1,18})+)[]]'), ','
+                  )::bigint[]) AS link (id)
+                  WHERE coalesce(
+                      (SELECT finished_at >= statement_timestamp() - %(age)s::interval
+                       FROM pgbus_archive
+                       WHERE id = link.id),
+                      (SELECT true FROM pgbus_delayed WHERE id = link.id),
+                      (SELECT true FROM pgbus_messages WHERE id = link.id),
+                      (SELECT true FROM pgbus_blocked_executions WHERE id = link.id),
+                      (SELECT true FROM pgbus_dead_letters WHERE id = link.id)
+                  )
+              ) END
         ORDER BY finished_at
         LIMIT %(limit)s::int
         FOR UPDATE OF job SKIP LOCKED

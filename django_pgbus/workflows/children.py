@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain
 from typing import Final, NamedTuple
 
+from django_pgbus.exceptions import WorkflowError
 from django_pgbus.workflows import children_sql, mailbox
 
 SUCCEEDED: Final = "succeeded"
 PENDING: Final = "pending"
+DEAD: Final = "dead"
+LATE: Final = "timed_out"  # replaces PENDING when the gather times out
 # Children can add jobs to their batch. At least this many failures of such jobs are reported.
 MAX_OTHER_FAILURES: Final = 1000
 
@@ -23,6 +27,15 @@ class ChildState(NamedTuple):
     size: int
 
 
+class Parent(NamedTuple):
+    """The batch of a job, and the workflow that gathers it. `id` and `state` are None for an ordinary batch."""
+
+    child: int
+    batch: int
+    id: int | None
+    state: str | None  # waiting, dead, moved on or ended
+
+
 def wake_key(batch: int) -> str:
     """Return the key of the message that wakes the parent when this batch finishes."""
     return mailbox.reserved_key(f"batch:{batch}")
@@ -33,8 +46,13 @@ def lock_parent(job: int) -> bool:
     return any(requested for (requested,) in children_sql.LOCK_PARENT.tuples(job=job))
 
 
+def lock_dead(ids: Sequence[int]) -> None:
+    """Keep these dead letters from being redriven until the transaction ends. Locks: dead_letters."""
+    children_sql.LOCK_DEAD_CHILDREN.tuples(ids=list(ids))
+
+
 def states(ids: Sequence[int], batch: int) -> dict[int, ChildState]:
-    """Return the states of these jobs and of the batch's other failed members, by id."""
+    """Return the states of these jobs and of the batch's other failed or unfinished members, by id."""
     rows = children_sql.STATES.tuples(ids=list(ids), batch=batch, limit=len(ids) + MAX_OTHER_FAILURES)
     return {row[0]: ChildState(*row) for row in rows}
 
@@ -52,3 +70,59 @@ def of_parents(parents: Iterable[int]) -> list[int]:
 def discarded_parents(batches: Sequence[int]) -> list[int]:
     """Return the ids of the discarded jobs whose children form one of these batches."""
     return [id for (id,) in children_sql.DISCARDED_PARENTS.tuples(batches=list(batches))] if batches else []
+
+
+def late_members(batches: Sequence[int]) -> list[int]:
+    """Return the ids of the unfinished jobs in those of the batches whose gather has timed out."""
+    return [id for (id,) in children_sql.LATE_MEMBERS.tuples(batches=list(batches))] if batches else []
+
+
+def abandoned(ids: Sequence[int]) -> dict[int, int]:
+    """
+    Return {child: ancestor} for the dead letters that no workflow needs, because that ancestor has ended or moved on.
+
+    A parent that is a dead letter itself needs its children, unless it is abandoned too.
+    """
+    found: dict[int, int] = {}
+    descendants = {id: [id] for id in ids}
+    while descendants:
+        of_dead_parents: dict[int, list[int]] = {}
+        for parent in _parents(descendants):
+            if parent.id is None or parent.state == "waiting":
+                continue
+            if parent.state == DEAD:
+                of_dead_parents.setdefault(parent.id, []).extend(descendants[parent.child])
+            else:
+                found |= dict.fromkeys(descendants[parent.child], parent.id)
+        descendants = of_dead_parents
+    return found
+
+
+def refuse_keys_of_ancestors(job: int, tasks: Mapping[str, str], *, including_job: bool) -> None:
+    """
+    Raise WorkflowError if a workflow or batch that waits for `job` holds one of these uniqueness keys.
+
+    tasks: the task of each new job, by the key that it needs.
+    including_job: whether `job` will wait for the new jobs too.
+    """
+    held = {holder: key for key, holder in children_sql.KEY_HOLDERS.tuples(keys=list(tasks))} if tasks else {}
+    for id in chain([job] if including_job else [], _ancestors(job)) if held else ():
+        if id in held:
+            raise WorkflowError(
+                f"A child job of {tasks[held[id]]} needs the uniqueness key that job or batch {id} holds while it waits "
+                "for that child, so the child could never run. Use a different key for the child."
+            )
+
+
+def _ancestors(job: int) -> Iterator[int]:
+    """Yield the ids of the batches and workflows that wait for a job, nearest first, with one query per level."""
+    while parents := _parents([job]):
+        parent = parents[0]
+        yield parent.batch
+        if parent.id is None or parent.state != "waiting":
+            return
+        yield (job := parent.id)
+
+
+def _parents(ids: Iterable[int]) -> list[Parent]:
+    return [Parent(*row) for row in children_sql.PARENTS.tuples(ids=list(ids))]

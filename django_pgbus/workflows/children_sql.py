@@ -18,7 +18,19 @@ LOCK_PARENT = Statement(
     again=("messages",),
 )
 
-# Reads the states of the given jobs and of the batch's other failed members, in one snapshot.
+# Delays the redrive of these children until their parent has stored that they failed, which the redrive then sees.
+LOCK_DEAD_CHILDREN = Statement(
+    sql="""
+    SELECT id
+    FROM pgbus_dead_letters
+    WHERE id = ANY (%(ids)s::bigint[])
+    ORDER BY id
+    FOR SHARE
+    """,
+    locks=("dead_letters",),
+)
+
+# Reads the states of the given jobs and of the batch's other failed or unfinished members, in one snapshot.
 STATES = Statement(
     sql="""
     WITH wanted AS (
@@ -31,6 +43,12 @@ STATES = Statement(
             FROM pgbus_archive
             WHERE batch_id BETWEEN %(batch)s::bigint AND %(batch)s::bigint
               AND outcome = 'discarded'
+            UNION ALL
+            SELECT id FROM pgbus_messages WHERE batch_id BETWEEN %(batch)s::bigint AND %(batch)s::bigint
+            UNION ALL
+            SELECT id FROM pgbus_delayed WHERE batch_id BETWEEN %(batch)s::bigint AND %(batch)s::bigint
+            UNION ALL
+            SELECT id FROM pgbus_blocked_executions WHERE batch_id BETWEEN %(batch)s::bigint AND %(batch)s::bigint
             LIMIT %(limit)s::int
         )
     )
@@ -92,6 +110,94 @@ DISCARDED_PARENTS = Statement(
     WHERE step.batch_id = ANY (%(batches)s::bigint[])
       AND (SELECT outcome FROM pgbus_archive WHERE id = step.job_id) = 'discarded'
     ORDER BY step.job_id
+    """
+)
+
+# Finds the unfinished members of those batches whose gather has timed out.
+LATE_MEMBERS = Statement(
+    sql="""
+    SELECT member.id
+    FROM pgbus_steps AS step
+    CROSS JOIN LATERAL (
+        SELECT id FROM pgbus_messages WHERE batch_id BETWEEN step.batch_id AND step.batch_id
+        UNION ALL
+        SELECT id FROM pgbus_delayed WHERE batch_id BETWEEN step.batch_id AND step.batch_id
+        UNION ALL
+        SELECT id FROM pgbus_blocked_executions WHERE batch_id BETWEEN step.batch_id AND step.batch_id
+    ) AS member (id)
+    WHERE step.batch_id = ANY (%(batches)s::bigint[])
+      AND CASE WHEN step.state = 'failed' THEN step.value::json -> 'timed_out' IS NOT NULL END
+    ORDER BY member.id
+    """
+)
+
+# Finds the parent of each of these unfinished jobs and dead letters, and the batch of each that has no parent.
+#
+# A job that has no batch but may have been redriven is looked up in the lists of all older gathers that have not succeeded.
+# They are read at most once.
+#
+# A parent has "moved on" if it will never read the child again, and also while the run that saw the failure continues. The
+# test for later steps covers the gathers that 0.2.0 stored, which lack "final".
+PARENTS = Statement(
+    sql="""
+    WITH job AS MATERIALIZED (
+        SELECT id, batch_id, errors IS NOT NULL AND delivery > attempts AS may_be_redriven
+        FROM (
+            SELECT id, batch_id, errors, delivery, attempts FROM pgbus_dead_letters WHERE id = ANY (%(ids)s::bigint[])
+            UNION ALL
+            SELECT id, batch_id, errors, delivery, attempts FROM pgbus_messages WHERE id = ANY (%(ids)s::bigint[])
+            UNION ALL
+            SELECT id, batch_id, errors, delivery, attempts FROM pgbus_delayed WHERE id = ANY (%(ids)s::bigint[])
+            UNION ALL
+            SELECT id, batch_id, errors, delivery, attempts
+            FROM pgbus_blocked_executions
+            WHERE id = ANY (%(ids)s::bigint[])
+        ) AS stored
+    ), member AS MATERIALIZED (
+        SELECT id, batch_id FROM job WHERE batch_id IS NOT NULL
+        UNION
+        SELECT listed.id::bigint, step.batch_id
+        FROM pgbus_steps AS step
+        CROSS JOIN LATERAL (
+            SELECT json_array_elements_text(step.value::json -> 'children')
+            UNION ALL
+            SELECT json_array_elements(step.value::json -> 'failures') ->> 1
+        ) AS listed (id)
+        WHERE step.batch_id < (SELECT max(id) FROM job WHERE batch_id IS NULL AND may_be_redriven)
+          AND step.state <> 'done'
+          AND listed.id::bigint IN (SELECT id FROM job WHERE batch_id IS NULL)
+    ), gathered AS MATERIALIZED (
+        SELECT step.batch_id, step.job_id,
+               CASE
+                   WHEN (SELECT true FROM pgbus_archive WHERE id = step.job_id)
+                        OR (SELECT discard_requested FROM pgbus_messages WHERE id = step.job_id) THEN 'ended'
+                   WHEN step.state = 'done' THEN 'moved on'
+                   WHEN step.state = 'failed' AND (
+                       step.value::json -> 'final' IS NOT NULL
+                       OR (SELECT leased_until IS NOT NULL AND delivery = step.delivery
+                           FROM pgbus_messages
+                           WHERE id = step.job_id)
+                       OR (SELECT max(started_at) FROM pgbus_steps WHERE job_id = step.job_id) > step.finished_at
+                   ) THEN 'moved on'
+                   WHEN (SELECT true FROM pgbus_dead_letters WHERE id = step.job_id) THEN 'dead'
+                   ELSE 'waiting'
+               END AS state
+        FROM pgbus_steps AS step
+        WHERE step.batch_id = ANY (ARRAY(SELECT DISTINCT batch_id FROM member))
+    )
+    SELECT member.id AS child, member.batch_id, gathered.job_id AS parent, gathered.state
+    FROM member
+    LEFT JOIN gathered ON gathered.batch_id = member.batch_id
+    """
+)
+
+# The holder is a job or a batch. A `while_executing` key is free while its holder waits for children.
+KEY_HOLDERS = Statement(
+    sql="""
+    SELECT key, message_id
+    FROM pgbus_uniqueness_keys
+    WHERE key = ANY (%(keys)s::text[])
+      AND strategy <> 'while_executing'
     """
 )
 

@@ -3,32 +3,49 @@
 
 The first run stores the children, their batch and the step in one transaction, and suspends. The transaction that
 finishes the batch posts a message that wakes the parent, which then reads the children's states and stores their results.
+
+Until then, and if it fails, the step's value is a JSON object:
+
+    children    the ids, in the order of the calls
+    failures    the children that did not succeed, and `results` the encoded results of the others
+    error       instead of those two, an error of gather() itself
+    timed_out   present if the timeout ended the wait
+    final       present once every replay must get this outcome; otherwise a replay reads the children again
 """
 
 from __future__ import annotations
 
+import contextlib
 import json
-from collections.abc import Iterable, Mapping, Sequence
+import math
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime, timedelta
+from functools import partial
 from itertools import islice
 from typing import Any, Final, NoReturn
+
+from django.db import Error
 
 from django_pgbus.batches import counts, finish
 from django_pgbus.batches.batch import Batch
 from django_pgbus.conf import get_settings
-from django_pgbus.exceptions import ChildFailed, FailedChild, InvalidPayload, WorkflowError
-from django_pgbus.jobs import constraints, create
+from django_pgbus.exceptions import ChildFailed, FailedChild, InvalidPayload, Snooze, WorkflowError
+from django_pgbus.jobs import create
 from django_pgbus.postgres import retrying
 from django_pgbus.tasks import rules
-from django_pgbus.tasks.execution.failures import path_of
+from django_pgbus.tasks.execution.backoff import try_later_in
 from django_pgbus.tasks.execution.runnable import scrubber_of
+from django_pgbus.tasks.execution.timeouts import INTERRUPTS
 from django_pgbus.tasks.masking import receiving_secrets
 from django_pgbus.tasks.payload import decode_result
-from django_pgbus.workflows import children, mailbox
+from django_pgbus.workflows import children, hooks, mailbox
 from django_pgbus.workflows.calls import Call, CallLike, checked_call, count_for_schedule
 from django_pgbus.workflows.chains import Chain
-from django_pgbus.workflows.children import PENDING, SUCCEEDED
+from django_pgbus.workflows.children import DEAD, LATE, PENDING, SUCCEEDED, ChildState
+from django_pgbus.workflows.errors import error_from_value, error_to_value
 from django_pgbus.workflows.run import WorkflowRun, current_run, decode, in_thread
 from django_pgbus.workflows.store import DONE, FAILED, WAITING, Checkpoint
+from django_pgbus.workflows.waiting import checked_time
 
 MAX_CHILDREN: Final = 10_000
 # A worker of an older release finishes a batch without waking the parent, so the parent also checks at this interval.
@@ -49,36 +66,104 @@ USING_OPTIONS: Final = (
 )
 
 
-def gather(name: str, calls: Iterable[CallLike]) -> list[Any]:
+def gather(name: str, calls: Iterable[CallLike], *, timeout: float | timedelta | datetime | None = None) -> list[Any]:
     """
     Run each call as a child job, wait until all have ended, and return their results in the order of `calls`.
 
     A call is `task`, `(task, args)` or `(task, args, kwargs)`. Only the first run reads `calls`: a replay waits for the
     children that were enqueued then. There may be 10,000 calls, and the list of results may take MAX_PAYLOAD_BYTES.
 
+    `timeout` is seconds, a timedelta or an aware datetime. Children that have not ended by then are cancelled, and count
+    as failures with the state "timed_out".
+
     Raises ChildFailed if a child did not succeed. If a uniqueness key or a limit rejects a child, none is enqueued, and
     JobNotUnique or ConcurrencyLimitExceeded is raised whatever the task's `on_conflict` option is.
     """
+    due = None if timeout is None else checked_time(timeout, "timeout")
     run = current_run("gather")
     step = run.begin(name, "gather")
-    if step is None:
-        if checked := _checked_calls(run, name, calls):
-            run.suspend(RECHECK_SECONDS, children.wake_key(retrying(lambda: _enqueue(run, name, checked))), step=name)
-        step = run.write(name, value="[]")
-    elif step.state == WAITING or (step.state == FAILED and _may_change(run, step)):
-        step = _collect(run, step)
+    with _errors_stored(run, name):
+        if step is None:
+            step = _start(run, name, calls, due)
+        elif step.state == WAITING or (step.state == FAILED and not _is_final(run, step)):
+            step = _collect(run, step)
     if step.state == FAILED:
-        _raise_failure(step)
+        _raise_failure(run, step)
     results: list[Any] = decode(step)
     return results
 
 
-async def agather(name: str, calls: Iterable[CallLike]) -> list[Any]:
+async def agather(
+    name: str,
+    calls: Iterable[CallLike],
+    *,
+    timeout: float | timedelta | datetime | None = None,  # noqa: ASYNC109  (It outlasts the run, unlike asyncio's.)
+) -> list[Any]:
     """Asynchronous version of `gather()`. `calls` is read in a thread, so a generator may use the ORM."""
-    return await in_thread(gather, name, calls)
+    return await in_thread(gather, name, calls, timeout=timeout)
 
 
-def _checked_calls(run: WorkflowRun, name: str, calls: Any) -> list[Call]:
+@contextlib.contextmanager
+def _errors_stored(run: WorkflowRun, name: str) -> Iterator[None]:
+    """Store an error of gather() itself if the workflow goes on to another step, as for the function of a step."""
+    try:
+        yield
+    except (*INTERRUPTS, Snooze):
+        raise
+    except Exception as error:
+        if try_later_in(error) is None:
+            run.before_next_step(partial(_store_error, run, name, error))
+        raise
+
+
+@contextlib.contextmanager
+def _halting_on_database_errors(run: WorkflowRun) -> Iterator[None]:
+    """Fail the attempt even if the job catches the error, because the children may exist and be running."""
+    try:
+        yield
+    except Error as error:
+        run.halt(error)
+
+
+def _store_error(run: WorkflowRun, name: str, error: Exception) -> None:
+    try:
+        text = run.encode(name, error_to_value(error))
+    except InvalidPayload:
+        text = run.encode(name, error_to_value(error, with_details=False))
+    ids = decode(earlier)["children"] if (earlier := run.steps.get(name)) else []
+    _store_final(run, name, {"children": ids, "error": text})
+
+
+def _store_final(run: WorkflowRun, name: str, outcome: dict[str, Any]) -> None:
+    with _halting_on_database_errors(run):
+        run.write(name, state=FAILED, value=json.dumps({**outcome, "final": True}))
+
+
+def _start(run: WorkflowRun, name: str, calls: Iterable[CallLike], due: float | datetime | None) -> Checkpoint:
+    """Enqueue the children and suspend. Return the finished step if there are no calls."""
+    checked = _checked_calls(name, calls)
+    with _halting_on_database_errors(run):
+        if not checked:
+            return run.write(name, value="[]")
+        rules_of_calls = ((rules.bind(one.task, one.payload.args, one.payload.kwargs), one.path) for one in checked)
+        tasks = {bound.exclusive.key: path for bound, path in rules_of_calls if bound.exclusive}
+        children.refuse_keys_of_ancestors(run.delivery.id, tasks, including_job=True)
+        step = retrying(lambda: _enqueue(run, name, checked, due))
+    _wait_for_batch(run, step)
+
+
+def _wait_for_batch(run: WorkflowRun, step: Checkpoint) -> NoReturn:
+    assert step.batch_id is not None
+    run.suspend(min(RECHECK_SECONDS, _seconds_left(step)), children.wake_key(step.batch_id), step=step.name)
+
+
+def _seconds_left(step: Checkpoint) -> float:
+    """Return the time until the timeout. It does not apply to children that are redriven after they had all ended."""
+    remaining = step.remaining
+    return math.inf if remaining is None or "failures" in decode(step) else remaining
+
+
+def _checked_calls(name: str, calls: Any) -> list[Call]:
     if not isinstance(calls, Iterable) or isinstance(calls, (str, bytes, Mapping, set, frozenset)):
         raise TypeError(
             f"gather({name!r}) expects a list of calls, as in [(resize, [url]) for url in urls], got "
@@ -96,20 +181,11 @@ def _checked_calls(run: WorkflowRun, name: str, calls: Any) -> list[Call]:
                 f"gather({name!r}): calls[{index}] is a chain, which cannot be a child. Pass a task that runs the chain's "
                 "functions as its steps."
             )
-    checked = [checked_call(one, f"calls[{index}]") for index, one in enumerate(given)]
-    if (held := constraints.readable(run.delivery.constraints).exclusive) and held.is_held_from_enqueue:
-        for index, call in enumerate(checked):
-            key = rules.bind(call.task, call.payload.args, call.payload.kwargs).exclusive
-            if key is not None and key.key == held.key:
-                raise WorkflowError(
-                    f"gather({name!r}): calls[{index}] needs the uniqueness key that its parent holds while it waits, so "
-                    f"it could never run. Use a different key for {call.path}."
-                )
-    return checked
+    return [checked_call(one, f"calls[{index}]") for index, one in enumerate(given)]
 
 
-def _enqueue(run: WorkflowRun, name: str, calls: Sequence[Call]) -> int:
-    """Store the children, their batch and the step in one transaction, and return the batch's id."""
+def _enqueue(run: WorkflowRun, name: str, calls: Sequence[Call], due: float | datetime | None) -> Checkpoint:
+    """Store the children, their batch and the step in one transaction, and return the step."""
     by_task: dict[tuple[Any, ...], list[int]] = {}  # Jobs with the same task and options share their statements.
     scrub = scrubber_of(run.delivery)
     for index, call in enumerate(calls):
@@ -136,74 +212,105 @@ def _enqueue(run: WorkflowRun, name: str, calls: Sequence[Call]) -> int:
         if children.lock_parent(run.delivery.id):
             run.delivery.discard = True
         run.check()
-        run.write(name, state=WAITING, value=json.dumps({"children": ids}), batch_id=batch.id)
-    return batch.id
+        return run.write(name, state=WAITING, value=json.dumps({"children": ids}), batch_id=batch.id, due=due)
 
 
 def _collect(run: WorkflowRun, step: Checkpoint) -> Checkpoint:
-    """Store the step's outcome and return its row, or suspend if a child has not ended."""
+    """Store the step's outcome and return its row, or suspend if a child has not ended and may still do so in time."""
     assert step.batch_id is not None
-    key = children.wake_key(step.batch_id)
-    if any(batch.finished_at is None for batch in counts.totals([step.batch_id])):
-        run.suspend(RECHECK_SECONDS, key, step=step.name)
-    mailbox.clear(key)
+    # Read the clock before the states, so that a child that ended before the timeout is never late.
+    is_late = _seconds_left(step) <= 0
     stored = decode(step)
-    ids: list[int] = stored["children"]
     # Other members of the batch that had failed are looked up by id too, since a redrive takes them out of the batch.
-    states = children.states([*ids, *(one[1] for one in stored.get("failures", ()))], step.batch_id)
-    if any(one.state == PENDING for one in states.values()):
-        if step.state != WAITING:
-            run.write(step.name, state=WAITING, value=step.value)
-        run.suspend(REDRIVEN_POLL_SECONDS, step=step.name)
-    results = _encoded_results(run, step.name, ids, size=sum(states[id].size for id in ids))
+    known = [*stored["children"], *(one[1] for one in stored.get("failures", ()))]
+    with _halting_on_database_errors(run):
+        if not is_late and any(batch.finished_at is None for batch in counts.totals([step.batch_id])):
+            _wait_for_batch(run, step)
+        mailbox.clear(children.wake_key(step.batch_id))
+        states = children.states(known, step.batch_id)
+        try:
+            if dead := [one.id for one in states.values() if one.state == DEAD]:
+                # A concurrent bulk redrive either comes first, or sees the stored failure.
+                with finish.read_committed():
+                    run.fence()
+                    children.lock_dead(dead)
+                    outcome = _store_outcome(run, step, children.states(known, step.batch_id), is_late=is_late)
+            else:
+                outcome = _store_outcome(run, step, states, is_late=is_late)
+        except WorkflowError:  # The results cannot be stored, but the workflow no longer waits for late children.
+            _cancel_late(step, [one.id for one in states.values() if one.state == PENDING])
+            raise
+    if outcome.state == WAITING:
+        run.suspend(min(REDRIVEN_POLL_SECONDS, _seconds_left(step)), step=step.name)
+    return outcome
+
+
+def _store_outcome(
+    run: WorkflowRun, step: Checkpoint, states: Mapping[int, ChildState], *, is_late: bool
+) -> Checkpoint:
+    """Store and return the step as these states leave it. It waits again if a child was redriven and has not ended."""
+    is_pending = any(one.state == PENDING for one in states.values())
+    if is_pending and not is_late:
+        return step if step.state == WAITING else run.write(step.name, state=WAITING, value=step.value)
+    ids: list[int] = decode(step)["children"]
+    # A late child may succeed after its state was read. Its result is left out.
+    succeeded = [id if states[id].state == SUCCEEDED else None for id in ids]
+    results = _encoded_results(run, step.name, succeeded, size=sum(states[id].size for id in ids))
     index_of = {id: index for index, id in enumerate(ids)}
     failures = [
-        (index_of.get(one.id), one.id, one.task, one.state, one.error)
+        (index_of.get(one.id), one.id, one.task, LATE if one.state == PENDING else one.state, one.error)
         for one in sorted(states.values(), key=lambda one: index_of.get(one.id, len(ids)))
         if one.state != SUCCEEDED
     ]
     if not failures:
         return run.write(step.name, state=DONE, value=results)
-    value = json.dumps({"children": ids, "failures": failures, "results": results})
-    return run.write(step.name, state=FAILED, value=value)
+    value: dict[str, Any] = {"children": ids, "failures": failures, "results": results}
+    if is_pending:
+        value |= {"timed_out": True, "final": True}
+    return run.write(step.name, state=FAILED, value=json.dumps(value))
 
 
-def _encoded_results(run: WorkflowRun, name: str, ids: Sequence[int], *, size: int) -> str:
+def _cancel_late(step: Checkpoint, ids: Sequence[int]) -> None:
+    """Cancel the late children. `ids` adds those that were redriven, and so have left the batch."""
+    assert step.batch_id is not None
+    hooks.cancel_late(sorted({*ids, *children.late_members([step.batch_id])}))
+
+
+def _encoded_results(run: WorkflowRun, name: str, ids: Sequence[int | None], *, size: int) -> str:
     # Check the size first, because the results could add up to gigabytes.
     if size > (limit := get_settings().MAX_PAYLOAD_BYTES):
         raise WorkflowError(
             f"The results of gather({name!r}) take {size:,} bytes, and PGBUS['MAX_PAYLOAD_BYTES'] allows {limit:,}. "
             "Let the children store their data and return its key."
         )
-    results = children.results(ids)
+    results = children.results([id for id in ids if id is not None])
     try:
-        return run.encode(name, [decode_result(results.get(id)) for id in ids])
+        return run.encode(name, [decode_result(results.get(id)) if id else None for id in ids])
     except InvalidPayload as error:
         raise WorkflowError(f"The results of gather({name!r}) cannot be stored. {error}") from None
 
 
-def _may_change(run: WorkflowRun, step: Checkpoint) -> bool:
-    """
-    Return whether the job ended at this failed step, with whichever exception, and has been redriven since.
+def _is_final(run: WorkflowRun, step: Checkpoint) -> bool:
+    """Return whether a replay must get this failure again. Release 0.2.0 stored no "final", so later steps count too."""
+    return "final" in decode(step) or _has_later_step(run, step)
 
-    Only then may the step get a new outcome. If the workflow went on, or stored a step such as a refund before it raised
-    the error again, a replay must take the same path.
-    """
+
+def _has_later_step(run: WorkflowRun, step: Checkpoint) -> bool:
     assert step.finished_at is not None
-    if any(other.started_at > step.finished_at for other in list(run.steps.values())):
-        return False
-    errors = json.loads(run.delivery.errors or "[]")
-    if errors and run.delivery.attempts <= 1:  # A redrive keeps the errors and resets the attempts.
-        return True
-    last = errors[-1] if errors else {}
-    path = path_of(ChildFailed())
-    if last.get("exception") == "builtins.ExceptionGroup":  # from an asyncio.TaskGroup
-        return path in last.get("traceback", "")
-    return bool(last.get("exception") == path)
+    return any(other.started_at > step.finished_at for other in list(run.steps.values()))
 
 
-def _raise_failure(step: Checkpoint) -> NoReturn:
+def _raise_failure(run: WorkflowRun, step: Checkpoint) -> NoReturn:
     stored = decode(step)
+    if "error" in stored:
+        raise error_from_value(decode_result(stored["error"]))
+    if "timed_out" in stored and not _has_later_step(run, step):
+        # A replay repeats this, in case the run that stored the timeout crashed. So does a sweep, if there is no replay.
+        with _halting_on_database_errors(run):
+            _cancel_late(step, [id for _, id, _, state, _ in stored["failures"] if state == LATE])
+    if not _is_final(run, step):
+        # The next step may be a refund, whose effects can start long before it is stored.
+        run.before_next_step(partial(_store_final, run, step.name, stored))
     failures = [FailedChild(index, str(id), *rest) for index, id, *rest in stored["failures"]]
     # The message omits the children's error messages, which may contain their sensitive arguments.
     listed = [
@@ -212,7 +319,7 @@ def _raise_failure(step: Checkpoint) -> NoReturn:
     ]
     if len(failures) > len(listed):
         listed.append(f"and {len(failures) - len(listed):,} more")
-    advice = " To continue, redrive the children and then this job." if all(f.state == "dead" for f in failures) else ""
+    advice = " To continue, redrive the children and then this job." if all(f.state == DEAD for f in failures) else ""
     raise ChildFailed(
         f"Not every child of gather({step.name!r}) succeeded: {', '.join(listed)}.{advice}",
         results=decode_result(stored["results"]),

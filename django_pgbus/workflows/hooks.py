@@ -5,10 +5,23 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Sequence
 
 from django_pgbus.jobs import create, operations
-from django_pgbus.jobs.outcomes import EndedJob, Rescheduled
+from django_pgbus.jobs.outcomes import EndedJob, NewJob, Rescheduled
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks.execution import scope
 from django_pgbus.workflows import advancing, children, compensations, mailbox, waking
+
+
+def check_members(batch: int, jobs: Sequence[NewJob]) -> None:
+    """Refuse the jobs that a child adds to its own batch if they need the uniqueness key of an ancestor."""
+    if (running := scope.running_job()) is not None and running.batch == batch:
+        tasks = {rule.key: job.task for job in jobs if (rule := job.constraints.exclusive)}
+        children.refuse_keys_of_ancestors(running.id, tasks, including_job=False)
+
+
+def abandoned(ids: Sequence[int]) -> dict[int, int]:
+    """Return the children whose workflow has ended or moved on."""
+    return children.abandoned(ids)
 
 
 def on_link_returned(delivery: Delivery, result: str) -> None:
@@ -66,3 +79,10 @@ def cancel_children(parents: Iterable[int], *, force: bool = False) -> int:
             count += len(outcome.settled) + len(outcome.marked)
             pending.append(chunk)
     return count
+
+
+def cancel_late(ids: Sequence[int]) -> int:
+    """Cancel the children of a gather that has timed out, and their descendants. Locks: as `cancel_children()`."""
+    size = operations.MAX_DISCARDS_PER_TRANSACTION
+    outcomes = [operations.cancel(ids[start : start + size]) for start in range(0, len(ids), size)]
+    return sum(len(outcome.settled) + len(outcome.marked) for outcome in outcomes)

@@ -45,7 +45,7 @@ class OrphanedSteps:
 
 
 class ChildCanceller(BatchWalker):
-    """Cancels the children of discarded workflows, in case the process that discarded the parent did not get to them."""
+    """Cancels the children of discarded workflows and of gathers that timed out, in case a process died before it did."""
 
     def sweep(self) -> int:
         """
@@ -54,9 +54,12 @@ class ChildCanceller(BatchWalker):
         Locks: messages, delayed, semaphore_slots, blocked_executions, uniqueness_keys, processed_events; then the same as
         `promoting.promote_parked` and `finish.finish_batches`.
         """
-        return sum(
-            hooks.cancel_children(parents) for ids in self.pages() if (parents := children.discarded_parents(ids))
-        )
+        count = 0
+        for ids in self.pages():
+            if parents := children.discarded_parents(ids):
+                count += hooks.cancel_children(parents)
+            count += hooks.cancel_late(children.late_members(ids))
+        return count
 
 
 SWEEPS: Final = (

@@ -18,11 +18,14 @@ from django_pgbus.admin.common.lists import NEW_ADMIN_MARKUP
 from django_pgbus.admin.jobs.actions import HAND_BACK
 from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
+from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.admin.conftest import Login, Places
 from tests.admin.markup import outcomes
 from tests.mutations import fails_if, without_code
+from tests.queueing import claim_one, dead_letter
+from tests.workflows import families
 
 pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
 
@@ -387,3 +390,15 @@ def test_a_missing_job_shows_a_message(admin_client: Client) -> None:
 def test_delayed_jobs_are_discarded_from_their_list(places: Places, admin_client: Client) -> None:
     select(admin_client, "delayed", "discard", [places.delayed], post="yes")
     assert not Delayed.objects.exists()
+
+
+def test_only_its_own_page_redrives_the_child_of_a_cancelled_workflow(admin_client):
+    parent = families.start([families.echo])
+    dead_letter(claim_one(levels=[Level("children", 0, False)]))
+    lifecycle.discard([int(parent.id)])
+    child = DeadLetter.objects.get()
+    response = select(admin_client, "deadletter", "redrive", [child], post="yes")
+    assert [message.level_tag for message in response.context["messages"]] == ["warning"]
+    assert families.state_of(child) == {"dead"}
+    decide(admin_client, child, "redrive")
+    assert families.state_of(child) == {"ready"}

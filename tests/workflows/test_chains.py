@@ -18,6 +18,7 @@ from django_pgbus.jobs import end, operations, recover
 from django_pgbus.jobs.document import context_in, headers_in
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.models import Batch as StoredBatch
+from django_pgbus.queues.sweeps import purge_archive
 from django_pgbus.tasks import lifecycle, tracing
 from django_pgbus.tasks.compat import InvalidTask, TaskResultDoesNotExist, task_enqueued
 from django_pgbus.tasks.execution.executor import Executor
@@ -369,3 +370,22 @@ def test_other_backends_are_refused(backend, settings):
     for refused in (lambda: built.enqueue(0), lambda: chain(add, add)):
         with pytest.raises(InvalidTask, match="PgbusBackend"):
             refused()
+
+
+@pytest.mark.parametrize("state", ["delayed", "dead", "succeeded"])
+def test_the_id_works_for_as_long_as_a_link_is_kept(state):
+    def age(ids):
+        Archived.objects.filter(id__in=ids).update(finished_at=datetime(2000, 1, 1, tzinfo=UTC))
+        return purge_archive()
+
+    result = chain(echo, echo, echo.using(run_after=timedelta(days=14))).enqueue(1)
+    run_enqueued()
+    if state != "delayed":
+        lifecycle.run_now([int(result.job_ids[2])])
+        (queueing.dead_letter if state == "dead" else queueing.complete)(queueing.claim_one())
+    assert operations.find(int(result.job_ids[2])).state == state
+    assert age(result.job_ids[:2]) == 1
+    assert get_chain(result.id).current.id == result.job_ids[2]
+    cancel(result.job_ids[2])
+    lifecycle.discard_dead([int(result.job_ids[2])])
+    assert age(result.job_ids) == 2

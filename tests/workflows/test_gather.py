@@ -13,18 +13,31 @@ import pytest
 from django.db import OperationalError, connection
 from django.test.utils import CaptureQueriesContext
 
-from django_pgbus import Batch, GiveUp, InvalidPayload, JobNotUnique, Unique, cancel, debounce, task, workflows
+from django_pgbus import (
+    Batch,
+    GiveUp,
+    InvalidPayload,
+    JobNotUnique,
+    Unique,
+    cancel,
+    current_batch,
+    debounce,
+    task,
+    workflows,
+)
 from django_pgbus.batches import finish
 from django_pgbus.exceptions import ConcurrencyLimitExceeded
 from django_pgbus.jobs import operations
-from django_pgbus.models import Archived, DeadLetter, Message, WorkflowMessage
+from django_pgbus.models import Archived, DeadLetter, Message, StoredStep, WorkflowMessage
 from django_pgbus.models import Batch as BatchRow
+from django_pgbus.queues.message import Level
 from django_pgbus.queues.sweeps import purge_archive
 from django_pgbus.tasks import lifecycle
 from django_pgbus.workflows import ChildFailed, WorkflowError, gathering, waking
 from django_pgbus.workflows.calls import checked_call
+from django_pgbus.workflows.sweeps import ChildCanceller
 from tests.limits import constrained
-from tests.queueing import COMMITTED, make_due
+from tests.queueing import COMMITTED, claim, complete, make_due
 from tests.running import a_worker
 from tests.sessions import execute, until
 from tests.workflows.families import (
@@ -264,7 +277,7 @@ def test_a_caught_failure_replays_although_the_child_was_redriven():
 
     def body():
         seen.append(catching(echoes(1))())
-        raise ValueError
+        workflows.step("refund", lambda: 1 / 0)  # It starts, but is never stored.
 
     SCRIPT["broken"] = [1]
     job = start(body)
@@ -276,6 +289,63 @@ def test_a_caught_failure_replays_although_the_child_was_redriven():
     run()
     assert seen[0]["failures"]
     assert seen == [seen[0]] * 2
+
+
+def test_a_redriven_parent_reads_its_children_again_after_a_failed_attempt():
+    SCRIPT["broken"] = [1]
+    job = start(echoes(1))
+    run()
+    gathers, SCRIPT["body"], SCRIPT["broken"] = SCRIPT["body"], lambda: 1 / 0, []
+    lifecycle.redrive(DeadLetter.objects.values_list("id", flat=True))
+    run()
+    SCRIPT["body"] = gathers
+    make_due(int(job.id))
+    assert finished(job) == [1]
+
+
+def failing_generator():
+    yield echo
+    raise KeyError(date(2030, 1, 2))
+
+
+@pytest.mark.parametrize(
+    ("calls", "error"),
+    [
+        (failing_generator, KeyError),
+        (lambda: [(constrained.unique, ["key"])] * 2, JobNotUnique),
+        (lambda: echoes(*["x" * 1500] * 2), WorkflowError),
+    ],
+    ids=["generator", "rejected", "results"],
+)
+def test_an_error_of_gather_is_replayed_once_the_workflow_has_moved_on(settings, calls, error):
+    def body():
+        try:
+            return workflows.gather("all", SCRIPT["calls"]())
+        except error:
+            return workflows.receive("read", key="read")
+
+    before = getattr(settings, "PGBUS", {})
+    settings.PGBUS, SCRIPT["calls"] = {**before, "MAX_PAYLOAD_BYTES": 2048}, calls
+    job = start(body)
+    run()
+    settings.PGBUS, SCRIPT["calls"] = before, lambda: echoes(1)
+    workflows.send("read", "refused")
+    assert finished(job) == "refused"
+    age_everything()
+    assert purge_archive() > 0
+
+
+def test_a_database_error_in_gather_cannot_be_caught():
+    def body():
+        try:
+            return workflows.gather("all", echoes(1))
+        except OperationalError:
+            return workflows.step("refund", lambda: "refunded")
+
+    with mock.patch.object(gathering, "_enqueue", side_effect=OperationalError):
+        job = start(body)
+    make_due(int(job.id))
+    assert finished(job) == [1]
 
 
 def test_a_failure_that_was_replaced_by_another_error_can_be_redriven():
@@ -306,7 +376,7 @@ def test_a_failure_is_final_once_a_later_step_is_stored():
     job = start(body)
     run()
     SCRIPT["broken"] = []
-    lifecycle.redrive([*children_of(job), int(job.id)])
+    lifecycle.redrive([*children_of(job), int(job.id)], bulk=False)
     run("children")
     run()
     assert (state_of(job), state_of(*children_of(job))) == ({"dead"}, {"succeeded"})
@@ -332,6 +402,99 @@ def test_results_outlive_the_archive_retention_until_they_are_stored():
     assert purge_archive() == 1
     assert finished(job) == [1, 2]
     assert (purge_archive(), Archived.objects.count()) == (2, 1)
+
+
+# --- timeouts -----------------------------------------------------------------------------------------
+
+
+def within_an_hour(calls):
+    def body():
+        try:
+            return workflows.gather("all", calls, timeout=timedelta(hours=1))
+        except ChildFailed as error:
+            workflows.receive("read", key="read")
+            return [error.results, [(one.position, one.state) for one in error.failures]]
+
+    return body
+
+
+def pass_the_deadline(job):
+    execute("UPDATE pgbus_steps SET due_at = now() WHERE due_at IS NOT NULL")
+    make_due(int(job.id))
+
+
+def test_a_timeout_cancels_late_children_and_their_descendants():
+    job = start(within_an_hour([(echo.using(queue_name="default"), [1]), (tree, [1]), (echo, [3])]))
+    _, late, _ = children_of(job)
+    pass_the_deadline(job)
+    run("default")
+    assert state_of(*children_of(job)[1:], *children_of(late)) == {"discarded"}
+    workflows.send("read")
+    assert finished(job) == [[1, None, None], [[1, "timed_out"], [2, "timed_out"]]]
+
+
+def test_children_that_ended_in_time_are_not_late():
+    job = start(within_an_hour(echoes(1)))
+    due = StoredStep.objects.get().due_at
+    make_due(int(job.id))
+    run("default")
+    assert StoredStep.objects.get().due_at == due
+    run("children")
+    execute("UPDATE pgbus_steps SET due_at = now()")
+    assert finished(job) == [1]
+
+
+def test_a_late_child_that_ignores_the_cancel_changes_nothing():
+    job = start(within_an_hour(echoes(1)))
+    (running,) = claim(levels=[Level("children", 0, False)])
+    pass_the_deadline(job)
+    run("default")
+    assert Message.objects.get(id=running.id).discard_requested
+    assert [step.name for step in workflows.get_steps(job)] == ["all", "read"]
+    complete(running)
+    workflows.send("read")
+    assert finished(job) == [[None], [[0, "timed_out"]]]
+
+
+@pytest.mark.parametrize("repair", [lambda job: ChildCanceller().sweep(), lambda job: make_due(job) or run("default")])
+def test_late_children_are_cancelled_after_a_crash(repair):
+    job = start(within_an_hour(echoes(1)))
+    pass_the_deadline(job)
+    with mock.patch.object(gathering, "_cancel_late", side_effect=OperationalError):
+        run("default")
+    assert state_of(*children_of(job)) == {"ready"}
+    repair(int(job.id))
+    assert state_of(*children_of(job)) == {"discarded"}
+
+
+def test_the_timeout_does_not_cancel_redriven_children():
+    SCRIPT["broken"] = [1]
+    job = start(lambda: workflows.gather("all", echoes(1), timeout=60))
+    run()
+    execute("UPDATE pgbus_steps SET due_at = now()")
+    SCRIPT["broken"] = []
+    lifecycle.redrive(DeadLetter.objects.values_list("id", flat=True))
+    run("default")
+    make_due(int(job.id))
+    run("children")
+    assert finished(job) == [1]
+
+
+@task
+async def gathers_briefly():
+    return await workflows.agather("all", echoes(1), timeout=0)
+
+
+def test_agather_times_out():
+    job = gathers_briefly.enqueue()
+    run("default")
+    assert error_of(job) is ChildFailed
+
+
+@pytest.mark.parametrize(("timeout", "error"), [("1h", TypeError), (float("nan"), ValueError)])
+def test_an_invalid_timeout_is_refused(timeout, error):
+    with pytest.raises(error):
+        workflows.gather("all", [], timeout=timeout)
 
 
 # --- children with options ----------------------------------------------------------------------------
@@ -380,6 +543,32 @@ def test_a_parent_can_share_its_concurrency_key():
 
 def test_a_child_cannot_wait_for_its_parents_uniqueness_key():
     assert error_of(start([(constrained.alone, ["key"])], unique_parent, "key")) is WorkflowError
+
+
+@task
+def middle(key):
+    return workflows.gather("leaves", [(constrained.alone, [key])])
+
+
+@task
+def adds_a_keyed_job(key):
+    with current_batch():
+        constrained.alone.enqueue(key)
+
+
+@pytest.mark.parametrize("child", [middle, adds_a_keyed_job])
+@pytest.mark.parametrize("holder", ["job", "batch", "stranger"])
+def test_a_descendant_cannot_wait_for_an_ancestors_uniqueness_key(child, holder):
+    SCRIPT["body"] = lambda: workflows.gather("all", [(child, ["key"])])
+    if holder == "stranger":
+        constrained.unique.using(queue_name="other").enqueue("key")
+    with Batch(key="key" if holder == "batch" else None):
+        job = unique_parent.enqueue("key" if holder == "job" else "another")
+    run("default")
+    if holder == "stranger":
+        assert not DeadLetter.objects.exists()
+    else:
+        assert error_of(child.get_result(str(*children_of(job)))) is WorkflowError
 
 
 @debounce(wait=timedelta(hours=1), key=lambda value: "same")

@@ -13,7 +13,7 @@ or `DeadLetter` in `queues/models.py`, which needs a migration.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial, partialmethod
 from typing import Any, Final
@@ -75,7 +75,8 @@ class JobAction:
 
     `question` and `button` take the job count and return the texts of the confirmation page. `carry_out` takes the job
     ids and the time at which that page was rendered, and returns the outcomes. `applies_to` returns whether the action
-    makes sense for a row; if not, the row's page has no button for it.
+    makes sense for a row; if not, the row's page has no button for it. `carry_out_one`, if set, replaces `carry_out` on a
+    row's own page.
     """
 
     name: str
@@ -86,6 +87,7 @@ class JobAction:
     button: Callable[[int], str]
     warning: Text
     carry_out: Callable[[Sequence[int], datetime | None], list[ActionOutcome]]
+    carry_out_one: Callable[[Sequence[int], datetime | None], list[ActionOutcome]] | None = None
     destroys: bool = False
     applies_to: Callable[[Any], bool] = lambda row: True
 
@@ -234,6 +236,7 @@ class JobActionAdmin(PgbusAdmin):
         match request.method:
             case "POST" if request.POST.get("post") == "yes":
                 seen = parse_timestamp(request.POST.get(SEEN_AT_FIELD, ""))
+                action = replace(action, carry_out=action.carry_out_one or action.carry_out)
                 self.show_messages(request, self.carry_out(request, action, [obj.pk], seen))
                 return HttpResponseRedirect(self.current_url(request, obj.pk) or self.url("changelist"))
             case "GET" | "HEAD" | "POST":

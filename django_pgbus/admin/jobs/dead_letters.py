@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 from typing import Any, Final
 
 from django.contrib import admin, messages
@@ -32,8 +33,8 @@ MAX_REPORTED_REJECTIONS: Final = 10
 MAX_KEY_CHARACTERS: Final = 200
 
 
-def _redrive(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
-    redriven = create.redrive(ids)
+def _redrive(ids: Sequence[int], seen: datetime | None, *, bulk: bool = True) -> list[ActionOutcome]:
+    redriven = create.redrive(ids, bulk=bulk)
     done, refused = frozenset(redriven.ids), frozenset(redriven.refused)
     return [
         ActionOutcome(
@@ -55,7 +56,20 @@ def _redrive(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
             "members",
         ),
         *_rejection_outcomes(redriven.refused),
-        _missing_outcome(ids, done | refused),
+        ActionOutcome(
+            frozenset(redriven.skipped),
+            "",
+            ngettext_lazy(
+                "%(number)s dead letter was skipped because it is a child of a workflow that has ended or moved on. "
+                "To run it anyway, redrive it from its own page.",
+                "%(number)s dead letters were skipped because they are children of workflows that have ended or moved "
+                "on. To run one anyway, redrive it from its own page.",
+                "count",
+            ),
+            messages.WARNING,
+            "skipped",
+        ),
+        _missing_outcome(ids, done.union(refused, redriven.skipped)),
     ]
 
 
@@ -144,6 +158,7 @@ REDRIVE: Final = JobAction(
         " does not count it again and is not reopened."
     ),
     carry_out=_redrive,
+    carry_out_one=partial(_redrive, bulk=False),
 )
 
 DISCARD: Final = JobAction(

@@ -65,10 +65,12 @@ class BulkChange:
 
 def _retry(dead: list[int], waiting: list[int], tally: ChangeTally, options: Options) -> None:
     if dead:
-        redriven = create.redrive(dead)
+        redriven = create.redrive(dead, bulk=not options["ids"])
         tally.outcomes["requeued"] += len(redriven.ids)
         for id in sorted(set(dead) - set(redriven.ids)):
-            if (refusal := redriven.refused.get(id)) is None:
+            if (parent := redriven.skipped.get(id)) is not None:
+                tally.leave(id, f"its workflow {parent} has ended or moved on; to run it anyway, use `retry {id}`")
+            elif (refusal := redriven.refused.get(id)) is None:
                 tally.leave(id, "it is no longer a dead letter")
             elif isinstance(refusal, KeyConflict):
                 holder = "another job" if refusal.holder is None else f"job or batch {refusal.holder}"
