@@ -21,7 +21,14 @@ from django_pgbus.streams.models import (
     StreamLog,
 )
 from django_pgbus.worker.models import Election, Worker
-from django_pgbus.workflows.models import Compensation, StoredStep, WorkflowMessage, WorkflowWait
+from django_pgbus.workflows.models import (
+    Compensation,
+    ConcurrentWait,
+    StoredStep,
+    WorkflowMessage,
+    WorkflowMessageId,
+    WorkflowWait,
+)
 
 __all__ = [
     "Archived",
@@ -29,6 +36,7 @@ __all__ = [
     "BatchCount",
     "BlockedExecution",
     "Compensation",
+    "ConcurrentWait",
     "ConsumerGroup",
     "Cursor",
     "DeadLetter",
@@ -59,5 +67,6 @@ __all__ = [
     "UniquenessKey",
     "Worker",
     "WorkflowMessage",
+    "WorkflowMessageId",
     "WorkflowWait",
 ]

@@ -704,7 +704,14 @@ COLUMNS = {
         "delivery": "The job's delivery number while it is suspended. The row is ignored once that has changed.",
         "key": "The message key that wakes the job. NULL for a sleep.",
         "checked": "Whether a sweep has looked for a matching message.",
+        "concurrent": "Whether the job may have rows in `pgbus_concurrent_waits`.",
     },
+    "pgbus_concurrent_waits": {
+        "delivery": "The job's delivery number while it is suspended.",
+        "key": "The message key that wakes the job. NULL for a sleep.",
+        "checked": "Whether a sweep has looked for a matching message.",
+    },
+    "pgbus_workflow_message_ids": {"message_id": "The `id` that was passed to `send()`, as text."},
     "pgbus_workflow_messages": {
         "value": "Encoded like the value of a step.",
         "checked": "Whether a sweep has looked for a waiting job.",

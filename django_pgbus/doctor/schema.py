@@ -22,10 +22,14 @@ from django_pgbus.worker import sequences
 # Constraints and functions that migrations create with raw SQL, so no model declares them. A test compares these lists
 # with the migrations.
 CHECKS: Final = {"pgbus_subscriptions": ("pgbus_subscriptions_regex",)}
-TRIGGER: Final = "pgbus_check_features"
+TRIGGERS: Final = {  # name: table, migration
+    "pgbus_check_features": ("pgbus_messages", "0024"),
+    "pgbus_end_concurrent_waits": ("pgbus_workflow_waits", "0027"),
+    "pgbus_redirect_wait": ("pgbus_workflow_messages", "0027"),
+}
 FUNCTIONS: Final = (
     "pgbus_take_transaction_id",
-    "pgbus_check_features",
+    *TRIGGERS,
     "pgbus_create_log",
     "pgbus_attach_partition",
     "pgbus_detach_partition",
@@ -207,11 +211,10 @@ def _constraints(model: Any, existing: list[Any]) -> Iterator[Finding]:
 
 
 def _functions() -> Iterator[Finding]:
-    if (TRIGGER,) not in sql.ENABLED_TRIGGERS.tuples():
-        remedy = (
-            f"Enable it if it is disabled. Otherwise `manage.py sqlmigrate {APP_LABEL} 0024` shows how it is created."
-        )
-        yield _missing("trigger", TRIGGER, remedy, "pgbus_messages")
+    for name, (table, number) in TRIGGERS.items():
+        if (name,) not in sql.ENABLED_TRIGGERS.tuples(table=table):
+            remedy = f"Enable it if it is disabled. Otherwise see how `manage.py sqlmigrate {APP_LABEL} {number}` creates it."
+            yield _missing("trigger", name, remedy, table)
     for name in FUNCTIONS:
         if not sql.FUNCTION_EXISTS.row(name=name).is_there:
             yield _missing(

@@ -427,7 +427,7 @@ CONSTRAINTS = Statement(
 )
 ENABLED_TRIGGERS = Statement(
     sql="""
-    SELECT tgname FROM pg_trigger WHERE tgrelid = to_regclass('pgbus_messages') AND tgenabled IN ('O', 'A')
+    SELECT tgname FROM pg_trigger WHERE tgrelid = to_regclass(%(table)s::text) AND tgenabled IN ('O', 'A')
     """
 )
 

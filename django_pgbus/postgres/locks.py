@@ -9,6 +9,7 @@ from typing import Final
 
 LOCK_ORDER: Final = {
     "inbox_messages": "An inbox inserts the ids of its messages in ascending order, before it stores what they ask for.",
+    "workflow_message_ids": "send() locks the id of its message. An atomic step that sends locks its job afterwards.",
     "schedules": "The scheduler locks a schedule and then enqueues its job. It waits only briefly for the later locks.",
     "schedule_jobs": "The scheduler deletes the rows of finished jobs after it has locked their schedule.",
     "messages": "Only the transaction that locks a job's row may settle the job, so this lock precedes the job's others.",
@@ -23,10 +24,11 @@ LOCK_ORDER: Final = {
     "blocked_executions": "A parked job is chosen for promotion while its semaphore is locked.",
     "uniqueness_keys": "A key is acquired or released for a job whose row is already locked.",
     "processed_events": "An event claim is taken, completed or released for a job whose row is already locked.",
-    "workflow_messages": "A job takes a message after it has locked its own row. Sending a message locks nothing.",
+    "workflow_messages": "A job takes a message after it has locked its own row. Sending locks no message.",
     "compensations": "A job withdraws one after it has locked its own row. Enqueueing them skips locked rows.",
     "steps": "A step is stored or purged by a transaction that has already locked its job.",
     "workflow_waits": "A wait is written for a job whose row is already locked. Waking and sweeps skip locked waits.",
+    "concurrent_waits": "These rows are deleted with the job's row in `workflow_waits`. The sweep skips locked rows.",
     "event_counts": "A sweep merges these event counts in separate transactions.",
     "run_counts": "A sweep merges these run counts in separate transactions.",
     "progress": "Workers store the progress of jobs, and a sweep purges it, in separate transactions.",

@@ -80,15 +80,20 @@ class ShownStep:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobSteps:
     """
-    A page of a job's steps, and the step that the job is suspended in, which may be on another page.
+    A page of a job's steps, and the first `PAGE_SIZE` steps that the job is suspended in, which may be on other pages.
 
     `secrets` are the values of the sensitive steps, or None if they are too large to search for.
     """
 
     total: int = 0
     steps: Sequence[ShownStep] = ()
-    waiting: ShownStep | None = None
+    awaited: Sequence[ShownStep] = ()
     secrets: Sequence[Any] | None = field(default=(), repr=False)
+
+    @property
+    def waiting(self) -> ShownStep | None:
+        """Return the first step that the job is suspended in, or None."""
+        return self.awaited[0] if self.awaited else None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -171,7 +176,7 @@ class JobView(Contents):
         return JobSteps(
             total=rows[0].total,
             steps=[step for row, step in shown if row.listed],
-            waiting=next((step for row, step in shown if row.awaited), None),
+            awaited=[step for row, step in shown if row.awaited][:PAGE_SIZE],
             secrets=of_steps,
         )
 

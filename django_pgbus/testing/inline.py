@@ -162,13 +162,13 @@ def skip_next_delay(queues: list[str], ids: list[int] | None = None, time_out: l
     """
     Make the next delayed job in these queues due now, and end its sleep or timeout. Return False if there is no such job.
 
-    `ids` restricts the jobs, and `time_out` the names of the receive() steps that may time out. None allows all.
+    `ids` restricts the jobs, and `time_out` the names of the steps that may time out. None allows all.
     """
     job = sql.NEXT_DUE.row(queues=queues, ids=ids, time_out=time_out)
     if job is None:
         return False
     (sql.MAKE_DELAYED_DUE if job.place == "delayed" else sql.MAKE_PARKED_DUE).count(id=job.id)
-    sql.MAKE_STEPS_DUE.count(id=job.id, step=job.step)
+    sql.MAKE_STEPS_DUE.count(id=job.id, step=job.step, time_out=time_out)
     return True
 
 

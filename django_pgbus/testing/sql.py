@@ -79,11 +79,18 @@ AWAITED_KEYS = Statement(
     """
 )
 
-# The job that will be due next. A test cannot wait for it, so the helpers make it due now. `ids` NULL means any job.
-# A workflow that waits for a message or for children is left out, because running it would only suspend it again. The
-# exception is a receive with a timeout, whose name is returned as `step`, if `time_out` lists it or is NULL.
+# Whether a test may skip the wait of `step`. Time alone ends a sleep and the wait before a step's retry. It ends a receive
+# or a gather only if that has a timeout, and `time_out` lists its name or is NULL.
+_CAN_SKIP = """(
+    step.kind NOT IN ('receive', 'gather')
+    OR (step.due_at IS NOT NULL AND (step.name = ANY (%(time_out)s::text[]) OR %(time_out)s::text[] IS NULL))
+)"""
+
+# The job that will be due next, and the step whose wait ends then, if any. A test cannot wait for it, so the helpers make
+# it due now. `ids` NULL means any job. A workflow without a wait to skip is left out, because running it would only
+# suspend it again.
 NEXT_DUE = Statement(
-    sql="""
+    sql=f"""
     SELECT waiting.place, waiting.id, step.name AS step
     FROM (
         SELECT 'delayed' AS place, delayed.id, delayed.delivery, delayed.due_at
@@ -95,32 +102,32 @@ NEXT_DUE = Statement(
         WHERE parked.queue = ANY (%(queues)s::text[])
           AND parked.due_at IS NOT NULL
     ) AS waiting
-    LEFT JOIN pgbus_workflow_waits AS wait ON wait.job_id = waiting.id AND wait.delivery = waiting.delivery
+    LEFT JOIN (
+        SELECT job_id, delivery, step FROM pgbus_workflow_waits
+        UNION ALL
+        SELECT job_id, delivery, step FROM pgbus_concurrent_waits
+    ) AS wait ON wait.job_id = waiting.id AND wait.delivery = waiting.delivery
     LEFT JOIN pgbus_steps AS step ON step.job_id = wait.job_id AND step.name = wait.step AND step.state = 'waiting'
     WHERE (waiting.id = ANY (%(ids)s::bigint[]) OR %(ids)s::bigint[] IS NULL)
-      AND (
-          step.name IS NULL
-          OR step.kind = 'sleep'
-          OR (
-              step.kind = 'receive'
-              AND step.due_at IS NOT NULL
-              AND (step.name = ANY (%(time_out)s::text[]) OR %(time_out)s::text[] IS NULL)
-          )
-      )
-    ORDER BY waiting.due_at, waiting.id
+      AND (step.name IS NULL OR {_CAN_SKIP})
+    ORDER BY coalesce(step.due_at, waiting.due_at), waiting.id, step.number
     LIMIT 1
     """
 )
 
-# End a job's sleeps now, and the timeout of the receive that is named `step`.
+# End the wait of the step that is named `step` now. The job's other waits that may be skipped move forward by as much, so
+# that they keep their order relative to the waits that begin later.
 MAKE_STEPS_DUE = Statement(
-    sql="""
+    sql=f"""
     UPDATE pgbus_steps AS step
-    SET due_at = statement_timestamp()
-    WHERE step.job_id = %(id)s::bigint
+    SET due_at = statement_timestamp() + make_interval(secs => extract(epoch FROM step.due_at - skipped.due_at))
+    FROM pgbus_steps AS skipped
+    WHERE skipped.job_id = %(id)s::bigint
+      AND skipped.name = %(step)s::text
+      AND skipped.due_at > statement_timestamp()
+      AND step.job_id = skipped.job_id
       AND step.state = 'waiting'
-      AND (step.kind = 'sleep' OR step.name = %(step)s::text)
-      AND step.due_at > statement_timestamp()
+      AND {_CAN_SKIP}
     """,
     locks=("steps",),
 )

@@ -29,9 +29,10 @@ def run_workflow(
 
     The sleeps, delays and retry waits of the job, its children and its chain are skipped. Other jobs run only if they are
     due. At a receive() without a message the job stays waiting, so that the test can send one and call this again.
+    Concurrent waits are skipped in the order in which they would end.
 
-    - `time_out`: let such a receive() time out instead, if it has a timeout. Pass True, a step name or a list of names.
-      A name that no receive() has used by the end raises ValueError.
+    - `time_out`: let such a receive(), or a gather() whose children are late, time out if it has a timeout. Pass True, a
+      step name or a list of names. A name that no receive() or gather() has used by the end raises ValueError.
     - `limit`: raise AssertionError if more runs than this are needed.
     - `raise_failures`: raise the exception of the first failed attempt, as run_enqueued() does.
     """
@@ -74,12 +75,13 @@ def _skip_next_wait(ids: list[int], time_out: list[str] | None) -> bool:
 
 
 def _require_receives(names: list[str]) -> None:
-    """Raise ValueError for a name that no receive() has used, because a misspelt name would have no effect."""
+    """Raise ValueError for a name that no receive() or gather() has used, because a misspelt name would have no effect."""
     from django_pgbus.workflows.models import StoredStep  # This module is imported before the apps are ready.
 
-    used = set(StoredStep.objects.using(database()).filter(kind="receive").values_list("name", flat=True))
+    steps = StoredStep.objects.using(database()).filter(kind__in=["receive", "gather"])
+    used = set(steps.values_list("name", flat=True))
     if unknown := [name for name in names if name not in used]:
-        raise ValueError(f"time_out lists {unknown}, but the receive() steps reached so far are {sorted(used)}.")
+        raise ValueError(f"time_out lists {unknown}, but the receive() and gather() steps so far are {sorted(used)}.")
 
 
 def _job_ids(result: object) -> list[int]:
@@ -100,7 +102,7 @@ def _job_ids(result: object) -> list[int]:
 
 
 def _step_names(time_out: object) -> list[str] | None:
-    """Return the names of the receive() steps that may time out, or None for all."""
+    """Return the names of the steps that may time out, or None for all."""
     if isinstance(time_out, bool):
         return None if time_out else []
     names = [time_out] if isinstance(time_out, str) else time_out

@@ -16,7 +16,7 @@ def check() -> Findings:
             "workflows",
             f"{_shown(counts.expiring)} unread message(s) have less than a tenth of their lifetime left",
             "Check that send() and receive() use the same key, and that the workflow is not a dead letter. If it reaches "
-            "receive() later, raise WORKFLOW_MESSAGE_RETENTION. Duplicate messages also expire unread, which is harmless.",
+            "receive() later, raise WORKFLOW_MESSAGE_RETENTION. Duplicates sent without an id also expire unread.",
             "pgbus_workflow_messages",
         )
         return

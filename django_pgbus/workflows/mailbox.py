@@ -33,12 +33,18 @@ def reserved_key(name: str) -> str:
     return RESERVED_PREFIX + name
 
 
-def post(key: str, value: str = "null", expires: float | datetime | None = None) -> None:
-    """Store a message in the caller's transaction. `value` is already encoded. Locks: none."""
-    if expires is None:
-        expires = as_seconds(get_settings().WORKFLOW_MESSAGE_RETENTION)
-    at, seconds = (expires, None) if isinstance(expires, datetime) else (None, expires)
-    mailbox_sql.POST.count(key=key, value=value, at=at, seconds=seconds)
+def post(key: str, value: str = "null", expires: float | datetime | None = None, id: str | None = None) -> bool:
+    """
+    Store a message in the caller's transaction, and return False if `id` is a duplicate. `value` is already encoded.
+
+    Only a message with an id takes a lock, on its row of `pgbus_workflow_message_ids`.
+    """
+    retention = as_seconds(get_settings().WORKFLOW_MESSAGE_RETENTION)
+    end = retention if expires is None else expires
+    at, seconds = (end, None) if isinstance(end, datetime) else (None, end)
+    if id is None:
+        return bool(mailbox_sql.POST.count(key=key, value=value, at=at, seconds=seconds))
+    return bool(mailbox_sql.POST_ONCE.count(key=key, value=value, at=at, seconds=seconds, id=id, retention=retention))
 
 
 def take(key: str) -> str | None:
@@ -58,6 +64,11 @@ def purge_expired() -> int:
     if count := sum(not key.startswith(RESERVED_PREFIX) for key in keys):
         signals.workflow_messages_expired.send_robust(sender=None, count=count)
     return len(keys)
+
+
+def purge_ids() -> int:
+    """Delete the message ids that have expired, and return how many. Locks: workflow_message_ids (skipping)."""
+    return mailbox_sql.PURGE_IDS.count(limit=MAX_ROWS)
 
 
 def end_wait(run: Delivery) -> None:

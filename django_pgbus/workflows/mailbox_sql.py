@@ -13,6 +13,30 @@ POST = Statement(
     """
 )
 
+# Store a message unless its key and id are known. The insert of the id waits for an open transaction that has sent the
+# same id, and goes ahead if that rolls back. The id is kept for the retention, and for as long as the message can be.
+POST_ONCE = Statement(
+    sql="""
+    WITH message AS (
+        SELECT coalesce(%(at)s::timestamptz, statement_timestamp() + make_interval(secs => %(seconds)s::float8))
+               AS expires_at
+    ), first AS (
+        INSERT INTO pgbus_workflow_message_ids AS known (key, message_id, expires_at)
+        SELECT %(key)s::text, %(id)s::text,
+               greatest(message.expires_at, statement_timestamp() + make_interval(secs => %(retention)s::float8))
+        FROM message
+        ON CONFLICT (key, message_id) DO UPDATE
+        SET expires_at = excluded.expires_at
+        WHERE known.expires_at <= statement_timestamp()
+        RETURNING known.key
+    )
+    INSERT INTO pgbus_workflow_messages (key, value, sent_at, expires_at)
+    SELECT first.key, %(value)s::text, statement_timestamp(), message.expires_at
+    FROM first, message
+    """,
+    locks=("workflow_message_ids",),
+)
+
 # Delete the oldest message of a key and return its value. This waits for a locked message instead of skipping it: the
 # other receiver may roll back, or the sweep may only be marking the message, and a skip would break the order.
 TAKE = Statement(
@@ -77,20 +101,48 @@ PURGE_EXPIRED = Statement(
     locks=("workflow_messages",),
 )
 
+PURGE_IDS = Statement(
+    sql="""
+    DELETE FROM pgbus_workflow_message_ids
+    WHERE ctid = ANY (ARRAY(
+        SELECT ctid
+        FROM pgbus_workflow_message_ids
+        WHERE expires_at <= statement_timestamp()
+        ORDER BY expires_at
+        LIMIT %(limit)s::int
+        FOR UPDATE SKIP LOCKED
+    ))
+    """,
+    locks=("workflow_message_ids",),
+)
+
 # --- Waits ----------------------------------------------------------------------------------------------
 
 # The wait of a sleep has no key, so the sweep has nothing to check.
 RECORD_WAITS = Statement(
     sql="""
-    INSERT INTO pgbus_workflow_waits (job_id, delivery, step, key, checked)
-    SELECT job_id, delivery, step, key, key IS NULL
+    INSERT INTO pgbus_workflow_waits (job_id, delivery, step, key, checked, concurrent)
+    SELECT job_id, delivery, step, key, key IS NULL, job_id = ANY (%(concurrent)s::bigint[])
     FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(steps)s::text[], %(keys)s::text[])
          AS wait (job_id, delivery, step, key)
     ORDER BY job_id
     ON CONFLICT (job_id) DO UPDATE
-    SET delivery = excluded.delivery, step = excluded.step, key = excluded.key, checked = excluded.checked
+    SET delivery = excluded.delivery, step = excluded.step, key = excluded.key, checked = excluded.checked,
+        concurrent = excluded.concurrent
     """,
     locks=("workflow_waits",),
+)
+
+# A job with several waits also lists all of them here, because released workers upsert `pgbus_workflow_waits` by job id.
+# The trigger `pgbus_end_concurrent_waits` deletes these rows when the job's row in that table is deleted or replaced.
+RECORD_CONCURRENT_WAITS = Statement(
+    sql="""
+    INSERT INTO pgbus_concurrent_waits (job_id, delivery, step, key, checked)
+    SELECT job_id, delivery, step, key, key IS NULL
+    FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(steps)s::text[], %(keys)s::text[])
+         AS wait (job_id, delivery, step, key)
+    ON CONFLICT DO NOTHING
+    """
 )
 
 END_EARLIER_WAIT = Statement(
@@ -110,17 +162,25 @@ IS_ASLEEP = """(
     )
 )"""
 
-# For each key, read up to `most` waits, oldest job first.
+# For each key, read up to `most` waits of each table, oldest job first. A job can appear more than once.
 FIND_WAITS = Statement(
     sql=f"""
     SELECT wait.job_id, wait.delivery, wait.key, {IS_ASLEEP} AS is_asleep
     FROM unnest(%(keys)s::text[], %(limits)s::int[]) AS wanted (key, most)
     CROSS JOIN LATERAL (
-        SELECT candidate.job_id, candidate.delivery, candidate.key
-        FROM pgbus_workflow_waits AS candidate
-        WHERE candidate.key BETWEEN wanted.key AND wanted.key
-        ORDER BY candidate.key, candidate.job_id
-        LIMIT wanted.most
+        (
+            SELECT candidate.job_id, candidate.delivery, candidate.key
+            FROM pgbus_workflow_waits AS candidate
+            WHERE candidate.key BETWEEN wanted.key AND wanted.key
+            ORDER BY candidate.key, candidate.job_id
+            LIMIT wanted.most
+        ) UNION ALL (
+            SELECT candidate.job_id, candidate.delivery, candidate.key
+            FROM pgbus_concurrent_waits AS candidate
+            WHERE candidate.key BETWEEN wanted.key AND wanted.key
+            ORDER BY candidate.key, candidate.job_id
+            LIMIT wanted.most
+        )
     ) AS wait
     """
 )
@@ -190,6 +250,17 @@ UNCHECKED_WAITS = Statement(
     """
 )
 
+UNCHECKED_CONCURRENT_WAITS = Statement(
+    sql="""
+    SELECT job_id, delivery, key, step
+    FROM pgbus_concurrent_waits
+    WHERE NOT checked
+    ORDER BY job_id
+    LIMIT %(limit)s::int
+    """
+)
+
+# The trigger `pgbus_redirect_wait` leaves a message unchecked while a concurrent wait has its key.
 MARK_MESSAGES = Statement(
     sql="""
     UPDATE pgbus_workflow_messages AS message
@@ -218,4 +289,22 @@ MARK_WAITS = Statement(
     ))
     """,
     locks=("workflow_waits",),
+)
+
+MARK_CONCURRENT_WAITS = Statement(
+    sql="""
+    UPDATE pgbus_concurrent_waits
+    SET checked = true
+    WHERE ctid = ANY (ARRAY(
+        SELECT locked.ctid
+        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(steps)s::text[]) AS seen (job_id, delivery, step)
+        CROSS JOIN LATERAL (
+            SELECT wait.ctid
+            FROM pgbus_concurrent_waits AS wait
+            WHERE wait.job_id = seen.job_id AND wait.step = seen.step AND wait.delivery = seen.delivery
+            FOR UPDATE SKIP LOCKED
+        ) AS locked
+    ))
+    """,
+    locks=("concurrent_waits",),
 )

@@ -42,6 +42,7 @@ class WorkflowWait(models.Model):
     step = models.CharField(max_length=255)
     key = models.TextField(null=True)  # noqa: DJ001  (the message key that wakes the job; NULL for a sleep)
     checked = models.BooleanField(db_default=False)  # whether the sweep has looked for a matching message
+    concurrent = models.BooleanField(db_default=False)  # whether the job may have rows in `ConcurrentWait`
 
     class Meta:
         db_table = "pgbus_workflow_waits"
@@ -49,6 +50,28 @@ class WorkflowWait(models.Model):
         indexes = [
             models.Index(fields=["key", "job_id"], name="pgbus_waits_key"),
             models.Index(fields=["job_id"], name="pgbus_waits_unchecked", condition=models.Q(checked=False)),
+        ]
+
+    def __str__(self) -> str:
+        return f"#{self.job_id}: {self.step}"
+
+
+class ConcurrentWait(models.Model):
+    """One wait of a job that is suspended at several. A trigger deletes it when the job's `WorkflowWait` ends."""
+
+    pk = models.CompositePrimaryKey("job_id", "step")
+    job_id = models.BigIntegerField()
+    delivery = models.IntegerField()
+    step = models.CharField(max_length=255)
+    key = models.TextField(null=True)  # noqa: DJ001  (the message key that wakes the job; NULL for a sleep)
+    checked = models.BooleanField(db_default=False)  # whether the sweep has looked for a matching message
+
+    class Meta:
+        db_table = "pgbus_concurrent_waits"
+        default_permissions = ()
+        indexes = [
+            models.Index(fields=["key", "job_id"], name="pgbus_concurrent_key"),
+            models.Index(fields=["job_id"], name="pgbus_concurrent_unchecked", condition=models.Q(checked=False)),
         ]
 
     def __str__(self) -> str:
@@ -100,3 +123,20 @@ class Compensation(models.Model):
 
     def __str__(self) -> str:
         return f"#{self.job_id}: {self.name}"
+
+
+class WorkflowMessageId(models.Model):
+    """The id of a message that was sent to a key. Until the row expires, messages with that key and id are ignored."""
+
+    pk = models.CompositePrimaryKey("key", "message_id")
+    key = models.TextField()
+    message_id = models.TextField()
+    expires_at = models.DateTimeField()
+
+    class Meta:
+        db_table = "pgbus_workflow_message_ids"
+        default_permissions = ()
+        indexes = [models.Index(fields=["expires_at"], name="pgbus_mailbox_ids_expiry")]
+
+    def __str__(self) -> str:
+        return f"Message id {self.message_id}"

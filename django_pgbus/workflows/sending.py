@@ -4,30 +4,58 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 from typing import Any
+from uuid import UUID
 
 from asgiref.sync import sync_to_async
 
 from django_pgbus.reprs import short_repr
 from django_pgbus.workflows import mailbox, waking
-from django_pgbus.workflows.run import encode_value
+from django_pgbus.workflows.run import encode_value, require_name
 from django_pgbus.workflows.waiting import checked_time, require_key
 
 
-def send(key: str, value: Any = None, *, expires: float | timedelta | datetime | None = None) -> None:
+def send(
+    key: str,
+    value: Any = None,
+    *,
+    expires: float | timedelta | datetime | None = None,
+    id: str | int | UUID | None = None,
+) -> bool:
     """
-    Send `value` to one `receive()` of `key`, which may start before or after this call.
+    Send `value` to one `receive()` of `key`, which may start before or after this call. Return False for a duplicate.
 
     The message is part of the caller's transaction. If nothing receives it, it is deleted after `expires` (seconds, a
     timedelta or an aware datetime), which defaults to PGBUS["WORKFLOW_MESSAGE_RETENTION"].
+
+    A message is a duplicate, and is ignored, if one with the same key and `id` was sent within that retention, or within
+    its `expires` if that is longer. Ids are compared as text, of at most 255 characters. If an open transaction has sent
+    the same key and id, this call waits for it to end.
     """
     require_key(key)
     end = None if expires is None else checked_time(expires, "expires")
     if isinstance(end, float) and end <= 0:
         raise ValueError(f"expires must be positive, got {short_repr(expires)}. Use None for the default retention.")
-    mailbox.post(key, encode_value(value, "value"), end)
-    waking.wake_after_commit([key])
+    text = None if id is None else _id_text(id)
+    is_new = mailbox.post(key, encode_value(value, "value"), end, text)
+    if is_new:
+        waking.wake_after_commit([key])
+    return is_new
 
 
-async def asend(key: str, value: Any = None, *, expires: float | timedelta | datetime | None = None) -> None:
+async def asend(
+    key: str,
+    value: Any = None,
+    *,
+    expires: float | timedelta | datetime | None = None,
+    id: str | int | UUID | None = None,
+) -> bool:
     """See send()."""
-    await sync_to_async(send)(key, value, expires=expires)
+    return await sync_to_async(send)(key, value, expires=expires, id=id)
+
+
+def _id_text(id: object) -> str:
+    if isinstance(id, bool) or not isinstance(id, str | int | UUID):
+        raise TypeError(f"id must be a string, an integer or a UUID, got {type(id).__name__}.")
+    text = id if isinstance(id, str) else str(id)
+    require_name(text, "A message id")
+    return text

@@ -141,7 +141,9 @@ IN_USE = {
     "unchecked_waits": """
     (SELECT min(id) FROM pgbus_workflow_messages WHERE NOT checked) IS NOT NULL
         OR (SELECT min(job_id) FROM pgbus_workflow_waits WHERE NOT checked) IS NOT NULL
+        OR (SELECT min(job_id) FROM pgbus_concurrent_waits WHERE NOT checked) IS NOT NULL
     """,
     "compensations": "(SELECT min(job_id) FROM pgbus_compensations) IS NOT NULL",
+    "expired_message_ids": "((SELECT min(expires_at) FROM pgbus_workflow_message_ids) <= statement_timestamp()) IS TRUE",
     "expired_messages": "((SELECT min(expires_at) FROM pgbus_workflow_messages) <= statement_timestamp()) IS TRUE",
 }

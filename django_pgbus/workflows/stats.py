@@ -55,7 +55,7 @@ class WorkflowCounts:
 
 def page(job: int, *, start: int | None, limit: int, max_bytes: int) -> list[ListedStep]:
     """
-    Return `limit` steps from position `start`, or else the last ones, and the step that the job is suspended in.
+    Return `limit` steps from position `start`, or else the last ones, and up to `limit` that the job is suspended in.
 
     Values above `max_bytes` are left out, except that of step `start`.
     """

@@ -5,8 +5,8 @@ from django_pgbus.workflows.mailbox_sql import IS_ASLEEP
 
 # Each reads one job's steps or a bounded number of rows.
 
-# Reads `limit` steps from position `start`, or the last ones if there is no such step, and the step that the job is
-# suspended in. octet_length() does not read a value from TOAST, so large values cost nothing unless they are returned.
+# Reads `limit` steps from position `start`, or the last ones if there is no such step, and the first `limit` steps that
+# the job is suspended in. octet_length() does not read a value from TOAST, so a large value costs only if it is returned.
 #
 # A gather's value is never returned: a child's result may contain secrets that only the child's task declares.
 PAGE = Statement(
@@ -14,12 +14,18 @@ PAGE = Statement(
     WITH numbered AS MATERIALIZED (
         SELECT name, row_number() OVER (ORDER BY number, name) AS position, count(*) OVER () AS total
         FROM (SELECT name, number FROM pgbus_steps WHERE job_id = %(job)s::bigint LIMIT %(most)s::bigint) AS step
+    ), wait AS MATERIALIZED (
+        SELECT wait.step, wait.delivery FROM pgbus_workflow_waits AS wait WHERE wait.job_id = %(job)s::bigint AND {IS_ASLEEP}
+    ), awaited AS MATERIALIZED (
+        SELECT step FROM wait
+        UNION ALL
+        SELECT step
+        FROM pgbus_concurrent_waits
+        WHERE job_id = %(job)s::bigint AND delivery = (SELECT delivery FROM wait)
     ), chosen AS MATERIALIZED (
         SELECT numbered.name, numbered.position, numbered.total,
                numbered.position BETWEEN page.start AND page.start + %(limit)s::int - 1 AS listed,
-               (numbered.name = (
-                   SELECT wait.step FROM pgbus_workflow_waits AS wait WHERE wait.job_id = %(job)s::bigint AND {IS_ASLEEP}
-               )) IS TRUE AS awaited
+               numbered.name IN (SELECT step FROM awaited) AS awaited
         FROM numbered
         CROSS JOIN LATERAL (
             SELECT CASE WHEN %(start)s::bigint <= numbered.total THEN %(start)s::bigint
@@ -36,7 +42,8 @@ PAGE = Statement(
     CROSS JOIN LATERAL (
         SELECT * FROM pgbus_steps WHERE job_id = %(job)s::bigint AND name = chosen.name OFFSET 0
     ) AS step
-    WHERE chosen.listed OR chosen.awaited
+    WHERE chosen.listed
+       OR chosen.position = ANY (ARRAY(SELECT position FROM chosen WHERE awaited ORDER BY position LIMIT %(limit)s::int))
     ORDER BY chosen.position
     """
 )

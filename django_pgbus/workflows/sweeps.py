@@ -68,4 +68,5 @@ SWEEPS: Final = (
     Sweep("enqueue compensations", 10, compensations.Unsettled().sweep, needs="compensations"),
     Sweep("purge orphaned steps", 300, OrphanedSteps().purge, STEPS_PER_STATEMENT),
     Sweep("purge workflow messages", 60, mailbox.purge_expired, mailbox.MAX_ROWS, needs="expired_messages"),
+    Sweep("purge workflow message ids", 60, mailbox.purge_ids, mailbox.MAX_ROWS, needs="expired_message_ids"),
 )

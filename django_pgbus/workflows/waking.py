@@ -12,13 +12,14 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Final
+from typing import Any, Final
 
 from django_pgbus.jobs import hooks, parked
 from django_pgbus.jobs.outcomes import ReadyRow, Rescheduled, notify_ready
 from django_pgbus.postgres import atomically
 from django_pgbus.postgres.after_commit import collect
 from django_pgbus.queues import sql, wake
+from django_pgbus.queues.message import Delivery
 from django_pgbus.workflows import mailbox, mailbox_sql
 from django_pgbus.workflows.mailbox import Sleeper
 
@@ -45,15 +46,25 @@ def _wake_for(sent: Counter[str]) -> None:
 
 def record_waits(snoozes: Sequence[Rescheduled]) -> None:
     """Store what suspended workflows wait for. After the commit, wake those whose message is already there."""
-    if waits := [(one.delivery, one.wait) for one in snoozes if one.wait is not None]:
-        mailbox_sql.RECORD_WAITS.count(
-            ids=[run.id for run, _ in waits],
-            deliveries=[run.delivery for run, _ in waits],
-            steps=[wait.step for _, wait in waits],
-            keys=[wait.key for _, wait in waits],
-        )
-        sleepers = [Sleeper(run.id, run.delivery, wait.key) for run, wait in waits if wait.key is not None]
-        wake.once_committed(lambda: _wake(mailbox.with_messages(sleepers)))
+    waits = [(one.delivery, one.wait) for one in snoozes if one.wait is not None]
+    if not waits:
+        return
+    first = [(run, wait.step, wait.key) for run, wait in waits]
+    concurrent = [(run, *pair) for run, wait in waits if wait.also for pair in ((wait.step, wait.key), *wait.also)]
+    mailbox_sql.RECORD_WAITS.count(**_columns(first), concurrent=[run.id for run, wait in waits if wait.also])
+    if concurrent:
+        mailbox_sql.RECORD_CONCURRENT_WAITS.count(**_columns(concurrent))
+    sleepers = sorted({Sleeper(run.id, run.delivery, key) for run, _, key in first + concurrent if key is not None})
+    wake.once_committed(lambda: _wake(mailbox.with_messages(sleepers)))
+
+
+def _columns(waits: Sequence[tuple[Delivery, str, str | None]]) -> dict[str, list[Any]]:
+    return {
+        "ids": [run.id for run, _, _ in waits],
+        "deliveries": [run.delivery for run, _, _ in waits],
+        "steps": [step for _, step, _ in waits],
+        "keys": [key for _, _, key in waits],
+    }
 
 
 def wake_missed() -> int:
@@ -65,9 +76,9 @@ def wake_missed() -> int:
     is a separate transaction.
 
     Locks: delayed (skipping), semaphores (skipping), blocked_executions (skipping), workflow_messages (skipping),
-    workflow_waits (skipping).
+    workflow_waits (skipping), concurrent_waits (skipping).
     """
-    return _check_waits() + _check_messages()
+    return _check_waits() + _check_concurrent_waits() + _check_messages()
 
 
 def _check_waits() -> int:
@@ -75,6 +86,18 @@ def _check_waits() -> int:
     due = mailbox.with_messages(sleepers)
     rest = set(sleepers).difference(due)
     return _wake(due) + (mailbox_sql.MARK_WAITS.count(**mailbox.arrays(rest)) if rest else 0)
+
+
+def _check_concurrent_waits() -> int:
+    rows = mailbox_sql.UNCHECKED_CONCURRENT_WAITS.tuples(limit=mailbox.MAX_ROWS)
+    if not rows:
+        return 0
+    waits = [(Sleeper(id, delivery, key), step) for id, delivery, key, step in rows]
+    due = set(mailbox.with_messages([sleeper for sleeper, _ in waits]))
+    rest = [(sleeper, step) for sleeper, step in waits if sleeper not in due]
+    return _wake(sorted(due)) + mailbox_sql.MARK_CONCURRENT_WAITS.count(
+        **mailbox.arrays([sleeper for sleeper, _ in rest]), steps=[step for _, step in rest]
+    )
 
 
 def _check_messages() -> int:
@@ -91,7 +114,7 @@ def _choose(sent: Mapping[str, int]) -> tuple[list[Sleeper], set[str]]:
     chosen: list[Sleeper] = []
     left = dict(sent)
     waits = mailbox_sql.FIND_WAITS.tuples(keys=list(sent), limits=[count + SPARE_WAITS for count in sent.values()])
-    for id, delivery, key, is_asleep in sorted(waits):  # oldest job first
+    for id, delivery, key, is_asleep in sorted(set(waits)):  # oldest job first
         if left[key]:
             chosen.append(Sleeper(id, delivery, key))
             left[key] -= is_asleep
@@ -107,7 +130,7 @@ def _wake(sleepers: Sequence[Sleeper]) -> int:
     def transition() -> tuple[list[ReadyRow], set[parked.Awaited], int]:
         delayed = [id for (id,) in mailbox_sql.LOCK_DELAYED.tuples(**waits)]
         ready: list[ReadyRow] = sql.RUN_NOW.rows(ids=delayed) if delayed else []
-        limited = mailbox_sql.LOCK_PARKED.tuples(**waits) if len(delayed) < len(sleepers) else []
+        limited = mailbox_sql.LOCK_PARKED.tuples(**waits) if len(delayed) < len(set(waits["ids"])) else []
         awaited = set(parked.make_due_now([id for (id,) in limited]).values())
         return ready, awaited, mailbox_sql.END_WAITS.count(**waits)
 

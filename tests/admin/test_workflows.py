@@ -202,7 +202,7 @@ def test_many_steps_are_paged(admin_client):
 
     def numbers(**query):
         shown = page(admin_client, id, **query).context["pgbus_steps"]
-        assert shown["waiting"]["name"] == "cool-off"
+        assert [step["name"] for step in shown["awaited"]] == ["cool-off"]
         return [int(row["number"]) for row in shown["rows"]]
 
     assert numbers(step=21) == [*range(21, 71)]

@@ -220,7 +220,7 @@ class World:
         self._leave_a_group(old)
         with dying_after_commit():
             suspend(self.failing, self.limited_failing)
-            suspend(self.running, key="silent")
+            suspend(self.running, key="silent", also=[("other", "also silent")])
         for key in ("k", "k", "unread"):
             mailbox.post(key)
 

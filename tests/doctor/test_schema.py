@@ -199,7 +199,7 @@ def test_the_doctor_knows_every_object_from_raw_sql_migrations():
     }
     assert set(re.findall(r"CREATE FUNCTION (?:%I\.)?(\w+)", text)) == set(schema.FUNCTIONS)
     assert set(re.findall(r"CREATE SEQUENCE (\w+)", text)) == {schema.IDS, schema.POSITIONS}
-    assert re.findall(r"CREATE TRIGGER (\w+)", text) == [schema.TRIGGER]
+    assert re.findall(r"CREATE TRIGGER (\w+)", text) == list(schema.TRIGGERS)
     ours = apps.get_app_config("pgbus").get_models()
     expected = {index.name for model in ours for index in schema._expected_indexes(model)}
     assert set(re.findall(r"CREATE (?:UNIQUE )?INDEX (?:CONCURRENTLY )?(\w+)", text)) <= expected

@@ -199,7 +199,7 @@ def test_a_sender_does_not_wait_for_a_locked_job_and_the_sweep_wakes_it_later(wo
     with sessions(2) as (operator, sender):
         operator.open()
         operator.do(lifecycle.discard, [id])
-        assert run_without_blocking(sender, workflows.send, "k", id) is None
+        assert run_without_blocking(sender, workflows.send, "k", id) is True
         assert run_without_blocking(sender, waking.wake_missed) == 0
         operator.roll_back()
     waking.wake_missed()
@@ -229,7 +229,7 @@ def test_a_job_that_falls_due_while_a_sender_wakes_it_is_queued_once():
     with sessions(2) as (mover, sender):
         mover.open()
         mover.do(let_time_pass, id)
-        assert run_without_blocking(sender, workflows.send, "k", id) is None
+        assert run_without_blocking(sender, workflows.send, "k", id) is True
         mover.commit()
     waking.wake_missed()
     assert_received(id)

@@ -33,6 +33,11 @@ FILL = {
     "pgbus_workflow_waits": "(job_id, delivery, step, key, checked) "
     "SELECT n, 1, 'it', CASE WHEN n > {rows} THEN 'hot' ELSE 'k' || n END, true "
     "FROM generate_series(1, 2 * {rows}) AS n",
+    "pgbus_concurrent_waits": "(job_id, delivery, step, key, checked) "
+    "SELECT n, 1, 'it', CASE WHEN n > {rows} THEN 'hot' ELSE 'k' || n END, true "
+    "FROM generate_series(1, 2 * {rows}) AS n",
+    "pgbus_workflow_message_ids": "(key, message_id, expires_at) "
+    "SELECT 'hot', n, now() + interval '1 day' FROM generate_series(1, {rows}) AS n",
     "pgbus_workflow_messages": "(id, key, value, sent_at, expires_at, checked) "
     "SELECT n, CASE WHEN n > {rows} / 2 THEN 'hot' ELSE 'k' || n END, 'null', now(), now() + interval '1 day', true "
     "FROM generate_series(1, {rows}) AS n",
@@ -46,10 +51,12 @@ def cases(rows):
     keys = ["hot", "k5", "missing"]
     return {
         "POST": (JOB, {"key": "hot", "value": "null", "at": None, "seconds": 1}),
+        "POST_ONCE": (JOB, {"key": "hot", "value": "null", "at": None, "seconds": 1, "id": "5", "retention": 1}),
         "TAKE": (JOB, {"key": "hot"}),
         "CLEAR": (JOB, {"key": "k5"}),
         "END_EARLIER_WAIT": (JOB, {"job": 5, "delivery": 2}),
-        "RECORD_WAITS": (ANYWHERE, {**waits, "steps": ["a", "b"], "keys": ["k", None]}),
+        "RECORD_WAITS": (ANYWHERE, {**waits, "steps": ["a", "b"], "keys": ["k", None], "concurrent": []}),
+        "RECORD_CONCURRENT_WAITS": (ANYWHERE, {**waits, "steps": ["a", "b"], "keys": ["k", None]}),
         "KEYS_WITH_MESSAGES": (ANYWHERE, {"keys": keys}),
         "FIND_WAITS": (ANYWHERE, {"keys": keys, "limits": [5, 5, 5]}),
         "LOCK_DELAYED": (ANYWHERE, waits),
@@ -59,6 +66,9 @@ def cases(rows):
         "UNCHECKED_WAITS": (SWEEP, {"limit": 1000}),
         "MARK_MESSAGES": (SWEEP, {"ids": [5, 6]}),
         "MARK_WAITS": (SWEEP, waits),
+        "UNCHECKED_CONCURRENT_WAITS": (SWEEP, {"limit": 1000}),
+        "MARK_CONCURRENT_WAITS": (SWEEP, {**waits, "steps": ["it", "it"]}),
+        "PURGE_IDS": (SWEEP, {"limit": 1000}),
         "PURGE_EXPIRED": (SWEEP, {"limit": 1000}),
         "IN_USE": (SWEEP, None),
     }
@@ -80,7 +90,7 @@ def rows_read(name, pins, params):
 
 def analyze_while_unchecked(planner):
     """Make the planner believe that no row is checked, as after an ANALYZE in the middle of a burst."""
-    for table in ("pgbus_workflow_waits", "pgbus_workflow_messages"):
+    for table in ("pgbus_workflow_waits", "pgbus_concurrent_waits", "pgbus_workflow_messages"):
         planner.sql(f"UPDATE {table} SET checked = false")
         planner.sql(f"ANALYZE {table}")
         planner.sql(f"UPDATE {table} SET checked = true")
@@ -88,7 +98,7 @@ def analyze_while_unchecked(planner):
 
 def test_every_statement_has_a_case():
     statements = {name: value.sql for name, value in STATEMENTS.items()}
-    of_the_mailbox = {name for name, text in statements.items() if "pgbus_workflow_" in text}
+    of_the_mailbox = {name for name, text in statements.items() if "pgbus_workflow_" in text or "_waits" in text}
     assert of_the_mailbox - cases(1).keys() == {"COUNTS", "PAGE", "PURGE", "WAITING_KINDS"}  # reporting and retention
 
 

@@ -39,9 +39,9 @@ def run_next():
     return _InlineExecutor().run_and_settle(start())
 
 
-def suspend(*deliveries, key="k"):
+def suspend(*deliveries, key="k", also=()):
     """Put claimed jobs to sleep as if they had called receive(), and return the result of reschedule()."""
-    wait = AwaitedStep(step="it", key=key)
+    wait = AwaitedStep(step="it", key=key, also=tuple(also))
     return reschedule(
         *(
             Rescheduled(delivery=one, delay=3600, reason="snoozed", error=None, ran_for=0, ended=0, wait=wait)

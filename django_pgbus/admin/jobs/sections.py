@@ -292,7 +292,7 @@ def steps_context(page: PgbusAdmin, request: HttpRequest, job: Any) -> dict[str,
     numbers = {"first": first, "last": last, "total": found.total}
     return {
         "rows": [_step_row(page, request, job, step) for step in found.steps],
-        "waiting": found.waiting and found.waiting.state == "waiting" and _waiting(page, request, found.waiting),
+        "awaited": [_waiting(page, request, step) for step in found.awaited if step.state == "waiting"],
         "range": gettext("Steps %(first)s to %(last)s of %(total)s.")
         % {name: formatting.number(number) for name, number in numbers.items()},
         "links": links,

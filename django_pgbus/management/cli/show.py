@@ -62,6 +62,7 @@ def _run(terminal: Terminal, options: Options) -> None:
         "step_count": steps.total,
         "steps": [_step(step) for step in steps.steps],
         "waiting_in": steps.waiting and _step(steps.waiting),
+        "awaited_steps": [_step(step) for step in steps.awaited],
         "arguments": view.document,
         "result": view.result,
         "errors": [
@@ -86,11 +87,12 @@ def _render(terminal: Terminal, job: Document, *, all_errors: bool, start: int |
     if not job["importable"]:
         terminal.line("This process cannot import the job's code, so its arguments and result are masked.")
     terminal.line()
-    reported, step = job["progress"], job["waiting_in"]
+    reported = job["progress"]
+    awaited = [f"step {step['number']}, {step['name']}: {_detail(step)}" for step in job["awaited_steps"]]
     facts = {
         "Arguments": as_json(job["arguments"]),
         "Result": "" if job["result"] is None else as_json(job["result"]),
-        "Waiting in": step and f"step {step['number']}, {step['name']}: {_detail(step)}",
+        "Waiting in": "; ".join(awaited),
         "Blocked by job": ", ".join(map(str, job["blocked_by"])),
         "Uniqueness key": job["unique_key"],
         "Concurrency key": job["concurrency_key"],
