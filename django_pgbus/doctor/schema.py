@@ -213,7 +213,7 @@ def _constraints(model: Any, existing: list[Any]) -> Iterator[Finding]:
 def _functions() -> Iterator[Finding]:
     for name, (table, number) in TRIGGERS.items():
         if (name,) not in sql.ENABLED_TRIGGERS.tuples(table=table):
-            remedy = f"Enable it if it is disabled. Otherwise see how `manage.py sqlmigrate {APP_LABEL} {number}` creates it."
+            remedy = f"Enable it, or create it as `manage.py sqlmigrate {APP_LABEL} {number}` shows."
             yield _missing("trigger", name, remedy, table)
     for name in FUNCTIONS:
         if not sql.FUNCTION_EXISTS.row(name=name).is_there:
