@@ -228,14 +228,15 @@ def fail_timed_out(
     if row is None or row.state != "running" or row.delivery != delivery:
         return None
     current = [at for _, _, at, _ in sql.LEASES.tuples(ids=[id]) if claimed_at in {None, at}]
-    if not current:
+    state = sql.LEASE_STATES.row(ids=[id], lease="0 seconds")
+    if not current or state is None:
         return None
     error = json.dumps(
         {
             "exception": "django_pgbus.exceptions.TaskTimeout",
             "traceback": f"The job exceeded its hard time limit; its process was killed after {ran_for:.1f} s.",
             "worker": worker,
-            "attempt": row.attempts,
+            "attempt": state.attempts,
             **document.for_error_entry(row.payload),
         }
     )
@@ -244,7 +245,7 @@ def fail_timed_out(
         id=id,
         level=Level(row.queue, row.priority),
         delivery=delivery,
-        attempts=row.attempts,
+        attempts=state.attempts,
         task=row.task,
         backend=row.backend,
         payload=row.payload,
@@ -258,12 +259,12 @@ def fail_timed_out(
         topic=row.topic,
     )
     signals.task_timed_out.send_robust(sender=None, delivery=held, hard=True)
-    if row.attempts >= (document.options_in(row.payload).max_attempts or max_attempts):
+    if state.attempts >= (document.options_in(row.payload).max_attempts or max_attempts):
         gave_up = DeadLettered(delivery=held, reason="exhausted", error=error, ran_for=ran_for, ended=0.0)
         if dead_letter([gave_up], 0.0).get(id) is not False:
             return None
         reporting.report_without_run(held, TaskTimeout(json.loads(error)["traceback"]), gave_up.reason)
         return gave_up
-    delay = backoff.default_delay(row.attempts)
+    delay = backoff.default_delay(state.attempts)
     put = Rescheduled(delivery=held, delay=delay, reason="retry", error=error, ran_for=ran_for, ended=0.0)
     return put if retry([put], 0.0).get(id) is False else None

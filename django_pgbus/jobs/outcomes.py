@@ -396,6 +396,7 @@ class LeaseStateRow(Protocol):
     started: bool
     leased: bool
     lease_expired: bool | None  # whether the lease has expired; may be None if there is no lease
+    attempts: int  # including the current run, and counted from the last step of a workflow that it finished
 
 
 class StoredJobRow(Protocol):

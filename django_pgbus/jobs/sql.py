@@ -1,7 +1,7 @@
 """The statements that read or write several job tables."""
 
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import HAS_COMPENSATIONS, JOB, SERVER_IDENTITY, job, lease_expired, same_claim
+from django_pgbus.queues.fragments import ATTEMPTS, HAS_COMPENSATIONS, JOB, SERVER_IDENTITY, job, lease_expired, same_claim
 
 # --- Parked jobs (see `parked.py`) ----------------------------------------------------------------------------
 
@@ -27,7 +27,7 @@ PARK = Statement(
         DELETE FROM pgbus_messages AS message
         USING mine
         WHERE message.id = ANY (ARRAY[mine.id])
-        RETURNING {job("message", attempts="message.attempts - 1")},
+        RETURNING {job("message", attempts=f"{ATTEMPTS} - 1")},
                   message.suspect, message.worker, message.claimed_at,
                   message.discard_requested OR mine.dropped <> '' AS discarded,
                   mine.waits_for, mine.key, mine.semaphore, mine.due_in, mine.raised, mine.dropped, mine.deadline

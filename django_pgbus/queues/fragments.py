@@ -31,6 +31,15 @@ LEASES_CAN_EXPIRE: Final = "statement_timestamp() > pg_postmaster_start_time() +
 # True for a row of `pgbus_queue_states` whose queue is paused, until it is resumed or until a time that has not come.
 PAUSED: Final = "(state.paused_at IS NOT NULL OR state.paused_until > statement_timestamp())"
 
+# The attempt count of `message`, a claimed job, including its current run. The count starts again if that run has finished
+# a step of a workflow. A finished step is never rewritten, so it restarts the count only once. Storing the step does not
+# reset the column, because updating the job's row would block heartbeats and fail above READ COMMITTED.
+ATTEMPTS: Final = """CASE WHEN message.attempts > 1 AND EXISTS (
+    SELECT FROM pgbus_steps AS step
+    WHERE step.job_id = message.id AND step.delivery = message.delivery AND step.state IN ('done', 'timed_out')
+    OFFSET 0
+) THEN 1 ELSE message.attempts END"""
+
 
 def job(table: str = "", **changed: str) -> str:
     """Return the `JOB` columns of `table` for a SELECT or RETURNING list, with an expression for each changed one."""

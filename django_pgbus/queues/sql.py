@@ -15,6 +15,7 @@ which a float8 holds exactly.
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import (
     HAS_COMPENSATIONS,
+    ATTEMPTS,
     JOB,
     LEASES_CAN_EXPIRE,
     SERVER_IDENTITY,
@@ -389,7 +390,7 @@ LOCK_UNLESS_LOCKED = Statement(
 LEASE_STATES = Statement(
     sql=f"""
     SELECT message.id, message.delivery, message.started, message.leased_until IS NOT NULL AS leased,
-           {lease_expired("message")} AS lease_expired
+           {lease_expired("message")} AS lease_expired, {ATTEMPTS} AS attempts
     FROM pgbus_messages AS message
     WHERE message.id = ANY (%(ids)s::bigint[])
     ORDER BY message.id
@@ -399,7 +400,7 @@ LEASE_STATES = Statement(
 
 # --- Store the outcome of a claimed job by moving the job out of the messages table -------------------------
 
-_ATTEMPTS_UNLESS_SNOOZED = "message.attempts - CASE WHEN outcome.reason IN ('snoozed', 'owned') THEN 1 ELSE 0 END"
+_ATTEMPTS_UNLESS_SNOOZED = f"{ATTEMPTS} - CASE WHEN outcome.reason IN ('snoozed', 'owned') THEN 1 ELSE 0 END"
 _OUTCOME_ERROR = """
     outcome.error::jsonb || jsonb_build_object(
         'started_at', statement_timestamp() - make_interval(secs => outcome.ended_ago + outcome.ran_for),
@@ -478,7 +479,7 @@ DEAD_LETTER = Statement(
         WHERE message.id = ANY (ARRAY[outcome.id])
           AND {same_claim("outcome")}
           AND message.leased_until IS NOT NULL
-        RETURNING {job("message", attempts="message.attempts - outcome.not_run", errors=_ERRORS_WITH_OUTCOME)},
+        RETURNING {job("message", attempts=f"{ATTEMPTS} - outcome.not_run", errors=_ERRORS_WITH_OUTCOME)},
                   message.worker, message.discard_requested OR outcome.reason = 'expired' AS discard_requested,
                   outcome.reason = 'expired' AND NOT message.discard_requested AS expired, outcome.not_run,
                   outcome.reason, outcome.ran_for, outcome.ended_ago
@@ -552,12 +553,12 @@ SETTLED = Statement(
 
 # --- Requeue claimed jobs that have no outcome, because their worker gave them back or died -----------------
 
-_ERRORS_WITH_WORKER_LOST = errors_with("""
+_ERRORS_WITH_WORKER_LOST = errors_with(f"""
     jsonb_build_object(
         'exception', 'django_pgbus.exceptions.WorkerLost',
         'traceback', %(lost)s::text,
         'worker', message.worker,
-        'attempt', message.attempts,
+        'attempt', {ATTEMPTS},
         'started_at', message.claimed_at,
         'failed_at', statement_timestamp())
 """)
@@ -584,7 +585,7 @@ REQUEUE = Statement(
     UPDATE pgbus_messages AS message
     SET leased_until = NULL,
         delivery = message.delivery + 1,
-        attempts = message.attempts - CASE WHEN mine.counted THEN 0 ELSE 1 END,
+        attempts = {ATTEMPTS} - CASE WHEN mine.counted THEN 0 ELSE 1 END,
         errors = CASE WHEN NOT mine.counted THEN message.errors ELSE {_ERRORS_WITH_WORKER_LOST} END,
         suspect = message.suspect OR mine.suspect,
         started = false,
@@ -653,7 +654,7 @@ REQUEUE_EXPIRED = Statement(
     )
     UPDATE pgbus_messages AS message
     SET leased_until = NULL,
-        attempts = message.attempts - CASE WHEN judged.counted THEN 0 ELSE 1 END,
+        attempts = {ATTEMPTS} - CASE WHEN judged.counted THEN 0 ELSE 1 END,
         errors = CASE WHEN NOT judged.counted THEN message.errors ELSE {_ERRORS_WITH_WORKER_LOST} END,
         suspect = true,
         started = false,

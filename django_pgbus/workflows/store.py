@@ -7,6 +7,9 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final, NamedTuple
 
+from django.db import connections
+
+from django_pgbus.conf import database
 from django_pgbus.queues.message import Delivery
 from django_pgbus.workflows import sql
 
@@ -108,6 +111,7 @@ def write(
                 finished_at,
                 None,
             )
+            _restart_attempts(delivery)
             return StepWrite(step, discard_requested=False)
         # The lease is lost, the job was cancelled or the step exists. STORE handles all three.
     rows = sql.STORE.tuples(
@@ -128,8 +132,22 @@ def write(
     )
     if not rows:
         return None
+    if state in {DONE, TIMED_OUT}:
+        _restart_attempts(delivery)
     discard_requested, stored_number, key, batch_id, due_at, *times = rows[0]
     if stored_number is None:
         return StepWrite(None, discard_requested)
     step = Checkpoint(name, kind, stored_number, state, value, key, batch_id, due_at, atomic, delivery.delivery, *times)
     return StepWrite(step, discard_requested)
+
+
+def _restart_attempts(delivery: Delivery) -> None:
+    """Make this run the first attempt once its step is committed. `fragments.ATTEMPTS` does the same in the database."""
+    if delivery.attempts <= 1:
+        return
+    connection = connections[database()]
+    # The transaction of a TestCase is never committed.
+    if connection.in_atomic_block and not getattr(connection.atomic_blocks[0], "_from_testcase", False):
+        connection.on_commit(lambda: setattr(delivery, "attempts", 1))
+    else:
+        delivery.attempts = 1
