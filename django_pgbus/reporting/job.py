@@ -257,6 +257,8 @@ class _StepMasker:
             value, size = MASK, 0
         elif row.value is not None:
             value = _masked_value(row.value, self._scrub)
+            if row.state == "failed" and isinstance(value, dict):
+                value.pop("details", None)  # An attached response may contain secrets that the task does not declare.
         return ShownStep(
             number=row.position,
             name=self._text(row.name),

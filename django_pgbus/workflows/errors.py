@@ -1,75 +1,77 @@
-"""Convert the exception of a failed step to a value that can be stored, and back. Nothing is pickled."""
+"""
+Convert the exception of a failed step to a value that can be stored, and back. Nothing is pickled.
+
+The value's `details` hold the whole exception (see `snapshots.py`). The other keys are a summary, which the admin shows and
+workers of 0.2.0 read. Errors that 0.2.0 stored have only the summary.
+"""
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Callable
-from pkgutil import resolve_name
-from types import MemberDescriptorType
 from typing import Any
 
 from django.core.exceptions import ValidationError
 
-from django_pgbus.tasks.execution.timeouts import INTERRUPTS
-from django_pgbus.workflows.run import encode_value
+from django_pgbus.conf import get_settings
+from django_pgbus.workflows.snapshots import TAG, Probing, Snapshot, class_path, new_error, rebuild_error
 
 
 def error_to_value(error: BaseException, *, with_details: bool = True) -> dict[str, Any]:
-    """Return the exception's class and bases, and those of its arguments and attributes that can be stored."""
-    bases = [kind for kind in type(error).__mro__ if issubclass(kind, BaseException)]
-    value: dict[str, Any] = {"classes": [f"{kind.__module__}:{kind.__qualname__}" for kind in bases]}
+    """Return the exception's classes, arguments, attributes and cause. Without details, only their names are stored."""
+    # The summary repeats a part of the details, and JSON adds escapes.
+    details = Snapshot(get_settings().MAX_PAYLOAD_BYTES // 3 if with_details else 0).error(error)
+    return {**_summary(error, details), "details": details}
+
+
+def _summary(error: BaseException, node: dict[str, Any]) -> dict[str, Any]:
+    value: dict[str, Any] = {"classes": node["classes"]}
     if isinstance(error, BaseExceptionGroup):
-        value["message"] = _storable(error.message)
-        value["group"] = [error_to_value(one, with_details=with_details) for one in error.exceptions]
-    elif with_details and isinstance(error, ValidationError):  # Its attributes refer to other exceptions and to itself.
-        messages = error.message_dict if hasattr(error, "error_dict") else error.messages
-        value["messages"] = _storable(messages[0] if hasattr(error, "message") else messages)  # type: ignore[index]
-        value["code"] = _storable(getattr(error, "code", None))
-    elif with_details:
-        slots = {  # such as OSError.errno
-            name: found
-            for kind in bases
-            for name, member in vars(kind).items()
-            if isinstance(member, MemberDescriptorType) and (found := getattr(error, name, None)) is not None
-        }
-        value["args"] = [_storable(one, str) for one in error.args]
-        value["attributes"] = {name: _storable(one) for name, one in (slots | vars(error)).items()}
+        value["message"] = node["message"] if _is_plain(node["message"]) else ""
+        value["group"] = [_summary(*member) for member in zip(error.exceptions, node["group"], strict=True)]
+    elif isinstance(error, ValidationError):
+        with Probing():
+            messages: Any = error.message_dict if hasattr(error, "error_dict") else error.messages
+            snapshot = Snapshot(len(node.get("str", "")) * 16)
+            messages = snapshot.node(messages[0] if hasattr(error, "message") else messages)
+            value["messages"] = messages if _is_plain(messages) else None
+        value["code"] = code if _is_plain(code := node["attributes"].get("code")) else None
+    else:
+        value["args"] = [one if _is_plain(one) else _text_of(one) for one in node["args"]]
+        value["attributes"] = {name: one for name, one in node["attributes"].items() if _is_plain(one)}
     return value
+
+
+def _is_plain(node: Any) -> bool:
+    if isinstance(node, dict):
+        return TAG not in node and all(map(_is_plain, node.values()))
+    return not isinstance(node, list) or all(map(_is_plain, node))
+
+
+def _text_of(node: Any) -> str:
+    return str(node.get("str") or node.get("name") or "...") if isinstance(node, dict) and TAG in node else "..."
 
 
 def error_from_value(value: dict[str, Any]) -> BaseException:
     """Rebuild an exception without calling its constructor. If its class is gone, use the nearest base that exists."""
-    error: BaseException
-    error, path = Exception(), value["classes"][0]
-    group = (value["message"] or "", [error_from_value(one) for one in value["group"]]) if "group" in value else ()
-    for path in value["classes"]:
-        with contextlib.suppress(ImportError, AttributeError, ValueError, TypeError):
-            if issubclass(kind := resolve_name(path), BaseException):
-                builtin: Any = next(base for base in kind.__mro__ if base.__module__ == "builtins")
-                error = builtin.__new__(kind, *group)
-                break
-    if isinstance(error, ValidationError):
-        ValidationError.__init__(error, value.get("messages") or "", value.get("code"))
-    elif not group:
-        error.args = tuple(value.get("args", ()))
-    for name, one in value.get("attributes", {}).items():
-        with contextlib.suppress(AttributeError, TypeError):  # a read-only or typed attribute
-            object.__setattr__(error, name, one)
+    original = value["classes"][0]
+    name = original.rpartition(":")[2]
+    error = rebuild_error(value["details"], name) if "details" in value else _from_summary(value)
     note = "A step raised this in an earlier run. The workflow then continued, so the step is not run again."
-    if path != value["classes"][0]:
-        note += f" The original class, {value['classes'][0]}, cannot be imported, so this is its base class."
-    error.__dict__["__notes__"] = [*(getattr(error, "__notes__", None) or ()), note]
+    if class_path(type(error)) != original:
+        note += f" The original class, {original}, cannot be imported, so this is its base class."
+    notes = vars(error).get("__notes__")
+    vars(error)["__notes__"] = [*(notes if type(notes) is list else ()), note]
     return error
 
 
-def _storable(value: Any, convert: Callable[[Any], Any] | None = None) -> Any:
-    """Return `value` if it can be stored, else `convert(value)` if that can, else None."""
-    for candidate in (lambda: value, lambda: convert and convert(value)):
-        try:
-            encode_value(found := candidate(), "error")  # type: ignore[no-untyped-call]
-        except INTERRUPTS:
-            raise
-        except Exception:  # noqa: S112  (Encoding and str() can run the project's code.)
-            continue
-        return found
-    return None
+def _from_summary(value: dict[str, Any]) -> BaseException:
+    if "group" in value:
+        return new_error(value["classes"], value["message"] or "", [_from_summary(one) for one in value["group"]])
+    error = new_error(value["classes"])
+    if isinstance(error, ValidationError):
+        ValidationError.__init__(error, value.get("messages") or "", value.get("code"))
+    else:
+        error.args = tuple(value.get("args", ()))
+    for attribute, one in value.get("attributes", {}).items():
+        with Probing():  # a read-only or typed attribute
+            object.__setattr__(error, attribute, one)
+    return error

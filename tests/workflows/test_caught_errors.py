@@ -11,6 +11,7 @@ import pytest
 from django.core.exceptions import ValidationError
 
 from django_pgbus import workflows
+from django_pgbus.exceptions import WorkflowError
 from django_pgbus.models import DeadLetter
 from tests.workflows.scripted import ascripted, effects, run_to_end, write_effect
 
@@ -101,7 +102,9 @@ def test_an_error_without_a_later_step_is_retried_although_an_earlier_one_is_fin
 def test_a_replay_gets_the_attributes_that_can_be_stored():
     error = replayed(Declined(amount=Decimal("1.10"), response=object()))
 
-    assert (type(error), str(error), error.amount, error.response) == (Declined, "Declined 1.10", Decimal("1.10"), None)
+    assert (type(error), str(error), error.amount) == (Declined, "Declined 1.10", Decimal("1.10"))
+    with pytest.raises(WorkflowError, match="Declined.response"):
+        error.response.status_code  # noqa: B018
 
 
 @pytest.mark.parametrize(
