@@ -20,6 +20,7 @@ from django_pgbus.admin.common.objects import AdminLog, ObjectAction, ObjectActi
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.batches.models import Batch
 from django_pgbus.conf import database
+from django_pgbus.jobs import parked
 from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.limits.concurrency.models import Semaphore
@@ -31,7 +32,7 @@ from django_pgbus.limits.uniqueness.models import UniquenessKey
 from django_pgbus.limits.uniqueness.stats import LockStats
 from django_pgbus.postgres.keys import StoredKey
 from django_pgbus.queues.models import BlockedExecution, Delayed, Message
-from django_pgbus.queues.stats import Count
+from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.reporting import keys as key_names
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.tasks.results import parsed_id
@@ -142,8 +143,9 @@ class DiscardParked(KeyAction):
 
     def ask(self, found: KeyStats) -> dict[str, Any]:
         """Return the confirmation texts, which include the number of waiting jobs."""
-        number = {"number": formatting.count(found.parked)}
-        many = found.parked.number
+        kept = parked.started_workflows("semaphore", found.key)
+        many = max(0, found.parked.number - kept.number)
+        number = {"number": formatting.count(Count(many, found.parked.more))}
         return {
             "title": ngettext("Discard %(number)s parked job?", "Discard %(number)s parked jobs?", many) % number,
             "warning": ngettext(
@@ -153,7 +155,8 @@ class DiscardParked(KeyAction):
                 "running. Jobs that hold a slot, and jobs enqueued after this page was opened, are not affected.",
                 many,
             )
-            % number,
+            % number
+            + (f" {_kept_workflows_message(kept)}" if kept else ""),
             "button": ngettext("Discard %(number)s parked job", "Discard %(number)s parked jobs", many) % number,
             "destroys": True,
             "hidden": [("up_to", found.highest), ("seen_at", found.seen_at)],
@@ -175,6 +178,20 @@ class DiscardParked(KeyAction):
         text %= {"number": formatting.number(done)}
         log(about, text)
         yield text, messages.SUCCESS if done else messages.WARNING
+        if done.workflows_left:
+            yield (
+                _kept_workflows_message(Count(done.workflows_left, done.workflows_left >= MAX_COUNT)),
+                messages.WARNING,
+            )
+
+
+def _kept_workflows_message(kept: Count) -> str:
+    return ngettext(
+        "%(number)s workflow is kept, because it has already started its steps. To end it, discard it on the Jobs page.",
+        "%(number)s workflows are kept, because they have already started their steps. To end them, discard them on "
+        "the Jobs page.",
+        kept.number,
+    ) % {"number": formatting.count(kept)}
 
 
 class DiscardLock(KeyAction):

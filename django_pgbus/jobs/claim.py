@@ -41,7 +41,7 @@ def promote_supported(key: str, limit: int) -> list[ReadyRow]:
 
     Locks: blocked_executions (skipping).
     """
-    return atomically(lambda: parked.promote(parked.of_key(requirements.WAITS_FOR, key, 2**63 - 1, limit)))
+    return atomically(lambda: parked.promote(parked.of_key(requirements.WAITS_FOR, key, limit)))
 
 
 def pick_up(deliveries: Sequence[Delivery]) -> PickedUp:

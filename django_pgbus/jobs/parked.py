@@ -18,6 +18,7 @@ from django_pgbus.jobs.outcomes import EndedJob, ReadyRow, notify_ready
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.after_commit import collect
 from django_pgbus.queues.message import Delivery, token_arrays
+from django_pgbus.queues.stats import MAX_COUNT, Count
 
 MAX_ROWS: Final = 1000
 
@@ -33,7 +34,7 @@ class ParkRequest:
     limit: Bound | None  # the job's concurrency limit, whose key is stored too
     due_in: float | None = None  # seconds until the job may run, or None if it may run now
     fenced: bool = True  # whether to raise the delivery number, so that the current run can no longer store an outcome
-    dropped: str = ""  # if not empty, the job is discarded instead of parked, for this reason
+    dropped: str = ""  # if not empty, the job is discarded for this reason, unless it has stored a step
     deadline: float | None = None  # when the job expires, in seconds since 1970, if it must be promoted then
 
 
@@ -114,9 +115,24 @@ def promote(ids: list[int]) -> list[ReadyRow]:
     return sql.PROMOTE.rows(ids=ids, ordinals=nothing, durations=nothing, constraints=nothing) if ids else []
 
 
-def of_key(waits_for: str, key: str, up_to: int, limit: int, seen_at: str | None = None) -> list[int]:
+def of_key(waits_for: str, key: str, limit: int) -> list[int]:
     """
     Lock the jobs that wait for a key, and return their ids, next to run first.
+
+    Locks: blocked_executions (SKIP LOCKED).
+    """
+    return [id for (id,) in sql.NEXT_OF_KEY.tuples(waits_for=waits_for, key=key, limit=limit)]
+
+
+def started_workflows(waits_for: str, key: str) -> Count:
+    """Count the workflows that wait for a key and have stored a step."""
+    row = sql.STARTED_WORKFLOWS_OF_KEY.row(waits_for=waits_for, key=key, limit=MAX_COUNT + 1)
+    return Count.capped(row.workflows, more=row.scanned > MAX_COUNT and row.workflows > 0)
+
+
+def discardable(waits_for: str, key: str, up_to: int, limit: int, seen_at: str | None = None) -> list[int]:
+    """
+    Lock the jobs that wait for a key, except workflows that have stored a step, and return their ids.
 
     Only jobs with an id up to `up_to` that were already waiting at the time `seen_at` are included.
 

@@ -1,17 +1,29 @@
 """The statements that read or write several job tables."""
 
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import ATTEMPTS, HAS_COMPENSATIONS, JOB, SERVER_IDENTITY, job, lease_expired, same_claim
+from django_pgbus.queues.fragments import (
+    ATTEMPTS,
+    HAS_COMPENSATIONS,
+    JOB,
+    SERVER_IDENTITY,
+    job,
+    lease_expired,
+    same_claim,
+)
 
 # --- Parked jobs (see `parked.py`) ----------------------------------------------------------------------------
 
+_HAS_STEPS = "EXISTS (SELECT FROM pgbus_steps AS step WHERE step.job_id = {}.id OFFSET 0)"
+
 # Move claimed jobs to `pgbus_blocked_executions`, to wait for a slot or a uniqueness key. No attempt is counted. A job
-# is archived as discarded instead if an operator asked to discard it, or if `dropped` gives a reason to drop it.
+# is archived as discarded instead if an operator asked to discard it, or if `dropped` gives a reason to drop it. A
+# workflow that has stored a step is never dropped, because its work would stay half done.
 PARK = Statement(
     sql=f"""
     WITH mine AS (
-        SELECT message.id, held.waits_for, held.key, held.semaphore, held.due_in, held.raised, held.dropped,
-               held.deadline
+        SELECT message.id, held.waits_for, held.key, held.semaphore, held.due_in, held.raised, held.deadline,
+               CASE WHEN held.dropped <> '' AND NOT {_HAS_STEPS.format("message")} THEN held.dropped ELSE '' END
+                   AS dropped
         FROM pgbus_messages AS message
         JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(waits_for)s::text[],
                     %(keys)s::text[], %(semaphores)s::text[], %(due_in)s::float8[], %(raised)s::int[],
@@ -186,21 +198,52 @@ FIND_DUE_QUEUES = Statement(
     """
 )
 
-# Lock the jobs that wait for one concurrency or uniqueness key, so that an operator can discard them. `up_to` and
-# `seen_at` exclude jobs that began to wait after the operator saw the confirmation page.
-PARKED_OF_KEY = Statement(
+# Lock the jobs that wait for one key, next to run first.
+NEXT_OF_KEY = Statement(
     sql="""
+    SELECT blocked.id
+    FROM pgbus_blocked_executions AS blocked
+    WHERE blocked.waits_for = %(waits_for)s::text
+      AND blocked.key = %(key)s::text
+    ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
+    LIMIT %(limit)s::int
+    FOR UPDATE SKIP LOCKED
+    """,
+    locks=("blocked_executions",),
+)
+
+# Lock the jobs that wait for one concurrency or uniqueness key, so that an operator can discard them. `up_to` and
+# `seen_at` exclude jobs that began to wait after the operator saw the confirmation page. Workflows that have stored a step
+# are left out. The index is read backwards, so that each chunk finds due jobs before it reaches sleeping workflows.
+PARKED_OF_KEY = Statement(
+    sql=f"""
     SELECT blocked.id
     FROM pgbus_blocked_executions AS blocked
     WHERE blocked.waits_for = %(waits_for)s::text
       AND blocked.key = %(key)s::text
       AND blocked.id <= %(up_to)s::bigint
       AND (%(seen_at)s::timestamptz IS NULL OR blocked.parked_at <= %(seen_at)s::timestamptz)
-    ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
+      AND NOT {_HAS_STEPS.format("blocked")}
+    ORDER BY blocked.due_at DESC, blocked.priority, blocked.id DESC
     LIMIT %(limit)s::int
     FOR UPDATE SKIP LOCKED
     """,
     locks=("blocked_executions",),
+)
+
+# Count the workflows with a stored step among the first `limit` jobs that wait for one key.
+STARTED_WORKFLOWS_OF_KEY = Statement(
+    sql=f"""
+    SELECT count(*) AS scanned, count(*) FILTER (WHERE {_HAS_STEPS.format("blocked")}) AS workflows
+    FROM (
+        SELECT id
+        FROM pgbus_blocked_executions
+        WHERE waits_for = %(waits_for)s::text
+          AND key = %(key)s::text
+        ORDER BY due_at, priority DESC, id
+        LIMIT %(limit)s::int
+    ) AS blocked
+    """
 )
 
 DISCARD_PARKED = Statement(

@@ -46,8 +46,9 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
     Acquire the slots, uniqueness keys and rate tokens that newly claimed jobs need.
 
     A job that needs both a slot and a key gets both or neither. If its slot is gone, the job is parked. If its key is
-    held, the job is parked or discarded, depending on `on_conflict`. Neither case counts as an attempt. A rate-limited job
-    also takes a token, an exact start time that is stored in its `start`. Without a token it is parked, and keeps its slot.
+    held, the job is parked or discarded, depending on `on_conflict`. A workflow that has stored a step is always parked.
+    Neither case counts as an attempt. A rate-limited job also takes a token, an exact start time that is stored in its
+    `start`. Without a token it is parked, and keeps its slot.
 
     Keys held by unresponsive workers are freed first, in an earlier transaction.
 
@@ -103,9 +104,10 @@ def _acquire_slot_and_key(
             picked.taken.append(delivery)
     refused = tokens.take(picked.taken, lead)
     parks += [ParkRequest(d, rate, needs[d].limit, deadline=pacing.deadline_of(d)) for d, rate in refused.items()]
-    for request in parks:
-        (picked.dropped if request.dropped else picked.parked).append(request.delivery)
     gone = parked.park(parks)
+    for request in parks:
+        is_dropped = request.dropped and gone[request.delivery.id].discarded
+        (picked.dropped if is_dropped else picked.parked).append(request.delivery)
     if keep_slot := sorted(has_slot.intersection(delivery.id for delivery in refused)):
         slots.stop_leases(keep_slot)
         semaphores.update(slots.free([id for id in keep_slot if gone[id].discarded]))

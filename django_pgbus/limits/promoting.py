@@ -198,11 +198,20 @@ def release(key: str, *, even_running: bool = False, only: Collection[tuple[int,
     return _free_slots(slots.of_key(stored(key), MAX_SLOTS_PER_RELEASE), even_running=even_running, only=only)
 
 
+class DiscardedCount(int):
+    """The number of jobs that `discard_parked()` discarded. `workflows_left` counts the workflows that it kept."""
+
+    workflows_left: int = 0
+
+
 def discard_parked(
     key: str, *, waits_for: str = "semaphore", up_to: int | None = None, seen_at: str | None = None
-) -> int:
+) -> DiscardedCount:
     """
     Archive the jobs that wait for one concurrency or uniqueness key as discarded, and return the count.
+
+    Workflows that have stored a step are kept, because their work would stay half done. Use `cancel()` to end one. The
+    result's `workflows_left` is their number, up to 10,000.
 
     `up_to` (the highest job id) and `seen_at` (by the database's clock) restrict this to the jobs that the operator
     saw. Locked rows are skipped. Jobs are discarded in chunks, each in a separate transaction.
@@ -212,7 +221,7 @@ def discard_parked(
     highest = 2**63 - 1 if up_to is None else up_to
 
     def transition() -> int:
-        ids = parked.of_key(waits_for, stored(key), highest, operations.MAX_DISCARDS_PER_TRANSACTION, seen_at)
+        ids = parked.discardable(waits_for, stored(key), highest, operations.MAX_DISCARDS_PER_TRANSACTION, seen_at)
         gone = parked.discard(ids)
         end(replace(job, parked_for=waits_for) for job in gone)
         return len(gone)
@@ -220,4 +229,6 @@ def discard_parked(
     total = 0
     while count := atomically(transition):
         total += count
-    return total
+    result = DiscardedCount(total)
+    result.workflows_left = parked.started_workflows(waits_for, stored(key)).number
+    return result

@@ -14,8 +14,8 @@ which a float8 holds exactly.
 
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import (
-    HAS_COMPENSATIONS,
     ATTEMPTS,
+    HAS_COMPENSATIONS,
     JOB,
     LEASES_CAN_EXPIRE,
     SERVER_IDENTITY,

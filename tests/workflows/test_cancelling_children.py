@@ -10,7 +10,6 @@ from django.test.utils import CaptureQueriesContext
 
 from django_pgbus import cancel
 from django_pgbus.jobs import operations
-from django_pgbus.limits import promoting
 from django_pgbus.models import Archived, Delayed, Message
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
@@ -74,11 +73,10 @@ def test_discarding_the_parent_cancels_its_children(way):
     assert (state_of(*children_of(job)), state_of(other)) == ({"discarded"}, {"ready"})
 
 
-@pytest.mark.parametrize("discard", [lambda job: cancel(job), lambda job: promoting.discard_parked("key")])
-def test_discarding_a_parked_parent_cancels_its_children(discard):
+def test_discarding_a_parked_parent_cancels_its_children():
     job = start([echo], limited_parent, "key")
     assert state_of(job) == {"parked"}
-    discard(job)
+    cancel(job)
     assert state_of(job, *children_of(job)) == {"discarded"}
 
 

@@ -417,7 +417,10 @@ DISCARD_PARKED: Final = SuggestedAction(
     action="Discard parked",
     page="Locks",
     permission="pgbus.discard_parked",
-    effect="Discards every job that is parked (waiting) for this key. These jobs never run.",
+    effect=(
+        "Discards the jobs that are parked (waiting) for this key. These jobs never run. Workflows that have stored a "
+        "step are kept, because their work would stay half done."
+    ),
 )
 DISCARD_LOCK: Final = SuggestedAction(
     action="Discard the lock",
