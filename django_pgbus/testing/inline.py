@@ -7,6 +7,7 @@ import time
 import uuid
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
+from functools import partial
 from typing import Any, Final, TypeVar
 
 from asgiref.sync import async_to_sync, sync_to_async
@@ -26,6 +27,7 @@ from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks import control, results
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult
+from django_pgbus.tasks.execution.awaiting import await_with_steps, call_with_steps
 from django_pgbus.tasks.execution.executor import Executor, JobRun, Outcome, Requeued
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.testing import sql
@@ -218,12 +220,11 @@ class _InlineExecutor(Executor):
         return self._raised
 
     def _call(self, run: JobRun) -> Any:
-        function = run.runnable.func
+        function = partial(run.runnable.func, *run.runnable.positional(run.call), **run.call.kwargs)
         if run.runnable.is_async:
             # async_to_sync runs the task's ORM calls in this thread, so they use the test's connections.
-            function = async_to_sync(function)
-        positional = run.runnable.positional(run.call)
-        return call_in_savepoints(lambda: function(*positional, **run.call.kwargs))
+            return call_in_savepoints(lambda: async_to_sync(await_with_steps)(run.delivery, function()))
+        return call_in_savepoints(lambda: call_with_steps(run.delivery, function))
 
     def _failed(self, run: JobRun, error: BaseException) -> Outcome:
         origin = error.__traceback__

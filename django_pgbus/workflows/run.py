@@ -6,24 +6,26 @@ The state of one run of a workflow, which all workflow functions share.
     stored = stored or run.write(name, state=WAITING, due=seconds)
     run.suspend(stored.remaining, step=name)
 
-An async twin is `await in_thread(sync_function, ...)`.
+An async twin is `await in_thread(sync_function, name, ...)`. `failures.py` decides which errors are stored, and
+`scheduling.py` coordinates concurrent async calls.
 """
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
+import json
 import threading
 import time
-from collections.abc import Callable, Iterator
+import weakref
+from collections.abc import Awaitable, Callable, Collection
 from contextvars import ContextVar
 from datetime import datetime
 from typing import Any, Final, NoReturn, ParamSpec, TypeVar
 
 from asgiref.sync import sync_to_async
-from django.db import connections
+from django.db import connections, transaction
 
-from django_pgbus.conf import get_settings
+from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, TaskSuperseded, TaskTimeout, WorkflowError
 from django_pgbus.jobs.outcomes import AwaitedStep
 from django_pgbus.postgres.values import first_missing, server_encoding
@@ -31,11 +33,15 @@ from django_pgbus.queues.message import Delivery
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.execution import scope
+from django_pgbus.tasks.execution.backoff import snooze_seconds
 from django_pgbus.tasks.execution.outcomes import StepPending, Suspension, WorkerStopping
+from django_pgbus.tasks.execution.timeouts import INTERRUPTS
 from django_pgbus.tasks.payload import decode_result
 from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.workflows import store
-from django_pgbus.workflows.store import DONE, Checkpoint
+from django_pgbus.workflows.failures import Failure, Turn, seen_among
+from django_pgbus.workflows.scheduling import AsyncCall, Scheduler, StepCancelled, current_call
+from django_pgbus.workflows.store import DONE, FAILED, WAITING, Checkpoint
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -48,9 +54,6 @@ SIBLING_POLL_SECONDS: Final = 0.01
 
 # The name of the step whose function is running.
 current_step: Final[ContextVar[str | None]] = ContextVar("pgbus_current_step", default=None)
-# The keys in `WorkflowRun._failures` of the steps that raised in this thread or asyncio task. A task that is created
-# later inherits them, and a concurrent one does not see them.
-_raised: Final[ContextVar[tuple[object, ...]]] = ContextVar("pgbus_raised_steps", default=())
 _creating: Final = threading.Lock()
 
 
@@ -59,11 +62,20 @@ class WorkflowRun:
 
     def __init__(self, delivery: Delivery) -> None:
         self.delivery = delivery
-        self._in_progress: set[object] = set()  # one member for each call of astep() that has not returned
+        self.in_flight: set[object] = set()  # one member for each call of step() that has not returned
+        self.failures: list[Failure] = []  # the errors that are not stored yet, oldest first
+        self.tasks: weakref.WeakSet[asyncio.Task[Any]] = weakref.WeakSet()  # the tasks that have made async calls
+        self.retry_rows: dict[str, str] = {}  # step name: the name of the row that counts its attempts
+        self.exhausted: set[str] = set()  # the steps that have used their `max_attempts`, until their error is stored
+        self.has_ended = self.gives_up = False
+        self._schedulers: dict[asyncio.AbstractEventLoop, Scheduler] = {}
+        self._postponed: BaseException | None = None
+        self.turns: dict[str, Turn] = {}  # when the code got the error of each async step
+        self._turn: Turn = (0.0, 0)
+        self._storing = threading.Lock()
         self._lock = threading.Lock()
         self._stored: dict[str, Checkpoint] | None = None
         self._begun: dict[str, tuple[str, int, float]] = {}  # name: kind, number, monotonic start time
-        self._failures: dict[object, Callable[[], object]] = {}  # Each function stores the error of one step.
         self._count = self._last_number = self._bytes = 0
         self._has_progressed = self._cancel_requested = False
 
@@ -110,9 +122,25 @@ class WorkflowRun:
             raise WorkflowError(
                 f"The step {name!r} was stored by {stored.kind}(), but is now used by {kind}(). Give it a new name."
             )
+        self.register(name, kind, stored)
+        call, is_open = current_call.get(), stored is None or stored.state == WAITING
+        if call is not None:
+            call.has_begun = True
+            if is_open and call.cancelled is not None:
+                raise StepCancelled
+        if self.failures:
+            # An async call has looked at the tasks in the event loop, before it came to this thread.
+            known = seen_among([one for one in list(self.failures) if call is None or one.task is None])
+            self.store_failures(known if call is None else known + call.seen)
         # Each run stores at least one step, or workers that are recycled after every job would never finish a workflow.
-        if self.delivery.draining and self._has_progressed and (stored is None or stored.finished_at is None):
+        if self.delivery.draining and self._has_progressed and is_open:
             self.halt(WorkerStopping("The worker is stopping."))
+        if call and stored and stored.state == FAILED and (after := decode(stored).get("cancelled_after")) is not None:
+            raise StepCancelled(after)
+        return stored
+
+    def register(self, name: str, kind: str, stored: Checkpoint | None) -> None:
+        """Allow `write()` for a step, without the checks of `begin()`. Raises WorkflowError if the name is taken."""
         with self._lock:
             if name in self._begun:
                 raise WorkflowError(
@@ -127,22 +155,89 @@ class WorkflowRun:
                 self._count += 1
                 self._last_number += 1
             self._begun[name] = kind, self._last_number if stored is None else stored.number, time.monotonic()
-        for key in _raised.get():
-            if (store_failure := self._failures.get(key)) is not None:
-                store_failure()
-                self._failures.pop(key, None)
-        return stored
+
+    def allow_again(self, name: str) -> None:
+        """Let a step that is still waiting begin once more in this run."""
+        with self._lock:
+            if self._begun.pop(name, None) is not None and name not in self.known_steps:
+                self._count -= 1
+
+    # --- errors ---------------------------------------------------------------------------------------
 
     def before_next_step(self, store_failure: Callable[[], object]) -> None:
-        """Call `store_failure` if the calling thread or asyncio task begins another step, before that step runs."""
-        self._failures[key := object()] = store_failure
-        _raised.set((*(earlier for earlier in _raised.get() if earlier in self._failures), key))
+        """Call `store_failure` once the code may have moved past the error that is about to be raised to it."""
+        if (call := current_call.get()) is not None:
+            call.failure = Failure(store_failure, task=call.task, pool_call=None)
+        else:
+            self.failures.append(Failure(store_failure))
+
+    def stop_at_next_step(self, error: BaseException) -> None:
+        """End the run with `error` if the code moves past it. It is not stored, so a replay would take another path."""
+        self._postponed = self._postponed or error
+
+    def cancellation(self, name: str) -> Failure | None:
+        """Return the failure to remember for a cancelled step, or None if the step has an outcome or the run is over."""
+        stored = self.known_steps.get(name)
+        if self.has_ended or self.is_stopped or self.delivery.halt is not None:
+            return None
+        if name not in self._begun or (stored is not None and stored.state != WAITING):
+            return None
+        after = round(time.monotonic() - self.delivery.started_at, 3)
+        # What a replay in sync code raises.
+        value: dict[str, Any] = {"classes": ["builtins:TimeoutError", "builtins:Exception"]}
+        if self._begun[name][0] == "gather":
+            value = {**(decode(stored) if stored else {"children": []}), "error": json.dumps(value), "final": True}
+
+        def store_failure() -> None:
+            text = json.dumps({**value, "cancelled_after": after, "turn": self.turns.get(name)})
+            self.write(name, state=FAILED, value=text)
+
+        return Failure(store_failure, task=asyncio.current_task(), pool_call=None)
+
+    def hand_back(self, call: AsyncCall, turn: Turn | None) -> None:
+        """Record that the code now gets the outcome of `call`: a stored one, which has a `turn`, or a new error."""
+        with self._lock:
+            self._turn = max(self._turn, turn or self._turn)
+            if call.failure is not None:
+                self._turn = self.turns[call.name] = (self._turn[0], self._turn[1] + 1)
+                self.failures.append(call.failure)
+
+    def turn_of(self, name: str) -> Turn | None:
+        """Return the place of a step's outcome among the others, or None if none is stored."""
+        stored = self.known_steps.get(name)
+        if stored is None or stored.finished_at is None:
+            return None
+        if stored.state == FAILED and (turn := decode(stored).get("turn")):  # An error is stored after it is raised.
+            return turn[0], turn[1]
+        return stored.finished_at.timestamp(), 0
+
+    def store_failures(self, failures: Collection[Failure]) -> None:
+        """Store those of these errors that are not stored yet. Either all are stored, or the run ends."""
+        with self._storing:
+            pending = [one for one in list(self.failures) if one in failures]
+            try:
+                for failure in pending:
+                    failure.store()
+                    self.failures.remove(failure)
+            except Exception as error:
+                self.stop_at_next_step(error)
+                raise
+
+    # --- storing steps --------------------------------------------------------------------------------
+
+    @property
+    def is_stopped(self) -> bool:
+        """Return whether the worker is stopping the job, which is never the outcome of a step."""
+        delivery, started = self.delivery, scope.current()
+        return delivery.superseded or delivery.discard or delivery.hand_back or bool(started and started.stopped)
 
     def check(self) -> None:
-        """Raise if the run is suspended, has lost its lease, was cancelled or has timed out."""
+        """Raise if the run has ended, is suspended or postponed, has lost its lease, was cancelled or has timed out."""
         delivery = self.delivery
         if delivery.halt is not None:
             raise delivery.halt
+        if self.has_ended:
+            raise Suspension("The run of the workflow has ended, so it cannot start another step.")
         if delivery.superseded:
             self._superseded()
         if delivery.discard or self._cancel_requested:
@@ -153,6 +248,8 @@ class WorkflowRun:
         # The job has caught its timeout, or this is one of its other threads. Every other reason to stop it is above.
         if (started := scope.current()) is not None and started.stopped:
             raise TaskTimeout("The task ran longer than its timeout, so it cannot start another step.")
+        if self._postponed is not None:
+            self.halt(self._postponed)
 
     def fence(self) -> None:
         """Lock the job's row, in a transaction that locks other rows before `write()`. Raises TaskSuperseded."""
@@ -201,7 +298,16 @@ class WorkflowRun:
             # Roll back the caller's transaction. The next run replays the stored value.
             self.halt(StepPending(0.0, AwaitedStep(step=name)))
         self._remember(name, written.step)
+        if name in self.retry_rows:
+            self.forget(self.retry_rows[name])
+        self.exhausted.discard(name)
         return written.step
+
+    def forget(self, name: str) -> None:
+        """Delete a waiting step. Raises TaskSuperseded. Locks: messages, steps."""
+        with transaction.atomic(using=database()):
+            self.fence()
+            store.forget(self.delivery.id, name)
 
     def reload(self, name: str) -> Checkpoint | None:
         """Read a step's row again, after a transaction whose outcome is unknown."""
@@ -231,33 +337,71 @@ class WorkflowRun:
             )
         return text
 
+    # --- ending the run -------------------------------------------------------------------------------
+
     def suspend(self, delay: float | None, key: str | None = None, *, step: str) -> NoReturn:
-        """End this run. The job runs again after `delay` seconds (None for no limit), or when `key` gets a message."""
+        """
+        End this run. The job runs again after `delay` seconds (None for no limit), or when `key` gets a message.
+
+        In an async call, this only parks the call, and the run ends once it has nothing else to do.
+        """
         seconds = MAX_DELAY_SECONDS if delay is None else min(max(delay, 0.0), MAX_DELAY_SECONDS)
-        self.halt(StepPending(seconds, AwaitedStep(step=step, key=key)))
+        pending = StepPending(seconds, AwaitedStep(step=step, key=key))
+        if current_call.get() is not None:
+            raise pending
+        self.halt(pending)
 
     def halt(self, reason: BaseException) -> NoReturn:
         """End this run with `reason`, even if the job's code catches it. The first reason decides the outcome."""
+        raise self.set_halt(reason)
+
+    def set_halt(self, reason: BaseException) -> BaseException:
+        """Do the same as `halt()`, but return the deciding reason instead of raising it."""
         with self._lock:
             if self.delivery.halt is None:
                 self.delivery.halt = reason
-        raise self.delivery.halt
+            return self.delivery.halt
 
-    @contextlib.contextmanager
-    def in_progress(self) -> Iterator[None]:
-        """Make `finish_running_steps()` wait for the block."""
-        self._in_progress.add(call := object())
-        try:
-            yield
-        finally:
-            self._in_progress.discard(call)
-
-    async def finish_running_steps(self) -> None:
-        """Wait until the concurrent async steps are stored. They would run again if the run ended before that."""
-        if current_step.get() is not None:  # The caller would wait for its own step.
+    def finish(self, error: BaseException | None) -> None:
+        """Wait for the steps in other threads. The executor calls this when the function returns, or raises `error`."""
+        self.has_ended = True
+        while self.in_flight and not (self.is_stopped and isinstance(error, INTERRUPTS)):
+            time.sleep(SIBLING_POLL_SECONDS)
+        if self.delivery.halt is not None or self._postponed is not None or self.is_stopped:
             return
-        while self._in_progress:  # noqa: ASYNC110  (The steps may run in other event loops.)
+        if error is None:
+            self.store_failures(seen_among(self.failures))
+        elif self.exhausted and snooze_seconds(error, 1) is None:
+            self.gives_up = True
+            for name in self.exhausted & self.retry_rows.keys():  # A redrive starts the count again.
+                self.forget(self.retry_rows[name])
+
+    async def afinish(self, error: BaseException | None) -> None:
+        """Do the same as `finish()` for an async job. Raise the reason if the run cancelled the job's task to end."""
+        self.has_ended = True
+        scheduler, task = self._schedulers.get(asyncio.get_running_loop()), asyncio.current_task()
+        if isinstance(error, GeneratorExit) or task is None:
+            return
+        is_own = scheduler is not None and scheduler.has_cancelled_main and task.uncancel() == 0
+        if scheduler is not None:
+            await scheduler.drain()
+        while self.in_flight and not self.is_stopped:  # noqa: ASYNC110  (These steps run in threads.)
             await asyncio.sleep(SIBLING_POLL_SECONDS)
+        if (self.exhausted if error else self.failures) and not self.is_stopped:
+            await sync_to_async(self.finish)(error)
+        if is_own and self.delivery.halt is not None:
+            raise self.delivery.halt from None
+
+    async def call(self, name: str, attempt: Callable[[AsyncCall], Awaitable[T]]) -> T:
+        """Await an async workflow call, as `Scheduler.call()` describes."""
+        loop, task = asyncio.get_running_loop(), asyncio.current_task()
+        assert task is not None
+        if current_step.get() is not None:  # begin() refuses the call, which must not wait for the step around it.
+            return await attempt(AsyncCall(self, name, task))
+        self.tasks.add(task)
+        if loop not in self._schedulers:
+            self._schedulers[loop] = Scheduler(self)
+        return await self._schedulers[loop].call(name, attempt)
 
     def _superseded(self) -> NoReturn:
         self.delivery.halt = TaskSuperseded("The job lost its lease and may be running in another worker.")
@@ -282,12 +426,11 @@ def current_run(function: str) -> WorkflowRun:
 
 
 async def in_thread(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
-    """Call a sync workflow function from async code. If it suspends the run, let concurrent steps finish first."""
-    try:
-        return await sync_to_async(function)(*args, **kwargs)
-    except Suspension:
-        await current_run(function.__name__).finish_running_steps()
-        raise
+    """Call a sync workflow function, whose first argument is the step's name, from async code."""
+    name = args[0] if args and isinstance(args[0], str) else ""
+    return await current_run(function.__name__).call(
+        name, lambda call: call.shielded(sync_to_async(function)(*args, **kwargs))
+    )
 
 
 def encode_value(value: Any, path: str) -> str:

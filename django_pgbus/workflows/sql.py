@@ -89,6 +89,11 @@ FENCE = Statement(
     locks=("messages",),
 )
 
+FORGET = Statement(
+    sql="DELETE FROM pgbus_steps WHERE job_id = %(job)s::bigint AND name = %(name)s::text AND state = 'waiting'",
+    locks=("steps",),
+)
+
 PURGE = Statement(
     sql="""
     WITH waits AS (

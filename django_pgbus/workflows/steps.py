@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import inspect
 import re
+import threading
 import time
 import uuid
 from collections.abc import Awaitable, Callable, Iterator
@@ -24,16 +25,17 @@ from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_s
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.tasks.compat import AnyTaskResult, TaskResult
-from django_pgbus.tasks.execution.awaiting import await_uncancelled
+from django_pgbus.tasks.execution import scope
 from django_pgbus.tasks.execution.backoff import try_later_in
 from django_pgbus.tasks.execution.executor import MAX_CONFLICT_TRIES
-from django_pgbus.tasks.execution.outcomes import Suspension, is_refusal
+from django_pgbus.tasks.execution.outcomes import is_refusal
 from django_pgbus.tasks.execution.reporting import masked, report_error
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS
-from django_pgbus.workflows import store
+from django_pgbus.workflows import retries, store
 from django_pgbus.workflows.chain_results import ChainResult
 from django_pgbus.workflows.errors import error_from_value, error_to_value
 from django_pgbus.workflows.run import WorkflowRun, current_run, current_step, decode
+from django_pgbus.workflows.scheduling import AsyncCall
 from django_pgbus.workflows.store import DONE, FAILED, Checkpoint
 
 T = TypeVar("T")
@@ -45,7 +47,7 @@ _RESULTS: Final = (TaskResult, ChainResult)
 _WRITE: Final = re.compile(r"\s*(INSERT|UPDATE|DELETE|MERGE)\b", re.IGNORECASE)
 
 
-def step(name: str, func: Callable[[], T], /, *, atomic: bool = False) -> T:
+def step(name: str, func: Callable[[], T], /, *, atomic: bool = False, max_attempts: int | None = None) -> T:
     """
     Call `func` and store its value, or return the value that an earlier run of this job stored under `name`.
 
@@ -54,29 +56,48 @@ def step(name: str, func: Callable[[], T], /, *, atomic: bool = False) -> T:
 
     If `func` returns the result of enqueue(), or a list of them, the step's value is the job id, or the list of ids.
     If the workflow catches an exception of `func` and begins another step, the exception is stored, and replays raise it.
+
+    With `max_attempts`, an exception suspends the job for the task's backoff, and `func` is then called again. Only the
+    last attempt's exception is raised, or one that the task does not retry. These attempts are not the job's. If the
+    workflow does not catch that exception, the job becomes a dead letter, and a redrive starts the count again.
     """
     _require_function(func)
+    _require_attempts(max_attempts)
     if inspect.iscoroutinefunction(func):
         raise WorkflowError(f"step({name!r}) got an async function. Use `await workflows.astep()` in an async task.")
     run = current_run("step")
-    stored = run.begin(name, "step")
-    if stored is None:
-        with _inside(run, name):
-            stored = _run_atomic(run, name, func) if atomic else _store(run, name, func())
+    run.in_flight.add(call := object())
+    try:
+        stored = run.begin(name, "step")
+        if stored is None:
+            if max_attempts is not None:
+                retries.await_backoff(run, name)
+            try:
+                with _inside(name):
+                    stored = _run_atomic(run, name, func) if atomic else _store(run, name, func())
+            except Exception as error:
+                _failed(run, name, error, max_attempts)
+                raise
+    finally:
+        run.in_flight.discard(call)
     return cast("T", _outcome(stored))
 
 
 @overload
-async def astep(name: str, func: Callable[[], Awaitable[T]], /) -> T: ...
+async def astep(name: str, func: Callable[[], Awaitable[T]], /, *, max_attempts: int | None = None) -> T: ...
 @overload
-async def astep(name: str, func: Callable[[], T], /, *, atomic: bool = False) -> T: ...
-async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False) -> Any:
+async def astep(name: str, func: Callable[[], T], /, *, atomic: bool = False, max_attempts: int | None = None) -> T: ...
+async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False, max_attempts: int | None = None) -> Any:
     """
     See step(). `func` is called in a thread. If it returns an awaitable, that is awaited in the event loop.
 
     With `atomic=True`, `func` must be sync, because Django has no async transactions.
+
+    A cancellation, as by asyncio.wait_for(), is stored like an error. A sync `func` cannot be cancelled once it has
+    started, so the step finishes and returns its value.
     """
     _require_function(func)
+    _require_attempts(max_attempts)
     if atomic and inspect.iscoroutinefunction(func):
         raise WorkflowError(f"astep({name!r}, atomic=True) needs a sync function, got an async one.")
     run = current_run("astep")
@@ -84,23 +105,39 @@ async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False) 
     def start() -> Checkpoint | Awaitable[Any]:
         if (stored := run.begin(name, "step")) is not None:
             return stored
-        with _inside(run, name):
-            if atomic:
-                return _run_atomic(run, name, func)
-            value = func()
-            return value if inspect.isawaitable(value) else _store(run, name, value)
+        if max_attempts is not None:
+            retries.await_backoff(run, name)
+        try:
+            with _inside(name):
+                if atomic:
+                    return _run_atomic(run, name, func)
+                value = func()
+                return value if inspect.isawaitable(value) else _store(run, name, value)
+        except Exception as error:
+            _failed(run, name, error, max_attempts)
+            raise
 
-    try:
-        with run.in_progress():
-            result = await sync_to_async(start)()
-            if not isinstance(result, Checkpoint):
-                with _inside(run, name):
-                    value = await _await_whole(run, result)
-                result = await _store_uncancelled(run, name, value)
-    except Suspension:
-        await run.finish_running_steps()
-        raise
-    return _outcome(result)
+    async def attempt(call: AsyncCall) -> Any:
+        result = await call.shielded(sync_to_async(start)())
+        if isinstance(result, Checkpoint):
+            return _outcome(result)
+        if call.cancelled is not None:
+            if inspect.iscoroutine(result):
+                result.close()
+            raise call.cancelled
+        try:
+            with _inside(name):
+                value = await _await_whole(run, result)
+            stored = await call.shielded(sync_to_async(_store)(run, name, value), always=True)
+        except Exception as error:
+            if max_attempts is None:
+                _failed(run, name, error, None)
+            else:
+                await call.shielded(sync_to_async(_failed)(run, name, error, max_attempts))
+            raise
+        return _outcome(stored)
+
+    return await run.call(name, attempt)
 
 
 def idempotency_key() -> str:
@@ -126,21 +163,34 @@ def _require_function(func: object) -> None:
         )
 
 
+def _require_attempts(max_attempts: object) -> None:
+    if max_attempts is None:
+        return
+    if not isinstance(max_attempts, int) or isinstance(max_attempts, bool):
+        raise TypeError(f"max_attempts must be an integer or None, got {type(max_attempts).__name__}.")
+    if max_attempts < 1:
+        raise ValueError(f"max_attempts must be at least 1, got {max_attempts}.")
+
+
 @contextlib.contextmanager
-def _inside(run: WorkflowRun, name: str) -> Iterator[None]:
+def _inside(name: str) -> Iterator[None]:
     token = current_step.set(name)
     try:
         yield
-    except (*INTERRUPTS, Snooze, WorkflowError):  # These concern the run, and are not the step's outcome.
-        raise
-    except Exception as error:
-        # A later step may belong to an `except` branch, which every replay must then take too. TryLater is never stored,
-        # because the step must run again.
-        if try_later_in(error) is None:
-            run.before_next_step(partial(_store_failure, run, name, error))
-        raise
     finally:
         current_step.reset(token)
+
+
+def _failed(run: WorkflowRun, name: str, error: Exception, max_attempts: int | None) -> None:
+    """Decide what a step's error means for the run. Return if the error is to be raised to the step's caller."""
+    if isinstance(error, WorkflowError) or error is run.delivery.halt:  # A mistake in the code repeats by itself.
+        return
+    if isinstance(error, (*INTERRUPTS, Snooze)) or try_later_in(error) is not None or run.is_stopped:
+        run.stop_at_next_step(error)  # These concern the run, and the step must run again.
+        return
+    if max_attempts is not None:
+        retries.retry_later(run, name, error, max_attempts)
+    run.before_next_step(partial(_store_failure, run, name, error))
 
 
 async def _await_whole(run: WorkflowRun, result: Awaitable[T]) -> T:
@@ -169,21 +219,12 @@ def _store(run: WorkflowRun, name: str, value: Any) -> Checkpoint:
 
 
 def _store_failure(run: WorkflowRun, name: str, error: Exception) -> None:
+    turn = run.turns.get(name)
     try:
-        text = run.encode(name, error_to_value(error))
+        text = run.encode(name, {**error_to_value(error), "turn": turn})
     except InvalidPayload:
-        text = _encoded(run, name, error_to_value(error, with_details=False))
+        text = _encoded(run, name, {**error_to_value(error, with_details=False), "turn": turn})
     _with_reconnects(partial(_write, run, name, text, atomic=False, state=FAILED))
-
-
-async def _store_uncancelled(run: WorkflowRun, name: str, value: Any) -> Checkpoint:
-    """Call `_store` in a thread. A cancellation is raised only after that, because the step's work is already done."""
-    storing = asyncio.ensure_future(sync_to_async(_store)(run, name, value))
-    try:
-        return await asyncio.shield(storing)
-    except asyncio.CancelledError:
-        await await_uncancelled(asyncio.gather(storing, return_exceptions=True))
-        raise
 
 
 def _encoded(run: WorkflowRun, name: str, value: Any) -> str:
@@ -213,6 +254,8 @@ def _with_job_ids(value: Any) -> Any:
 def _write(run: WorkflowRun, name: str, text: str, *, atomic: bool, state: str = DONE) -> Checkpoint:
     if run.delivery.cancel_seen:  # The function may have stopped early, and a redrive would replay its partial value.
         raise JobCancelled("The job was cancelled.")
+    if run.delivery.thread == threading.get_ident() and (started := scope.thread_state.scope) and started.stopped:
+        run.check()  # The function has caught the job's timeout, so the same applies.
     try:
         return run.write(name, state=state, value=text, atomic=atomic)
     except DatabaseError as error:
@@ -315,7 +358,7 @@ class Step:
     """
     A step of a workflow that has finished or is waiting. The repr omits the value, which may be sensitive.
 
-    kind: "step", "sleep", "receive" or "gather".
+    kind: "step", "sleep", "receive", "gather" or "on_cancel".
     value: None while the step waits, and if it failed.
     finished_at: None while the workflow waits at this step.
     timed_out: whether a receive ended without a message.

@@ -318,4 +318,4 @@ def test_an_async_step_that_has_returned_is_stored_although_it_is_cancelled():
 
     result = run_to_end(workflow, ascripted)
 
-    assert (result.return_value, stored(result)) == (True, {"a": 7})
+    assert (result.return_value, stored(result)) == (False, {"a": 7})  # A replay could not repeat the cancellation.

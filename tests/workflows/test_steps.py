@@ -417,7 +417,7 @@ def test_a_suspension_waits_for_concurrent_steps(together):
 
     async def slow():
         calls.append("started")
-        while current_job.get().halt is None:  # noqa: ASYNC110
+        while "nap" not in current_job.get().workflow.known_steps:  # noqa: ASYNC110
             await asyncio.sleep(0.001)
         await asyncio.sleep(0.02)
 

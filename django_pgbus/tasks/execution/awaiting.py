@@ -1,11 +1,13 @@
-"""Three ways to await a job's coroutine: with a timeout, until the job loses its lease, or ignoring cancellation."""
+"""Ways to await a job's coroutine: with its steps, with a timeout, while it has its lease, or ignoring cancellation."""
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections.abc import Awaitable, Callable, Iterable
 from concurrent.futures import Executor, Future
 from contextvars import ContextVar
+from types import CoroutineType
 from typing import Any, Final, TypeVar
 
 from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
@@ -16,6 +18,40 @@ T = TypeVar("T")
 
 # How often a coroutine that is awaited in a job thread checks that its job still has the lease.
 LEASE_POLL_SECONDS: Final = 0.05
+
+# The task that awaits the job's function. A workflow cancels it to suspend the run.
+main_task: Final[ContextVar[asyncio.Task[Any] | None]] = ContextVar("pgbus_main_task", default=None)
+
+
+async def await_with_steps(delivery: Delivery, call: Awaitable[T]) -> T:
+    """Await a job's coroutine. If the job is a workflow, also wait until its steps in flight are stored."""
+    token = main_task.set(asyncio.current_task())
+    try:
+        value = await call
+    except BaseException as error:
+        if delivery.workflow is not None:
+            await delivery.workflow.afinish(error)
+        raise
+    else:
+        if delivery.workflow is not None:
+            await delivery.workflow.afinish(None)
+        return value
+    finally:
+        with contextlib.suppress(ValueError):  # The garbage collector closes a coroutine in another context.
+            main_task.reset(token)
+
+
+def call_with_steps(delivery: Delivery, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> T:
+    """Call a job's sync function. If the job is a workflow, also wait until its steps in other threads are stored."""
+    try:
+        value = function(*args, **kwargs)
+    except BaseException as error:
+        if delivery.workflow is not None:
+            delivery.workflow.finish(error)
+        raise
+    if delivery.workflow is not None and type(value) is not CoroutineType:
+        delivery.workflow.finish(None)
+    return value
 
 
 def caught_cancellation() -> bool:

@@ -139,8 +139,11 @@ class JobRun:
         """
         Return whether `error` rules out a retry, because it is GiveUp or `retry_on` and `no_retry_on` exclude it.
 
-        An error that was raised before the job's function was called never rules out a retry.
+        An error that was raised before the job's function was called never rules out a retry. A workflow is not retried
+        either once a step has used its own `max_attempts`.
         """
+        if self.delivery.workflow is not None and self.delivery.workflow.gives_up:
+            return True
         return self.delivery.started and not self.runnable.policy.retries(error)
 
     def archive(self, success: Success) -> bool:
@@ -294,7 +297,7 @@ class Executor:
             # thread.
             if delivery.discard:
                 raise JobCancelled
-            return runnable.func(*positional, **call.kwargs)
+            return awaiting.call_with_steps(delivery, runnable.func, *positional, **call.kwargs)
         finally:
             # Clear `thread` before reading `interrupt`. A thread that cancels this job sets `interrupt` before reading
             # `thread`, so at least one of the two threads sees the other's write.
@@ -319,7 +322,8 @@ class Executor:
         with self._watch.awaiting(run.delivery, timeout, self._on_armed):
             async with scope.stoppable(timeout):
                 try:
-                    return await await_with_timeout(timeout, runnable.func(*positional, **call.kwargs))
+                    coroutine = awaiting.await_with_steps(run.delivery, runnable.func(*positional, **call.kwargs))
+                    return await await_with_timeout(timeout, coroutine)
                 finally:
                     if calls:
                         await await_uncancelled(awaiting.wait_for_running(calls))
@@ -332,6 +336,7 @@ class Executor:
         """
         timeout = run.runnable.policy.timeout
         remaining = None if timeout is None else max(0.0, run.call.began + timeout - time.monotonic())
+        coroutine = awaiting.await_with_steps(run.delivery, coroutine)
         with self._watch.awaiting(run.delivery, remaining, self._on_armed):
             return async_to_sync(await_while_leased)(
                 run.delivery, await_with_timeout(remaining, coroutine, declared=timeout)

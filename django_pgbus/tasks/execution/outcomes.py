@@ -193,7 +193,7 @@ def restarted(call: Call, successor: NewJob) -> Success:
 def snoozed(sender: type, call: Call, seconds: float, wait: AwaitedStep | None = None) -> Rescheduled | DeadLettered:
     """Return the outcome of a run that asked to continue after `seconds`, and send its signal."""
     if (left := seconds_left(call)) is not None and seconds >= left:
-        if left <= 0 or wait is None or wait.key is None:
+        if left <= 0 or wait is None or not (wait.key or any(key for _, key in wait.also)):
             return expire(sender, call)
         seconds = left  # A message may wake the job in time. Otherwise the job expires at its deadline.
     ended = time.monotonic()

@@ -13,6 +13,7 @@ from __future__ import annotations
 import inspect
 import sys
 import threading
+import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ProcessPoolExecutor, ThreadPoolExecutor
@@ -34,6 +35,49 @@ class _Origin(NamedTuple):
 
 class _ThisThread(threading.local):
     in_pool_code = False  # threads that start now belong to a pool
+    pool_call: PoolCall | None = None
+
+
+class PoolCall:
+    """A call that a job has submitted to a ThreadPoolExecutor. Workflows need to know who has read its exception."""
+
+    def __init__(self) -> None:
+        self.parent = current_pool_call()
+        self._submitted_at = time.monotonic()
+        self._running = threading.Lock()
+        self.has_raised = False
+        self.readers: dict[PoolCall | None, float] = {}  # who has read the future, and when
+
+    def run(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        """Make the call in this thread."""
+        before, _this_thread.pool_call = _this_thread.pool_call, self
+        with self._running:
+            try:
+                return function(*args, **kwargs)
+            except BaseException:
+                self.has_raised = True
+                raise
+            finally:
+                _this_thread.pool_call = before
+
+    def hides_error(self, timeout: float) -> bool:
+        """Return whether the call raises within `timeout` seconds, and the caller cannot have learnt that."""
+        if self._running.acquire(timeout=timeout):
+            self._running.release()
+        if not self.has_raised:
+            return False
+        if not (readers := self.readers.copy()):
+            return True
+        caller = current_pool_call()
+        if caller is None or caller._submitted_at > min(readers.values()):
+            return False
+        for reader in readers:  # A reader passes on what it knows to the calls that it works for.
+            informed = reader
+            while informed is not None and informed is not caller:
+                informed = informed.parent
+            if informed is caller:
+                return False
+        return True
 
 
 _this_thread: Final = _ThisThread()
@@ -63,6 +107,11 @@ def calling_job() -> Delivery | None:
     if origin.in_daemon and job not in _running and (_running or job.token not in list(_last_ended)):
         return None
     return job
+
+
+def current_pool_call() -> PoolCall | None:
+    """Return the call of a ThreadPoolExecutor that this thread is making for a job, or None."""
+    return _this_thread.pool_call
 
 
 def is_importing() -> bool:
@@ -104,6 +153,8 @@ def install() -> None:
     _wrap(ThreadPoolExecutor, "submit", _submit)
     _wrap(ProcessPoolExecutor, "submit", _call_pool)
     _wrap(Future, "add_done_callback", _add_callback)
+    _wrap(Future, "result", _read_future)
+    _wrap(Future, "exception", _read_future)
     _wrap(Pool, "__init__", _call_pool)
     _wrap(ApplyResult, "__init__", _create_result)
     for name in ("apply_async", "map", "map_async", "starmap", "starmap_async"):
@@ -161,9 +212,21 @@ def _call_pool(origin: _Origin, original: Any, /, *args: Any, **kwargs: Any) -> 
 
 
 def _submit(origin: _Origin, original: Any, executor: Any, function: Any, /, *args: Any, **kwargs: Any) -> Any:
-    if type(executor).__name__ != "InterpreterPoolExecutor":  # That executor pickles the call.
-        function = partial(_run_for, origin, function)
-    return _call_pool(origin, original, executor, function, *args, **kwargs)
+    if type(executor).__name__ == "InterpreterPoolExecutor":  # That executor pickles the call.
+        return _call_pool(origin, original, executor, function, *args, **kwargs)
+    call = PoolCall()
+    future = _call_pool(origin, original, executor, partial(_run_for, origin, call.run, function), *args, **kwargs)
+    future.pgbus_call = call
+    return future
+
+
+def _read_future(origin: _Origin, original: Any, future: Any, timeout: float | None = None) -> Any:
+    try:
+        return original(future, timeout)
+    finally:
+        if (call := getattr(future, "pgbus_call", None)) is not None and future.done():
+            call.readers.setdefault(current_pool_call(), time.monotonic())
+        del future  # The future holds its exception, whose traceback holds this frame.
 
 
 def _add_callback(origin: _Origin, original: Any, future: Any, fn: Any) -> Any:

@@ -1,0 +1,50 @@
+"""
+Decide whether a workflow's code may have seen the error of a step.
+
+An error is stored before the next step begins, because that step may belong to an `except` branch, which every replay
+must take too. The exception is an error that has ended its asyncio task or pool call, and that the caller cannot have
+read from it. That error is probably going to fail the attempt, and the retry must call the step's function again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from django_pgbus.tasks.execution import threads
+
+# How long an error that is still in another thread's pool call gets to leave it. After that, it counts as caught there.
+PROPAGATION_SECONDS: Final = 0.1
+
+# When an outcome reached the workflow's code: the time at which the last step finished, and the errors raised since.
+Turn = tuple[float, int]
+
+
+@dataclass(eq=False, slots=True, repr=False)
+class Failure:
+    """The error or cancellation of a step, which is not stored yet."""
+
+    store: Callable[[], object]
+    task: asyncio.Task[Any] | None = None  # the task that awaited the step, if it was async
+    pool_call: threads.PoolCall | None = field(default_factory=threads.current_pool_call)
+
+    def may_be_seen(self) -> bool:
+        """Return whether the calling code may know of the error. For a sync step's error, this can block briefly."""
+        if self.task is not None:
+            return not getattr(self.task, "_log_traceback", False)  # exception() would itself mark the error as read.
+        if self.pool_call is None or self.pool_call is threads.current_pool_call():
+            return True
+        return not self.pool_call.hides_error(PROPAGATION_SECONDS)
+
+
+def seen_among(failures: Sequence[Failure]) -> list[Failure]:
+    """
+    Return the failures that the calling code has moved past.
+
+    Code that catches the first error of several pool calls moves past the others too, although it never reads them.
+    """
+    seen = [one for one in failures if one.may_be_seen()]
+    joined = [one.pool_call.parent for one in seen if one.pool_call is not None and one.pool_call.has_raised]
+    return [one for one in failures if one in seen or (one.pool_call is not None and one.pool_call.parent in joined)]

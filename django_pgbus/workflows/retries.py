@@ -1,0 +1,69 @@
+"""
+Count the attempts of a step with `max_attempts`, and wait between them.
+
+The count and the end of the backoff are a row of their own, a waiting sleep, which exists only until the step has an
+outcome. The step's own row would not do, because a worker of 0.2.0 takes any such row for an outcome.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import time
+from dataclasses import replace
+
+from django.db import transaction
+
+from django_pgbus.conf import database
+from django_pgbus.postgres import retrying
+from django_pgbus.tasks.execution import backoff
+from django_pgbus.tasks.execution.runnable import Call, load
+from django_pgbus.workflows.run import MAX_NAME_LENGTH, WorkflowRun, decode
+from django_pgbus.workflows.store import WAITING
+
+
+def await_backoff(run: WorkflowRun, name: str) -> None:
+    """Suspend the run if the step has failed before and its next attempt is not due."""
+    if (row := run.steps.get(_row_name(name))) is not None:
+        run.retry_rows[name] = row.name
+        if (remaining := row.remaining or 0.0) > 0:
+            run.suspend(remaining, step=row.name)
+
+
+def retry_later(run: WorkflowRun, name: str, error: Exception, max_attempts: int) -> None:
+    """Count a failed attempt and suspend the run until the next one. Return if there is to be no other attempt."""
+    row_name = _row_name(name)
+    earlier = run.steps.get(row_name)
+    failures = 1 + (0 if earlier is None else decode(earlier)["failures"])
+    if failures >= max_attempts or (delay := _delay(run, error, failures)) is None:
+        run.exhausted.add(name)
+        return
+    run.allow_again(row_name)
+    run.register(row_name, "sleep", earlier)
+
+    def replace_row() -> None:
+        with transaction.atomic(using=database()):
+            run.forget(row_name)
+            run.write(row_name, state=WAITING, value=json.dumps({"failures": failures}), due=delay)
+
+    retrying(replace_row)
+    run.retry_rows[name] = row_name
+    run.suspend(delay, step=row_name)
+
+
+def _delay(run: WorkflowRun, error: Exception, failures: int) -> float | None:
+    """Return the task's backoff, whose function sees the step's count as `attempts`, or None if it rules out a retry."""
+    runnable = load(run.delivery)
+    if not runnable.policy.retries(error):
+        return None
+    call = Call(replace(run.delivery, attempts=failures), runnable, time.monotonic())
+    runnable.open(call, "")
+    subject = runnable.subject_of(call)
+    return backoff.delay(runnable.policy.backoff, error, subject, failures, path=run.delivery.task, scrub=call.scrub)
+
+
+def _row_name(name: str) -> str:
+    suffix = " (next attempt)"
+    if len(name) + len(suffix) > MAX_NAME_LENGTH:
+        name = hashlib.sha256(name.encode()).hexdigest()  # A shortened name could show part of a secret.
+    return name + suffix

@@ -1,0 +1,317 @@
+"""
+Coordinate the async workflow calls of one run, so that concurrent code takes the same path in every run.
+
+- Outcomes are handed back one at a time, in the order in which the steps first ended. A race keeps its winner.
+- A wait is *parked*: it does not return. Once the run has nothing else to do, it is suspended at all parked waits, and
+  the job's main task is cancelled. No `return_exceptions=True` can collect that.
+- A cancellation is a step's outcome like an error. A replay of that step waits until it is cancelled again.
+- A thread cannot be cancelled. A step that finishes anyway returns its value, and the next `await` is cancelled instead.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import math
+import time
+from collections.abc import Awaitable, Callable
+from contextvars import ContextVar
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+from asgiref.sync import sync_to_async
+
+from django_pgbus.jobs.outcomes import AwaitedStep
+from django_pgbus.tasks.execution.awaiting import main_task
+from django_pgbus.tasks.execution.outcomes import StepPending
+from django_pgbus.workflows.failures import Failure, Turn
+
+if TYPE_CHECKING:
+    from django_pgbus.workflows.run import WorkflowRun
+
+T = TypeVar("T")
+
+POLL_SECONDS: Final = 0.005
+# Iterations of the event loop in which an outcome reaches the code that awaits it. Each nested task takes two.
+SETTLE_ITERATIONS: Final = 12
+# How long tasks that await something other than a workflow call, such as a request, can put off a suspension.
+BUSY_GRACE_SECONDS: Final = 5.0
+# How much later than in the first run a replayed step may be cancelled. After that, it raises TimeoutError.
+CANCEL_GRACE_SECONDS: Final = 5.0
+_COORDINATING_MODULES: Final = ("asyncio.tasks", "asyncio.taskgroups", "asyncio.locks", "asyncio.queues")
+
+
+class StepCancelled(BaseException):
+    """The step must not run, because it is cancelled, or was cancelled `after` seconds into an earlier run."""
+
+    def __init__(self, after: float = 0.0) -> None:
+        self.after = after
+
+
+@dataclass(eq=False, slots=True, repr=False)
+class AsyncCall:
+    """One call of an async workflow function that has not returned."""
+
+    run: WorkflowRun
+    name: str
+    task: asyncio.Task[Any]
+    seen: list[Failure] = field(default_factory=list)  # the errors that its caller may know of
+    has_begun: bool = False
+    failure: Failure | None = None  # its own error, until the caller gets that
+    cancelled: asyncio.CancelledError | None = None
+    gate: asyncio.Future[None] | None = None  # what the call awaits while it is parked or waits for its turn
+    awaited: AwaitedStep | None = None
+    due: float = math.inf  # the monotonic time at which the wait is over
+    turn: Turn | None = None
+
+    async def shielded(self, work: Awaitable[T], *, always: bool = False) -> T:
+        """Await `work` to its end, and only note a cancellation. Unless `always`, give up if the worker stops the job."""
+        pending = asyncio.ensure_future(work)
+        while True:
+            try:
+                return await asyncio.shield(pending)
+            except asyncio.CancelledError as error:
+                self.cancelled = error
+                if pending.cancelled() or (not always and self.run.is_stopped):
+                    pending.cancel()
+                    raise
+
+    async def pause(self, until: Awaitable[object]) -> None:
+        """Await `until`, or note a cancellation."""
+        try:
+            await until
+        except asyncio.CancelledError as error:
+            self.cancelled = error
+
+
+current_call: Final[ContextVar[AsyncCall | None]] = ContextVar("pgbus_async_call", default=None)
+
+
+class Scheduler:
+    """The async calls that one run makes in one event loop."""
+
+    def __init__(self, run: WorkflowRun) -> None:
+        self._run = run
+        self._main = main_task.get()
+        self._active: dict[AsyncCall, None] = {}  # the calls that are going to return in this run, oldest first
+        self._held: set[AsyncCall] = set()  # replays that wait for their cancellation
+        self._parked: dict[AsyncCall, None] = {}
+        self._dealer: asyncio.Task[None] | None = None
+        self._watcher: asyncio.Task[None] | None = None
+        self._last_activity = time.monotonic()
+        self._has_interrupted = self.has_cancelled_main = False
+
+    async def call(self, name: str, attempt: Callable[[AsyncCall], Awaitable[T]]) -> T:
+        """Return the result of `attempt`, which runs the step `name`. A wait may be attempted several times."""
+        run, task = self._run, asyncio.current_task()
+        assert task is not None
+        call, cancels = AsyncCall(run, name, task), task.cancelling()
+        self._active[call] = None
+        token = current_call.set(call)
+        try:
+            if cancels or len(self._active) > 1 or self._parked or run.failures:
+                await call.pause(_settle())  # An error that nothing catches ends the run before this step begins.
+            call.seen = [one for one in list(run.failures) if one.task is not None and one.may_be_seen()]
+            try:
+                value = await self._attempt_until_ended(call, attempt)
+            except Exception:
+                await self._hand_back(call)
+                raise
+            await self._hand_back(call)
+            return value
+        except asyncio.CancelledError:
+            call.failure = run.cancellation(name) if call.has_begun else None
+            raise
+        finally:
+            current_call.reset(token)
+            self._active.pop(call, None)
+            self._last_activity = time.monotonic()
+            run.hand_back(call, self._turn_of(call))
+
+    async def _attempt_until_ended(self, call: AsyncCall, attempt: Callable[[AsyncCall], Awaitable[T]]) -> T:
+        run = self._run
+        while True:
+            try:
+                return await attempt(call)
+            except StepCancelled as earlier:
+                await self._await_cancellation(call, earlier.after)
+            except asyncio.CancelledError:
+                raise
+            except BaseException as error:
+                if run.delivery.halt is None and isinstance(error, StepPending):
+                    call.awaited, call.due = error.wait, time.monotonic() + error.seconds
+                elif run.has_ended:
+                    raise asyncio.CancelledError from None
+                elif run.delivery.halt is None or self._has_interrupted:
+                    raise
+            if call.cancelled is not None:
+                raise call.cancelled
+            await self._park(call)
+            run.allow_again(call.name)
+
+    async def _await_cancellation(self, call: AsyncCall, after: float) -> None:
+        if call.cancelled is not None:
+            return
+        del self._active[call]
+        self._held.add(call)
+        try:
+            await asyncio.sleep(after + CANCEL_GRACE_SECONDS)
+        finally:
+            self._held.discard(call)
+        raise TimeoutError(f"The step {call.name!r} was cancelled in an earlier run, so it is not run again.")
+
+    # --- handing outcomes back in order ---------------------------------------------------------------
+
+    async def _hand_back(self, call: AsyncCall) -> None:
+        """Wait for the call's turn. If its task was cancelled meanwhile, pass that on to the task's next `await`."""
+        while call in self._active and (len(self._active) > 1 or self._dealer is not None):
+            call.gate = asyncio.get_running_loop().create_future()
+            self._dealer = self._dealer or asyncio.create_task(self._deal())
+            await call.pause(call.gate)
+        if call.cancelled is not None:
+            if self._run.is_stopped or self._run.has_ended:
+                raise call.cancelled
+            asyncio.get_running_loop().call_soon(_cancel_again, call.task, call.task.cancelling())
+
+    async def _deal(self) -> None:
+        try:
+            while any(call.gate is not None for call in self._active):
+                first = min(self._active, key=lambda call: (self._turn_of(call) or (math.inf, 0), call.gate is None))
+                if first.gate is None or first.gate.done():  # Its thread is about to return a stored outcome.
+                    await asyncio.sleep(0.001)
+                    continue
+                del self._active[first]
+                first.gate.set_result(None)
+                await _settle()
+        finally:
+            self._dealer = None
+
+    def _turn_of(self, call: AsyncCall) -> Turn | None:
+        call.turn = call.turn or self._run.turn_of(call.name)
+        return call.turn
+
+    # --- waiting together -----------------------------------------------------------------------------
+
+    async def _park(self, call: AsyncCall) -> None:
+        """Return only if the wait's time passes while the run is still busy."""
+        del self._active[call]
+        self._parked[call] = None
+        self._last_activity = time.monotonic()
+        call.gate, call.turn = asyncio.get_running_loop().create_future(), None
+        self._watcher = self._watcher or asyncio.create_task(self._watch())
+        try:
+            await call.gate
+        finally:
+            del self._parked[call]
+            call.gate = None
+        self._active[call] = None
+
+    async def _watch(self) -> None:
+        run = self._run
+        try:
+            await _settle()
+            while self._parked and not run.has_ended:
+                if not self._is_busy():
+                    await self._interrupt()
+                elif run.delivery.halt is None:
+                    for call in self._parked:
+                        if call.due <= time.monotonic() and call.gate is not None and not call.gate.done():
+                            call.gate.set_result(None)
+                await asyncio.sleep(POLL_SECONDS)
+        finally:
+            self._watcher = None
+
+    def _is_busy(self) -> bool:
+        """Return whether the run can make progress without any of its parked waits ending."""
+        is_halted = self._run.delivery.halt is not None
+        if self._active or self._dealer or self._run.in_flight or (self._held and not is_halted):
+            return True
+        if is_halted and not self._has_interrupted:
+            return False
+        if any(call.gate is None or call.gate.done() for call in self._parked):
+            return True
+        if time.monotonic() - self._last_activity > BUSY_GRACE_SECONDS:
+            return False
+        waiting = {asyncio.current_task(), *(call.task for call in self._parked)}
+        return any(self._is_of_job(task) and _is_working(task) for task in asyncio.all_tasks() - waiting)
+
+    def _is_of_job(self, task: Any) -> bool:
+        if self._main is None:
+            return False
+        if hasattr(task, "get_context"):
+            return task.get_context().get(main_task) is self._main
+        return task is self._main or task in self._run.tasks  # Python 3.11 does not expose a task's context.
+
+    async def _interrupt(self) -> None:
+        """Suspend the run at the parked waits, unless it is already halted, and unwind the job's code."""
+        run, main = self._run, self._main
+        if run.delivery.halt is None and (seen := [one for one in run.failures if one.task and one.may_be_seen()]):
+            try:
+                await sync_to_async(run.store_failures)(seen)
+            except BaseException as error:
+                run.set_halt(error)
+            return  # The job's code may have moved on meanwhile.
+        if run.delivery.halt is None:
+            calls = sorted(self._parked, key=lambda call: call.due)
+            # A sleep comes first, because it must end before anything but a message can move the job.
+            first, *others = sorted((call.awaited for call in calls if call.awaited), key=lambda one: bool(one.key))
+            awaited = AwaitedStep(step=first.step, key=first.key, also=tuple((one.step, one.key) for one in others))
+            run.set_halt(StepPending(max(calls[0].due - time.monotonic(), 0.0), awaited))
+        assert run.delivery.halt is not None
+        is_first, self._has_interrupted = not self._has_interrupted, True
+        self._last_activity = time.monotonic()
+        calls = [call for call in self._parked if call.task is main]
+        if is_first and not calls and main is not None and main.get_loop() is asyncio.get_running_loop():
+            self.has_cancelled_main = main.cancel()
+            return
+        # Without a main task to cancel, or if that has caught the cancellation, raise in the waits themselves.
+        for call in calls or self._parked:
+            if call.gate is not None and not call.gate.done():
+                call.gate.set_exception(run.delivery.halt)
+
+    # --- the end of the run ---------------------------------------------------------------------------
+
+    async def drain(self) -> None:
+        """Wait until the steps in flight are stored, and cancel the waits. If the worker stops the job, cancel both."""
+        cancelled: set[asyncio.Task[Any] | None] = {asyncio.current_task()}
+        interruption = None
+        while self._active or self._held or self._parked:
+            is_stopped = interruption is not None or self._run.is_stopped
+            for call in itertools.chain(self._parked, self._held, self._active if is_stopped else ()):
+                if call.task not in cancelled:
+                    cancelled.add(call.task)
+                    call.task.cancel()
+            try:
+                await asyncio.sleep(0.001 if is_stopped or not self._active else POLL_SECONDS)
+            except asyncio.CancelledError as error:
+                interruption = error
+        if self._watcher is not None:
+            self._watcher.cancel()
+        if interruption is not None:
+            raise interruption
+
+
+async def _settle() -> None:
+    for _ in range(SETTLE_ITERATIONS):
+        await asyncio.sleep(0)
+
+
+def _cancel_again(task: asyncio.Task[Any], requests: int) -> None:
+    """Cancel `task`, unless the request was withdrawn, as `asyncio.timeout()` does at the end of its block."""
+    if not task.done() and task.cancelling() >= requests > 0:
+        task.uncancel()
+        task.cancel()
+
+
+def _is_working(task: asyncio.Task[Any]) -> bool:
+    """Return whether a task can run, or awaits something other than tasks, such as a timer, a socket or a thread."""
+    waiter = getattr(task, "_fut_waiter", None)
+    if waiter is None or waiter.done():
+        return True
+    if isinstance(waiter, asyncio.Task) or hasattr(waiter, "_children"):  # The latter comes from asyncio.gather().
+        return False
+    inner: Any = task.get_coro()
+    while hasattr(getattr(inner, "cr_await", None), "cr_frame"):
+        inner = inner.cr_await
+    frame = getattr(inner, "cr_frame", None)
+    return frame is None or frame.f_globals.get("__name__") not in _COORDINATING_MODULES or inner.__name__ == "sleep"
