@@ -167,3 +167,4 @@ TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}
 SHOP_HOME = Path(tempfile.gettempdir()) / "pgbus-test-shop"  # Tests that write files override this.
 SHOP_MAIL_FOLDER = str(SHOP_HOME / "mail")
 SHOP_GATEWAY_URL = "http://127.0.0.1:9"
+SHOP_GRACE_PERIOD = 0

@@ -85,6 +85,8 @@ else:
 SHOP_MAIL_FOLDER = _MAIL_FOLDER
 # The cron expression for mailing the previous day's sales figures (see shop/schedules.py).
 SHOP_DAILY_SALES_CRON = "0 6 * * *"
+# Seconds for which a new order can be cancelled before it is charged. A real shop would allow half an hour.
+SHOP_GRACE_PERIOD = env.float("SHOP_GRACE_PERIOD", default=1.0)
 # Seconds that an export sleeps after each order, so that you can watch its progress with a small file.
 SHOP_EXPORT_PAUSE = 0.02
 

@@ -4,7 +4,19 @@ from __future__ import annotations
 
 from django.contrib import admin
 
-from shop.models import AuditEntry, Customer, DayTotal, Order, Payment, Receipt, Run, SalesDay, StockMovement, Welcome
+from shop.models import (
+    AuditEntry,
+    Cancellation,
+    Customer,
+    DayTotal,
+    Order,
+    Payment,
+    Receipt,
+    Run,
+    SalesDay,
+    StockMovement,
+    Welcome,
+)
 
 
 @admin.register(Customer)
@@ -40,6 +52,16 @@ class ReceiptAdmin(admin.ModelAdmin):
     """Receipts that were emailed."""
 
     list_display = ("order", "sent_to", "sent_at")
+    list_select_related = ("order",)
+    search_fields = ("=order__order_id",)
+    raw_id_fields = ("order",)
+
+
+@admin.register(Cancellation)
+class CancellationAdmin(admin.ModelAdmin):
+    """Cancelled orders, with their refunds."""
+
+    list_display = ("order", "restocked", "refunded", "cancelled_at")
     list_select_related = ("order",)
     search_fields = ("=order__order_id",)
     raw_id_fields = ("order",)

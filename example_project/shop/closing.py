@@ -18,14 +18,14 @@ from django.conf import settings
 from django.db.models import Count, Q, Sum
 
 from django_pgbus import Batch
-from django_pgbus.models import Archived, DeadLetter
+from django_pgbus.models import Archived, DeadLetter, StoredStep
 from shop import receipts, rows, runs
 from shop.closing_events import add_events
 from shop.closing_ledger import add_ledger
 from shop.gateway import Gateway
 from shop.importing import Imported
 from shop.jobs import PATH, open_jobs
-from shop.models import Customer, Order, Payment, Receipt
+from shop.models import Cancellation, Customer, Order, Payment, Receipt
 from shop.orders import as_row
 from shop.table import Summary, describe_dead_letter
 from shop.tasks import MAX_GATEWAY_CALLS
@@ -78,8 +78,10 @@ def close(
     if again is not None:
         _add_second_import(summary, again)
     uncharged = {_order_of(letter) for letter in dead if letter.task == f"{PATH}charge_customer"}
+    cancelled = _add_cancellations(summary, gateway)
+    uncharged |= cancelled - {json.loads(text)["order"] for text in _results("charge_customer")}
     _add_customers(summary, uncharged)
-    stuck = {_order_of(letter) for letter in dead if letter.task not in ROW_TASKS}
+    stuck = cancelled | {_order_of(letter) for letter in dead if letter.task not in ROW_TASKS}
     _add_payments(summary, gateway, stuck)
     _add_receipts(summary, stuck)
     summary.reasons = [describe_dead_letter(letter) for letter in dead]
@@ -146,6 +148,20 @@ def _add_second_import(summary: Summary, again: Imported) -> None:
     summary.require("rows that a second import enqueued", again.enqueued, 0)
 
 
+def _add_cancellations(summary: Summary, gateway: Gateway) -> set[int]:
+    """Check the orders whose workflows were cancelled, for example in the admin, and return their numbers."""
+    jobs = Archived.objects.filter(task=f"{PATH}fulfil_order", outcome=Archived.Outcome.DISCARDED)
+    cancelled = {_order_of(job) for job in jobs}
+    collected = StoredStep.objects.filter(name="collected", state="done").values("job_id")
+    shipped = {_order_of(job) for job in jobs.filter(id__in=collected)}
+    refunds = dict(Cancellation.objects.values_list("order_id", "refunded"))
+    # A workflow that is cancelled before its first run has charged nothing, and has not registered `undo_order`.
+    due = {order: Decimal(gateway.charged.get(order, 0)) / 100 for order in cancelled - (shipped - refunds.keys())}
+    summary.add("orders cancelled", len(cancelled))
+    summary.require("refunds", dict.fromkeys(due, Decimal()) | refunds, due)
+    return cancelled
+
+
 def _add_customers(summary: Summary, uncharged: set[int]) -> None:
     kept = {each.customer_id: (each.orders_placed, each.spent, each.charged) for each in Customer.objects.iterator()}
     charged = Sum("amount", filter=~Q(order_id__in=uncharged), default=Decimal())
@@ -207,8 +223,8 @@ def _results(task: str) -> Iterator[str]:
     return done.values_list("result", flat=True).iterator()
 
 
-def _order_of(letter: DeadLetter) -> int:
-    return int(json.loads(letter.payload)["args"][0])
+def _order_of(job: Archived | DeadLetter) -> int:
+    return int(json.loads(job.payload)["args"][0])
 
 
 def _escaped(imported: Imported) -> str:

@@ -1,7 +1,7 @@
 """
 A simulated payment gateway. It runs locally, charges each order number only once, and sometimes fails.
 
-Two percent of requests fail. The failures are seeded by order number and request count, so they are reproducible. Half
+Two percent of charges fail. The failures are seeded by order number and request count, so they are reproducible. Half
 of them happen after the charge, like a lost response: the caller must retry without paying twice.
 """
 
@@ -26,6 +26,7 @@ class Gateway:
         self.latency = latency
         self.asked: Counter[int] = Counter()
         self.charged: dict[int, int] = {}
+        self.refunded: dict[int, int] = {}
         self.confirmed = 0
         self.failed = 0
         self._lock = threading.Lock()
@@ -49,6 +50,9 @@ class Gateway:
             if outcome < self.failures / 2:
                 self.failed += 1
                 return HTTPStatus.SERVICE_UNAVAILABLE, {"error": "try again"}
+            if order in self.refunded:  # The refund overtook a charge that was in flight.
+                self.failed += 1
+                return HTTPStatus.CONFLICT, {"error": f"order {order} was cancelled"}
             if self.charged.setdefault(order, cents) != cents:
                 return HTTPStatus.CONFLICT, {"error": f"order {order} was charged with another amount"}
             if outcome < self.failures:
@@ -56,6 +60,11 @@ class Gateway:
                 return HTTPStatus.GATEWAY_TIMEOUT, {"error": "charged, but the response was lost"}
             self.confirmed += 1
             return HTTPStatus.OK, {"reference": f"charge-{order}"}
+
+    def refund(self, order: int) -> tuple[HTTPStatus, dict[str, Any]]:
+        """Refund the order's charge, if there is one, and reject later charges for it."""
+        with self._lock:
+            return HTTPStatus.OK, {"cents": self.refunded.setdefault(order, self.charged.get(order, 0))}
 
 
 class _Server(ThreadingHTTPServer):
@@ -70,7 +79,10 @@ def _handler_of(gateway: Gateway) -> type[BaseHTTPRequestHandler]:
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
             asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-            status, answer = gateway.charge(int(asked["order"]), int(asked["cents"]))
+            if self.path == "/refunds":
+                status, answer = gateway.refund(int(asked["order"]))
+            else:
+                status, answer = gateway.charge(int(asked["order"]), int(asked["cents"]))
             body = json.dumps(answer).encode()
             self.send_response(status)
             self.send_header("Content-Type", "application/json")

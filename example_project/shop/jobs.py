@@ -24,8 +24,8 @@ NEXT = {
     ),
     "tasks.fulfil_order": ("handlers.audit",),
 }
-# The child jobs of `fulfil_order`. Their parent is unfinished while they run, so they are not counted separately.
-CHILDREN = (f"{PATH}charge_customer", f"{PATH}call_gateway")
+# The jobs that `fulfil_order` waits for. It is unfinished while they run, so they are not counted separately.
+CHILDREN = (f"{PATH}charge_customer", f"{PATH}call_gateway", f"{SHOP}carrier.collect_parcel")
 
 
 def steps(job: str) -> int:

@@ -1,8 +1,8 @@
 """
 The shop's models.
 
-Tasks write customers, orders, payments, receipts and run times. Event handlers write stock movements, daily sales,
-welcome emails and the audit log. The ledger's consumer groups write daily totals. Users start exports.
+Tasks write customers, orders, payments, receipts, cancellations and run times. Event handlers write stock movements, daily
+sales, welcome emails and the audit log. The ledger's consumer groups write daily totals. Users start exports.
 """
 
 from __future__ import annotations
@@ -93,6 +93,22 @@ class Receipt(models.Model):
 
     def __str__(self) -> str:
         return f"Receipt for order {self.order_id}"
+
+
+class Cancellation(models.Model):
+    """A cancelled order. Its payment and stock movement stay in the books, and this row offsets them."""
+
+    order = models.OneToOneField(Order, verbose_name=_("order"), on_delete=models.PROTECT, primary_key=True)
+    restocked = models.IntegerField(_("returned to stock"))
+    refunded = models.DecimalField(_("refunded"), max_digits=10, decimal_places=2)
+    cancelled_at = models.DateTimeField(_("cancelled at"), auto_now_add=True)
+
+    class Meta:
+        verbose_name = _("cancellation")
+        verbose_name_plural = _("cancellations")
+
+    def __str__(self) -> str:
+        return f"Cancellation of order {self.order_id}"
 
 
 class Run(models.Model):

@@ -13,7 +13,7 @@ from shop.models import Customer, Order, Payment
 
 
 class GatewayError(Exception):
-    """The gateway did not confirm the charge. It may still have charged, so retry with the same order number."""
+    """The gateway did not confirm the request. It may still have acted, so retry with the same order number."""
 
 
 def charge(order: Order) -> Decimal:
@@ -31,15 +31,24 @@ def charge(order: Order) -> Decimal:
 
 def request_charge(order: Order) -> str:
     """Request the charge and return the gateway's reference, or raise GatewayError. It is safe to retry."""
+    return _request("/charges", {"order": order.order_id, "cents": int(order.amount * 100)}, "reference")
+
+
+def request_refund(order: Order) -> Decimal:
+    """Refund whatever was charged for the order and return the amount, or raise GatewayError. It is safe to retry."""
+    return Decimal(_request("/refunds", {"order": order.order_id}, "cents")) / 100
+
+
+def _request(path: str, body: dict[str, int], field: str) -> str:
+    """Post to the gateway and return one field of its answer."""
     address = urlsplit(settings.SHOP_GATEWAY_URL)
     connection = http.client.HTTPConnection(address.netloc, timeout=10)
     try:
-        body = json.dumps({"order": order.order_id, "cents": int(order.amount * 100)})
-        connection.request("POST", "/charges", body, {"Content-Type": "application/json"})
+        connection.request("POST", path, json.dumps(body), {"Content-Type": "application/json"})
         response = connection.getresponse()
         answer = json.loads(response.read())
         if response.status == http.HTTPStatus.OK:
-            return str(answer["reference"])
+            return str(answer[field])
     except (OSError, http.client.HTTPException, ValueError, KeyError) as error:
         raise GatewayError(f"The gateway did not answer: {error!r}") from error
     finally:

@@ -16,15 +16,19 @@ The rows of a file form a batch (`importing.py`). When all its `import_order` jo
 
 from __future__ import annotations
 
+from datetime import timedelta
 from typing import Any, Final
 
+from django.conf import settings
+
 from django_pgbus import ensures_uniqueness, limits_concurrency, limits_rate, task, workflows
-from shop import events, orders, payments, receipts, reports, rows, runs, streams, warehouse
-from shop.models import Order
+from shop import carrier, events, orders, payments, receipts, reports, rows, runs, streams, warehouse
+from shop.models import Cancellation, Order
 
 MAX_GATEWAY_CALLS: Final = 4  # The gateway's limit on concurrent requests.
 GATEWAY_CALLS_PER_SECOND: Final = 200
 GATEWAY_BURST: Final = 50  # Calls that may start without a pause after an idle period.
+COLLECTION_TIMEOUT: Final = timedelta(days=3)
 
 
 def backoff_unless_invalid(error: BaseException, result: Any) -> float | None:
@@ -65,16 +69,30 @@ def write_order(row: dict[str, Any]) -> dict[str, Any]:
 
 @task(queue_name="workflows", backoff=short_backoff)
 def fulfil_order(order_id: int) -> dict[str, Any]:
-    """Charge an order, record the payment and mail the receipt."""
+    """Charge an order after its grace period, ship it, and mail the receipt with the tracking number."""
     # Code outside a step runs again whenever the job continues. That is safe here, because orders never change.
     order = Order.objects.select_related("customer").get(pk=order_id)
+    workflows.on_cancel("undo", (undo_order, [order_id]))
+    workflows.sleep("grace-period", order.written_at + timedelta(seconds=settings.SHOP_GRACE_PERIOD))
     if order.amount:
         # These two are child jobs instead of steps, because each has its own limits and retries.
         calls = [(charge_customer, [order_id, order.customer_id]), (call_gateway, [order_id])]
         _, reference = workflows.gather("charge", calls)
         workflows.step("record-payment", lambda: record_payment(order, reference), atomic=True)
-    mailed = workflows.step("send-receipt", lambda: receipts.send(order))
+    workflows.step("book-parcel", lambda: carrier.collect_parcel.enqueue(order_id, workflows.idempotency_key()))
+    tracking_number = workflows.receive("collected", key=carrier.message_key(order_id), timeout=COLLECTION_TIMEOUT)
+    workflows.withdraw_on_cancel("undo")  # The parcel has left, so its items cannot go back into stock.
+    mailed = workflows.step("send-receipt", lambda: receipts.send(order, tracking_number))
     return {"order": order_id, "mailed": mailed}
+
+
+@task(queue_name="gateway", max_attempts=10, backoff=short_backoff)
+def undo_order(order_id: int) -> None:
+    """Refund a cancelled order and return its items to stock."""
+    order = Order.objects.get(pk=order_id)
+    # Ask the gateway even without a recorded payment: the cancellation may have interrupted the charge.
+    refunded = payments.request_refund(order)
+    Cancellation.objects.get_or_create(order=order, defaults={"restocked": order.quantity, "refunded": refunded})
 
 
 def record_payment(order: Order, reference: str) -> None:

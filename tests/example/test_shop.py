@@ -26,6 +26,7 @@ from django.test import SimpleTestCase, TestCase, TransactionTestCase, override_
 from django.urls import reverse
 from shop import (
     bookkeeping,
+    carrier,
     closing,
     closing_events,
     events,
@@ -49,6 +50,7 @@ from shop.demo.progress import Progress
 from shop.gateway import Gateway
 from shop.models import (
     AuditEntry,
+    Cancellation,
     Customer,
     DayTotal,
     Order,
@@ -60,7 +62,7 @@ from shop.models import (
     Welcome,
 )
 
-from django_pgbus import Batch, Event, TaskSuperseded, publish, workflows
+from django_pgbus import Batch, Event, GiveUp, TaskSuperseded, cancel, publish, workflows
 from django_pgbus.events import claims
 from django_pgbus.events.handlers import handlers as declared
 from django_pgbus.models import (
@@ -72,6 +74,7 @@ from django_pgbus.models import (
     ProcessedEvent,
     StoredStep,
     UniquenessKey,
+    WorkflowMessage,
 )
 from django_pgbus.models import Batch as BatchRow
 from django_pgbus.streams.consumers import consumers
@@ -90,6 +93,7 @@ pytestmark = pytest.mark.extended
 
 GOOD = {"order_id": "17", "customer_id": "3", "placed_on": "1997-01-18", "quantity": "2", "amount": "29.73"}
 HEADER = "order_id,customer_id,placed_on,quantity,amount\n"
+SHIPPING = ("book-parcel", "collected", "send-receipt")
 SAMPLE = Path(rows.__file__).resolve().parents[1] / "orders_sample.csv"
 REAL = Path(os.environ.get("PGBUS_TEST_ORDERS") or SAMPLE.parents[2] / "shared" / "data" / "orders.csv")
 
@@ -347,7 +351,7 @@ class Steps(TestCase):
     def test_an_order_free_of_charge_goes_straight_to_its_receipt(self) -> None:
         orders.write(row(amount="0.00"))
         result = run_workflow(tasks.fulfil_order.enqueue(17))
-        assert [step.name for step in workflows.get_steps(result)] == ["send-receipt"]
+        assert [step.name for step in workflows.get_steps(result)] == ["undo", "grace-period", *SHIPPING]
         assert (Receipt.objects.count(), Payment.objects.count()) == (1, 0)
 
     def test_a_payment_is_recorded_once_however_often_it_is_asked_for(self) -> None:
@@ -371,14 +375,58 @@ class Steps(TestCase):
             result = run_workflow(tasks.fulfil_order.enqueue(17), raise_failures=False)
         assert (result.return_value["mailed"], len(result.errors), request_charge.call_count) == (True, 1, 1)
         assert Customer.objects.get().charged == Decimal("29.73")
-        assert [step.name for step in workflows.get_steps(result)] == ["charge", "record-payment", "send-receipt"]
+        names = [step.name for step in workflows.get_steps(result)]
+        assert names == ["undo", "grace-period", "charge", "record-payment", *SHIPPING]
+
+    def test_the_receipt_waits_for_the_carrier_whose_repeated_webhook_is_ignored(self) -> None:
+        orders.write(row(amount="0.00"))
+        with mock.patch("shop.carrier.handle_webhook"):
+            result = run_workflow(tasks.fulfil_order.enqueue(17))
+        assert (result.status, mail.outbox) == ("READY", [])
+        for _ in range(2):
+            carrier.handle_webhook("event-1", 17, "LP-4711")
+        assert run_workflow(result).status == "SUCCESSFUL"
+        assert "LP-4711" in mail.outbox[0].body
+        assert not WorkflowMessage.objects.exists()
+
+    @override_settings(SHOP_GRACE_PERIOD=60)
+    def test_an_order_cancelled_in_its_grace_period_is_restocked_and_never_charged(self) -> None:
+        orders.write(row())
+        result = tasks.fulfil_order.enqueue(17)
+        with Gateway(failures=0, latency=0) as gateway, override_settings(SHOP_GATEWAY_URL=gateway.url):
+            run_enqueued()
+            assert cancel(result.id)
+            run_enqueued()
+            with pytest.raises(payments.GatewayError):
+                payments.request_charge(Order.objects.get())
+        assert list(Cancellation.objects.values_list("restocked", "refunded")) == [(2, 0)]
+        assert (gateway.charged, jobs.open_jobs()) == ({}, {})
+
+    def test_an_order_cancelled_after_its_charge_is_refunded_once(self) -> None:
+        orders.write(row())
+        with Gateway(failures=0, latency=0) as gateway, override_settings(SHOP_GATEWAY_URL=gateway.url):
+            with mock.patch("shop.carrier.handle_webhook"):
+                assert cancel(run_workflow(tasks.fulfil_order.enqueue(17)).id)
+            run_enqueued()
+            assert Cancellation.objects.get().refunded == Decimal("29.73")
+            tasks.undo_order.call(17)
+        assert (gateway.refunded, Cancellation.objects.count(), Receipt.objects.count()) == ({17: 2973}, 1, 0)
+
+    def test_a_shipped_order_is_not_undone(self) -> None:
+        orders.write(row(amount="0.00"))
+        with mock.patch("shop.receipts.send", side_effect=GiveUp):
+            result = run_workflow(tasks.fulfil_order.enqueue(17), raise_failures=False)
+        call_command("pgbus", "cancel", result.id, stdout=StringIO())
+        assert (DeadLetter.objects.count(), jobs.open_jobs()) == (0, {})
 
     def test_a_waiting_workflow_and_its_children_count_once_towards_progress(self) -> None:
         orders.write(row())
         tasks.fulfil_order.enqueue(17)
         before = jobs.remaining_steps()
         run_enqueued("workflows")
-        assert set(jobs.open_jobs()) == {"shop.tasks.fulfil_order", *jobs.CHILDREN}
+        assert set(jobs.open_jobs()) == {
+            f"{jobs.PATH}{name}" for name in ("fulfil_order", "charge_customer", "call_gateway")
+        }
         assert jobs.remaining_steps() == before
 
     def test_a_failed_or_superseded_gateway_call_is_recorded_once(self) -> None:
@@ -402,8 +450,8 @@ class Steps(TestCase):
 
     def test_a_receipt_is_mailed_once(self) -> None:
         orders.write(row())
-        assert receipts.send(Order.objects.get())
-        assert not receipts.send(Order.objects.get())
+        assert receipts.send(Order.objects.get(), "TRACK-17")
+        assert not receipts.send(Order.objects.get(), "TRACK-17")
         assert Receipt.objects.get().sent_to == "customer-3@example.com"
         (letter,) = mail.outbox
         assert letter.message()["Message-ID"] == "<order-17@shop.example.com>"
@@ -411,7 +459,7 @@ class Steps(TestCase):
 
     def test_mails_are_counted_by_their_order(self) -> None:
         orders.write(row())
-        text = receipts.build_email(Order.objects.get()).message().as_bytes()
+        text = receipts.build_email(Order.objects.get(), "TRACK-17").message().as_bytes()
         with tempfile.TemporaryDirectory() as folder:
             (Path(folder) / "1.log").write_bytes(text + b"\n" + b"-" * 79 + b"\n" + text)
             assert receipts.mailed(Path(folder)) == {17: 2}
@@ -935,6 +983,13 @@ class ClosingTable(TestCase):
         assert "daily totals of recount" in problems
         assert "daily totals of totals" not in problems
 
+    def test_a_cancelled_order_without_its_refund_is_detected(self) -> None:
+        self.ended("charge_customer", '{"order": 17}')
+        cancel(tasks.fulfil_order.enqueue(17).id)
+        assert "refunds" in self.problems()
+        Cancellation.objects.create(order_id=17, restocked=2, refunded=Decimal("29.73"))
+        assert (self.problems(), self.values()["orders cancelled"]) == ("", "1")
+
     def test_a_job_that_still_waits_is_detected(self) -> None:
         tasks.fulfil_order.enqueue(17)
         assert "jobs still waiting: 1" in self.problems()
@@ -1030,6 +1085,7 @@ class Pages(TestCase):
             "order",
             "payment",
             "receipt",
+            "cancellation",
             "run",
             "stockmovement",
             "salesday",

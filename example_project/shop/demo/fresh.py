@@ -30,12 +30,15 @@ from django_pgbus.models import (
     StreamLog,
     UniquenessKey,
     Worker,
+    WorkflowMessage,
     WorkflowWait,
 )
 from django_pgbus.streams import logs
+from shop.carrier import KEY_PREFIX
 from shop.jobs import HANDLERS, SHOP, TITLE
 from shop.models import (
     AuditEntry,
+    Cancellation,
     Customer,
     DayTotal,
     Export,
@@ -50,7 +53,20 @@ from shop.models import (
 from shop.streams import ledger
 
 ADMIN = "admin"
-SHOP_MODELS = (Export, Run, AuditEntry, DayTotal, SalesDay, StockMovement, Welcome, Receipt, Payment, Order, Customer)
+SHOP_MODELS = (
+    Export,
+    Run,
+    AuditEntry,
+    DayTotal,
+    SalesDay,
+    StockMovement,
+    Welcome,
+    Cancellation,
+    Receipt,
+    Payment,
+    Order,
+    Customer,
+)
 TOPICS = "orders."
 
 
@@ -82,7 +98,8 @@ def empty_shop() -> None:
 
 
 def _delete_workflows() -> None:
-    """Delete the steps and waits of the shop's jobs, and the batches of their children."""
+    """Delete the steps and waits of the shop's jobs, their unread messages and the batches of their children."""
+    WorkflowMessage.objects.filter(key__startswith=KEY_PREFIX).delete()
     for job_model in (Message, Delayed, BlockedExecution, Archived, DeadLetter):
         ids = job_model.objects.filter(task__startswith=SHOP).values("id")
         steps = StoredStep.objects.filter(job_id__in=ids)
