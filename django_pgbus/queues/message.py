@@ -103,7 +103,9 @@ class Delivery:
     workflow: Any = field(default=None, repr=False)  # the `WorkflowRun`, once the job has called a workflow function
     halt: BaseException | None = field(default=None, repr=False)  # why a workflow function has ended this run
     has_compensations: bool = False  # this run has reached a call of on_cancel()
-    next_link: Any = field(default=None, repr=False)  # the `NewJob` that follows in a chain, once this run has returned
+    next_link: Any = field(
+        default=None, repr=False
+    )  # the `NewJob` that follows this job, in a chain or after restart()
 
     @property
     def queue(self) -> str:

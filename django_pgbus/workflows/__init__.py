@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from django_pgbus.workflows.chain_results import ChainResult, aget_chain, get_chain
     from django_pgbus.workflows.chains import Chain, chain, ignore_previous
     from django_pgbus.workflows.gathering import agather, gather
+    from django_pgbus.workflows.restarting import arestart, restart
     from django_pgbus.workflows.sending import asend, send
     from django_pgbus.workflows.steps import Step, aget_steps, astep, get_steps, idempotency_key, step
     from django_pgbus.workflows.waiting import areceive, asleep, receive, sleep
@@ -38,6 +39,7 @@ __all__ = [
     "aget_steps",
     "aon_cancel",
     "areceive",
+    "arestart",
     "asend",
     "asleep",
     "astep",
@@ -50,12 +52,13 @@ __all__ = [
     "ignore_previous",
     "on_cancel",
     "receive",
+    "restart",
     "send",
     "sleep",
     "step",
     "withdraw_on_cancel",
 ]
-_MODULES = ("steps", "waiting", "sending", "gathering", "chains", "chain_results", "cancelling")
+_MODULES = ("steps", "waiting", "sending", "gathering", "chains", "chain_results", "cancelling", "restarting")
 
 
 def __getattr__(name: str) -> Any:

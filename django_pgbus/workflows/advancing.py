@@ -2,13 +2,14 @@
 Advance a chain: build the job of its next link from the result of the current one, and enqueue it.
 
 `next_job` runs in the job's own thread, because it may import a task and call its key functions. The transaction that
-archives the job only inserts the link, with `enqueue_next`.
+archives the job only inserts the link, with `enqueue_next`. It inserts the successor of `restart()` in the same way.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 from django_pgbus.batches import counts
@@ -16,7 +17,8 @@ from django_pgbus.exceptions import InvalidKey, InvalidPayload
 from django_pgbus.jobs import create, document
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.end import end
-from django_pgbus.jobs.outcomes import AdmissionResult, EndedJob, NewJob
+from django_pgbus.jobs.outcomes import AdmissionResult, EndedJob, Enqueued, NewJob
+from django_pgbus.jobs.sql import TRACK_STARTED_JOBS
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.requirements import UNBOUND_RULES
@@ -50,7 +52,7 @@ def next_job(delivery: Delivery, result: str) -> NewJob | None:
 def _job_of(link: links.Link, chain: links.StoredChain, previous: Delivery, result: str) -> NewJob:
     args, kwargs = payload.decode(link.payload)
     call = payload.prepare([payload.decode_result(result), *args] if link.takes_result else args, kwargs)
-    id, task, context = chain.ids[chain.position], task_at(link.task), document.context_in(previous.payload)
+    id, task = chain.ids[chain.position], task_at(link.task)
     options = document.options_in(link.payload)
     if scrub := scrubber_of(previous):
         options = options._replace(sensitive=receiving_secrets(task, call.args, call.kwargs, scrub))
@@ -58,15 +60,10 @@ def _job_of(link: links.Link, chain: links.StoredChain, previous: Delivery, resu
         bound = create.link_constraints(with_sensitive(task, options.sensitive), call.args, call.kwargs)
     else:  # During a deploy, only other workers may know the task.
         bound = Constraints(requires=frozenset({UNBOUND_RULES} if link.limited else ()))
-    around = document.Document(
-        options={name: value for name, value in options._asdict().items() if value},
-        chain=links.encoded(chain),
-        context=json.dumps(context, separators=(",", ":")) if context else "",
-        trace=_trace_headers(previous, link, id),
-    )
+    around = document_after(previous, options, task=link.task, queue=link.queue, id=id)
     return NewJob(
         task=link.task,
-        payload=around.around(call.text),
+        payload=around._replace(chain=links.encoded(chain)).around(call.text),
         queue=link.queue,
         priority=link.priority,
         backend=link.backend,
@@ -83,28 +80,43 @@ def _due(link: links.Link) -> datetime | timedelta | None:
     return None if link.due_in is None else timedelta(seconds=link.due_in)
 
 
-def _trace_headers(delivery: Delivery, link: links.Link, id: int) -> dict[str, str]:
-    """Return the headers that the tracing hooks write for the next link, or else those of the current one."""
-    trace = tracing.Sending(operation="create", destination=link.queue, task=link.task)
+def document_after(
+    previous: Delivery, options: document.JobOptions, *, task: str, queue: str, id: int
+) -> document.Document:
+    """Return the document of a job that follows `previous`. It inherits the context, and continues the trace."""
+    context = document.context_in(previous.payload)
+    trace = tracing.Sending(operation="create", destination=queue, task=task)
     with tracing.sending(trace):
         trace.id = str(id)
-    return trace.headers or document.headers_in(delivery.payload)
+    return document.Document(
+        options={name: value for name, value in options._asdict().items() if value},
+        context=json.dumps(context, separators=(",", ":")) if context else "",
+        trace=trace.headers or document.headers_in(previous.payload),
+    )
 
 
 def enqueue_next(links: Mapping[int, NewJob]) -> list[tuple[NewJob, AdmissionResult]]:
     """
-    Enqueue the next link of each job that this transaction has archived. `links` is keyed by the archived job's id.
+    Enqueue the next link or successor of each job that this transaction has archived. `links` is keyed by that job's id.
 
-    If that job had a cancel request, its next link is archived as discarded instead, which ends the chain.
+    If that job had a cancel request, its next link is archived as discarded instead, which ends the chain or series.
 
     Locks: none.
     """
     if not links:
         return []
     stopped = _stop_cancelled(links)
-    # Jobs with the same due time share a statement. `next_job` keeps no rule that could refuse one.
+    # Jobs with the same due time share a statement.
     jobs = sorted((job for job in links.values() if job.id not in stopped), key=lambda job: str(job.due))
-    return list(zip(jobs, create.create(jobs, create.LINK), strict=True))
+    created = list(zip(jobs, create.create(jobs, create.LINK), strict=True))
+    for index, (job, outcome) in enumerate(created):
+        if not isinstance(outcome, Enqueued):  # Another job took a successor's new key after restart() had checked it.
+            waiting = replace(job, constraints=job.constraints.changed(lambda rule: rule.without_rejection()))
+            created[index] = waiting, create.create([waiting], create.LINK)[0]
+    for previous, job in links.items():
+        if document.slot_in(job.payload):  # A schedule with overlap="skip" also waits for the successor.
+            TRACK_STARTED_JOBS.count(job=previous, ids=[job.id])
+    return created
 
 
 def _stop_cancelled(links: Mapping[int, NewJob]) -> set[int]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from django.db import connection
 
-from django_pgbus import GiveUp, debounce, ensures_uniqueness, limits_concurrency, limits_rate, task, workflows
+from django_pgbus import GiveUp, Snooze, debounce, ensures_uniqueness, limits_concurrency, limits_rate, task, workflows
 
 SECRET = "s3cr3t-value"
 # What the parent's gather() runs, and how deep in atomic() blocks each run of a task was.
@@ -89,6 +89,12 @@ def previous(value):
 @task(queue_name="before")
 def parent():
     workflows.gather("children", children)
+
+
+@task(queue_name="before")
+def compensated():
+    workflows.on_cancel("undo", children[0])
+    raise Snooze(600)
 
 
 @task(sensitive=("token",))

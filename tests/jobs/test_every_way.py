@@ -6,10 +6,12 @@ import itertools
 import json
 import uuid
 from datetime import timedelta
+from unittest import mock
 
 import pytest
 from asgiref.sync import async_to_sync
 from django.db import connection
+from django.test import TestCase
 from django.utils import timezone
 
 from django_pgbus import Batch, cancel, enqueue_many, run_schedule, schedule, workflows
@@ -82,6 +84,22 @@ def as_child(task):
     run_enqueued("before")
 
 
+def on_cancel(task):
+    tasks.children[:] = [(task, [SECRET])]
+    workflow = tasks.compensated.enqueue()
+    run_enqueued("before")
+    with TestCase.captureOnCommitCallbacks(execute=True):
+        cancel(workflow)
+
+
+def by_restart(task):
+    id = int(task.enqueue(SECRET).id)
+    delivery = start(id)
+    with mock.patch.object(tasks, "run", workflows.restart):
+        inline._InlineExecutor().run_and_settle(delivery)
+    assert operations.find(id).state == "succeeded"
+
+
 def by_schedule(task):
     schedule("every-way", task, every=3600, args=[SECRET])
     run_schedule("every-way")
@@ -116,6 +134,8 @@ WAYS = {
     "schedule": by_schedule,
     "inbox": by_inbox,
     "redrive": by_redrive,
+    "on_cancel": on_cancel,
+    "restart": by_restart,
 }
 REFUSED = {
     "callback": {"unique", "alone", "limited", "limited_or_error", "paced"},
@@ -242,6 +262,8 @@ ENDINGS = [
 def cases():
     """Yield every option and way with all endings, and for the default tier a third of them with one ending each."""
     for number, (option, way) in enumerate(itertools.product(OPTIONS, WAYS)):
+        if (option, way) == ("transactional", "restart"):  # Such a task cannot call workflow functions.
+            continue
         if option in REFUSED.get(way, ()):
             yield pytest.param(option, way, [], id=f"{option}-{way}-refused")
             continue
@@ -278,7 +300,8 @@ def test_an_option_applies_and_leaves_nothing_behind(option, way, endings, annou
         assert_nothing_is_left()
         return
     WAYS[way](task)
-    (id,) = [int(result.id) for result in announced if result.task.func is task.func]
+    ids = [int(result.id) for result in announced if result.task.func is task.func]
+    (id,) = ids[1:] if way == "restart" else ids
     assert_applies(task, way, id)
     for ending in endings:
         tasks.depths.clear()
@@ -304,6 +327,7 @@ MUST_BE_EMPTY = (
     "processed_events",
     "batch_counts",
     "workflow_waits",
+    "compensations",
 )
 
 
@@ -314,7 +338,7 @@ def assert_applies(task, way, id):
     # A redriven job has no deadline, and is due at once.
     expires = 0 if way == "redrive" else task.expires or 0
     assert (options_in(found.payload).expires or 0) == pytest.approx(expires, rel=0.1)
-    delayed = (task.run_after and way != "redrive") or (task.debounce and way in DEBOUNCING_WAYS)
+    delayed = (task.run_after and way not in {"redrive", "restart"}) or (task.debounce and way in DEBOUNCING_WAYS)
     assert (found.state == "delayed") == bool(delayed)
     bound = constraints.read(found.constraints).rules
     assert [(rule.option, rule.key) for rule in bound] == [(r.option, "key") for r in task.rules if not r.merges_calls]

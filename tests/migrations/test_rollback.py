@@ -134,6 +134,18 @@ def test_work_that_needs_a_migration_keeps_it(number, work):
     assert refusing() == {number}
 
 
+@task
+def compensated():
+    workflows.on_cancel("undo", noop)
+    workflows.sleep("wait", 600)
+
+
+def test_a_registered_compensation_keeps_its_migration():
+    compensated.enqueue()
+    run_enqueued()
+    assert refusing() == {"0020", "0026"}
+
+
 def test_plain_and_finished_work_keeps_no_migration():
     noop.enqueue(Decimal(10))
     workflows.chain(noop, noop).enqueue()

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from unittest import mock
 
 import pytest
-from django.db import connection
+from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone, translation
 
@@ -21,6 +23,7 @@ from django_pgbus.tasks.execution import scope
 from django_pgbus.testing import run_workflow
 from django_pgbus.workflows import WorkflowError, compensations
 from tests import queueing
+from tests.queueing import COMMITTED
 from tests.sessions import execute
 from tests.workflows.families import SCRIPT, error_of, limited_parent, parent, run, script, start, state_of  # noqa: F401
 
@@ -284,3 +287,29 @@ def test_cancelling_another_workflow_gains_no_statement():
     with CaptureQueriesContext(connection) as queries:
         operations.cancel([int(job.id)])
     assert len([query for query in queries if "SAVEPOINT" not in query["sql"]]) == 4  # ready, running, delayed, parked
+
+
+@COMMITTED
+@pytest.mark.parametrize("commits", [True, False])
+def test_two_sweeps_enqueue_the_job_once(commits):
+    queues_sql.DISCARD_DELAYED.rows(ids=[int(start(order).id)])
+    enqueued, checked = threading.Event(), threading.Event()
+
+    def first():
+        try:
+            with transaction.atomic():
+                assert compensations.Unsettled().sweep() == 1
+                enqueued.set()
+                assert checked.wait(30)
+                transaction.set_rollback(not commits)
+        finally:
+            connection.close()
+
+    with ThreadPoolExecutor(1) as pool:
+        done = pool.submit(first)
+        assert enqueued.wait(30)
+        assert compensations.Unsettled().sweep() == 0
+        checked.set()
+        done.result()
+    assert compensations.Unsettled().sweep() == (not commits)
+    assert refunds() == [7]

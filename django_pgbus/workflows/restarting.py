@@ -1,0 +1,92 @@
+"""
+`restart()`: end a workflow, and continue its work in a new job that has no steps.
+
+The job's own thread builds the successor. Like the next link of a chain, it is inserted by the transaction that archives
+the job (`advancing.py`). That transaction has just deleted the job's uniqueness key, so a competing enqueue waits for it.
+"""
+
+from __future__ import annotations
+
+from typing import Any, NoReturn
+
+from django_pgbus.exceptions import WorkflowError
+from django_pgbus.jobs import document
+from django_pgbus.jobs.outcomes import KeyConflict, NewJob
+from django_pgbus.jobs.sql import ALLOCATE_IDS
+from django_pgbus.limits.uniqueness import keys
+from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks import payload, rules
+from django_pgbus.tasks.calls import check_arguments
+from django_pgbus.tasks.execution.outcomes import Restarting
+from django_pgbus.tasks.execution.runnable import scrubber_of
+from django_pgbus.tasks.lookup import find_task
+from django_pgbus.tasks.masking import receiving_secrets
+from django_pgbus.tasks.task import with_sensitive
+from django_pgbus.workflows import advancing
+from django_pgbus.workflows.children_sql import PARENTS
+from django_pgbus.workflows.run import current_run, in_thread
+
+
+def restart(*args: Any, **kwargs: Any) -> NoReturn:
+    """
+    End this job as successful, and enqueue a job of the same task with these arguments, in one transaction.
+
+    The job's return value is `{"restarted_as": id}`. The successor is due at once, and inherits the job's options, batch,
+    middleware context and uniqueness key. A link of a chain or a child of gather() cannot restart.
+
+    The attempt fails with JobNotUnique if the arguments give a different uniqueness key, and another job holds that key.
+    """
+    run = current_run("restart")
+    run.begin("restart()", "restart")
+    try:
+        _require_no_reader(run.delivery)
+        successor = _successor(run.delivery, payload.prepare(args, kwargs))
+    except Exception as error:  # The error is not stored, so a handler could take a path that a replay does not.
+        run.halt(error)
+    run.halt(Restarting(successor))
+
+
+async def arestart(*args: Any, **kwargs: Any) -> NoReturn:
+    """See restart()."""
+    await in_thread(restart, *args, **kwargs)
+
+
+def _require_no_reader(job: Delivery) -> None:
+    """Refuse a job whose result is passed on, since the receiver would get it before the work is done."""
+    if document.has_chain(job.payload):
+        role = "a link of a chain"
+    elif (job.batch is not None or job.errors) and any(row.parent for row in PARENTS.rows(ids=[job.id])):
+        role = "a child of gather()"
+    else:
+        return
+    raise WorkflowError(
+        f"restart() was called in {role}, which must return its own result. Enqueue the task as a separate job, and "
+        "let it report with send()."
+    )
+
+
+def _successor(job: Delivery, call: payload.Payload) -> NewJob:
+    task = find_task(job.task)
+    check_arguments(task, call.args, call.kwargs)
+    options = document.options_in(job.payload)._replace(due_in=None, due_at=None)
+    if scrub := scrubber_of(job):
+        received = receiving_secrets(task, call.args, call.kwargs, scrub)
+        options = options._replace(sensitive=tuple(dict.fromkeys((*options.sensitive, *received))))
+    bound = rules.bind(with_sensitive(task, options.sensitive), call.args, call.kwargs)
+    if (key := bound.exclusive) and key.is_held_from_enqueue:
+        holder = keys.holders([key.key]).get(key.key, job.id)
+        if holder != job.id:
+            raise KeyConflict(key=key.label, secret_key=key.key, holder=holder).error(f"The successor of {job.task}")
+    [(id, _, _)] = ALLOCATE_IDS.tuples(count=1)
+    slot = document.slot_in(job.payload)
+    around = advancing.document_after(job, options, task=job.task, queue=job.queue, id=id)
+    return NewJob(
+        task=job.task,
+        payload=around._replace(slot=slot.isoformat() if slot else "").around(call.text),
+        queue=job.queue,
+        priority=job.priority,
+        backend=job.backend,
+        constraints=bound.changed(lambda rule: rule if rule.is_held_from_enqueue else rule.without_rejection()),
+        batch=job.batch,
+        id=id,
+    )
