@@ -1158,7 +1158,7 @@ PURGE_DEAD_LETTERS = Statement(
           AND NOT EXISTS (SELECT FROM pgbus_compensations WHERE job_id = letter.id AND NOT is_dead OFFSET 0)
         ORDER BY died_at
         LIMIT %(limit)s::int
-        FOR UPDATE SKIP LOCKED
+        FOR UPDATE OF letter SKIP LOCKED
     ))
     RETURNING id
     """,

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
+from collections.abc import Callable, Iterator
+
 from asgiref.sync import sync_to_async
 
 from django_pgbus.exceptions import JobCancelled, TaskTimeout, WorkflowError
@@ -16,7 +19,7 @@ from django_pgbus.tasks.masking import receiving_secrets
 from django_pgbus.tasks.task import with_sensitive
 from django_pgbus.workflows import compensations, store
 from django_pgbus.workflows.calls import CallLike, checked_call
-from django_pgbus.workflows.run import WorkflowRun, current_run, current_step, encode_value, in_thread
+from django_pgbus.workflows.run import WorkflowRun, current_run, current_step, decode, encode_value, in_thread
 
 KIND = "on_cancel"
 
@@ -31,15 +34,9 @@ def on_cancel(name: str, call: CallLike) -> None:
     run = current_run("on_cancel")
     delivery = run.delivery
     delivery.has_compensations = True
-    is_on_its_path = not _was_stopped(run) and current_step.get() is None
-    try:
+    with _even_if_stopped(run, lambda: _register_late(run, name, call)):
         if run.begin(name, KIND) is not None:
             return
-    except (JobCancelled, TaskTimeout, WorkerStopping):
-        # The step before this call has done its work, which must be undone although the run ends here.
-        if is_on_its_path and name not in run.steps:
-            _register_late(run, name, _job_of(run, call))
-        raise
     job = _job_of(run, call)
 
     def register() -> None:
@@ -64,9 +61,6 @@ def withdraw_on_cancel(name: str) -> None:
     Inside an atomic step, the job is withdrawn if and only if the step is stored.
     """
     run = current_run("withdraw_on_cancel")
-    # A cancel request that the workflow has not seen must not stop this call, since the work before it is done.
-    if _was_stopped(run):
-        run.check()
     if not isinstance(name, str) or (step := run.steps.get(name)) is None or step.kind != KIND:
         raise WorkflowError(
             f"withdraw_on_cancel() expects the name of an earlier on_cancel() of this job, got {name!r}."
@@ -76,18 +70,40 @@ def withdraw_on_cancel(name: str) -> None:
         run.fence()
         compensations.withdraw(run.delivery.id, name)
 
-    if step.value is not None and '"withdrawn"' not in step.value:
-        atomically(withdraw)
+    if "withdrawn" in decode(step):
+        return
+    if current_step.get() is None:
+        # Beginning a step stores the errors that the code has caught, so a replay also reaches this call.
+        with _even_if_stopped(run, lambda: atomically(withdraw)):
+            run.begin(label := f"withdraw_on_cancel({step.number})", "withdraw_on_cancel")
+        run.allow_again(label)
+    atomically(withdraw)
 
 
 async def awithdraw_on_cancel(name: str) -> None:
     """See withdraw_on_cancel()."""
-    await sync_to_async(withdraw_on_cancel)(name)
+
+    def awithdraw_on_cancel() -> None:  # `in_thread` would take `name` for the name of this call's step.
+        withdraw_on_cancel(name)
+
+    await (in_thread(awithdraw_on_cancel) if current_step.get() is None else sync_to_async(awithdraw_on_cancel)())
 
 
-def _was_stopped(run: WorkflowRun) -> bool:
-    """Return whether the job's code has been told to stop. It then runs a handler that other runs may not."""
-    return run.delivery.halt is not None or run.delivery.cancel_seen
+@contextlib.contextmanager
+def _even_if_stopped(run: WorkflowRun, action: Callable[[], None]) -> Iterator[None]:
+    """
+    Call `action` if the block is the first to learn that the run must stop, because the step before it has done its work.
+
+    Code that was already told to stop, or has caught an error that is not stored, is in a handler that a replay may skip.
+    """
+    delivery = run.delivery
+    is_first = delivery.halt is None and not delivery.cancel_seen and current_step.get() is None
+    try:
+        yield
+    except (JobCancelled, TaskTimeout, WorkerStopping):
+        if is_first and not run.failures:
+            action()
+        raise
 
 
 def _job_of(run: WorkflowRun, given: CallLike) -> NewJob:
@@ -106,8 +122,11 @@ def _shown(job: NewJob) -> str:
     return encode_value({"task": job.task}, "result")
 
 
-def _register_late(run: WorkflowRun, name: str, job: NewJob) -> None:
+def _register_late(run: WorkflowRun, name: str, call: CallLike) -> None:
     """Register a job in a run that may not begin another step."""
+    if name in run.steps:
+        return
+    job = _job_of(run, call)
     number = max((step.number for step in list(run.steps.values())), default=0) + 1
 
     def register() -> None:

@@ -48,7 +48,11 @@ def restart(*args: Any, **kwargs: Any) -> NoReturn:
 
 async def arestart(*args: Any, **kwargs: Any) -> NoReturn:
     """See restart()."""
-    await in_thread(restart, *args, **kwargs)
+
+    def arestart() -> NoReturn:  # `in_thread` would take the first argument for the name of a step.
+        restart(*args, **kwargs)
+
+    await in_thread(arestart)
 
 
 def _require_no_reader(job: Delivery) -> None:

@@ -12,7 +12,7 @@ from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone, translation
 
-from django_pgbus import GiveUp, InvalidPayload, Limit, Unique, cancel, task, workflows
+from django_pgbus import GiveUp, InvalidPayload, Limit, Snooze, TryLater, Unique, cancel, task, workflows
 from django_pgbus.jobs import create, operations, recover
 from django_pgbus.jobs.document import context_in
 from django_pgbus.models import Compensation, Message
@@ -58,6 +58,12 @@ async def async_order():
     await workflows.aon_cancel("release", (refund, [8]))
     await workflows.awithdraw_on_cancel("release")
     await workflows.areceive("paid", key="paid")
+
+
+@task
+async def async_cancelled_order():
+    await workflows.astep("charge", lambda: cancel(scope.running_job().id))
+    await workflows.aon_cancel("refund", (refund, [7]))
 
 
 @task
@@ -156,6 +162,10 @@ def cancel_during_the_step_before():
     start(lambda: (workflows.step("charge", lambda: cancel(scope.running_job().id)), order()))
 
 
+def cancel_during_the_async_step_before():
+    assert state_of(run_workflow(async_cancelled_order.enqueue(), raise_failures=False)) == {"discarded"}
+
+
 @pytest.mark.parametrize(
     "ending",
     [
@@ -171,6 +181,7 @@ def cancel_during_the_step_before():
         expire_while_waiting,
         cancel_async,
         cancel_during_the_step_before,
+        cancel_during_the_async_step_before,
     ],
 )
 def test_the_job_is_enqueued_once(ending):
@@ -244,6 +255,31 @@ def test_an_atomic_step_withdraws_the_job_only_if_it_is_stored(fails):
     run("default")
     assert cancel(job)
     assert refunds() == [7] * fails
+
+
+def test_a_cancel_during_the_step_before_does_not_prevent_the_withdrawal():
+    def body():
+        workflows.on_cancel("refund", (refund, [7]))
+        workflows.step("ship", lambda: cancel(scope.running_job().id))
+        workflows.withdraw_on_cancel("refund")
+
+    assert (state_of(start(body)), refunds()) == ({"discarded"}, [])
+
+
+@pytest.mark.parametrize(("error", "stored", "refunded"), [(ValueError(), True, []), (TryLater(60), False, [7])])
+def test_a_handler_withdraws_the_job_only_if_a_replay_reaches_it(error, stored, refunded):
+    def body():
+        workflows.on_cancel("refund", (refund, [7]))
+        try:
+            workflows.step("charge", mock.Mock(side_effect=error))
+        except Exception:
+            workflows.withdraw_on_cancel("refund")
+            raise Snooze(60) from None
+
+    job = start(body)
+    assert any(step.failed for step in workflows.get_steps(job)) == stored
+    assert cancel(job)
+    assert refunds() == refunded
 
 
 def test_a_suspension_does_not_withdraw_the_job():
