@@ -33,6 +33,7 @@ from django_pgbus.models import Batch as BatchRow
 from django_pgbus.queues.message import Level
 from django_pgbus.queues.sweeps import purge_archive
 from django_pgbus.tasks import lifecycle
+from django_pgbus.testing import run_workflow
 from django_pgbus.workflows import ChildFailed, WorkflowError, gathering, waking
 from django_pgbus.workflows.calls import checked_call
 from django_pgbus.workflows.sweeps import ChildCanceller
@@ -48,6 +49,7 @@ from tests.workflows.families import (
     error_of,
     finished,
     limited_parent,
+    parent,
     run,
     script,  # noqa: F401
     start,
@@ -301,6 +303,15 @@ def test_a_redriven_parent_reads_its_children_again_after_a_failed_attempt():
     SCRIPT["body"] = gathers
     make_due(int(job.id))
     assert finished(job) == [1]
+
+
+def test_reading_a_failure_again_does_not_restart_the_attempts():
+    SCRIPT["broken"] = [1]
+    job = start(lambda: catching(echoes(1))() / 0, parent.using(max_attempts=2))
+    for _ in range(4):
+        run()
+        make_due(int(job.id))
+    assert state_of(job) == {"dead"}
 
 
 def failing_generator():
@@ -579,3 +590,21 @@ def debounced(value):
 
 def test_children_are_not_debounced():
     assert finished(start([(debounced, [1]), (debounced, [2])])) == [1, 2]
+
+
+@task
+def sleeps_for_a_day():
+    workflows.sleep("pause", timedelta(days=1))
+
+
+@task
+def waits_for_an_hour():
+    try:
+        return workflows.gather("all", [(echo, [1]), sleeps_for_a_day], timeout=3600)
+    except ChildFailed as error:
+        return [error.results, [one.state for one in error.failures]]
+
+
+def test_run_workflow_can_skip_to_the_timeout():
+    result = run_workflow(waits_for_an_hour.enqueue(), time_out=["all"])
+    assert result.return_value == [[1, None], ["timed_out"]]
