@@ -210,11 +210,22 @@ def test_a_job_may_crash_its_process_once_more_than_it_has_attempts():
         ([claims(1), enters(3, "parked", 2, 1, "key")], {"attempts"}),
         ([claims(1), enters(3, "parked", 2, 0, "key")], set()),
         ([claims(1), enters(3, "parked", 3, 0, "key")], {"deliveries"}),
+        ([claims(1), enters(3, "dead", 1, 1), enters(4, "line", 2, 0)], set()),
+        ([claims(1), enters(3, "dead", 1, 1), enters(4, "line", 1, 1)], {"deliveries", "attempts"}),
     ],
 )
 def test_each_transition_changes_deliveries_and_attempts_as_expected(steps, wrong):
     books = records(moves={1: [enters(), *steps]}, runs=[run(2, 2.5, "failed")])
     assert red(books) & {"deliveries", "attempts"} == wrong
+
+
+@pytest.mark.parametrize(
+    ("finished_steps", "attempts", "wrong"),
+    [({(1, 2)}, 1, False), ({(1, 2)}, 2, True), ({(1, 1)}, 1, True), ({(1, 1)}, 2, False)],
+)
+def test_only_a_run_that_finished_a_step_restarts_the_attempt_count(finished_steps, attempts, wrong):
+    moves = [enters(0, "line", 1, 1), claims(1, 2, 2), enters(3, "delayed", 2, attempts, "retry")]
+    assert ("attempts" in red(records(moves={1: moves}, finished_steps=finished_steps))) is wrong
 
 
 def test_an_attempt_that_counts_as_failed_was_a_failed_run():

@@ -19,6 +19,10 @@ from tools.chaos.causes import Causes
 from tools.chaos.checks import check
 from tools.chaos.faults import Faults
 from tools.chaos.fleet import APPS, LEASE, PROCESSES, Fleet
+from tools.chaos.orders import checks as order_checks
+from tools.chaos.orders import reading as order_reading
+from tools.chaos.orders import sending as order_sending
+from tools.chaos.orders import tables as order_tables
 from tools.chaos.producers import KINDS, Producer
 from tools.chaos.recording import patiently
 from tools.chaos.samples import Sampler
@@ -28,9 +32,10 @@ from tools.chaos.workflows import checks as workflow_checks
 from tools.chaos.workflows import reading, sending
 from tools.chaos.workflows import tables as workflow_tables
 
-OPEN: Final = """
+# A dead order is open, because the operator will redrive or discard it.
+OPEN: Final = f"""
     SELECT (SELECT count(*) FROM pgbus_messages) + (SELECT count(*) FROM pgbus_delayed)
-         + (SELECT count(*) FROM pgbus_blocked_executions)
+         + (SELECT count(*) FROM pgbus_blocked_executions) + ({order_tables.COUNT_DEAD_ORDERS})
 """
 BACKLOG: Final = 600  # jobs: producers slow down
 WHOLE_DECK_FROM: Final = 300.0  # seconds: a run so long goes on until each fault has happened
@@ -94,7 +99,7 @@ class Chaos:
     def run(self) -> Found:
         """Run the plan and return the result."""
         began = time.monotonic()
-        execute(tables.CREATE + workflow_tables.CREATE)
+        execute(tables.CREATE + workflow_tables.CREATE + order_tables.CREATE)
         events.declare()
         self.schedules = schedules.Schedules(enabled="schedules" in self.plan.kinds)
         wanted = self.plan.stream_producers if "streams" in self.plan.kinds else 0
@@ -102,13 +107,18 @@ class Chaos:
         sampler = Sampler(self.server.postgres.dsn, self.fleet.children, self.starved.append)
         producers = self._producers()
         everybody = [*producers, *self.streams.producers]
-        messenger = sending.Messenger(self.plan.seed, self.server.settings)
+        # These go on after the producers have stopped, because waiting workflows depend on them.
+        attendants: list[Sender] = [sending.Messenger(self.plan.seed, self.server.settings)]
+        if "orders" in self.plan.kinds:
+            attendants.append(order_sending.Operator(self.plan.seed, self.server.settings))
         try:
             self.fleet.begin()
             sampler.start()
             time.sleep(1.0)
             sending.send_one_of_each(Random(self.plan.seed), self.plan.kinds)
-            for producer in (*everybody, messenger):
+            if "orders" in self.plan.kinds:
+                order_sending.send_one_of_each(Random(self.plan.seed))
+            for producer in (*everybody, *attendants):
                 producer.start()
             self.inject_faults(producers)
             _end(everybody)
@@ -116,15 +126,15 @@ class Chaos:
             self.faults.calm()
             self.schedules.end(self.plan.patience, self.faults.revive)
             unsettled = self.settle()
-            _end([messenger])
+            _end(attendants)
             time.sleep(QUIET)
             sampler.wait_for_job_sessions_to_close()
             sampler.stopping.set()
             sampler.join(10)
-            self.read(producers, messenger, sampler, unsettled)
+            self.read(producers, attendants, sampler, unsettled)
             self.found.wrong["workers"] = self.faults.wrong + self.fleet.stop()
         finally:
-            _end([*everybody, messenger])
+            _end([*everybody, *attendants])
             sampler.stopping.set()
             self.fleet.close()
         self.found.seconds = time.monotonic() - began
@@ -197,19 +207,19 @@ class Chaos:
             time.sleep(0.1)
         return left
 
-    def read(self, producers: list[Producer], messenger: Sender, sampler: Sampler, unsettled: int) -> None:
+    def read(self, producers: list[Producer], attendants: list[Sender], sampler: Sampler, unsettled: int) -> None:
         """Read the records and check them."""
         execute(tables.INDEXES)
         execute(tables.END_CANCELLED_RUNS)
         with transaction.atomic():  # one snapshot: workers may be at it still
             execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
-            self._check(producers, messenger, sampler)
+            self._check(producers, attendants, sampler)
         found = self.found
         found.seen = {
             "unsettled": unsettled,
             "workers started again": self.faults.revived,
             "lost connections of producers": sum(producer.lost_connections for producer in producers),
-            "kinds tried": dict(sum((producer.tried for producer in (*producers, messenger)), Counter())),
+            "kinds tried": dict(sum((producer.tried for producer in (*producers, *attendants)), Counter())),
             "looks": sampler.samples.looks,
             "most sessions": max((sum(one.values()) for one in sampler.samples.sessions), default=0),
             "sessions in the end": dict(sampler.samples.sessions[-1]) if sampler.samples.sessions else {},
@@ -219,7 +229,7 @@ class Chaos:
             **found.seen,
         }
 
-    def _check(self, producers: list[Producer], messenger: Sender, sampler: Sampler) -> None:
+    def _check(self, producers: list[Producer], attendants: list[Sender], sampler: Sampler) -> None:
         found = self.found
         found.faults = dict(self.faults.happened)
         seen = records.read(execute, undone={id for producer in producers for id in producer.undone})
@@ -231,8 +241,11 @@ class Chaos:
         workflows = reading.read(seen, self.plan.kinds)
         found.wrong |= workflow_checks.check(workflows)
         found.workload["workflow parts"] = reading.workload(workflows)
+        orders = order_reading.read(seen, self.plan.kinds)
+        found.wrong |= order_checks.check(orders)
+        found.workload["orders"] = {"sent": len(orders.orders), **order_checks.situations(orders)}
         found.wrong["producers"] = [
-            f"{sender.name}: {sender.failed!r}" for sender in (*producers, messenger) if sender.failed is not None
+            f"{sender.name}: {sender.failed!r}" for sender in (*producers, *attendants) if sender.failed is not None
         ]
         found.seen = seen.seen()
 

@@ -16,6 +16,7 @@ from django.db import connection, transaction
 
 from django_pgbus import Batch, cancel, enqueue_many, publish_many
 from tools.chaos import batches, control_tasks, event_handlers, events, schedules, tasks
+from tools.chaos.orders import sending as order_sending
 from tools.chaos.sender import Sender
 from tools.chaos.tables import CALLED, CANCELLED, DEADLINE, HAS_STARTED, SENT
 from tools.chaos.workflows import sending
@@ -49,6 +50,7 @@ KINDS: Final[dict[str, int]] = {
     "debounced": 8,
     "workflows": 6,
     "chains": 3,
+    "orders": 3,
     "events": 8,
     "schedules": 4,
     "streams": 0,  # by producers of their own
@@ -263,6 +265,10 @@ class Producer(Sender):
     def send_chains(self) -> None:
         sending.send_chain(self.random, roll_back=self.random.random() < 0.1)
         self.tried["chains"] += 1
+
+    def send_orders(self) -> None:
+        order_sending.send(self.random)
+        self.tried["orders"] += 1
 
     def send_events(self) -> None:
         """Publish a few events, and sometimes one that was published before."""

@@ -21,6 +21,7 @@ LEFT: Final = {
 OUTCOME: Final = "CASE WHEN note = 'expired' THEN 'expired' ELSE outcome END"
 # The batches that `gather` creates have no callbacks. The check `gathers` covers their jobs.
 GATHERED: Final = "SELECT batch_id FROM pgbus_steps WHERE batch_id IS NOT NULL"
+FINISHED_STEPS: Final = "SELECT job_id, delivery FROM pgbus_steps WHERE state IN ('done', 'timed_out')"
 HELD: Final = {
     "slot": "SELECT message_id, key FROM pgbus_semaphore_slots",
     "key": "SELECT message_id, key FROM pgbus_uniqueness_keys",
@@ -135,6 +136,7 @@ class Records:
     calls: list[Call] = field(default_factory=list)  # oldest first
     unreleased: list[str] = field(default_factory=list)
     failed_in_batch: dict[int, int] = field(default_factory=dict)  # as each batch counted it
+    finished_steps: set[tuple[int, int]] = field(default_factory=set)  # the job and delivery of each
 
     def cancelled(self) -> dict[int, datetime]:
         """Return the time of each job's first accepted cancellation."""
@@ -229,6 +231,7 @@ def read(execute: Execute, undone: Iterable[int] = ()) -> Records:
         deadlines={id: Deadline(*rest) for id, *rest in execute("SELECT id, earliest, latest FROM chaos_deadlines")},
         calls=[Call(*row) for row in execute("SELECT id, key, argument, since, at FROM chaos_calls ORDER BY call")],
         unreleased=[f"#{id} still held {key}" for id, key in execute("SELECT id, key FROM chaos_unreleased")],
+        finished_steps=set(execute(FINISHED_STEPS)),
         failed_in_batch={
             id: failed for id, failed in execute("SELECT id, failed FROM pgbus_batches") if id not in gathered
         },

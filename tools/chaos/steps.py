@@ -19,6 +19,10 @@ def _steps(records: Records) -> Iterator[tuple[Move, Move]]:
         yield from pairwise(moves)
 
 
+def _is_redrive(before: Move, after: Move) -> bool:
+    return before.place == "dead" and after.place != "archive"
+
+
 def deliveries(records: Records) -> Iterator[str]:
     """Yield each step at which a delivery number did something other than it should."""
     for before, after in _steps(records):
@@ -31,6 +35,8 @@ def deliveries(records: Records) -> Iterator[str]:
             allowed = {0, 1} if after.lapsed else {1}
         elif before.leased and after.place == "parked":
             allowed = {0, 1}
+        elif _is_redrive(before, after):
+            allowed = {1}
         else:
             allowed = {0}
         if risen not in allowed:
@@ -44,6 +50,8 @@ def attempts(records: Records) -> Iterator[str]:
         counted = after.attempts - before.attempts
         if after.leased:
             allowed = {1}
+        elif _is_redrive(before, after):
+            allowed = {-before.attempts}
         elif not before.leased:
             allowed = {0}
         elif after.place == "line":
@@ -59,6 +67,10 @@ def attempts(records: Records) -> Iterator[str]:
             allowed = {0, -1}  # the check comes first: it was claimed, and not run
         else:
             allowed = {0}
+        if before.leased and (before.id, before.delivery) in records.finished_steps:
+            # A finished step makes its run the first attempt. A job that ends with this run may keep its count.
+            restarted = {change + 1 - before.attempts for change in allowed}
+            allowed = restarted | allowed if after.place == "archive" else restarted
         if counted not in allowed or after.attempts < 0:
             yield f"#{after.id}: {_told(before)}, then {_told(after)}"
 
@@ -82,7 +94,7 @@ def counted(records: Records) -> Iterator[str]:
         elif (
             run is not None
             and run.outcome == "failed"
-            and after.attempts < before.attempts
+            and after.attempts < (1 if (run.id, run.delivery) in records.finished_steps else before.attempts)
             and not after.lapsed
             and not causes.any(KILLS | STOPS | LOSSES, run.pid, run.began, after.at)
         ):

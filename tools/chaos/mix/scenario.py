@@ -54,7 +54,7 @@ class Mix(Chaos):
         numbers = range(1, self.plan.producers + 1)
         return [Producer(number, self.plan.seed, self.server.settings, self._pace) for number in numbers]
 
-    def _check(self, producers: list[Any], messenger: Sender, sampler: Sampler) -> None:
+    def _check(self, producers: list[Any], attendants: list[Sender], sampler: Sampler) -> None:
         execute(RECORD_UNSENT)
         execute(END_INTERRUPTED_RUNS)
         seen = records.read(execute, undone={id for producer in producers for id in producer.undone})

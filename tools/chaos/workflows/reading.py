@@ -32,7 +32,7 @@ def read(jobs: Records, kinds: Iterable[str]) -> WorkflowRecords:
         values=dict(values),
         effects=execute("SELECT id, name, value FROM chaos_step_effects"),
         sent=dict(execute("SELECT message, key FROM chaos_messages WHERE sent")),
-        unread=[json.loads(value) for (value,) in execute("SELECT value::text FROM pgbus_workflow_messages")],
+        unread=[json.loads(value) for (value,) in execute(tables.UNREAD)],
         children=_ended(tasks.CHILDREN),
         chains=dict(execute("SELECT chain, links FROM chaos_chains")),
         links=_ended(tasks.LINKS),

@@ -95,10 +95,18 @@ class Messenger(Sender):
         for message, key in execute(tables.DUE):
             if self.random.random() < 0.3:
                 with transaction.atomic():
-                    workflows.send(key, f"rolled-back-{message}")
+                    workflows.send(key, f"rolled-back-{message}", id=message)
                     transaction.set_rollback(True)
                 self.tried["rolled-back sends"] += 1
             with transaction.atomic():
                 tasks.send_once(message, key)
                 # An open transaction lets the receiver look for the message before it is visible.
                 self.stopping.wait(self.random.choice((0.0, POLL_SECONDS)))
+            if self.random.random() < 0.5:
+                self.send_again(message, key)
+
+    def send_again(self, message: str, key: str) -> None:
+        """Repeat a message with its id, as a webhook does. Its receiver may have read the first copy by now."""
+        self.stopping.wait(self.random.choice((0.0, 2 * POLL_SECONDS)))
+        workflows.send(key, message, id=message)
+        self.tried["repeated sends"] += 1

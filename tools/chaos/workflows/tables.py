@@ -51,6 +51,8 @@ STEP_CALLS: Final = """
     JOIN chaos_runs AS run ON run.token = call.run
     ORDER BY call.at
 """
+# pgbus wakes a parent with a message on a reserved key, which stays until it expires if the parent was cancelled.
+UNREAD: Final = "SELECT value::text FROM pgbus_workflow_messages WHERE NOT starts_with(key, 'pgbus:')"
 ENDED_JOBS: Final = """
     SELECT id, payload::json -> 'args', outcome = 'succeeded' FROM pgbus_archive WHERE task = ANY (%(tasks)s)
     UNION ALL

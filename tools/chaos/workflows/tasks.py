@@ -35,7 +35,7 @@ def send_once(message: str, key: str) -> None:
     with connection.cursor() as cursor:
         cursor.execute(tables.MARK_SENT, [message])
         if cursor.rowcount:
-            workflows.send(key, message)
+            workflows.send(key, message, id=message)
 
 
 class Steps:
