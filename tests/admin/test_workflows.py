@@ -34,6 +34,7 @@ from tests.admin.workflow_jobs import (
     looks_up,
     naps,
     naps_with_a_limit,
+    races,
 )
 from tests.cli.terminal import document, pgbus
 from tests.observability.reading import Scraped
@@ -246,3 +247,12 @@ def test_unread_messages_are_counted_and_the_doctor_warns_before_they_expire(mon
 def test_a_sensitive_step_needs_the_prefix_and_a_name(entry):
     with pytest.raises(InvalidTask):
         task(sensitive=(entry,))(naps.func)
+
+
+def test_every_concurrent_wait_is_shown(admin_client):
+    id = started(races)
+    shown = page(admin_client, id)
+    assert {step["name"] for step in shown.context["pgbus_steps"]["awaited"]} == {"paid", "signed", "remind"}
+    assert shown.content.decode().count('class="pgbus-awaited"') == 3
+    assert {step["name"] for step in document("show", id)["awaited_steps"]} == {"paid", "signed", "remind"}
+    assert all(name in pgbus("show", id).out.partition("Queue")[0] for name in ("paid", "signed", "remind"))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 from datetime import timedelta
 from decimal import Decimal
@@ -68,3 +69,12 @@ def echoes(text):
     workflows.step(text, lambda: text)
     workflows.step("long", lambda: [text] * 5)
     workflows.receive(f"{text} again", key=text)
+
+
+@task
+async def races():
+    await asyncio.gather(
+        workflows.areceive("paid", key="payment"),
+        workflows.areceive("signed", key="contract", timeout=timedelta(days=3)),
+        workflows.asleep("remind", timedelta(days=1)),
+    )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from datetime import timedelta
 
 import pytest
@@ -22,6 +23,42 @@ def sleeper(name):
     workflows.sleep("first", DAY)
     workflows.sleep("second", DAY)
     return name
+
+
+@task
+async def concurrent_sleeper():
+    async def branch(*days):
+        for day in days:
+            await workflows.asleep(f"sleep {day}", day * DAY)
+            await workflows.astep(f"note {day}", lambda day=day: Group.objects.create(name=day).pk, atomic=True)
+
+    await asyncio.gather(branch(4), branch(2, 3))
+
+
+@task
+async def concurrent_receiver():
+    receives = [workflows.areceive(name, key=name, timeout=DAY, default="late") for name in "abc"]
+    return await asyncio.gather(*receives, workflows.asleep("nap", 2 * DAY))
+
+
+@task(max_attempts=1)
+def retrying_step():
+    def refuse():
+        Group.objects.create(name=Group.objects.count())
+        raise ConnectionError
+
+    try:
+        workflows.step("call", refuse, max_attempts=3)
+    except ConnectionError:
+        return Group.objects.count()
+
+
+@task
+def impatient():
+    try:
+        return workflows.gather("children", [receiver], timeout=DAY)
+    except workflows.ChildFailed:
+        return "late"
 
 
 @task
@@ -113,6 +150,25 @@ class RunWorkflow(PgbusTestMixin, TestCase):
         assert run_workflow(result, time_out="a").status == "READY"
         workflows.send("b", "B")
         assert run_workflow(result, time_out=["a", "b"]).return_value == ["late", "B"]
+
+    def test_concurrent_sleeps_end_in_the_order_of_their_deadlines(self):
+        assert run_workflow(concurrent_sleeper.enqueue()).status == "SUCCESSFUL"
+        assert list(Group.objects.order_by("pk").values_list("name", flat=True)) == ["2", "4", "3"]
+
+    def test_of_concurrent_receives_only_the_named_ones_time_out(self):
+        result = concurrent_receiver.enqueue()
+        assert run_workflow(result, time_out="b").status == "READY"
+        for key in "cba":
+            workflows.send(key, key.upper())
+        assert run_workflow(result).return_value == ["A", "late", "C", None]
+
+    def test_the_wait_before_the_retry_of_a_step_is_skipped(self):
+        assert run_workflow(retrying_step.enqueue()).return_value == 3
+
+    def test_a_gather_times_out_only_on_request(self):
+        result = impatient.enqueue()
+        assert run_workflow(result).status == "READY"
+        assert run_workflow(result, time_out="children").return_value == "late"
 
     def test_a_receive_without_a_timeout_stays_waiting(self):
         assert run_workflow(receiver.enqueue(), time_out=True, limit=1).status == "READY"
