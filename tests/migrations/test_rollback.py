@@ -14,6 +14,7 @@ from django_pgbus import (
     Batch,
     GiveUp,
     Stream,
+    cancel,
     debounce,
     limits_rate,
     pause_queue,
@@ -28,6 +29,7 @@ from django_pgbus.brokers.remote import STREAM, declare
 from django_pgbus.models import ReceivedMessage
 from django_pgbus.streams import logs
 from django_pgbus.testing import consume_stream, run_enqueued
+from tests.admin.workflow_jobs import races
 from tests.jobs import noop
 from tests.migrations.test_locks import OURS
 from tests.queues.test_requirements import requiring
@@ -144,6 +146,14 @@ def test_a_registered_compensation_keeps_its_migration():
     compensated.enqueue()
     run_enqueued()
     assert refusing() == {"0020", "0026"}
+
+
+def test_concurrent_waits_keep_their_migration_until_the_job_ends():
+    result = races.enqueue()
+    run_enqueued()
+    assert refusing() == {"0020", "0027"}
+    cancel(result)
+    assert refusing() == set()
 
 
 def test_plain_and_finished_work_keeps_no_migration():
