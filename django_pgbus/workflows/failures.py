@@ -43,8 +43,15 @@ def seen_among(failures: Sequence[Failure]) -> list[Failure]:
     """
     Return the failures that the calling code has moved past.
 
-    Code that catches the first error of several pool calls moves past the others too, although it never reads them.
+    Code that catches the first error of several tasks or pool calls moves past the others too, without reading them.
     """
     seen = [one for one in failures if one.may_be_seen()]
     joined = [one.pool_call.parent for one in seen if one.pool_call is not None and one.pool_call.has_raised]
-    return [one for one in failures if one in seen or (one.pool_call is not None and one.pool_call.parent in joined)]
+    has_joined_tasks = any(getattr(one.task, "_exception", None) is not None for one in seen)
+    return [
+        one
+        for one in failures
+        if one in seen
+        or (one.task is not None and has_joined_tasks)
+        or (one.pool_call is not None and one.pool_call.parent in joined)
+    ]

@@ -130,7 +130,7 @@ class WorkflowRun:
                 raise StepCancelled
         if self.failures:
             # An async call has looked at the tasks in the event loop, before it came to this thread.
-            known = seen_among([one for one in list(self.failures) if call is None or one.task is None])
+            known = seen_among([one for one in list(self.failures) if call is None or one.pool_call])
             self.store_failures(known if call is None else known + call.seen)
         # Each run stores at least one step, or workers that are recycled after every job would never finish a workflow.
         if self.delivery.draining and self._has_progressed and is_open:
@@ -193,6 +193,26 @@ class WorkflowRun:
             self.write(name, state=FAILED, value=text)
 
         return Failure(store_failure, task=asyncio.current_task(), pool_call=None)
+
+    def remember_late_cancellation(self, name: str) -> None:
+        """Make replays of a step that finished despite a cancellation wait for it too, because the code may react to it."""
+        stored, after = self.known_steps.get(name), time.monotonic() - self.delivery.started_at
+        if stored is None or stored.kind != "step" or stored.due_at is not None or self.has_ended:
+            return
+
+        def note() -> None:
+            with transaction.atomic(using=database()):
+                self.fence()
+                store.note_cancellation(self.delivery.id, name, after)
+
+        self.failures.append(Failure(note, pool_call=None))
+
+    def late_cancellation(self, name: str) -> float | None:
+        """Return how many seconds into an earlier run this finished step was cancelled, or None if it was not."""
+        stored = self.known_steps.get(name)
+        if stored is None or stored.kind != "step" or stored.due_at is None:
+            return None
+        return (stored.due_at - stored.started_at).total_seconds()
 
     def hand_back(self, call: AsyncCall, turn: Turn | None) -> None:
         """Record that the code now gets the outcome of `call`: a stored one, which has a `turn`, or a new error."""

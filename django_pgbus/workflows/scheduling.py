@@ -24,7 +24,7 @@ from asgiref.sync import sync_to_async
 from django_pgbus.jobs.outcomes import AwaitedStep
 from django_pgbus.tasks.execution.awaiting import main_task
 from django_pgbus.tasks.execution.outcomes import StepPending
-from django_pgbus.workflows.failures import Failure, Turn
+from django_pgbus.workflows.failures import Failure, Turn, seen_among
 
 if TYPE_CHECKING:
     from django_pgbus.workflows.run import WorkflowRun
@@ -111,12 +111,14 @@ class Scheduler:
         try:
             if cancels or len(self._active) > 1 or self._parked or run.failures:
                 await call.pause(_settle())  # An error that nothing catches ends the run before this step begins.
-            call.seen = [one for one in list(run.failures) if one.task is not None and one.may_be_seen()]
+            call.seen = self._seen_failures()
             try:
                 value = await self._attempt_until_ended(call, attempt)
             except Exception:
                 await self._hand_back(call)
                 raise
+            if (after := run.late_cancellation(name)) is not None:
+                await self._await_cancellation(call, after)
             await self._hand_back(call)
             return value
         except asyncio.CancelledError:
@@ -135,6 +137,9 @@ class Scheduler:
                 return await attempt(call)
             except StepCancelled as earlier:
                 await self._await_cancellation(call, earlier.after)
+                if call.cancelled is None:
+                    message = f"The step {call.name!r} was cancelled in an earlier run, so it is not run again."
+                    raise TimeoutError(message) from None
             except asyncio.CancelledError:
                 raise
             except BaseException as error:
@@ -149,16 +154,42 @@ class Scheduler:
             await self._park(call)
             run.allow_again(call.name)
 
+    def _seen_failures(self) -> list[Failure]:
+        return seen_among([one for one in list(self._run.failures) if one.pool_call is None])
+
+    # --- replaying a cancellation ---------------------------------------------------------------------
+
     async def _await_cancellation(self, call: AsyncCall, after: float) -> None:
-        if call.cancelled is not None:
-            return
+        """Wait until the call is cancelled, which happened `after` seconds into an earlier run, or that is overdue."""
+        give_up_at = time.monotonic() + after + CANCEL_GRACE_SECONDS
         del self._active[call]
         self._held.add(call)
         try:
-            await asyncio.sleep(after + CANCEL_GRACE_SECONDS)
+            while call.cancelled is None and time.monotonic() < give_up_at:
+                await call.pause(asyncio.sleep(POLL_SECONDS))
+                if call.cancelled is None and not (self._active or self._dealer or self._has_working_task()):
+                    self._expire_next_timeout(after)
         finally:
             self._held.discard(call)
-        raise TimeoutError(f"The step {call.name!r} was cancelled in an earlier run, so it is not run again.")
+            self._active[call] = None
+
+    def _expire_next_timeout(self, within: float) -> None:
+        """
+        End the job's next `asyncio.timeout()` now, since nothing else can happen before it.
+
+        Otherwise each run would sit through all earlier timeouts again, as it does if the loop hides its timers.
+        """
+        loop = asyncio.get_running_loop()
+        timers = [
+            timer
+            for timer in getattr(loop, "_scheduled", ())
+            if not timer.cancelled() and self._main is not None and timer._context.get(main_task) is self._main
+        ]
+        limits = [timer for timer in timers if isinstance(getattr(timer._callback, "__self__", None), asyncio.Timeout)]
+        polls_end = loop.time() + POLL_SECONDS
+        first = min((timer for timer in timers if timer in limits or timer.when() > polls_end), default=None)
+        if first is not None and first in limits and polls_end < first.when() <= polls_end + within:
+            first._callback.__self__.reschedule(polls_end)
 
     # --- handing outcomes back in order ---------------------------------------------------------------
 
@@ -171,7 +202,17 @@ class Scheduler:
         if call.cancelled is not None:
             if self._run.is_stopped or self._run.has_ended:
                 raise call.cancelled
-            asyncio.get_running_loop().call_soon(_cancel_again, call.task, call.task.cancelling())
+            if call.failure is not None and self._turn_of(call) is None:  # Of two outcomes, only one can be stored.
+                raise call.cancelled
+            asyncio.get_running_loop().call_soon(self._cancel_again, call, call.task.cancelling())
+
+    def _cancel_again(self, call: AsyncCall, requests: int) -> None:
+        """Cancel the call's task, unless the request was withdrawn, as `asyncio.timeout()` does at the end of its block."""
+        if call.task.cancelling() >= requests > 0:
+            self._run.remember_late_cancellation(call.name)
+            if not call.task.done():
+                call.task.uncancel()
+                call.task.cancel()
 
     async def _deal(self) -> None:
         try:
@@ -230,9 +271,10 @@ class Scheduler:
             return False
         if any(call.gate is None or call.gate.done() for call in self._parked):
             return True
-        if time.monotonic() - self._last_activity > BUSY_GRACE_SECONDS:
-            return False
-        waiting = {asyncio.current_task(), *(call.task for call in self._parked)}
+        return time.monotonic() - self._last_activity < BUSY_GRACE_SECONDS and self._has_working_task()
+
+    def _has_working_task(self) -> bool:
+        waiting = {asyncio.current_task(), self._watcher, *(call.task for call in (*self._parked, *self._held))}
         return any(self._is_of_job(task) and _is_working(task) for task in asyncio.all_tasks() - waiting)
 
     def _is_of_job(self, task: Any) -> bool:
@@ -245,7 +287,7 @@ class Scheduler:
     async def _interrupt(self) -> None:
         """Suspend the run at the parked waits, unless it is already halted, and unwind the job's code."""
         run, main = self._run, self._main
-        if run.delivery.halt is None and (seen := [one for one in run.failures if one.task and one.may_be_seen()]):
+        if run.delivery.halt is None and (seen := self._seen_failures()):
             try:
                 await sync_to_async(run.store_failures)(seen)
             except BaseException as error:
@@ -294,13 +336,6 @@ class Scheduler:
 async def _settle() -> None:
     for _ in range(SETTLE_ITERATIONS):
         await asyncio.sleep(0)
-
-
-def _cancel_again(task: asyncio.Task[Any], requests: int) -> None:
-    """Cancel `task`, unless the request was withdrawn, as `asyncio.timeout()` does at the end of its block."""
-    if not task.done() and task.cancelling() >= requests > 0:
-        task.uncancel()
-        task.cancel()
 
 
 def _is_working(task: asyncio.Task[Any]) -> bool:

@@ -89,6 +89,17 @@ FENCE = Statement(
     locks=("messages",),
 )
 
+# A finished step has no other use for `due_at`.
+NOTE_CANCELLATION = Statement(
+    sql="""
+    UPDATE pgbus_steps
+    SET due_at = started_at + make_interval(secs => %(after)s::float8)
+    WHERE job_id = %(job)s::bigint
+      AND name = %(name)s::text
+    """,
+    locks=("steps",),
+)
+
 FORGET = Statement(
     sql="DELETE FROM pgbus_steps WHERE job_id = %(job)s::bigint AND name = %(name)s::text AND state = 'waiting'",
     locks=("steps",),

@@ -35,7 +35,7 @@ from django_pgbus.workflows import retries, store
 from django_pgbus.workflows.chain_results import ChainResult
 from django_pgbus.workflows.errors import error_from_value, error_to_value
 from django_pgbus.workflows.run import WorkflowRun, current_run, current_step, decode
-from django_pgbus.workflows.scheduling import AsyncCall
+from django_pgbus.workflows.scheduling import AsyncCall, current_call
 from django_pgbus.workflows.store import DONE, FAILED, Checkpoint
 
 T = TypeVar("T")
@@ -112,6 +112,8 @@ async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False, 
                 if atomic:
                     return _run_atomic(run, name, func)
                 value = func()
+                if inspect.iscoroutine(value) and (call := current_call.get()) and call.cancelled is not None:
+                    value.close()  # The caller may have stopped waiting for this thread.
                 return value if inspect.isawaitable(value) else _store(run, name, value)
         except Exception as error:
             _failed(run, name, error, max_attempts)

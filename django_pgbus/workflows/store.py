@@ -62,6 +62,11 @@ def fence(delivery: Delivery) -> bool:
     return bool(sql.FENCE.tuples(job=delivery.id, delivery=delivery.delivery, claimed_at=delivery.claimed_at))
 
 
+def note_cancellation(job: int, name: str, after: float) -> None:
+    """Record that a step finished although it was cancelled, in a transaction that has called `fence()`. Locks: steps."""
+    sql.NOTE_CANCELLATION.count(job=job, name=name, after=after)
+
+
 def forget(job: int, name: str) -> None:
     """Delete a waiting step, in a transaction that has called `fence()`. Locks: steps."""
     sql.FORGET.count(job=job, name=name)

@@ -1,0 +1,306 @@
+"""Steps and waits in several asyncio tasks or threads take the same path in every run."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
+
+import pytest
+from django.db import connections
+
+from django_pgbus import Snooze, TryLater, workflows
+from django_pgbus.queues.message import current_job
+from django_pgbus.testing import run_enqueued, run_workflow
+from django_pgbus.workflows import scheduling, store
+from tests.sessions import TIMEOUT_SECONDS
+from tests.workflows.scripted import ascripted, effects, run_to_end, running, scripted, stored, write_effect
+
+pytestmark = pytest.mark.django_db
+in_threads = pytest.mark.django_db(transaction=True)
+
+
+def fails_once(error=ConnectionError):
+    return mock.Mock(side_effect=[error, "done"])
+
+
+async def in_task_group(*calls):
+    async with asyncio.TaskGroup() as group:
+        for call in calls:
+            group.create_task(call)
+
+
+async def first_of_wait(*calls):
+    tasks = [asyncio.create_task(call) for call in calls]
+    await asyncio.wait(tasks)
+    return [task.result() for task in tasks]
+
+
+async def until(condition):
+    while not condition():  # noqa: ASYNC110
+        await asyncio.sleep(0.001)
+
+
+def submit(pool, function, *args):
+    def call():
+        try:
+            return function(*args)
+        finally:
+            connections.close_all()
+
+    return pool.submit(contextvars.copy_context().run, call)  # Only a worker passes the job to threads by itself.
+
+
+@pytest.mark.parametrize("error", [Snooze(1), TryLater(delay=1)], ids=["Snooze", "TryLater"])
+def test_no_step_starts_after_a_step_has_postponed_the_job(error):
+    ship = fails_once(error)
+
+    def workflow():
+        try:
+            return workflows.step("ship", ship)
+        except Exception:
+            workflows.step("refund", write_effect)
+
+    assert (run_to_end(workflow).return_value, effects()) == ("done", [])
+
+
+@pytest.mark.parametrize("together", [asyncio.gather, in_task_group, first_of_wait])
+def test_caught_errors_of_other_tasks_are_final(together):
+    funcs = {"a": fails_once(), "b": fails_once()}
+
+    async def workflow():
+        try:
+            await together(*(workflows.astep(name, func) for name, func in funcs.items()))
+        except Exception:
+            await workflows.astep("refund", write_effect)
+            await workflows.asleep("nap", 60)
+            return "refunded"
+
+    assert run_to_end(workflow, ascripted).return_value == "refunded"
+    assert max(func.call_count for func in funcs.values()) == 1
+
+
+@pytest.mark.parametrize("together", [asyncio.gather, in_task_group])
+def test_an_uncaught_error_is_retried_although_a_sibling_goes_on(together):
+    charge = fails_once()
+
+    async def sibling():
+        for name in "xyz":
+            await workflows.astep(name, lambda name=name: write_effect(name))
+
+    async def workflow():
+        await together(workflows.astep("charge", charge), sibling())
+
+    result = run_to_end(workflow, ascripted)
+
+    assert (result.status, charge.call_count, effects()) == ("SUCCESSFUL", 2, ["x", "y", "z"])
+
+
+@pytest.mark.parametrize("fails", [False, True])
+def test_a_run_stores_its_steps_in_flight_before_it_ends(fails):
+    calls, ending = [], mock.Mock(side_effect=[ValueError, None] if fails else None)
+
+    async def slow():
+        calls.append("slow")
+        await until(lambda: current_job.get().workflow.has_ended)
+
+    async def workflow():
+        left_behind = asyncio.create_task(workflows.astep("slow", slow))
+        await until(lambda: calls)
+        ending(left_behind)
+
+    result = run_to_end(workflow, ascripted)
+
+    assert (result.status, list(stored(result)), calls) == ("SUCCESSFUL", ["slow"], ["slow"])
+
+
+def test_a_step_that_timed_out_is_not_run_again():
+    calls, limits = [], []
+
+    async def charge():
+        calls.append("charge")
+        limits[0].reschedule(0)
+        await asyncio.Event().wait()
+
+    async def workflow():
+        try:
+            async with asyncio.timeout(0.05 if limits else None) as limit:
+                limits.append(limit)
+                await workflows.astep("charge", charge)
+        except TimeoutError:
+            await workflows.asleep("nap", 60)
+            return limit.expired()
+
+    assert (run_to_end(workflow, ascripted).return_value, calls) == (True, ["charge"])
+
+
+def test_a_replay_does_not_sit_through_a_timeout(monkeypatch):
+    # Left to itself, the replay would give up at once, and its timeout would not have expired.
+    monkeypatch.setattr(scheduling, "CANCEL_GRACE_SECONDS", 2 - 3600)
+    limits = []
+
+    async def charge():
+        current_job.get().started_at -= 3600
+        limits[0].reschedule(0)
+        await asyncio.Event().wait()
+
+    async def workflow():
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(3600) as limit:
+                limits.append(limit)
+                await workflows.astep("charge", charge)
+        await workflows.asleep("nap", 60)
+
+    run_to_end(workflow, ascripted)
+
+    assert [limit.expired() for limit in limits] == [True, True]
+
+
+@pytest.mark.parametrize(("in_gather", "expected"), [(False, "charged"), (True, "late")])
+def test_a_sync_step_that_outlasts_its_timeout_has_one_outcome(in_gather, expected):
+    outcomes = []
+
+    async def workflow():
+        loop, expired = asyncio.get_running_loop(), threading.Event()
+
+        def charge():
+            loop.call_soon_threadsafe(limit.reschedule, 0)
+            loop.call_soon_threadsafe(loop.call_later, 0.01, expired.set)
+            assert expired.wait(TIMEOUT_SECONDS)
+            return write_effect("charged")
+
+        try:
+            async with asyncio.timeout(0.2 if outcomes else None) as limit:
+                step = workflows.astep("charge", charge)
+                outcomes.append(await (asyncio.gather(step) if in_gather else step))
+        except TimeoutError:
+            outcomes.append("late")
+        await workflows.asleep("nap", 60)
+
+    run_to_end(workflow, ascripted)
+
+    assert (outcomes, effects()) == ([expected, expected], ["charged"])
+
+
+def test_concurrent_waits_begin_together_and_are_not_collected_early():
+    seen = []
+
+    async def workflow():
+        waits = [workflows.areceive(key, key=key, timeout=60 * n, default="none") for n, key in enumerate("ab", 1)]
+        seen.append(await asyncio.gather(*waits, return_exceptions=True))
+
+    job = ascripted.enqueue()
+    with running(workflow):
+        run_workflow(job)
+        assert [step.state for step in store.load(int(job.id))] == ["waiting", "waiting"]
+        workflows.send("b", 2)
+        run_workflow(job)
+        assert (stored(job), seen) == ({"a": None, "b": 2}, [])
+        run_workflow(job, time_out=True)
+
+    assert (seen, job.attempts) == ([["none", 2]], 1)
+
+
+@pytest.mark.parametrize("cancels_loser", [False, True])
+def test_a_race_of_waits_keeps_its_winner(cancels_loser):
+    winners = []
+
+    async def workflow():
+        waits = [asyncio.create_task(workflows.areceive(key, key=key)) for key in "ab"]
+        done, pending = await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+        winners.append([task.result() for task in done])
+        if cancels_loser:
+            pending.pop().cancel()
+        await workflows.areceive("end", key="end")
+
+    job = ascripted.enqueue()
+    with running(workflow):
+        for key in ("b", "a", "end"):
+            run_workflow(job)
+            workflows.send(key, key)
+        run_workflow(job)
+
+    assert (job.status, {tuple(one) for one in winners}) == ("SUCCESSFUL", {("b",)})
+    assert stored(job)["a"] == (None if cancels_loser else "a")
+
+
+def test_a_wait_lets_a_busy_sibling_reach_its_step():
+    async def ask():
+        await workflows.astep("first", int)
+        await asyncio.sleep(0.05)
+        await workflows.astep("ask", lambda: workflows.send("answer", 42), atomic=True)
+
+    async def workflow():
+        return await asyncio.gather(workflows.areceive("answer", key="answer"), ask())
+
+    with running(workflow):
+        assert run_workflow(ascripted.enqueue()).return_value == [42, None]
+
+
+def test_a_job_that_catches_its_cancellation_at_a_wait_is_suspended():
+    async def workflow():
+        wait = asyncio.create_task(workflows.asleep("nap", 60))
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.wait([wait])
+        await asyncio.wait([wait])
+        await workflows.astep("later", write_effect)
+
+    job = ascripted.enqueue()
+    with running(workflow):
+        run_enqueued()
+
+    assert (list(stored(job)), effects()) == (["nap"], [])
+
+
+@in_threads
+def test_caught_errors_of_threads_are_final():
+    funcs = {"a": fails_once(), "b": fails_once()}
+
+    def workflow():
+        with ThreadPoolExecutor() as pool:
+            futures = [submit(pool, workflows.step, name, func) for name, func in funcs.items()]
+        try:
+            return [future.result() for future in futures]
+        except ConnectionError:
+            workflows.sleep("nap", 60)
+            return "refunded"
+
+    assert (run_to_end(workflow).return_value, [func.call_count for func in funcs.values()]) == ("refunded", [1, 1])
+
+
+@in_threads
+def test_an_uncaught_error_of_a_thread_is_retried_although_a_sibling_goes_on():
+    charge = fails_once()
+
+    def workflow():
+        was_read = threading.Event()
+        with ThreadPoolExecutor() as pool:
+            submit(pool, lambda: was_read.wait(TIMEOUT_SECONDS) and workflows.step("other", write_effect))
+            try:
+                return submit(pool, workflows.step, "charge", charge).result()
+            finally:
+                was_read.set()
+
+    assert (run_to_end(workflow).return_value, effects()) == ("done", ["effect"])
+
+
+@in_threads
+def test_a_run_waits_for_the_steps_of_its_threads():
+    started, pool = threading.Event(), ThreadPoolExecutor()
+
+    def slow(run):
+        started.set()
+        while not run.has_ended:
+            threading.Event().wait(0.001)
+
+    def workflow():
+        workflows.step("first", int)
+        run = current_job.get().workflow
+        submit(pool, workflows.step, "slow", lambda: slow(run))
+        assert started.wait(TIMEOUT_SECONDS)
+
+    with pool:
+        assert list(stored(run_to_end(workflow, scripted))) == ["first", "slow"]
