@@ -187,9 +187,9 @@ class DiscardParked(KeyAction):
 
 def _kept_workflows_message(kept: Count) -> str:
     return ngettext(
-        "%(number)s workflow is kept, because it has already started its steps. To end it, discard it on the Jobs page.",
-        "%(number)s workflows are kept, because they have already started their steps. To end them, discard them on "
-        "the Jobs page.",
+        "%(number)s workflow is kept, because it has already started its steps. To end it, discard it under Parked jobs.",
+        "%(number)s workflows are kept, because they have already started their steps. To end them, discard them "
+        "under Parked jobs.",
         kept.number,
     ) % {"number": formatting.count(kept)}
 
