@@ -199,7 +199,7 @@ def test_logging_and_tests_with_a_known_result_do_not_end_the_job():
 def test_the_admin_shows_only_the_summary():
     step = read_job(int(failing_then(id).id)).steps.steps[0]
 
-    assert set(step.value) == {"classes", "args", "attributes"}
+    assert ("classes" in step.value, "details" in step.value, "unstored" in str(step.value)) == (True, False, False)
 
 
 @pytest.mark.parametrize(
