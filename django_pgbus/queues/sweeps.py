@@ -58,7 +58,8 @@ def purge_archive() -> int:
     """
     Delete up to `MAX_ROWS_PER_SWEEP` archived jobs older than `ARCHIVE_RETENTION`, and return the count.
 
-    Locks: archive (skipping); then, in separate transactions, steps (skipping), workflow_waits (skipping).
+    Locks: archive (skipping); then, in separate transactions, compensations (skipping), steps (skipping),
+    workflow_waits (skipping).
     """
     return _purge(sql.PURGE_ARCHIVE, get_settings().ARCHIVE_RETENTION)
 
@@ -67,7 +68,8 @@ def purge_dead_letters() -> int:
     """
     Delete up to `MAX_ROWS_PER_SWEEP` dead letters older than `DEAD_LETTER_RETENTION`, and return the count.
 
-    Locks: dead_letters (skipping); then, in separate transactions, steps (skipping), workflow_waits (skipping).
+    Locks: dead_letters (skipping); then, in separate transactions, compensations (skipping), steps (skipping),
+    workflow_waits (skipping).
     """
     return _purge(sql.PURGE_DEAD_LETTERS, get_settings().DEAD_LETTER_RETENTION)
 

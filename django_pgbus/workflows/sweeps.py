@@ -37,7 +37,7 @@ class OrphanedSteps:
         """
         Check the next jobs that have steps, delete the steps of missing jobs in separate transactions, and count them.
 
-        Locks: steps (skipping), workflow_waits (skipping).
+        Locks: compensations (skipping), steps (skipping), workflow_waits (skipping).
         """
         jobs = sql.JOBS_WITH_STEPS.rows(after=self._after, limit=JOBS_PER_PAGE)
         self._after = max(job.id for job in jobs) if len(jobs) == JOBS_PER_PAGE else 0

@@ -31,6 +31,7 @@ ROWS: Final = 200
 ANN: Final = """<b title="'a&b">"""  # a person, who is named on every page
 EVIL: Final = """"'><script>alert(1)</script><img src=x onerror=alert(2)>&amp"""
 HALF: Final = {"task", "handler"}  # the others can be imported, so that their arguments are shown
+WITHOUT_ID: Final = {"pgbus_processed_events", "pgbus_compensations"}
 # Words of ours, which the code chooses and compares.
 OURS: Final = {
     "backend": "an alias of the settings",
@@ -129,7 +130,7 @@ def plant() -> list[str]:
                 document = json.dumps(DOCUMENTS[column])
                 cursor.execute(f"UPDATE {table} SET {column} = %s::{kind} WHERE {column} IS NOT NULL", [document])
             else:
-                which = "AND id %% 2 = 0" if column in HALF and table != "pgbus_processed_events" else ""
+                which = "AND id %% 2 = 0" if column in HALF and table not in WITHOUT_ID else ""
                 if (table, column) == ("pgbus_schedules", "error"):
                     which = "AND error <> ''"  # Otherwise every schedule would be failing.
                 cursor.execute(

@@ -20,7 +20,7 @@ from django_pgbus.batches import finish
 from django_pgbus.events import claiming
 from django_pgbus.jobs import constraints, create, end, operations, parked, recover
 from django_pgbus.jobs.claim import lock_leased, pick_up, promote_supported
-from django_pgbus.jobs.outcomes import Cancelled, EndedJob, HeldMessage
+from django_pgbus.jobs.outcomes import Cancelled, EndedJob, HeldMessage, NewJob
 from django_pgbus.limits import acquiring, promoting
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
@@ -47,7 +47,7 @@ from django_pgbus.queues.message import StartWindow
 from django_pgbus.streams import appending, logs
 from django_pgbus.tasks import lifecycle, rules
 from django_pgbus.worker.loops.sweeps import SWEEPS
-from django_pgbus.workflows import hooks, mailbox, waking
+from django_pgbus.workflows import compensations, hooks, mailbox, waking
 from tests.architecture.statements import LockGuard, LockOrderBroken
 from tests.docs.pages import generator
 from tests.events.sample_handlers import claim_events, publish_once
@@ -215,7 +215,7 @@ class World:
         StoredStep.objects.create(
             job_id=10**15, name="lost", kind="step", number=1, state="done", atomic=False, delivery=1, started_at=old
         )
-        self.parent_of(self.ready)
+        compensations.add(self.parent_of(self.ready), "undo", NewJob(task="undo", payload="{}", queue="default"))
         self._fill_logs()
         self._leave_a_group(old)
         with dying_after_commit():
