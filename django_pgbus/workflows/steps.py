@@ -9,7 +9,7 @@ import re
 import threading
 import time
 import uuid
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
@@ -101,6 +101,7 @@ async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False, 
     if atomic and inspect.iscoroutinefunction(func):
         raise WorkflowError(f"astep({name!r}, atomic=True) needs a sync function, got an async one.")
     run = current_run("astep")
+    created: list[Coroutine[Any, Any, Any]] = []
 
     def start() -> Checkpoint | Awaitable[Any]:
         if (stored := run.begin(name, "step")) is not None:
@@ -112,8 +113,10 @@ async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False, 
                 if atomic:
                     return _run_atomic(run, name, func)
                 value = func()
-                if inspect.iscoroutine(value) and (call := current_call.get()) and call.cancelled is not None:
-                    value.close()  # The caller may have stopped waiting for this thread.
+                if inspect.iscoroutine(value):
+                    created.append(value)
+                    if (call := current_call.get()) and call.cancelled is not None:
+                        value.close()  # The caller may have stopped waiting for this thread.
                 return value if inspect.isawaitable(value) else _store(run, name, value)
         except Exception as error:
             _failed(run, name, error, max_attempts)
@@ -124,8 +127,6 @@ async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False, 
         if isinstance(result, Checkpoint):
             return _outcome(result)
         if call.cancelled is not None:
-            if inspect.iscoroutine(result):
-                result.close()
             raise call.cancelled
         try:
             with _inside(name):
@@ -139,7 +140,11 @@ async def astep(name: str, func: Callable[[], Any], /, *, atomic: bool = False, 
             raise
         return _outcome(stored)
 
-    return await run.call(name, attempt)
+    try:
+        return await run.call(name, attempt)
+    finally:
+        for coroutine in created:  # A cancelled step may not have awaited its coroutine, and Python would warn.
+            coroutine.close()
 
 
 def idempotency_key() -> str:
