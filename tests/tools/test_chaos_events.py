@@ -40,6 +40,11 @@ def test_a_kill_of_another_or_at_another_time_explains_nothing(kills):
     assert len(repeats([run(1, None), run(5, 6, pid=2)], kills)[2]) == 1
 
 
+@pytest.mark.parametrize(("stopped_at", "unexplained"), [(0, 0), (1.5, 1)])
+def test_a_process_that_was_stopped_after_its_claim_may_start_last(stopped_at, unexplained):
+    assert len(repeats([run(1, 2), run(5, 6, pid=2)], [(2, at(stopped_at), at(5))])[2]) == unexplained
+
+
 def test_what_a_killed_process_had_sent_may_be_executed_a_moment_later():
     assert repeats([run(1, None), run(5, 6, pid=2)], [kill(0.8)])[2] == []
 

@@ -88,7 +88,7 @@ def repeats(runs: Iterable[Ran], kills: Sequence[Kill]) -> tuple[dict[str, int],
     Return the repeats per handler, the number of repeated runs that had ended, and the repeats without a cause.
 
     Each publication counts separately, unless the handler is idempotent. A run that is repeated or has no end must have
-    been killed, either while it ran or before its outcome was committed.
+    been killed, either while it ran or before its outcome was committed, unless it overtook the following run.
     """
     of: dict[tuple[str, Any], list[Ran]] = {}
     for run in sorted(runs, key=lambda run: run.began):
@@ -102,9 +102,16 @@ def repeats(runs: Iterable[Ran], kills: Sequence[Kill]) -> tuple[dict[str, int],
             if following is None and run.ended is not None:
                 continue
             with_an_end += run.ended is not None
-            if not _killed_in(run, kills, following):
+            if not (_killed_in(run, kills, following) or _overtook(run, kills, following)):
                 unexplained.append(f"{run} was not killed, and is followed by {following}")
     return dict(repeated), with_an_end, unexplained
+
+
+def _overtook(run: Ran, kills: Sequence[Kill], following: Ran | None) -> bool:
+    """Return whether the following run's process was stopped or stalled when `run` began, so its claim may be older."""
+    if following is None or run.ended is None:
+        return False
+    return any(pid == following.pid and after <= run.began <= before for pid, after, before in kills)
 
 
 def _killed_in(run: Ran, kills: Sequence[Kill], following: Ran | None) -> bool:
