@@ -226,7 +226,7 @@ PARKED_OF_KEY = Statement(
       AND NOT {_HAS_STEPS.format("blocked")}
     ORDER BY blocked.due_at DESC, blocked.priority, blocked.id DESC
     LIMIT %(limit)s::int
-    FOR UPDATE SKIP LOCKED
+    FOR UPDATE OF blocked SKIP LOCKED
     """,
     locks=("blocked_executions",),
 )

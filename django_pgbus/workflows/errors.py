@@ -23,7 +23,7 @@ def error_to_value(error: BaseException, *, with_details: bool = True) -> dict[s
 
 
 def _summary(error: BaseException, node: dict[str, Any]) -> dict[str, Any]:
-    value: dict[str, Any] = {"classes": node["classes"]}
+    value: dict[str, Any] = {}
     if isinstance(error, BaseExceptionGroup):
         value["message"] = node["message"] if _is_plain(node["message"]) else ""
         value["group"] = [_summary(*member) for member in zip(error.exceptions, node["group"], strict=True)]
@@ -37,7 +37,7 @@ def _summary(error: BaseException, node: dict[str, Any]) -> dict[str, Any]:
     else:
         value["args"] = [one if _is_plain(one) else _text_of(one) for one in node["args"]]
         value["attributes"] = {name: one for name, one in node["attributes"].items() if _is_plain(one)}
-    return value
+    return {**value, "classes": node["classes"]}  # last, because `pgbus show` cuts a long value short
 
 
 def _is_plain(node: Any) -> bool:
