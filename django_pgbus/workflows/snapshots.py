@@ -23,6 +23,7 @@ from types import MemberDescriptorType, SimpleNamespace
 from typing import Any, Final, NoReturn, cast
 from uuid import UUID
 
+import psycopg
 from django.utils.datastructures import MultiValueDict
 from django.utils.functional import Promise
 
@@ -212,6 +213,9 @@ class Snapshot:
             found |= object.__getattribute__(value, "__dict__")
         if isinstance(value, BaseExceptionGroup):
             del found["exceptions"], found["message"]
+        if isinstance(value, psycopg.Error) and (read := getattr(found.get("_info"), "error_field", None)):
+            # `diag` reads the server's reply, or this dict, which psycopg itself puts in its place when pickling.
+            found["_info"] = {int(field): read(field) for field in psycopg.pq.DiagnosticField}
         # Scalars go first, so that a large object cannot use up their share of the limits.
         return {
             name: self.node(one, name, is_secret=is_request and name not in _REQUEST_ATTRIBUTES)

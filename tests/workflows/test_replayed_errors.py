@@ -17,6 +17,7 @@ from unittest import mock
 
 import pytest
 from django.core.exceptions import ValidationError
+from django.db import IntegrityError, connection, transaction
 
 from django_pgbus import workflows
 from django_pgbus.exceptions import WorkflowError
@@ -213,3 +214,12 @@ def test_the_summary_that_older_releases_store_and_read_is_enough(first):
     error = error_from_value(summary)
 
     assert (type(error), str(error)) == (type(first), str(first))
+
+
+def test_a_database_error_keeps_its_diagnostics():
+    with pytest.raises(IntegrityError) as raised, transaction.atomic(), connection.cursor() as cursor:
+        cursor.execute("CREATE TEMPORARY TABLE seats (id int CONSTRAINT one_seat UNIQUE)")
+        cursor.execute("INSERT INTO seats VALUES (1), (1)")
+    cause = replayed(raised.value).__cause__
+    assert (cause.diag.constraint_name, cause.diag.sqlstate, cause.sqlstate) == ("one_seat", "23505", "23505")
+    assert cause.diag.column_name is None
