@@ -12,6 +12,7 @@ from django_pgbus.jobs import create
 from django_pgbus.jobs.document import Document
 from django_pgbus.jobs.outcomes import NewJob
 from django_pgbus.postgres import atomically
+from django_pgbus.queues import wake
 from django_pgbus.tasks import middleware
 from django_pgbus.tasks.execution.outcomes import WorkerStopping
 from django_pgbus.tasks.execution.runnable import scrubber_of
@@ -19,7 +20,15 @@ from django_pgbus.tasks.masking import receiving_secrets
 from django_pgbus.tasks.task import with_sensitive
 from django_pgbus.workflows import compensations, store
 from django_pgbus.workflows.calls import CallLike, checked_call
-from django_pgbus.workflows.run import WorkflowRun, current_run, current_step, decode, encode_value, in_thread
+from django_pgbus.workflows.run import (
+    WorkflowRun,
+    current_run,
+    current_step,
+    decode,
+    encode_value,
+    in_thread,
+    require_name,
+)
 
 KIND = "on_cancel"
 
@@ -30,12 +39,19 @@ def on_cancel(name: str, call: CallLike) -> None:
 
     `call` is `task`, `(task, args)` or `(task, args, kwargs)`. Only the first run reads it. The job's uniqueness key and
     limits can make it wait, but never reject it.
+
+    Inside an atomic step, the job is registered if and only if the step is stored. Inside another step, it is registered
+    at once, and stays registered if the step fails.
     """
     run = current_run("on_cancel")
     delivery = run.delivery
     delivery.has_compensations = True
+    if (outer := current_step.get()) is not None:
+        _register_inside(run, name, call, outer)
+        return
     with _even_if_stopped(run, lambda: _register_late(run, name, call)):
-        if run.begin(name, KIND) is not None:
+        if (stored := run.begin(name, KIND)) is not None:
+            _require_own(stored, None)
             return
     job = _job_of(run, call)
 
@@ -61,7 +77,9 @@ def withdraw_on_cancel(name: str) -> None:
     Inside an atomic step, the job is withdrawn if and only if the step is stored.
     """
     run = current_run("withdraw_on_cancel")
-    if not isinstance(name, str) or (step := run.steps.get(name)) is None or step.kind != KIND:
+    if isinstance(name, str):
+        require_name(name, "A step's name")
+    if not isinstance(name, str) or (step := run.steps.get(name) or _load(run, name)) is None or step.kind != KIND:
         raise WorkflowError(
             f"withdraw_on_cancel() expects the name of an earlier on_cancel() of this job, got {name!r}."
         )
@@ -117,21 +135,48 @@ def _job_of(run: WorkflowRun, given: CallLike) -> NewJob:
     return job
 
 
-def _shown(job: NewJob) -> str:
+def _shown(job: NewJob, outer: str | None = None) -> str:
     """Return the step's value. It omits the arguments, because only the job's own task knows which are sensitive."""
-    return encode_value({"task": job.task}, "result")
+    return encode_value({"task": job.task, "step": outer} if outer else {"task": job.task}, "result")
 
 
-def _register_late(run: WorkflowRun, name: str, call: CallLike) -> None:
+def _load(run: WorkflowRun, name: str) -> store.Checkpoint | None:
+    """Read a step without caching it, because the caller's transaction may be rolled back."""
+    return next(iter(store.load(run.delivery.id, name)), None)
+
+
+def _require_own(stored: store.Checkpoint, outer: str | None) -> None:
+    if stored.kind != KIND or decode(stored).get("step") != outer:
+        raise WorkflowError(
+            f"on_cancel() expects a name of its own, but another call of this job uses {stored.name!r}. In a loop, add "
+            "the item's id to the name."
+        )
+
+
+def _register_inside(run: WorkflowRun, name: str, call: CallLike, outer: str) -> None:
+    """Register a job from the function of the step `outer`, which may run several times."""
+    require_name(name, "A step's name")
+    if (stored := _load(run, name)) is not None:
+        _require_own(stored, outer)
+        return
+    run.register(name, KIND, None)  # This checks the name and the limit on steps.
+    run.allow_again(name)
+    _register_late(run, name, call, outer)
+    wake.once_committed(lambda: run.reload(name))
+
+
+def _register_late(run: WorkflowRun, name: str, call: CallLike, outer: str | None = None) -> None:
     """Register a job in a run that may not begin another step."""
-    if name in run.steps:
+    if outer is None and name in run.steps:
         return
     job = _job_of(run, call)
     number = max((step.number for step in list(run.steps.values())), default=0) + 1
 
     def register() -> None:
-        written = store.write(run.delivery, name, kind=KIND, number=number, value=_shown(job))
-        if written is not None and written.step is not None:
+        written = store.write(run.delivery, name, kind=KIND, number=number, value=_shown(job, outer))
+        if written is None:
+            run.fence()  # The lease is lost, so this raises.
+        elif written.step is not None:
             compensations.add(run.delivery.id, name, job)
 
     atomically(register)

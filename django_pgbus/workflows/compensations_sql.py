@@ -19,7 +19,7 @@ WITHDRAW = Statement(
         RETURNING task
     )
     UPDATE pgbus_steps
-    SET value = json_build_object('task', gone.task, 'withdrawn', true)::text
+    SET value = (value::jsonb || jsonb_build_object('withdrawn', true))::text
     FROM gone
     WHERE job_id = %(job)s::bigint
       AND name = %(name)s::text

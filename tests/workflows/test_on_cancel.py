@@ -257,6 +257,53 @@ def test_an_atomic_step_withdraws_the_job_only_if_it_is_stored(fails):
     assert refunds() == [7] * fails
 
 
+@pytest.mark.parametrize("atomic", [False, True])
+@pytest.mark.parametrize("failures", [0, 1, 2])
+def test_a_step_can_register_the_job(atomic, failures):
+    calls = []
+
+    def reserve():
+        workflows.on_cancel("refund", (refund, [7]))
+        calls.append(1)
+        if len(calls) <= failures:
+            raise ValueError
+
+    job = start(lambda: (workflows.step("reserve", reserve, atomic=atomic), workflows.sleep("review", 900)))
+    operations.run_now([int(job.id)])
+    run("default")
+    assert cancel(job)
+    assert refunds() == ([] if atomic and failures == 2 else [7])
+
+
+@task
+async def async_reserving():
+    async def reserve():
+        await workflows.aon_cancel("refund", (refund, [7]))
+        await workflows.aon_cancel("release", (refund, [8]))
+
+    await workflows.astep("reserve", reserve)
+    await workflows.awithdraw_on_cancel("release")
+    await workflows.asleep("review", 900)
+
+
+def test_a_job_that_an_async_step_registered_can_be_withdrawn():
+    job = async_reserving.enqueue()
+    run("default")
+    operations.run_now([int(job.id)])
+    run("default")
+    assert cancel(job)
+    assert refunds() == [7]
+
+
+def test_two_steps_cannot_register_the_same_name():
+    def body():
+        for seat in "ab":
+            workflows.step(seat, lambda: workflows.on_cancel("refund", (refund, [7])))
+
+    job = start(body)
+    assert (error_of(job), [step.name for step in workflows.get_steps(job)].count("a")) == (WorkflowError, 1)
+
+
 def test_a_cancel_during_the_step_before_does_not_prevent_the_withdrawal():
     def body():
         workflows.on_cancel("refund", (refund, [7]))
