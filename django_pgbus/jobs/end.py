@@ -28,7 +28,7 @@ from django_pgbus.jobs.outcomes import (
     Success,
     is_expired_parent,
 )
-from django_pgbus.jobs.sql import FIND
+from django_pgbus.jobs.sql import DISCARD_IF_REQUESTED, FIND
 from django_pgbus.postgres import atomically, retrying
 from django_pgbus.postgres.values import from_microseconds, seconds, texts
 from django_pgbus.queues import sql
@@ -66,7 +66,7 @@ def end(jobs: Iterable[EndedJob]) -> list[Callable[[], None]]:
 
 def complete(outcomes: Sequence[Success], now: float) -> dict[int, bool]:
     """
-    Archive jobs that ran successfully.
+    Archive jobs that ran successfully. A job that restarts has not finished its work, so a cancel request discards it.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
@@ -78,7 +78,11 @@ def complete(outcomes: Sequence[Success], now: float) -> dict[int, bool]:
             ran_for=seconds([one.ran_for for one in ordered]),
             ended_ago=seconds([max(0.0, now - one.ended) for one in ordered]),
         )
-        return {id: False for id, _ in rows}
+        written = {id: False for id, _ in rows}
+        followed = (one.delivery for one in ordered if one.delivery.next_link is not None)
+        if restarting := [run.id for run in followed if run.id in written and not document.has_chain(run.payload)]:
+            written |= {id: True for (id,) in DISCARD_IF_REQUESTED.tuples(ids=restarting)}
+        return written
 
     return _store(write, outcomes, "succeeded")
 

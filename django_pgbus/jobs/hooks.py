@@ -109,6 +109,11 @@ def on_cancel_requested(ids: Collection[int], *, force: bool) -> None:
     """React to the cancellation of running jobs, in the transaction that requests it. The jobs end later."""
 
 
+@Hook
+def successors(ids: Collection[int]) -> dict[int, int]:
+    """Return {id: id of the latest job of its series} for the jobs that have restarted."""
+
+
 # --- Parked jobs ----------------------------------------------------------------------------------------------
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
@@ -23,7 +23,7 @@ from django_pgbus.queues import queue, sql, wake
 from django_pgbus.queues.queue import check_name
 from django_pgbus.queues.stats import Count
 
-MAX_CANCEL_TRIES: Final = 3  # a try misses a job that is moving to another table
+MAX_CANCEL_TRIES: Final = 100  # a try misses a job that is moving to another table, or is restarting
 MAX_DISCARDS_PER_TRANSACTION: Final = 500  # when discarding a workflow's children, or all jobs that wait for one key
 
 
@@ -73,10 +73,12 @@ def cancel(ids: Iterable[int], *, force: bool = False, children: bool = True) ->
     A running job's worker is notified after the commit, and with `force` it also interrupts a sync task. It then stores
     the outcome `Cancelled`. The children of a workflow are cancelled after the commit, unless `children` is False.
 
+    A job that has restarted stands for the latest job of its series, which is reported under its own id.
+
     Locks: messages, delayed, semaphore_slots, blocked_executions, uniqueness_keys, processed_events.
     """
-    asked = frozenset(ids)
-    wanted = sorted(asked)
+    targets = {id: id for id in ids}
+    wanted = sorted(targets)
     ended: set[int] = set()
     marked: set[int] = set()
     for _ in range(MAX_CANCEL_TRIES):
@@ -85,12 +87,21 @@ def cancel(ids: Iterable[int], *, force: bool = False, children: bool = True) ->
         jobs, running = retrying(partial(_cancel_once, wanted, force=force, children=children))
         ended.update(job.id for job in jobs)
         marked |= running
-        if wanted := sorted(asked - ended - marked):
-            # Some jobs were not found. Check without locking whether they have just moved to another table, and retry
-            # only those. A retry locks `pgbus_messages` after other tables, against the lock order, so it runs only when
-            # needed.
-            wanted = [row.id for row in sql.WAITING_OR_RUNNING.rows(ids=wanted)]
-    return Discarded(settled=frozenset(ended), marked=frozenset(marked - ended), gone=asked - ended - marked)
+        if not (missed := set(wanted) - ended - marked):
+            break
+        # Check without locking whether the missed jobs have just moved to another table or have restarted, and retry only
+        # those. A retry locks `pgbus_messages` after other tables, against the lock order, so it runs only when needed.
+        moved = {row.id for row in sql.WAITING_OR_RUNNING.rows(ids=sorted(missed))}
+        later = successors(missed - moved)
+        targets = {id: later.get(target, target) for id, target in targets.items()}
+        wanted = sorted((moved | set(later.values())) - ended - marked)
+    gone = frozenset(id for id, target in targets.items() if target not in ended and target not in marked)
+    return Discarded(settled=frozenset(ended), marked=frozenset(marked - ended), gone=gone)
+
+
+def successors(ids: Collection[int]) -> dict[int, int]:
+    """Return {id: id of the latest job of its series} for those of the jobs that have called restart()."""
+    return {id: latest for found in hooks.successors(ids) for id, latest in found.items()} if ids else {}
 
 
 def _cancel_once(wanted: list[int], *, force: bool, children: bool) -> tuple[list[EndedJob], set[int]]:

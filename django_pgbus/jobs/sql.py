@@ -741,3 +741,14 @@ RECENTLY_DISCARDED = Statement(
     ) AS recent
     """
 )
+
+# Turns jobs that this transaction has archived as succeeded into discarded ones, if SUCCEED has noted a cancel request.
+DISCARD_IF_REQUESTED = Statement(
+    sql="""
+    UPDATE pgbus_archive
+    SET outcome = 'discarded', result = NULL, note = ''
+    WHERE id = ANY (%(ids)s::bigint[])
+      AND note <> ''
+    RETURNING id
+    """
+)

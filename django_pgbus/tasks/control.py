@@ -44,6 +44,8 @@ def cancel(result_or_id: AnyTaskResult | str | int, *, force: bool = False) -> b
     A waiting job never runs. A running async task is cancelled, and a running sync task sees `is_cancelled()` return
     True. With `force=True`, a sync task is also interrupted as by a timeout. A cancelled job is not retried.
 
+    If the job has called `workflows.restart()`, the latest job of its series is cancelled instead.
+
     Inside a transaction, the cancellation takes effect when the transaction commits.
     """
     if isinstance(result_or_id, TaskResult) and is_foreign(result_or_id):
@@ -56,9 +58,9 @@ def cancel(result_or_id: AnyTaskResult | str | int, *, force: bool = False) -> b
     if id is None:
         return False
     outcome = operations.cancel([id], force=force)
-    if outcome.marked:
+    for running in outcome.marked:
         for callback in on_requested:
-            callback(id)
+            callback(running)
     return not outcome.gone
 
 

@@ -8,9 +8,10 @@ archives the job only inserts the link, with `enqueue_next`. It inserts the succ
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from typing import Final
 
 from django_pgbus.batches import counts
 from django_pgbus.exceptions import InvalidKey, InvalidPayload
@@ -28,7 +29,9 @@ from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import receiving_secrets
 from django_pgbus.tasks.task import with_sensitive
 from django_pgbus.workflows import links
-from django_pgbus.workflows.children_sql import STOP_CANCELLED
+from django_pgbus.workflows.children_sql import FOLLOW_RESTARTS, STOP_CANCELLED
+
+RESTARTS_PER_STATEMENT: Final = 10_000
 
 
 def next_job(delivery: Delivery, result: str) -> NewJob | None:
@@ -99,13 +102,14 @@ def enqueue_next(links: Mapping[int, NewJob]) -> list[tuple[NewJob, AdmissionRes
     """
     Enqueue the next link or successor of each job that this transaction has archived. `links` is keyed by that job's id.
 
-    If that job had a cancel request, its next link is archived as discarded instead, which ends the chain or series.
+    If that job had a cancel request, its next link is archived as discarded instead, which ends the chain.
 
     Locks: none.
     """
     if not links:
         return []
-    stopped = _stop_cancelled(links)
+    of_chains = {id: job for id, job in links.items() if document.has_chain(job.payload)}
+    stopped = _stop_cancelled(of_chains) if of_chains else set()
     # Jobs with the same due time share a statement.
     jobs = sorted((job for job in links.values() if job.id not in stopped), key=lambda job: str(job.due))
     created = list(zip(jobs, create.create(jobs, create.LINK), strict=True))
@@ -137,3 +141,17 @@ def _stop_cancelled(links: Mapping[int, NewJob]) -> set[int]:
     counts.count(added=batches.values())
     end(EndedJob(id, "discarded", batch) for id, batch in batches.items())
     return stopped
+
+
+def latest_jobs(ids: Collection[int]) -> dict[int, int]:
+    """Return {id: id of the latest job of its series} for the archived jobs that have restarted. Locks: none."""
+    later: dict[int, int] = {}
+    pending = set(ids)
+    while pending:
+        limit = max(1, RESTARTS_PER_STATEMENT // len(pending))
+        rows = FOLLOW_RESTARTS.rows(ids=sorted(pending), limit=limit)
+        later |= {row.start: row.id for row in rows}
+        pending = {row.id for row in rows if row.restarts == limit} - later.keys()
+    for id in sorted(later, reverse=True):  # A successor has a higher id, so its entry is already final.
+        later[id] = later.get(later[id], later[id])
+    return {id: later[id] for id in ids if id in later}

@@ -233,3 +233,38 @@ STORED_LINKS = Statement(
     SELECT id, task, 'dead' FROM pgbus_dead_letters WHERE id = ANY (%(ids)s::bigint[])
     """
 )
+
+# Follows at most `limit` restarts from each job, and returns the furthest job reached. The result is matched as text,
+# because JSON operators raise an error for a result that contains U+0000. A task can return the same value by itself, so
+# the successor must be a later job of the same task.
+FOLLOW_RESTARTS = Statement(
+    sql="""
+    WITH RECURSIVE series (start, id, restarts) AS (
+        SELECT id, id, 0 FROM unnest(%(ids)s::bigint[]) AS asked (id)
+        UNION ALL
+        SELECT series.start, job.successor, series.restarts + 1
+        FROM series
+        CROSS JOIN LATERAL (
+            SELECT task,
+                   CASE WHEN result::text ~ '^[{]"restarted_as": ?"[0-9]{1,18}"[}]$'
+                        THEN split_part(result::text, '"', 4)::bigint END AS successor
+            FROM pgbus_archive
+            WHERE id = series.id
+            OFFSET 0
+        ) AS job
+        WHERE series.restarts < %(limit)s::int
+          AND job.successor > series.id
+          AND job.task = coalesce(
+              (SELECT task FROM pgbus_archive WHERE id = job.successor),
+              (SELECT task FROM pgbus_messages WHERE id = job.successor),
+              (SELECT task FROM pgbus_delayed WHERE id = job.successor),
+              (SELECT task FROM pgbus_blocked_executions WHERE id = job.successor),
+              (SELECT task FROM pgbus_dead_letters WHERE id = job.successor)
+          )
+    )
+    SELECT DISTINCT ON (start) start, id, restarts
+    FROM series
+    WHERE restarts > 0
+    ORDER BY start, restarts DESC
+    """
+)

@@ -52,6 +52,11 @@ def on_cancel_requested(ids: Collection[int], *, force: bool) -> None:
     wake.once_committed(lambda: cancel_children(ids, force=force))
 
 
+def successors(ids: Collection[int]) -> dict[int, int]:
+    """Return the latest job of the series of each job that has restarted."""
+    return advancing.latest_jobs(ids)
+
+
 def on_awaited_batch_finished(id: int) -> None:
     """Leave a message for the workflow that gathers the batch."""
     mailbox.post(children.wake_key(id))

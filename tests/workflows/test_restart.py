@@ -5,10 +5,14 @@ from __future__ import annotations
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
+from io import StringIO
 from unittest import mock
 
 import pytest
+from django.contrib.admin.models import LogEntry
+from django.core.management import call_command
 from django.db import connection
+from django.urls import reverse
 
 from django_pgbus import (
     Batch,
@@ -149,11 +153,79 @@ def test_the_successor_waits_if_its_new_key_is_taken_at_the_last_moment():
     assert run_workflow(successor_of(job)).return_value == "done"
 
 
-def test_a_cancel_that_comes_after_restart_discards_the_successor():
-    job = unique_series.enqueue("a")
+def test_a_cancel_that_comes_after_restart_is_like_any_other():
+    with Batch():
+        job = unique_series.enqueue("a")
     with before_the_end(lambda: cancel(job)):
         run()
-    assert (state_of(successor_of(job)), constrained.keys()) == ({"discarded"}, {})
+    assert (state_of(job), constrained.keys()) == ({"discarded"}, {})
+    assert execute("SELECT result FROM pgbus_archive ORDER BY id") == [(None,), ("undone",)]
+    assert BatchRow.objects.filter(finished_at__isnull=False, succeeded=0, failed=1).exists()
+
+
+@task
+def counting(left):
+    if left:
+        workflows.restart(left - 1)
+    workflows.receive("go", key="go")
+
+
+def long_series():
+    """Return the ids of six jobs that have restarted, and of their successor, which waits."""
+    counting.enqueue(6)
+    run()
+    return [id for (id,) in execute("SELECT id FROM pgbus_archive UNION SELECT id FROM pgbus_delayed ORDER BY id")]
+
+
+@pytest.mark.parametrize("per_statement", [1, 2, 100])
+@pytest.mark.parametrize("positions", [[0], [5], [0, 1, 4, 6]])
+def test_any_id_cancels_the_series(positions, per_statement):
+    ids = long_series()
+    with mock.patch.object(advancing, "RESTARTS_PER_STATEMENT", per_statement):
+        outcome = operations.cancel([ids[at] for at in positions])
+    assert (outcome.settled, outcome.gone, state_of(ids[6])) == ({ids[6]}, set(), {"discarded"})
+    assert not cancel(ids[0])
+
+
+def test_the_command_cancels_the_series():
+    ids = long_series()
+    call_command("pgbus", "cancel", str(ids[0]), stdout=StringIO())
+    assert state_of(ids[6]) == {"discarded"}
+
+
+def test_the_page_of_a_finished_job_discards_its_series(admin_client):
+    ids = long_series()
+    pages = [reverse("admin:pgbus_archived_change", args=[id]) for id in (ids[0], ids[6])]
+    discard = pages[0].replace("change", "discard")
+    assert discard in admin_client.get(pages[0]).content.decode()
+    assert (admin_client.get(discard).status_code, state_of(ids[6])) == (200, {"delayed"})
+    admin_client.post(discard, {"post": "yes"})
+    assert (state_of(ids[6]), LogEntry.objects.get().object_id) == ({"discarded"}, str(ids[0]))
+    assert pages[1].replace("change", "discard") not in admin_client.get(pages[1]).content.decode()
+
+
+def test_a_cancel_follows_a_series_that_restarts_meanwhile():
+    job, follow = run_workflow(counting.enqueue(6)), advancing.latest_jobs
+
+    def and_restart(ids):
+        found = follow(ids)
+        for id in found.values():
+            run_workflow(counting.get_result(str(id)))
+        return found
+
+    with mock.patch.object(advancing, "latest_jobs", and_restart):
+        assert cancel(job)
+    assert execute("SELECT count(*), count(*) FILTER (WHERE outcome = 'discarded') FROM pgbus_archive") == [(7, 1)]
+
+
+def test_another_result_is_not_taken_for_a_restart():
+    results = [echo.enqueue(None), echo.enqueue(None)]
+    run()
+    other = counting.enqueue(0)
+    for job, text in zip(results, [f'{{"restarted_as":"{other.id}"}}', r'{"a":"\u0000"}'], strict=True):
+        with connection.cursor() as cursor:
+            cursor.execute("UPDATE pgbus_archive SET result = %s::json WHERE id = %s", [text, job.id])
+        assert not cancel(job)
 
 
 def test_a_cancelled_job_has_no_successor():

@@ -120,6 +120,7 @@ class JobActionAdmin(PgbusAdmin):
     """An admin page with actions on its jobs."""
 
     job_actions: tuple[JobAction, ...] = ()
+    detail_actions: tuple[JobAction, ...] = ()  # offered only on a job's own page
     # The column that records when a job entered this table. Actions skip jobs that entered it after the confirmation page
     # was rendered.
     arrival_field = "enqueued_at"
@@ -146,7 +147,7 @@ class JobActionAdmin(PgbusAdmin):
             self.route(
                 action.name, f"<path:object_id>/{action.name}/", partial(self._handle_object_action, action=action)
             )
-            for action in self.job_actions
+            for action in self.job_actions + self.detail_actions
         ] + super().get_urls()
 
     def buttons(self, request: HttpRequest, pk: Any, row: Any) -> list[dict[str, Any]]:
@@ -157,7 +158,7 @@ class JobActionAdmin(PgbusAdmin):
                 "url": self.url(action.name, quote(pk)),
                 "destroys": action.destroys,
             }
-            for action in self.job_actions
+            for action in self.job_actions + self.detail_actions
             if self.may(request, action) and action.applies_to(row)
         ]
 

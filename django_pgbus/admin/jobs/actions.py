@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
@@ -177,4 +178,21 @@ DISCARD: Final = JobAction(
     ),
     carry_out=_discard,
     destroys=True,
+)
+
+
+def _discard_series(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
+    """Report the outcome under the id that the user chose, because only jobs of this page's table are logged."""
+    return [replace(outcome, ids=frozenset(ids)) for outcome in _discard(ids, seen) if outcome.ids]
+
+
+def _has_restarted(row: Any) -> bool:
+    return row.result is not None and isinstance(result := row.view.result, dict) and list(result) == ["restarted_as"]
+
+
+DISCARD_SERIES: Final = replace(
+    DISCARD,
+    label=_("Discard the latest job of this series"),
+    carry_out=_discard_series,
+    applies_to=_has_restarted,
 )

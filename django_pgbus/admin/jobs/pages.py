@@ -27,7 +27,7 @@ from django_pgbus.admin.common.lists import (
     id_in,
 )
 from django_pgbus.admin.jobs import labels as job_labels
-from django_pgbus.admin.jobs.actions import DISCARD, HAND_BACK, RUN_NOW
+from django_pgbus.admin.jobs.actions import DISCARD, DISCARD_SERIES, HAND_BACK, RUN_NOW
 from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
 from django_pgbus.admin.jobs.base import BaseJobAdmin
 from django_pgbus.admin.jobs.event_copies import EventFilter, EventsFilter
@@ -225,6 +225,7 @@ class ArchivedAdmin(BaseJobAdmin):
 
     heavy = ("payload", "errors", "constraints", "result")
     may_hold_locks = False
+    detail_actions = (DISCARD_SERIES,)
     reach = "finished_at"
     listed_states = (FINISHED,)
     list_display = ("job", "task_and_arguments", "queue_link", "state", "ran_for", "attempts", "finished")

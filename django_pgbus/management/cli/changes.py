@@ -134,7 +134,7 @@ def _run(change: BulkChange, terminal: Terminal, options: Options) -> None:
     if by_id:
         given = sorted({shared.job_id(id) for id in options["ids"]})
         states = change.states
-        ids = [id for batch in _batches(given) for id in _in_states(batch, states, tally)]
+        ids = [id for batch in _batches(given) for id in _in_states(batch, states, tally, follow=change is CANCELLING)]
     else:
         filter = _filter(change, options)
         states, ids = tuple(filter.states), _matching(terminal, filter)
@@ -145,7 +145,7 @@ def _run(change: BulkChange, terminal: Terminal, options: Options) -> None:
         with reporting_progress(terminal, Count(len(ids))) as advance:
             for batch in _batches(ids):
                 # Read the states again: a job may have started or ended while the question was open.
-                current = _in_states(batch, states, tally)
+                current = _in_states(batch, states, tally, follow=change is CANCELLING)
                 dead = [id for id, state in current.items() if state == "dead"]
                 change.apply(dead, [id for id, state in current.items() if state != "dead"], tally, options)
                 advance(len(batch))
@@ -182,9 +182,18 @@ def _batches(ids: Sequence[int]) -> list[Sequence[int]]:
     return [ids[start : start + JOBS_PER_TRANSACTION] for start in range(0, len(ids), JOBS_PER_TRANSACTION)]
 
 
-def _in_states(ids: Sequence[int], states: Sequence[str], tally: ChangeTally) -> dict[int, str]:
-    """Return {id: state} of the jobs that are in one of `states`, and record the others as unchanged."""
+def _in_states(ids: Sequence[int], states: Sequence[str], tally: ChangeTally, *, follow: bool) -> dict[int, str]:
+    """
+    Return {id: state} of the jobs that are in one of `states`, and record the others as unchanged.
+
+    With `follow`, a job that has restarted is replaced by the latest job of its series.
+    """
     found = {job.id: job.state for job in stats.jobs(ids)}
+    for _ in range(operations.MAX_CANCEL_TRIES if follow else 0):
+        if not (later := operations.successors([id for id, state in found.items() if state == "succeeded"])):
+            break
+        ids = sorted({later.get(id, id) for id in ids})
+        found = {job.id: job.state for job in stats.jobs(ids)}
     for id in ids:
         if found.get(id) not in states:
             tally.leave(id, f"its state is {found[id]}" if id in found else "it does not exist")
