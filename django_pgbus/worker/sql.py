@@ -4,11 +4,20 @@ from django_pgbus import features
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
 
+# Whether the leader supports only some of these features. A worker of an older release lacks the newer sweeps, and would
+# hold them up for the whole deploy.
+_LEADER_IS_OLDER = """EXISTS (
+    SELECT FROM pgbus_workers AS leader
+    WHERE leader.id = election.worker
+      AND leader.features <> {0}
+      AND string_to_array(leader.features, ',') <@ string_to_array({0}, ',')
+)"""
+
 # Record a heartbeat, and recreate the worker's row if it was deleted. If the worker is the dispatcher (the elected
 # leader that runs maintenance), also renew its lease on that role. If that lease has expired and another worker is
 # taking over, the statement waits for that worker and then renews nothing.
 HEARTBEAT = Statement(
-    sql="""
+    sql=f"""
     WITH beaten AS (
         INSERT INTO pgbus_workers AS worker (id, supervisor, name, host, pid, version, queues, streams, capacity,
                                              running, superseded, state, listening, lease, features)
@@ -34,17 +43,18 @@ HEARTBEAT = Statement(
                SELECT FROM pgbus_election AS election
                WHERE election.office = 'dispatcher'
                  AND election.until > statement_timestamp()
+                 AND NOT {_LEADER_IS_OLDER.format("%(features)s::text")}
            ) AS is_vacant,
            (SELECT min(id) FROM pgbus_schedules) IS NOT NULL AS has_schedules
     """,
     locks=("workers", "election"),
 )
 
-# Leader election: take a role if it is free or its lease has expired, or renew the caller's lease on it. Workers run
-# this only when no process leads the maintenance sweeps, which saves a write at every heartbeat. The AppSignal metrics
-# probe sends no heartbeats, so it renews its lease by running this statement again.
+# Leader election: take a role if it is free, its lease has expired or an older release holds it, or renew the caller's
+# lease on it. Workers run this only when the heartbeat reports a vacancy, which saves a write at every heartbeat. The
+# AppSignal metrics probe sends no heartbeats, so it renews its lease by running this statement again.
 ACQUIRE_LEADERSHIP = Statement(
-    sql="""
+    sql=f"""
     INSERT INTO pgbus_election AS election (office, worker, until)
     VALUES (%(office)s::text, %(worker)s::uuid, statement_timestamp() + %(term)s::interval)
     ON CONFLICT (office) DO UPDATE
@@ -52,6 +62,7 @@ ACQUIRE_LEADERSHIP = Statement(
         until = excluded.until
     WHERE election.worker = excluded.worker
        OR election.until <= statement_timestamp()
+       OR {_LEADER_IS_OLDER.format("(SELECT features FROM pgbus_workers WHERE id = excluded.worker)")}
     RETURNING election.worker
     """,
     locks=("election",),

@@ -150,6 +150,18 @@ def test_one_dispatcher_is_elected_and_the_next_when_its_term_is_over(hearts):
     assert (first.heart.is_dispatcher, second.heart.is_dispatcher) == (False, True)
 
 
+@pytest.mark.parametrize(
+    ("features", "is_replaced"), [("''", True), ("features || ',later'", False), ("'other'", False)]
+)
+def test_a_newer_worker_replaces_the_dispatcher_of_an_older_release(hearts, features, is_replaced):
+    first, second = hearts(), hearts()
+    first.beat()
+    execute(f"UPDATE pgbus_workers SET features = {features}")
+    second.beat()
+    assert second.heart.is_dispatcher is is_replaced
+    assert execute("SELECT worker = %s FROM pgbus_election", [second.heart._worker]) == [(is_replaced,)]
+
+
 def test_only_one_of_two_concurrent_candidates_is_elected(hearts):
     term = {"office": "dispatcher", "term": "10 s"}
     with sessions(2) as (one, two):
