@@ -27,6 +27,7 @@ DECISIONS: Final = {
     ("message", "discard"): "discard_job",
     ("delayed", "run_now"): "run_job_now",
     ("delayed", "discard"): "discard_job",
+    ("archived", "discard"): "discard_job",
     ("deadletter", "redrive"): "redrive_dead_letter",
     ("deadletter", "discard"): "discard_dead_letter",
     ("error", "retry"): "redrive_dead_letter",

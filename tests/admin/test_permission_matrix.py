@@ -23,7 +23,7 @@ from django.db import connection, transaction
 from django.test import Client
 from django.urls import get_resolver, path
 
-from django_pgbus.models import BlockedExecution, Message, Schedule
+from django_pgbus.models import Archived, BlockedExecution, Message, Schedule
 from tests.admin.permissions import DECISIONS, EDITORS, VIEWS
 from tests.admin.rows import now
 from tools.scale import pages
@@ -124,6 +124,7 @@ def _of_monitor(kind: Kind, who: Who, method: str) -> int:
     return 401 if who is Who.ANONYMOUS else 403
 
 
+RESTARTED: Final = 0  # the id of a job that has restarted, which must be lower than its successor's
 KINDS: Final = {
     "changelist": Kind.LIST,
     "change": Kind.FORM,
@@ -231,6 +232,16 @@ def seeded(django_db_setup: None, django_db_blocker: Any) -> Iterator[list[Page]
         get_user_model().objects.create_superuser("ann")
         for_its_time = BlockedExecution.objects.filter(pk=Examples().parked.pk)
         for_its_time.update(due_at=now() + timedelta(hours=1))  # only such a one can run earlier
+        successor = Message.objects.filter(leased_until__isnull=True).latest("pk")
+        Archived.objects.create(
+            id=RESTARTED,
+            queue=successor.queue,
+            priority=0,
+            task=successor.task,
+            payload=successor.payload,
+            outcome="succeeded",
+            result=f'{{"restarted_as":"{successor.pk}"}}',
+        )
         yield list(every_pattern())
         transaction.set_rollback(True)
     with django_db_blocker.unblock():
@@ -368,6 +379,7 @@ def decisions(every: list[Page]) -> list[Page]:
     to = {
         "pgbus_schedule_resume": lambda address: re.sub(r"/\d+/", f"/{paused}/", address),
         "pgbus_message_hand_back": lambda address: re.sub(r"/\d+/", f"/{running}/", address),
+        "pgbus_archived_discard": lambda address: re.sub(r"/\d+/", f"/{RESTARTED}/", address),
         "pgbus_streamlog_rewind": lambda address: f"{address}&to=beginning",
     }
     return [replace(page, address=to.get(page.name, str)(page.address)) for page in found]
