@@ -43,7 +43,7 @@ from django_pgbus.workflows.calls import Call, CallLike, checked_call, count_for
 from django_pgbus.workflows.chains import Chain
 from django_pgbus.workflows.children import DEAD, LATE, PENDING, SUCCEEDED, ChildState
 from django_pgbus.workflows.errors import error_from_value, error_to_value
-from django_pgbus.workflows.run import WorkflowRun, current_run, decode, in_thread
+from django_pgbus.workflows.run import WorkflowRun, current_run, decode, in_order, in_thread
 from django_pgbus.workflows.store import DONE, FAILED, WAITING, Checkpoint
 from django_pgbus.workflows.waiting import checked_time
 
@@ -66,6 +66,7 @@ USING_OPTIONS: Final = (
 )
 
 
+@in_order
 def gather(name: str, calls: Iterable[CallLike], *, timeout: float | timedelta | datetime | None = None) -> list[Any]:
     """
     Run each call as a child job, wait until all have ended, and return their results in the order of `calls`.
@@ -136,7 +137,7 @@ def _store_error(run: WorkflowRun, name: str, error: Exception) -> None:
 
 def _store_final(run: WorkflowRun, name: str, outcome: dict[str, Any]) -> None:
     with _halting_on_database_errors(run):
-        run.write(name, state=FAILED, value=json.dumps({**outcome, "final": True}))
+        run.write(name, state=FAILED, value=json.dumps({**outcome, "final": True, "turn": run.turns.get(name)}))
 
 
 def _start(run: WorkflowRun, name: str, calls: Iterable[CallLike], due: float | datetime | None) -> Checkpoint:

@@ -6,8 +6,8 @@ The state of one run of a workflow, which all workflow functions share.
     stored = stored or run.write(name, state=WAITING, due=seconds)
     run.suspend(stored.remaining, step=name)
 
-An async twin is `await in_thread(sync_function, name, ...)`. `failures.py` decides which errors are stored, and
-`scheduling.py` coordinates concurrent async calls.
+An async twin is `await in_thread(sync_function, name, ...)`. `failures.py` decides which errors are stored,
+`history.py` orders the outcomes, and `scheduling.py` coordinates concurrent async calls.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ import asyncio
 import json
 import threading
 import time
-import weakref
 from collections.abc import Awaitable, Callable, Collection
 from contextvars import ContextVar
 from datetime import datetime
+from functools import wraps
 from typing import Any, Final, NoReturn, ParamSpec, TypeVar
 
 from asgiref.sync import sync_to_async
@@ -32,7 +32,8 @@ from django_pgbus.postgres.values import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import payload
-from django_pgbus.tasks.execution import scope
+from django_pgbus.tasks.execution import scope, threads
+from django_pgbus.tasks.execution.awaiting import main_task
 from django_pgbus.tasks.execution.backoff import snooze_seconds
 from django_pgbus.tasks.execution.outcomes import StepPending, Suspension, WorkerStopping
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS
@@ -40,6 +41,7 @@ from django_pgbus.tasks.payload import decode_result
 from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.workflows import store
 from django_pgbus.workflows.failures import Failure, Turn, seen_among
+from django_pgbus.workflows.history import History, turn_of
 from django_pgbus.workflows.scheduling import AsyncCall, Scheduler, StepCancelled, current_call
 from django_pgbus.workflows.store import DONE, FAILED, WAITING, Checkpoint
 
@@ -64,14 +66,14 @@ class WorkflowRun:
         self.delivery = delivery
         self.in_flight: set[object] = set()  # one member for each call of step() that has not returned
         self.failures: list[Failure] = []  # the errors that are not stored yet, oldest first
-        self.tasks: weakref.WeakSet[asyncio.Task[Any]] = weakref.WeakSet()  # the tasks that have made async calls
+        self.history = History()
         self.retry_rows: dict[str, str] = {}  # step name: the name of the row that counts its attempts
         self.exhausted: set[str] = set()  # the steps that have used their `max_attempts`, until their error is stored
         self.has_ended = self.gives_up = False
         self._schedulers: dict[asyncio.AbstractEventLoop, Scheduler] = {}
         self._postponed: BaseException | None = None
-        self.turns: dict[str, Turn] = {}  # when the code got the error of each async step
-        self._turn: Turn = (0.0, 0)
+        self.turns: dict[str, Turn] = {}  # when the code got the error of each step
+        self._sync_calls: dict[int, str] = {}  # thread: the step whose outcome it has yet to get
         self._storing = threading.Lock()
         self._lock = threading.Lock()
         self._stored: dict[str, Checkpoint] | None = None
@@ -89,6 +91,7 @@ class WorkflowRun:
                     self._count = len(loaded)
                     self._last_number = max((step.number for step in loaded), default=0)
                     self._bytes = sum(_size(step.value) for step in loaded)
+                    self.history.load(loaded)
                     self._stored = {step.name: step for step in loaded}
         return self._stored
 
@@ -169,6 +172,7 @@ class WorkflowRun:
         if (call := current_call.get()) is not None:
             call.failure = Failure(store_failure, task=call.task, pool_call=None)
         else:
+            self.end_sync_call(is_new_error=True)
             self.failures.append(Failure(store_failure))
 
     def stop_at_next_step(self, error: BaseException) -> None:
@@ -178,7 +182,7 @@ class WorkflowRun:
     def cancellation(self, name: str) -> Failure | None:
         """Return the failure to remember for a cancelled step, or None if the step has an outcome or the run is over."""
         stored = self.known_steps.get(name)
-        if self.has_ended or self.is_stopped or self.delivery.halt is not None:
+        if self.is_over:
             return None
         if name not in self._begun or (stored is not None and stored.state != WAITING):
             return None
@@ -214,23 +218,6 @@ class WorkflowRun:
             return None
         return (stored.due_at - stored.started_at).total_seconds()
 
-    def hand_back(self, call: AsyncCall, turn: Turn | None) -> None:
-        """Record that the code now gets the outcome of `call`: a stored one, which has a `turn`, or a new error."""
-        with self._lock:
-            self._turn = max(self._turn, turn or self._turn)
-            if call.failure is not None:
-                self._turn = self.turns[call.name] = (self._turn[0], self._turn[1] + 1)
-                self.failures.append(call.failure)
-
-    def turn_of(self, name: str) -> Turn | None:
-        """Return the place of a step's outcome among the others, or None if none is stored."""
-        stored = self.known_steps.get(name)
-        if stored is None or stored.finished_at is None:
-            return None
-        if stored.state == FAILED and (turn := decode(stored).get("turn")):  # An error is stored after it is raised.
-            return turn[0], turn[1]
-        return stored.finished_at.timestamp(), 0
-
     def store_failures(self, failures: Collection[Failure]) -> None:
         """Store those of these errors that are not stored yet. Either all are stored, or the run ends."""
         with self._storing:
@@ -242,6 +229,44 @@ class WorkflowRun:
             except Exception as error:
                 self.stop_at_next_step(error)
                 raise
+
+    # --- the order of outcomes ------------------------------------------------------------------------
+
+    def turn_of(self, name: str) -> Turn | None:
+        """Return the place of a step's outcome among the others, or None if none is stored."""
+        stored = self.known_steps.get(name)
+        return None if stored is None else turn_of(stored)
+
+    def hand_back(self, name: str, *, is_new_error: bool) -> None:
+        """Record that the code now gets the outcome of a step."""
+        turn = self.history.end(name, self.turn_of(name), is_new_error=is_new_error)
+        if is_new_error:
+            self.turns[name] = turn
+
+    def begin_sync_call(self, name: str) -> None:
+        """Record that this thread has called a step. `end_sync_call()` must follow."""
+        self._sync_calls[threading.get_ident()] = name
+        self.history.begin(name)
+
+    def end_sync_call(self, *, is_new_error: bool = False, waits: bool = True) -> None:
+        """Wait for the turn of this thread's step, and hand its outcome back, unless that has happened."""
+        if (name := self._sync_calls.pop(threading.get_ident(), None)) is None:
+            return
+        try:
+            # In an async job, this may be the one thread in which all other steps run.
+            if waits and main_task.get() is None:
+                self.history.wait(name, self.turn_of(name), self._has_other_threads, lambda: self.is_over)
+        finally:
+            self.hand_back(name, is_new_error=is_new_error)
+
+    def _has_other_threads(self) -> bool:
+        own = self.delivery.thread or threading.main_thread().ident
+        return threading.get_ident() != own or bool(self._sync_calls) or threads.has_threads(self.delivery)
+
+    @property
+    def is_over(self) -> bool:
+        """Return whether no further step can begin in this run."""
+        return self.has_ended or self.delivery.halt is not None or self.is_stopped
 
     # --- storing steps --------------------------------------------------------------------------------
 
@@ -294,19 +319,25 @@ class WorkflowRun:
         lost, so that the caller's transaction is rolled back.
         """
         kind, number, began = self._begun[name]
-        written = store.write(
-            self.delivery,
-            name,
-            kind=kind,
-            number=number,
-            state=state,
-            value=value,
-            key=key,
-            batch_id=batch_id,
-            due=due,
-            atomic=atomic,
-            ran_for=time.monotonic() - began,
-        )
+        self.history.writing.add(name)
+        try:
+            written = store.write(
+                self.delivery,
+                name,
+                kind=kind,
+                number=number,
+                state=state,
+                value=value,
+                key=key,
+                batch_id=batch_id,
+                due=due,
+                atomic=atomic,
+                ran_for=time.monotonic() - began,
+            )
+            if written is not None and written.step is not None:
+                self.history.add(written.step)
+        finally:
+            self.history.writing.discard(name)
         if written is None:
             self._superseded()
         if written.discard_requested:
@@ -418,7 +449,6 @@ class WorkflowRun:
         assert task is not None
         if current_step.get() is not None:  # begin() refuses the call, which must not wait for the step around it.
             return await attempt(AsyncCall(self, name, task))
-        self.tasks.add(task)
         if loop not in self._schedulers:
             self._schedulers[loop] = Scheduler(self)
         return await self._schedulers[loop].call(name, attempt)
@@ -443,6 +473,28 @@ def current_run(function: str) -> WorkflowRun:
                 delivery.workflow = WorkflowRun(delivery)
     run: WorkflowRun = delivery.workflow
     return run
+
+
+def in_order(function: Callable[P, T]) -> Callable[P, T]:
+    """Make a sync workflow function, whose first argument is the step's name, return or raise only in its turn."""
+
+    @wraps(function)
+    def wrapper(*args: P.args, **kwargs: P.kwargs) -> T:
+        name = args[0] if args else kwargs.get("name")
+        # The scheduler orders async calls, and the function refuses the others.
+        if current_call.get() or current_step.get() or not isinstance(name, str) or scope.running_job() is None:
+            return function(*args, **kwargs)
+        run, waits = current_run(function.__name__), True
+        run.begin_sync_call(name)
+        try:
+            return function(*args, **kwargs)
+        except BaseException as error:
+            waits = isinstance(error, Exception) and not isinstance(error, INTERRUPTS)
+            raise
+        finally:
+            run.end_sync_call(waits=waits)
+
+    return wrapper
 
 
 async def in_thread(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:

@@ -1,9 +1,9 @@
 """
 Coordinate the async workflow calls of one run, so that concurrent code takes the same path in every run.
 
-- Outcomes are handed back one at a time, in the order in which the steps first ended. A race keeps its winner.
+- Outcomes are handed back one at a time, in the order that `history.py` gives. A race keeps its winner.
 - A wait is *parked*: it does not return. Once the run has nothing else to do, it is suspended at all parked waits, and
-  the job's main task is cancelled. No `return_exceptions=True` can collect that.
+  the job's main task is cancelled. No `return_exceptions=True` can collect that. Until then, a wait can end in place.
 - A cancellation is a step's outcome like an error. A replay of that step waits until it is cancelled again.
 - A thread cannot be cancelled. A step that finishes anyway returns its value, and the next `await` is cancelled instead.
 """
@@ -11,6 +11,8 @@ Coordinate the async workflow calls of one run, so that concurrent code takes th
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import heapq
 import itertools
 import math
 import time
@@ -20,11 +22,13 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from asgiref.sync import sync_to_async
+from django.db import Error
 
 from django_pgbus.jobs.outcomes import AwaitedStep
-from django_pgbus.tasks.execution.awaiting import main_task
+from django_pgbus.tasks.execution.awaiting import main_task, main_task_of
 from django_pgbus.tasks.execution.outcomes import StepPending
-from django_pgbus.workflows.failures import Failure, Turn, seen_among
+from django_pgbus.workflows import mailbox
+from django_pgbus.workflows.failures import Failure, seen_among
 
 if TYPE_CHECKING:
     from django_pgbus.workflows.run import WorkflowRun
@@ -34,8 +38,8 @@ T = TypeVar("T")
 POLL_SECONDS: Final = 0.005
 # Iterations of the event loop in which an outcome reaches the code that awaits it. Each nested task takes two.
 SETTLE_ITERATIONS: Final = 12
-# How long tasks that await something other than a workflow call, such as a request, can put off a suspension.
-BUSY_GRACE_SECONDS: Final = 5.0
+# How often a run that is still busy looks for the messages of its parked waits. It also looks after each step.
+MAILBOX_POLL_SECONDS: Final = 0.5
 # How much later than in the first run a replayed step may be cancelled. After that, it raises TimeoutError.
 CANCEL_GRACE_SECONDS: Final = 5.0
 _COORDINATING_MODULES: Final = ("asyncio.tasks", "asyncio.taskgroups", "asyncio.locks", "asyncio.queues")
@@ -62,7 +66,6 @@ class AsyncCall:
     gate: asyncio.Future[None] | None = None  # what the call awaits while it is parked or waits for its turn
     awaited: AwaitedStep | None = None
     due: float = math.inf  # the monotonic time at which the wait is over
-    turn: Turn | None = None
 
     async def shielded(self, work: Awaitable[T], *, always: bool = False) -> T:
         """Await `work` to its end, and only note a cancellation. Unless `always`, give up if the worker stops the job."""
@@ -93,12 +96,16 @@ class Scheduler:
     def __init__(self, run: WorkflowRun) -> None:
         self._run = run
         self._main = main_task.get()
-        self._active: dict[AsyncCall, None] = {}  # the calls that are going to return in this run, oldest first
+        self._active: dict[AsyncCall, None] = {}  # the calls that are working on their outcome, oldest first
+        self._ready: set[AsyncCall] = set()  # the calls that wait for their turn
+        self._turns: list[tuple[tuple[float, float], int, AsyncCall]] = []  # the same calls, as a heap
+        self._arrivals = itertools.count()
         self._held: set[AsyncCall] = set()  # replays that wait for their cancellation
         self._parked: dict[AsyncCall, None] = {}
         self._dealer: asyncio.Task[None] | None = None
         self._watcher: asyncio.Task[None] | None = None
-        self._last_activity = time.monotonic()
+        self._next_look = 0.0  # the monotonic time at which to look for messages
+        self._is_dealing = False  # whether an outcome is on its way to the code
         self._has_interrupted = self.has_cancelled_main = False
 
     async def call(self, name: str, attempt: Callable[[AsyncCall], Awaitable[T]]) -> T:
@@ -107,9 +114,10 @@ class Scheduler:
         assert task is not None
         call, cancels = AsyncCall(run, name, task), task.cancelling()
         self._active[call] = None
+        run.history.begin(name)
         token = current_call.set(call)
         try:
-            if cancels or len(self._active) > 1 or self._parked or run.failures:
+            if cancels or len(self._active) > 1 or self._ready or self._parked or run.failures:
                 await call.pause(_settle())  # An error that nothing catches ends the run before this step begins.
             call.seen = self._seen_failures()
             try:
@@ -127,8 +135,10 @@ class Scheduler:
         finally:
             current_call.reset(token)
             self._active.pop(call, None)
-            self._last_activity = time.monotonic()
-            run.hand_back(call, self._turn_of(call))
+            self._next_look = 0.0
+            run.hand_back(name, is_new_error=call.failure is not None)
+            if call.failure is not None:
+                run.failures.append(call.failure)
 
     async def _attempt_until_ended(self, call: AsyncCall, attempt: Callable[[AsyncCall], Awaitable[T]]) -> T:
         run = self._run
@@ -167,7 +177,7 @@ class Scheduler:
         try:
             while call.cancelled is None and time.monotonic() < give_up_at:
                 await call.pause(asyncio.sleep(POLL_SECONDS))
-                if call.cancelled is None and not (self._active or self._dealer or self._has_working_task()):
+                if call.cancelled is None and not (self._active or self._is_dealing or self._has_working_task()):
                     self._expire_next_timeout(after)
         finally:
             self._held.discard(call)
@@ -180,31 +190,45 @@ class Scheduler:
         Otherwise each run would sit through all earlier timeouts again, as it does if the loop hides its timers.
         """
         loop = asyncio.get_running_loop()
-        timers = [
-            timer
-            for timer in getattr(loop, "_scheduled", ())
-            if not timer.cancelled() and self._main is not None and timer._context.get(main_task) is self._main
-        ]
+        timers = self._timers()
         limits = [timer for timer in timers if isinstance(getattr(timer._callback, "__self__", None), asyncio.Timeout)]
         polls_end = loop.time() + POLL_SECONDS
         first = min((timer for timer in timers if timer in limits or timer.when() > polls_end), default=None)
         if first is not None and first in limits and polls_end < first.when() <= polls_end + within:
             first._callback.__self__.reschedule(polls_end)
 
+    def _timers(self) -> list[Any]:
+        """Return the job's timers, as far as the event loop shows them."""
+        return [
+            timer
+            for timer in getattr(asyncio.get_running_loop(), "_scheduled", ())
+            if not timer.cancelled() and self._main is not None and timer._context.get(main_task) is self._main
+        ]
+
     # --- handing outcomes back in order ---------------------------------------------------------------
 
     async def _hand_back(self, call: AsyncCall) -> None:
         """Wait for the call's turn. If its task was cancelled meanwhile, pass that on to the task's next `await`."""
-        while call in self._active and (len(self._active) > 1 or self._dealer is not None):
-            call.gate = asyncio.get_running_loop().create_future()
+        turn = self._run.turn_of(call.name) or self._run.history.last_turn()
+        del self._active[call]
+        if self._active or self._dealer is not None or not self._run.history.allows(call.name, turn, lambda: True):
+            self._ready.add(call)
+            heapq.heappush(self._turns, (turn, next(self._arrivals), call))
+            self._is_dealing = True
             self._dealer = self._dealer or asyncio.create_task(self._deal())
+        while call in self._ready:
+            call.gate = asyncio.get_running_loop().create_future()
             await call.pause(call.gate)
         if call.cancelled is not None:
             if self._run.is_stopped or self._run.has_ended:
                 raise call.cancelled
-            if call.failure is not None and self._turn_of(call) is None:  # Of two outcomes, only one can be stored.
+            if call.failure is not None and not self._has_outcome(call):  # Of two outcomes, only one can be stored.
                 raise call.cancelled
             asyncio.get_running_loop().call_soon(self._cancel_again, call, call.task.cancelling())
+
+    def _has_outcome(self, call: AsyncCall) -> bool:
+        stored = self._run.known_steps.get(call.name)
+        return stored is not None and stored.finished_at is not None
 
     def _cancel_again(self, call: AsyncCall, requests: int) -> None:
         """Cancel the call's task, unless the request was withdrawn, as `asyncio.timeout()` does at the end of its block."""
@@ -215,30 +239,41 @@ class Scheduler:
                 call.task.cancel()
 
     async def _deal(self) -> None:
+        main_task.set(None)  # This task's timers are not the job's.
+        run = self._run
         try:
-            while any(call.gate is not None for call in self._active):
-                first = min(self._active, key=lambda call: (self._turn_of(call) or (math.inf, 0), call.gate is None))
-                if first.gate is None or first.gate.done():  # Its thread is about to return a stored outcome.
-                    await asyncio.sleep(0.001)
+            while self._turns:
+                turn, _, call = self._turns[0]
+                self._is_dealing = run.is_over or run.history.allows(call.name, turn, self._may_call_a_step)
+                if not self._is_dealing:
+                    await asyncio.sleep(0.001 if self._active else POLL_SECONDS)
                     continue
-                del self._active[first]
-                first.gate.set_result(None)
+                heapq.heappop(self._turns)
+                self._ready.remove(call)
+                _open(call)
                 await _settle()
         finally:
-            self._dealer = None
+            self._dealer, self._is_dealing = None, False
+            while self._ready:  # The loop is closing.
+                _open(self._ready.pop())
+            self._turns.clear()
 
-    def _turn_of(self, call: AsyncCall) -> Turn | None:
-        call.turn = call.turn or self._run.turn_of(call.name)
-        return call.turn
+    def _may_call_a_step(self) -> bool:
+        """Return whether a task could reach another step while all outcomes are held back."""
+        if self._active or self._held or self._run.in_flight or self._main is None:
+            return True
+        if not (tasks := self._other_tasks()):
+            return False
+        hides_timers = not hasattr(asyncio.get_running_loop(), "_scheduled")
+        return hides_timers or any(map(_is_working, tasks)) or bool(self._timers())
 
     # --- waiting together -----------------------------------------------------------------------------
 
     async def _park(self, call: AsyncCall) -> None:
-        """Return only if the wait's time passes while the run is still busy."""
+        """Return only if the wait's time passes, or its message arrives, while the run is still busy."""
         del self._active[call]
         self._parked[call] = None
-        self._last_activity = time.monotonic()
-        call.gate, call.turn = asyncio.get_running_loop().create_future(), None
+        call.gate = asyncio.get_running_loop().create_future()
         self._watcher = self._watcher or asyncio.create_task(self._watch())
         try:
             await call.gate
@@ -248,6 +283,7 @@ class Scheduler:
         self._active[call] = None
 
     async def _watch(self) -> None:
+        main_task.set(None)  # This task's timers are not the job's.
         run = self._run
         try:
             await _settle()
@@ -255,12 +291,22 @@ class Scheduler:
                 if not self._is_busy():
                     await self._interrupt()
                 elif run.delivery.halt is None:
-                    for call in self._parked:
-                        if call.due <= time.monotonic() and call.gate is not None and not call.gate.done():
-                            call.gate.set_result(None)
+                    await self._reopen_waits()
                 await asyncio.sleep(POLL_SECONDS)
         finally:
             self._watcher = None
+
+    async def _reopen_waits(self) -> None:
+        """Let the parked waits that are due, or have a message, try again."""
+        keys: set[str] = set()
+        if self._next_look <= time.monotonic():
+            self._next_look = time.monotonic() + MAILBOX_POLL_SECONDS
+            if awaited := {call.awaited.key for call in self._parked if call.awaited and call.awaited.key}:
+                with contextlib.suppress(Error):  # The next look, or the suspension, finds the message.
+                    keys = await sync_to_async(mailbox.keys_with_messages)(awaited)
+        for call in self._parked:
+            if call.due <= time.monotonic() or (call.awaited and call.awaited.key in keys):
+                _open(call)
 
     def _is_busy(self) -> bool:
         """Return whether the run can make progress without any of its parked waits ending."""
@@ -271,18 +317,21 @@ class Scheduler:
             return False
         if any(call.gate is None or call.gate.done() for call in self._parked):
             return True
-        return time.monotonic() - self._last_activity < BUSY_GRACE_SECONDS and self._has_working_task()
+        if is_halted:  # Only the cleanup of the cancelled main task is left.
+            return any(task is self._main and _is_working(task) for task in self._other_tasks())
+        return self._has_working_task()
 
     def _has_working_task(self) -> bool:
-        waiting = {asyncio.current_task(), self._watcher, *(call.task for call in (*self._parked, *self._held))}
-        return any(self._is_of_job(task) and _is_working(task) for task in asyncio.all_tasks() - waiting)
+        return any(map(_is_working, self._other_tasks()))
 
-    def _is_of_job(self, task: Any) -> bool:
+    def _other_tasks(self) -> list[asyncio.Task[Any]]:
+        """Return the job's tasks, without those that this scheduler keeps waiting."""
         if self._main is None:
-            return False
-        if hasattr(task, "get_context"):
-            return task.get_context().get(main_task) is self._main
-        return task is self._main or task in self._run.tasks  # Python 3.11 does not expose a task's context.
+            return []
+        waiting = {self._dealer, self._watcher, *(call.task for call in (*self._parked, *self._held, *self._ready))}
+        return [
+            task for task in asyncio.all_tasks() - waiting if task is self._main or main_task_of(task) is self._main
+        ]
 
     async def _interrupt(self) -> None:
         """Suspend the run at the parked waits, unless it is already halted, and unwind the job's code."""
@@ -301,7 +350,6 @@ class Scheduler:
             run.set_halt(StepPending(max(calls[0].due - time.monotonic(), 0.0), awaited))
         assert run.delivery.halt is not None
         is_first, self._has_interrupted = not self._has_interrupted, True
-        self._last_activity = time.monotonic()
         calls = [call for call in self._parked if call.task is main]
         if is_first and not calls and main is not None and main.get_loop() is asyncio.get_running_loop():
             self.has_cancelled_main = main.cancel()
@@ -317,7 +365,7 @@ class Scheduler:
         """Wait until the steps in flight are stored, and cancel the waits. If the worker stops the job, cancel both."""
         cancelled: set[asyncio.Task[Any] | None] = {asyncio.current_task()}
         interruption = None
-        while self._active or self._held or self._parked:
+        while self._active or self._ready or self._held or self._parked:
             is_stopped = interruption is not None or self._run.is_stopped
             for call in itertools.chain(self._parked, self._held, self._active if is_stopped else ()):
                 if call.task not in cancelled:
@@ -333,6 +381,11 @@ class Scheduler:
             raise interruption
 
 
+def _open(call: AsyncCall) -> None:
+    if call.gate is not None and not call.gate.done():
+        call.gate.set_result(None)
+
+
 async def _settle() -> None:
     for _ in range(SETTLE_ITERATIONS):
         await asyncio.sleep(0)
@@ -344,6 +397,10 @@ def _is_working(task: asyncio.Task[Any]) -> bool:
     if waiter is None or waiter.done():
         return True
     if isinstance(waiter, asyncio.Task) or hasattr(waiter, "_children"):  # The latter comes from asyncio.gather().
+        return False
+    if any(
+        getattr(one, "__qualname__", "").startswith("shield.") for one, _ in getattr(waiter, "_callbacks", None) or ()
+    ):
         return False
     inner: Any = task.get_coro()
     while hasattr(getattr(inner, "cr_await", None), "cr_frame"):

@@ -34,7 +34,7 @@ from django_pgbus.tasks.execution.timeouts import INTERRUPTS
 from django_pgbus.workflows import retries, store
 from django_pgbus.workflows.chain_results import ChainResult
 from django_pgbus.workflows.errors import error_from_value, error_to_value
-from django_pgbus.workflows.run import WorkflowRun, current_run, current_step, decode
+from django_pgbus.workflows.run import WorkflowRun, current_run, current_step, decode, in_order
 from django_pgbus.workflows.scheduling import AsyncCall, current_call
 from django_pgbus.workflows.store import DONE, FAILED, Checkpoint
 
@@ -47,6 +47,7 @@ _RESULTS: Final = (TaskResult, ChainResult)
 _WRITE: Final = re.compile(r"\s*(INSERT|UPDATE|DELETE|MERGE)\b", re.IGNORECASE)
 
 
+@in_order
 def step(name: str, func: Callable[[], T], /, *, atomic: bool = False, max_attempts: int | None = None) -> T:
     """
     Call `func` and store its value, or return the value that an earlier run of this job stored under `name`.

@@ -20,6 +20,7 @@ from django_pgbus.workflows.run import (
     WorkflowRun,
     current_run,
     decode,
+    in_order,
     in_thread,
     require_name,
 )
@@ -34,6 +35,7 @@ class _NoDefault:
 _NO_DEFAULT: Final = _NoDefault()
 
 
+@in_order
 def sleep(name: str, duration: float | timedelta | datetime) -> None:
     """
     Suspend the job for `duration` (seconds or a timedelta), or until an aware datetime. It holds no thread meanwhile.
@@ -54,6 +56,7 @@ def sleep(name: str, duration: float | timedelta | datetime) -> None:
         mailbox.end_wait(run.delivery)
 
 
+@in_order
 def receive(
     name: str, /, *, key: str, timeout: float | timedelta | datetime | None = None, default: Any = _NO_DEFAULT
 ) -> Any:

@@ -6,7 +6,8 @@ import asyncio
 import contextlib
 import contextvars
 import threading
-from concurrent.futures import ThreadPoolExecutor
+import time
+from concurrent.futures import ThreadPoolExecutor, as_completed
 from unittest import mock
 
 import pytest
@@ -15,7 +16,7 @@ from django.db import connections
 from django_pgbus import Snooze, TryLater, workflows
 from django_pgbus.queues.message import current_job
 from django_pgbus.testing import run_enqueued, run_workflow
-from django_pgbus.workflows import scheduling, store
+from django_pgbus.workflows import history, scheduling, store
 from tests.sessions import TIMEOUT_SECONDS
 from tests.workflows.scripted import ascripted, effects, run_to_end, running, scripted, stored, write_effect
 
@@ -272,7 +273,8 @@ def test_caught_errors_of_threads_are_final():
 
 
 @in_threads
-def test_an_uncaught_error_of_a_thread_is_retried_although_a_sibling_goes_on():
+def test_an_uncaught_error_of_a_thread_is_retried_although_a_sibling_goes_on(monkeypatch):
+    monkeypatch.setattr(history, "GRACE_SECONDS", 0.05)  # In the retry, "other" can only begin after "charge".
     charge = fails_once()
 
     def workflow():
@@ -304,3 +306,124 @@ def test_a_run_waits_for_the_steps_of_its_threads():
 
     with pool:
         assert list(stored(run_to_end(workflow, scripted))) == ["first", "slow"]
+
+
+def test_a_step_that_missed_a_soft_deadline_misses_it_in_the_replay():
+    in_time = []
+
+    async def workflow():
+        quote = asyncio.create_task(workflows.astep("quote", lambda: until(lambda: effects_seen)))
+        done, _ = await asyncio.wait([quote], timeout=0.1)
+        in_time.append(bool(done))
+        await workflows.astep(f"charge {bool(done)}", lambda: effects_seen.append("charge"))
+        await quote
+        await workflows.asleep("nap", 60)
+
+    effects_seen = []
+    run_to_end(workflow, ascripted)
+
+    assert (in_time, effects_seen) == ([False, False], ["charge"])
+
+
+def test_a_race_keeps_a_winner_that_awaits_other_work_first():
+    winners = []
+
+    async def first():
+        await asyncio.sleep(0.1)
+        return await workflows.astep("a", lambda: "a")
+
+    async def workflow():
+        arms = [asyncio.create_task(one) for one in (first(), workflows.astep("b", lambda: until(lambda: winners)))]
+        done, _ = await asyncio.wait(arms, return_when=asyncio.FIRST_COMPLETED)
+        winners.append([task.result() for task in done])
+        await asyncio.gather(*arms)
+        await workflows.asleep("nap", 60)
+
+    run_to_end(workflow, ascripted)
+
+    assert winners == [["a"], ["a"]]
+
+
+@in_threads
+def test_a_race_of_threads_keeps_its_winner():
+    booked, winners = threading.Event(), []
+
+    def workflow():
+        with ThreadPoolExecutor() as pool:
+            slow = submit(pool, workflows.step, "a", lambda: booked.wait(TIMEOUT_SECONDS) and "a")
+            fast = submit(pool, lambda: threading.Event().wait(0.1) or workflows.step("b", lambda: "b"))
+            winners.append(next(as_completed([slow, fast])).result())
+            workflows.step(f"book {winners[-1]}", booked.set)
+        workflows.sleep("nap", 60)
+
+    run_to_end(workflow)
+
+    assert winners == ["b", "b"]
+
+
+@pytest.mark.parametrize("beside", ["nothing", "steps", "work"])
+def test_a_replay_skips_a_step_that_was_removed(beside, monkeypatch):
+    # Only other work can make the replay wait for the missing step.
+    monkeypatch.setattr(history, "GRACE_SECONDS", 0.05 if beside == "work" else 3600)
+    names = ["removed"]
+
+    async def workflow():
+        work = asyncio.create_task(until(lambda: beside != "work"))
+        if names:
+            await workflows.astep(names.pop(), int)
+        await workflows.astep("kept", write_effect)
+        work.cancel()
+        await asyncio.gather(*(workflows.astep(name, int) for name in ("ab" if beside == "steps" else "")))
+        await workflows.asleep("nap", 60)
+
+    assert (run_to_end(workflow, ascripted).status, effects()) == ("SUCCESSFUL", ["effect"])
+
+
+def test_a_sync_replay_does_not_wait_for_a_step_that_was_removed(monkeypatch):
+    monkeypatch.setattr(history, "GRACE_SECONDS", 3600)
+    names = ["removed"]
+
+    def workflow():
+        if names:
+            workflows.step(names.pop(), int)
+        workflows.sleep("nap", 60)
+
+    assert run_to_end(workflow).status == "SUCCESSFUL"
+
+
+def test_long_work_beside_a_wait_is_not_cancelled(monkeypatch):
+    clock = mock.Mock(wraps=time)
+    monkeypatch.setattr(scheduling, "time", clock)
+
+    async def ask():
+        await asyncio.sleep(0.1)
+        clock.monotonic = lambda: time.monotonic() + 3600
+        await asyncio.sleep(0.05)
+        await workflows.astep("ask", lambda: workflows.send("answer", 42), atomic=True)
+
+    async def workflow():
+        return (await asyncio.gather(workflows.areceive("answer", key="answer"), ask()))[0]
+
+    with running(workflow):
+        assert run_workflow(ascripted.enqueue()).return_value == 42
+
+
+def test_a_shielded_wait_suspends_the_job():
+    async def workflow():
+        await asyncio.shield(workflows.asleep("nap", 3600))
+
+    assert run_to_end(workflow, ascripted).status == "SUCCESSFUL"
+
+
+def test_a_message_ends_a_wait_while_a_sibling_works():
+    async def work():
+        await workflows.astep("send", lambda: workflows.send("stop", 1), atomic=True)
+        await workflows.astep("long", lambda: asyncio.sleep(TIMEOUT_SECONDS))
+
+    async def workflow():
+        stop, working = asyncio.create_task(workflows.areceive("stop", key="stop")), asyncio.create_task(work())
+        done, _ = await asyncio.wait([stop, working], return_when=asyncio.FIRST_COMPLETED)
+        working.cancel()
+        return done == {stop}
+
+    assert run_to_end(workflow, ascripted).return_value is True

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import weakref
 from collections.abc import Awaitable, Callable, Iterable
 from concurrent.futures import Executor, Future
 from contextvars import ContextVar
@@ -21,10 +22,37 @@ LEASE_POLL_SECONDS: Final = 0.05
 
 # The task that awaits the job's function. A workflow cancels it to suspend the run.
 main_task: Final[ContextVar[asyncio.Task[Any] | None]] = ContextVar("pgbus_main_task", default=None)
+# Python 3.11 does not expose a task's context, so a task factory records each task's main task.
+_HIDES_CONTEXTS: Final = not hasattr(asyncio.Task, "get_context")
+_main_tasks: Final[weakref.WeakKeyDictionary[Any, weakref.ref[asyncio.Task[Any]]]] = weakref.WeakKeyDictionary()
+
+
+class _RecordingTaskFactory:
+    def __init__(self, wrapped: Any) -> None:
+        self._wrapped = wrapped
+
+    def __call__(self, loop: asyncio.AbstractEventLoop, coro: Any, **kwargs: Any) -> Any:
+        task = self._wrapped(loop, coro, **kwargs) if self._wrapped else asyncio.Task(coro, loop=loop, **kwargs)
+        context = kwargs.get("context")
+        if (main := main_task.get() if context is None else context.get(main_task)) is not None:
+            _main_tasks[task] = weakref.ref(main)
+        return task
+
+
+def main_task_of(task: Any) -> asyncio.Task[Any] | None:
+    """Return the main task of the job that has created `task`, or None."""
+    if _HIDES_CONTEXTS:
+        return main() if (main := _main_tasks.get(task)) else None
+    found: asyncio.Task[Any] | None = task.get_context().get(main_task)
+    return found
 
 
 async def await_with_steps(delivery: Delivery, call: Awaitable[T]) -> T:
     """Await a job's coroutine. If the job is a workflow, also wait until its steps in flight are stored."""
+    if _HIDES_CONTEXTS:
+        loop = asyncio.get_running_loop()
+        if not isinstance(factory := loop.get_task_factory(), _RecordingTaskFactory):
+            loop.set_task_factory(_RecordingTaskFactory(factory))
     token = main_task.set(asyncio.current_task())
     try:
         value = await call

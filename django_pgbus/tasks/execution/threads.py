@@ -14,6 +14,7 @@ import inspect
 import sys
 import threading
 import time
+import weakref
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ProcessPoolExecutor, ThreadPoolExecutor
@@ -85,6 +86,7 @@ _this_thread: Final = _ThisThread()
 _inherited: Final[ContextVar[_Origin | None]] = ContextVar("pgbus_origin", default=None)
 _installed: Final = threading.Lock()
 _running: Final[set[Delivery]] = set()
+_helpers: Final[dict[Delivery, set[weakref.ref[Any]]]] = {}  # the threads and futures of running jobs
 _last_ended: Final[deque[Token]] = deque(maxlen=1)
 
 
@@ -97,6 +99,20 @@ def job_ended(job: Delivery) -> None:
     """Record that the run of `job` has ended."""
     _last_ended.append(job.token)
     _running.discard(job)
+    _helpers.pop(job, None)
+
+
+def has_threads(job: Delivery) -> bool:
+    """Return whether a thread that `job` has started, or a call that it has submitted to an executor, is unfinished."""
+    helpers = (ref() for ref in list(_helpers.get(job, ())))
+    return any(not one.done() if isinstance(one, Future) else one is not None and one.is_alive() for one in helpers)
+
+
+def _add_helper(job: Delivery, helper: threading.Thread | Future[Any]) -> None:
+    helpers = _helpers.setdefault(job, set())
+    helpers.add(weakref.ref(helper, helpers.discard))
+    if job not in _running:
+        _helpers.pop(job, None)
 
 
 def calling_job() -> Delivery | None:
@@ -199,6 +215,8 @@ def _start_thread(origin: _Origin, original: Any, thread: Any, /, *args: Any, **
     if not getattr(thread, "pgbus_of_job", not thread.daemon):
         origin = origin._replace(in_daemon=True)
     run_through(thread, partial(_run_for, None if _this_thread.in_pool_code or is_importing() else origin))
+    if not _this_thread.in_pool_code:
+        _add_helper(origin.job, thread)
     return original(thread, *args, **kwargs)
 
 
@@ -217,6 +235,7 @@ def _submit(origin: _Origin, original: Any, executor: Any, function: Any, /, *ar
     call = PoolCall()
     future = _call_pool(origin, original, executor, partial(_run_for, origin, call.run, function), *args, **kwargs)
     future.pgbus_call = call
+    _add_helper(origin.job, future)
     return future
 
 

@@ -1,0 +1,140 @@
+"""
+Keep the order in which the steps of a job began and ended, so that concurrent code takes the same path in every run.
+
+An outcome is handed back only after every step that ended before it was handed back, and every step that began before
+it ended has begun again. A new outcome comes after all stored ones. A deploy may have removed or moved a step, so a step
+that does not begin in time is skipped.
+"""
+
+from __future__ import annotations
+
+import heapq
+import math
+import threading
+import time
+from collections.abc import Callable, Iterable
+from typing import Final, NamedTuple
+
+from django_pgbus.tasks.payload import decode_result
+from django_pgbus.workflows.failures import Turn
+from django_pgbus.workflows.store import FAILED, WAITING, Checkpoint
+
+KINDS: Final = frozenset({"step", "sleep", "receive", "gather"})
+# How much later than in its first run a step may begin before it is skipped.
+GRACE_SECONDS: Final = 5.0
+# The most that one pause between two stored events adds to that. A longer one was probably spent outside a run.
+MAX_GAP_SECONDS: Final = 300.0
+# A thread gets a tenth of the time that it first had to act on an outcome before another gets one, within these limits.
+MIN_HEAD_START_SECONDS: Final = 0.0005
+MAX_HEAD_START_SECONDS: Final = 0.1
+POLL_SECONDS: Final = 0.01
+
+
+class _Event(NamedTuple):
+    turn: Turn
+    is_end: bool
+    name: str
+    offset: float = 0.0  # for how long the job had been running
+
+
+def turn_of(step: Checkpoint) -> Turn | None:
+    """Return the place of a step's outcome among the others, or None if that is unknown."""
+    if step.state == FAILED:  # An error is stored some time after it is raised.
+        turn = decode_result(step.value).get("turn")
+        return (turn[0], turn[1]) if turn else None
+    return None if step.finished_at is None else (step.finished_at.timestamp(), 0)
+
+
+class History:
+    """The beginnings and ends of steps that this run's code has yet to reach. Threads may share it."""
+
+    def __init__(self) -> None:
+        self.writing: set[str] = set()  # the steps whose outcome is being stored, and whose turn is not known yet
+        self._changed = threading.Condition()
+        self._events: list[_Event] = []  # a heap
+        self._begun: set[str] = set()
+        self._ended: set[str] = set()
+        self._latest = 0.0  # when the last known event happened
+        self._turn: Turn = (0.0, 0)  # the latest that was handed back
+        self._started_at = self._progress_at = self._ended_at = time.monotonic()
+        self._ended_in: int | None = None  # the thread that got the last outcome
+
+    def load(self, steps: Iterable[Checkpoint]) -> None:
+        """Add the steps of earlier runs."""
+        found: list[tuple[Turn, bool, str, int]] = []
+        for step in steps:
+            # A waiting sleep with a value counts the attempts of another step.
+            if step.kind not in KINDS or (step.kind == "sleep" and step.state == WAITING and step.value):
+                continue
+            # A wait's row names the run in which it ended, which need not be the run in which it began.
+            found.append(((step.started_at.timestamp(), 0), False, step.name, step.delivery * (step.kind == "step")))
+            if (turn := turn_of(step)) is not None:
+                found.append((turn, True, step.name, step.delivery * (step.state != FAILED)))
+        offset, last_run = 0.0, 0
+        with self._changed:
+            for turn, is_end, name, run in sorted(found):
+                if self._latest and not 0 < last_run < run:
+                    offset += min(turn[0] - self._latest, MAX_GAP_SECONDS)
+                self._latest, last_run = turn[0], max(last_run, run)
+                self._events.append(_Event(turn, is_end, name, offset))
+
+    def add(self, step: Checkpoint) -> None:
+        """Add an outcome that this run has stored."""
+        if step.kind in KINDS and step.state != FAILED and (turn := turn_of(step)) is not None:
+            with self._changed:
+                self._latest = max(self._latest, turn[0])
+                heapq.heappush(self._events, _Event(turn, True, step.name))
+
+    def begin(self, name: str) -> None:
+        """Record that the code has called a step. `end()` must follow."""
+        with self._changed:
+            self._begun.add(name)
+            self._progress_at = time.monotonic()
+            self._changed.notify_all()
+
+    def end(self, name: str, turn: Turn | None, *, is_new_error: bool = False) -> Turn:
+        """Record that the code now gets a step's outcome, and return the turn to store with a new error."""
+        with self._changed:
+            self._ended.add(name)
+            self._progress_at = self._ended_at = time.monotonic()
+            self._ended_in = threading.get_ident()
+            seconds, errors = max(self._turn, turn or self._turn)
+            self._turn = seconds, errors + is_new_error
+            self._changed.notify_all()
+            return self._turn
+
+    def last_turn(self) -> tuple[float, float]:
+        """Return a place after all known events, for an outcome that is not stored."""
+        return self._latest, math.inf
+
+    def allows(self, name: str, turn: tuple[float, float], may_arrive: Callable[[], bool]) -> bool:
+        """Return whether an outcome is next. `may_arrive` tells whether other code of the job could still call a step."""
+        with self._changed:
+            while self._events:
+                event = self._events[0]
+                if event.name not in (self._ended if event.is_end else self._begun):
+                    if event.turn >= turn or event.name == name:
+                        break
+                    if event.name in self._begun:
+                        return False
+                    overdue_at = max(self._started_at + event.offset, self._progress_at) + GRACE_SECONDS
+                    if time.monotonic() < overdue_at and may_arrive():
+                        return False
+                heapq.heappop(self._events)
+            return True
+
+    def wait(self, name: str, turn: Turn | None, may_arrive: Callable[[], bool], is_over: Callable[[], bool]) -> None:
+        """Block this thread until an outcome is next, or the run is over."""
+        place, earlier_writes = turn or self.last_turn(), self.writing.copy()
+        with self._changed:
+            while not is_over():
+                seconds = POLL_SECONDS
+                if earlier_writes.isdisjoint(self.writing) and self.allows(name, place, may_arrive):
+                    if self._ended_in in {None, threading.get_ident()}:
+                        return
+                    head_start = min(
+                        max((place[0] - self._turn[0]) / 10, MIN_HEAD_START_SECONDS), MAX_HEAD_START_SECONDS
+                    )
+                    if (seconds := self._ended_at + head_start - time.monotonic()) <= 0:
+                        return
+                self._changed.wait(seconds)
