@@ -9,7 +9,7 @@ read from it. That error is probably going to fail the attempt, and the retry mu
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -39,6 +39,10 @@ class Failure:
         return not self.pool_call.hides_error(PROPAGATION_SECONDS)
 
 
+def already_stored() -> None:
+    """Stand in as the `store` of an error that needs no storing. Catching it still moves past its siblings' errors."""
+
+
 def seen_among(failures: Sequence[Failure]) -> list[Failure]:
     """
     Return the failures that the calling code has moved past.
@@ -46,7 +50,7 @@ def seen_among(failures: Sequence[Failure]) -> list[Failure]:
     Code that catches the first error of several tasks or pool calls moves past the others too, without reading them.
     """
     seen = [one for one in failures if one.may_be_seen()]
-    joined = [one.pool_call.parent for one in seen if one.pool_call is not None and one.pool_call.has_raised]
+    joined = {caller for one in seen for caller in _reached(one.pool_call)}
     has_joined_tasks = any(getattr(one.task, "_exception", None) is not None for one in seen)
     return [
         one
@@ -54,4 +58,12 @@ def seen_among(failures: Sequence[Failure]) -> list[Failure]:
         if one in seen
         or (one.task is not None and has_joined_tasks)
         or (one.pool_call is not None and one.pool_call.parent in joined)
+        or not joined.isdisjoint(_reached(one.pool_call))
     ]
+
+
+def _reached(call: threads.PoolCall | None) -> Iterator[threads.PoolCall | None]:
+    """Yield the callers to which an error has risen through nested pool calls. None stands for the job's own thread."""
+    while call is not None and call.has_raised:
+        call = call.parent
+        yield call

@@ -76,14 +76,14 @@ def end_wait(run: Delivery) -> None:
     mailbox_sql.END_EARLIER_WAIT.count(job=run.id, delivery=run.delivery)
 
 
-def keys_with_messages(keys: Collection[str]) -> set[str]:
-    """Return those of the keys that have an unexpired message."""
-    return {key for (key,) in mailbox_sql.KEYS_WITH_MESSAGES.tuples(keys=sorted(keys))} if keys else set()
+def message_ages(keys: Collection[str]) -> dict[str, float]:
+    """Return the age in seconds of each key's oldest unexpired message. Keys without one are left out."""
+    return dict(mailbox_sql.KEYS_WITH_MESSAGES.tuples(keys=sorted(keys))) if keys else {}
 
 
 def with_messages(sleepers: Sequence[Sleeper]) -> list[Sleeper]:
     """Return the sleepers whose key has an unexpired message."""
-    keys = keys_with_messages({one.key for one in sleepers})
+    keys = message_ages({one.key for one in sleepers})
     return [one for one in sleepers if one.key in keys]
 
 

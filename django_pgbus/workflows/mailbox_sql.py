@@ -72,10 +72,10 @@ CLEAR = Statement(
 
 KEYS_WITH_MESSAGES = Statement(
     sql="""
-    SELECT wanted.key
+    SELECT wanted.key, extract(epoch FROM statement_timestamp() - oldest.sent_at)::float8 AS age
     FROM unnest(%(keys)s::text[]) AS wanted (key)
     CROSS JOIN LATERAL (
-        SELECT message.id
+        SELECT message.sent_at
         FROM pgbus_workflow_messages AS message
         WHERE message.key BETWEEN wanted.key AND wanted.key
           AND message.expires_at > statement_timestamp()

@@ -40,7 +40,7 @@ from django_pgbus.tasks.execution.timeouts import INTERRUPTS
 from django_pgbus.tasks.payload import decode_result
 from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.workflows import store
-from django_pgbus.workflows.failures import Failure, Turn, seen_among
+from django_pgbus.workflows.failures import Failure, Turn, already_stored, seen_among
 from django_pgbus.workflows.history import History, turn_of
 from django_pgbus.workflows.scheduling import AsyncCall, Scheduler, StepCancelled, current_call
 from django_pgbus.workflows.store import DONE, FAILED, WAITING, Checkpoint
@@ -89,6 +89,8 @@ class WorkflowRun:
             with self._lock:
                 if self._stored is None:
                     self._count = len(loaded)
+                    if any(step.kind == "on_cancel" for step in loaded):  # A replay skips a call inside a step.
+                        self.delivery.has_compensations = True
                     self._last_number = max((step.number for step in loaded), default=0)
                     self._bytes = sum(_size(step.value) for step in loaded)
                     self.history.load(loaded)
@@ -201,7 +203,7 @@ class WorkflowRun:
     def remember_late_cancellation(self, name: str) -> None:
         """Make replays of a step that finished despite a cancellation wait for it too, because the code may react to it."""
         stored, after = self.known_steps.get(name), time.monotonic() - self.delivery.started_at
-        if stored is None or stored.kind != "step" or stored.due_at is not None or self.has_ended:
+        if stored is None or stored.kind != "step" or stored.due_at is not None or self.has_ended or self.is_cancelled:
             return
 
         def note() -> None:
@@ -275,6 +277,11 @@ class WorkflowRun:
         """Return whether the worker is stopping the job, which is never the outcome of a step."""
         delivery, started = self.delivery, scope.current()
         return delivery.superseded or delivery.discard or delivery.hand_back or bool(started and started.stopped)
+
+    @property
+    def is_cancelled(self) -> bool:
+        """Return whether the job was cancelled and still belongs to this run, which can therefore store its steps."""
+        return self.delivery.discard and not (self.delivery.superseded or self.delivery.hand_back)
 
     def check(self) -> None:
         """Raise if the run has ended, is suspended or postponed, has lost its lease, was cancelled or has timed out."""
@@ -443,7 +450,7 @@ class WorkflowRun:
         if is_own and self.delivery.halt is not None:
             raise self.delivery.halt from None
 
-    async def call(self, name: str, attempt: Callable[[AsyncCall], Awaitable[T]]) -> T:
+    async def call(self, name: str, attempt: Callable[[AsyncCall], Awaitable[T]], *, may_wait: bool = False) -> T:
         """Await an async workflow call, as `Scheduler.call()` describes."""
         loop, task = asyncio.get_running_loop(), asyncio.current_task()
         assert task is not None
@@ -451,7 +458,7 @@ class WorkflowRun:
             return await attempt(AsyncCall(self, name, task))
         if loop not in self._schedulers:
             self._schedulers[loop] = Scheduler(self)
-        return await self._schedulers[loop].call(name, attempt)
+        return await self._schedulers[loop].call(name, attempt, may_wait=may_wait)
 
     def _superseded(self) -> NoReturn:
         self.delivery.halt = TaskSuperseded("The job lost its lease and may be running in another worker.")
@@ -484,15 +491,18 @@ def in_order(function: Callable[P, T]) -> Callable[P, T]:
         # The scheduler orders async calls, and the function refuses the others.
         if current_call.get() or current_step.get() or not isinstance(name, str) or scope.running_job() is None:
             return function(*args, **kwargs)
-        run, waits = current_run(function.__name__), True
+        run = current_run(function.__name__)
         run.begin_sync_call(name)
         try:
-            return function(*args, **kwargs)
+            value = function(*args, **kwargs)
         except BaseException as error:
-            waits = isinstance(error, Exception) and not isinstance(error, INTERRUPTS)
+            is_outcome = isinstance(error, Exception) and not isinstance(error, INTERRUPTS)
+            run.end_sync_call(waits=is_outcome)
+            if is_outcome and threads.current_pool_call() is not None:
+                run.failures.append(Failure(already_stored))
             raise
-        finally:
-            run.end_sync_call(waits=waits)
+        run.end_sync_call()
+        return value
 
     return wrapper
 
@@ -501,7 +511,7 @@ async def in_thread(function: Callable[P, T], /, *args: P.args, **kwargs: P.kwar
     """Call a sync workflow function, whose first argument is the step's name, from async code."""
     name = args[0] if args and isinstance(args[0], str) else ""
     return await current_run(function.__name__).call(
-        name, lambda call: call.shielded(sync_to_async(function)(*args, **kwargs))
+        name, lambda call: call.shielded(sync_to_async(function)(*args, **kwargs)), may_wait=True
     )
 
 

@@ -4,6 +4,7 @@ Coordinate the async workflow calls of one run, so that concurrent code takes th
 - Outcomes are handed back one at a time, in the order that `history.py` gives. A race keeps its winner.
 - A wait is *parked*: it does not return. Once the run has nothing else to do, it is suspended at all parked waits, and
   the job's main task is cancelled. No `return_exceptions=True` can collect that. Until then, a wait can end in place.
+- Concurrent waits end one at a time, in the order in which they became ready, so a race's loser takes no message.
 - A cancellation is a step's outcome like an error. A replay of that step waits until it is cancelled again.
 - A thread cannot be cancelled. A step that finishes anyway returns its value, and the next `await` is cancelled instead.
 """
@@ -28,7 +29,7 @@ from django_pgbus.jobs.outcomes import AwaitedStep
 from django_pgbus.tasks.execution.awaiting import main_task, main_task_of
 from django_pgbus.tasks.execution.outcomes import StepPending
 from django_pgbus.workflows import mailbox
-from django_pgbus.workflows.failures import Failure, seen_among
+from django_pgbus.workflows.failures import Failure, already_stored, seen_among
 
 if TYPE_CHECKING:
     from django_pgbus.workflows.run import WorkflowRun
@@ -40,6 +41,8 @@ POLL_SECONDS: Final = 0.005
 SETTLE_ITERATIONS: Final = 12
 # How often a run that is still busy looks for the messages of its parked waits. It also looks after each step.
 MAILBOX_POLL_SECONDS: Final = 0.5
+# Of two waits that became ready before the run began, the first gets its lead to work alone, up to this limit.
+MAX_LEAD_SECONDS: Final = 60.0
 # How much later than in the first run a replayed step may be cancelled. After that, it raises TimeoutError.
 CANCEL_GRACE_SECONDS: Final = 5.0
 _COORDINATING_MODULES: Final = ("asyncio.tasks", "asyncio.taskgroups", "asyncio.locks", "asyncio.queues")
@@ -66,16 +69,19 @@ class AsyncCall:
     gate: asyncio.Future[None] | None = None  # what the call awaits while it is parked or waits for its turn
     awaited: AwaitedStep | None = None
     due: float = math.inf  # the monotonic time at which the wait is over
+    sent_at: float | None = None  # when its message was sent: infinite if it has none, None before the first look
+    may_wait: bool = False  # False for astep(), whose function can take long
+    has_rivals: bool = False  # whether it may end only once the scheduler has chosen it
 
     async def shielded(self, work: Awaitable[T], *, always: bool = False) -> T:
-        """Await `work` to its end, and only note a cancellation. Unless `always`, give up if the worker stops the job."""
+        """Await `work` to its end, and only note a cancellation. Unless `always`, give up if the job is taken away."""
         pending = asyncio.ensure_future(work)
         while True:
             try:
                 return await asyncio.shield(pending)
             except asyncio.CancelledError as error:
                 self.cancelled = error
-                if pending.cancelled() or (not always and self.run.is_stopped):
+                if pending.cancelled() or (not always and self.run.is_stopped and not self.run.is_cancelled):
                     pending.cancel()
                     raise
 
@@ -104,26 +110,34 @@ class Scheduler:
         self._parked: dict[AsyncCall, None] = {}
         self._dealer: asyncio.Task[None] | None = None
         self._watcher: asyncio.Task[None] | None = None
+        self._unparked: set[AsyncCall] = set()  # the calls that may be waits, and are neither parked nor finished
+        self._started_at = time.monotonic()
+        self._last_choice = (-math.inf, -math.inf)  # when the last chosen wait became ready, and when it was chosen
         self._next_look = 0.0  # the monotonic time at which to look for messages
         self._is_dealing = False  # whether an outcome is on its way to the code
         self._has_interrupted = self.has_cancelled_main = False
 
-    async def call(self, name: str, attempt: Callable[[AsyncCall], Awaitable[T]]) -> T:
+    async def call(self, name: str, attempt: Callable[[AsyncCall], Awaitable[T]], *, may_wait: bool) -> T:
         """Return the result of `attempt`, which runs the step `name`. A wait may be attempted several times."""
         run, task = self._run, asyncio.current_task()
         assert task is not None
-        call, cancels = AsyncCall(run, name, task), task.cancelling()
+        call, cancels = AsyncCall(run, name, task, may_wait=may_wait), task.cancelling()
         self._active[call] = None
+        if may_wait:
+            self._unparked.add(call)
         run.history.begin(name)
         token = current_call.set(call)
         try:
             if cancels or len(self._active) > 1 or self._ready or self._parked or run.failures:
                 await call.pause(_settle())  # An error that nothing catches ends the run before this step begins.
             call.seen = self._seen_failures()
+            call.has_rivals = may_wait and self._has_company(call)
             try:
                 value = await self._attempt_until_ended(call, attempt)
             except Exception:
                 await self._hand_back(call)
+                if call.failure is None:
+                    run.failures.append(Failure(already_stored, task=task, pool_call=None))
                 raise
             if (after := run.late_cancellation(name)) is not None:
                 await self._await_cancellation(call, after)
@@ -135,6 +149,7 @@ class Scheduler:
         finally:
             current_call.reset(token)
             self._active.pop(call, None)
+            self._unparked.discard(call)
             self._next_look = 0.0
             run.hand_back(name, is_new_error=call.failure is not None)
             if call.failure is not None:
@@ -163,6 +178,11 @@ class Scheduler:
                 raise call.cancelled
             await self._park(call)
             run.allow_again(call.name)
+
+    def _has_company(self, call: AsyncCall) -> bool:
+        if len(self._active) > 1 or self._ready or self._parked or self._held:
+            return True
+        return any(task is not call.task for task in self._other_tasks())
 
     def _seen_failures(self) -> list[Failure]:
         return seen_among([one for one in list(self._run.failures) if one.pool_call is None])
@@ -220,7 +240,9 @@ class Scheduler:
             call.gate = asyncio.get_running_loop().create_future()
             await call.pause(call.gate)
         if call.cancelled is not None:
-            if self._run.is_stopped or self._run.has_ended:
+            # As in sync code, a cancelled job gets the value of a stored step, so that it reaches the next aon_cancel().
+            goes_on = self._run.is_cancelled and call.failure is None and self._has_outcome(call)
+            if (self._run.is_stopped and not goes_on) or self._run.has_ended:
                 raise call.cancelled
             if call.failure is not None and not self._has_outcome(call):  # Of two outcomes, only one can be stored.
                 raise call.cancelled
@@ -272,7 +294,8 @@ class Scheduler:
     async def _park(self, call: AsyncCall) -> None:
         """Return only if the wait's time passes, or its message arrives, while the run is still busy."""
         del self._active[call]
-        self._parked[call] = None
+        self._unparked.discard(call)
+        self._parked[call] = call.sent_at = None
         call.gate = asyncio.get_running_loop().create_future()
         self._watcher = self._watcher or asyncio.create_task(self._watch())
         try:
@@ -288,25 +311,61 @@ class Scheduler:
         try:
             await _settle()
             while self._parked and not run.has_ended:
-                if not self._is_busy():
+                has_rivals = any(call.has_rivals for call in self._parked)
+                has_chosen = not run.is_over and (has_rivals or self._is_busy()) and await self._choose_wait()
+                if self._parked and not (has_chosen or run.has_ended or self._is_busy()):
                     await self._interrupt()
-                elif run.delivery.halt is None:
-                    await self._reopen_waits()
                 await asyncio.sleep(POLL_SECONDS)
         finally:
             self._watcher = None
 
-    async def _reopen_waits(self) -> None:
-        """Let the parked waits that are due, or have a message, try again."""
-        keys: set[str] = set()
-        if self._next_look <= time.monotonic():
-            self._next_look = time.monotonic() + MAILBOX_POLL_SECONDS
-            if awaited := {call.awaited.key for call in self._parked if call.awaited and call.awaited.key}:
-                with contextlib.suppress(Error):  # The next look, or the suspension, finds the message.
-                    keys = await sync_to_async(mailbox.keys_with_messages)(awaited)
-        for call in self._parked:
-            if call.due <= time.monotonic() or (call.awaited and call.awaited.key in keys):
-                _open(call)
+    async def _choose_wait(self) -> bool:
+        """Let the parked wait that became ready first try to end. Return False if none is ready."""
+        if self._unparked:
+            return True
+        await _settle()  # The last winner's code may cancel the other waits.
+        await self._look_for_messages()
+        now, calls = time.monotonic(), [call for call in self._parked if call.gate and not call.gate.done()]
+        if self._unparked or any(call.sent_at is None for call in calls):
+            return True
+        ready = {call: at for call in calls if (at := self._ready_at(call)) <= now}
+        if not ready:
+            return False
+        first, history = min(ready, key=ready.__getitem__), self._run.history
+        if self._is_busy():
+            last_ready_at, chosen_at = self._last_choice
+            has_lead = now - chosen_at < min(ready[first] - last_ready_at, MAX_LEAD_SECONDS)
+            if has_lead and max(ready.values()) < self._started_at:
+                return True
+            if not history.allows(first.name, history.last_turn(), self._may_call_a_step):
+                return True
+        self._last_choice, first.has_rivals = (ready[first], now), False
+        if first.may_wait:
+            self._unparked.add(first)
+        _open(first)
+        return True
+
+    async def _look_for_messages(self) -> None:
+        now, calls = time.monotonic(), list(self._parked)
+        looked_at = self._next_look - MAILBOX_POLL_SECONDS
+        if now < self._next_look and not any(call.sent_at is None or looked_at < call.due <= now for call in calls):
+            return
+        self._next_look, ages = now + MAILBOX_POLL_SECONDS, {}
+        keys = {call: call.awaited.key for call in calls if call.awaited and call.awaited.key}
+        if keys:
+            with contextlib.suppress(Error):  # The next look, or the suspension, finds the message.
+                ages = await sync_to_async(mailbox.message_ages)(set(keys.values()))
+        now = time.monotonic()
+        for call in calls:
+            call.sent_at = now - ages.get(keys.get(call, ""), -math.inf)
+
+    def _ready_at(self, call: AsyncCall) -> float:
+        """Return the monotonic time from which a parked wait could have ended."""
+        due = call.due
+        step = self._run.known_steps.get(call.name)
+        if step is not None and step.kind != "gather" and step.due_in is not None:
+            due = step.read_at + step.due_in  # `call.due` is never before the call was parked.
+        return min(due, math.inf if call.sent_at is None else call.sent_at)
 
     def _is_busy(self) -> bool:
         """Return whether the run can make progress without any of its parked waits ending."""

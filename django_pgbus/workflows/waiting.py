@@ -24,6 +24,7 @@ from django_pgbus.workflows.run import (
     in_thread,
     require_name,
 )
+from django_pgbus.workflows.scheduling import current_call
 from django_pgbus.workflows.store import TIMED_OUT, WAITING, Checkpoint
 
 
@@ -49,7 +50,7 @@ def sleep(name: str, duration: float | timedelta | datetime) -> None:
     step = earlier or run.write(name, state=WAITING, due=due)
     if step.state != WAITING:
         return
-    if not _is_due(step):
+    if not _is_due(step) or _has_rivals():
         run.suspend(step.remaining, step=name)
     run.write(name)
     if earlier:
@@ -70,6 +71,10 @@ def receive(
     due = None if timeout is None else checked_time(timeout, "timeout")
     run = current_run("receive")
     step = run.begin(name, "receive")
+    if (step is None or step.state == WAITING) and _has_rivals():
+        if step is None or step.key != key or (due is not None and step.due_at is None):
+            step = run.write(name, state=WAITING, key=key, due=due)
+        run.suspend(step.remaining, key, step=name)
     while step is None or step.state == WAITING:
         step = retrying(partial(_take_message, run, name, key, due, step))
         if step.state == WAITING and not _is_due(step):
@@ -132,6 +137,12 @@ def _require_room(run: WorkflowRun, name: str, value: str) -> None:
         run.encode(name, payload.decode_result(value))
     except InvalidPayload as error:
         run.halt(WorkflowError(f"The step {name!r} cannot store its message. {error}"))
+
+
+def _has_rivals() -> bool:
+    """Return whether this wait must be parked even if it could end, because another may have become ready earlier."""
+    call = current_call.get()
+    return call is not None and call.has_rivals
 
 
 def _is_due(step: Checkpoint) -> bool:

@@ -16,8 +16,8 @@ from django.db import connections
 from django_pgbus import Snooze, TryLater, workflows
 from django_pgbus.queues.message import current_job
 from django_pgbus.testing import run_enqueued, run_workflow
-from django_pgbus.workflows import history, scheduling, store
-from tests.sessions import TIMEOUT_SECONDS
+from django_pgbus.workflows import history, mailbox, scheduling, store
+from tests.sessions import TIMEOUT_SECONDS, execute
 from tests.workflows.scripted import ascripted, effects, run_to_end, running, scripted, stored, write_effect
 
 pytestmark = pytest.mark.django_db
@@ -427,3 +427,45 @@ def test_a_message_ends_a_wait_while_a_sibling_works():
         return done == {stop}
 
     assert run_to_end(workflow, ascripted).return_value is True
+
+
+@pytest.mark.parametrize("is_in_time", [True, False])
+def test_a_late_run_ends_its_waits_in_the_order_in_which_they_became_ready(is_in_time):
+    async def pay():
+        await workflows.areceive("paid", key="paid")
+        return await workflows.astep("ship", lambda: asyncio.sleep(0.05, "shipped"))
+
+    async def workflow():
+        arms = [asyncio.create_task(one) for one in (workflows.asleep("deadline", 60), pay())]
+        done, pending = await asyncio.wait(arms, return_when=asyncio.FIRST_COMPLETED)
+        for task in pending:
+            task.cancel()
+        return [task.result() for task in done]
+
+    job = ascripted.enqueue()
+    with running(workflow):
+        run_enqueued()
+        workflows.send("paid", 1)
+        execute("UPDATE pgbus_workflow_messages SET sent_at = now() - %s * interval '1 hour'", [3 if is_in_time else 1])
+        execute("UPDATE pgbus_steps SET due_at = now() - interval '2 hours' WHERE name = 'deadline'")
+        run_workflow(job)
+
+    assert (job.return_value, mailbox.take("paid")) == ((["shipped"], None) if is_in_time else ([None], "1"))
+
+
+@in_threads
+def test_catching_a_stored_error_of_a_thread_makes_the_errors_of_its_siblings_final():
+    charge = fails_once()
+
+    def workflow():
+        with ThreadPoolExecutor() as pool:
+            futures = [
+                submit(pool, lambda: workflows.receive("answer", key="answer", timeout=0)),
+                submit(pool, workflows.step, "charge", charge),
+            ]
+        try:
+            return [future.result() for future in futures]
+        except Exception:
+            workflows.sleep("nap", 60)
+
+    assert (run_to_end(workflow).status, charge.call_count) == ("SUCCESSFUL", 1)
