@@ -68,7 +68,7 @@ def complete(outcomes: Sequence[Success], now: float) -> dict[int, bool]:
     """
     Archive jobs that ran successfully. A job that restarts has not finished its work, so a cancel request discards it.
 
-    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
+    Locks: messages, archive, semaphore_slots, uniqueness_keys, processed_events.
     """
 
     def write(ordered: Sequence[Success]) -> dict[int, bool]:

@@ -750,5 +750,6 @@ DISCARD_IF_REQUESTED = Statement(
     WHERE id = ANY (%(ids)s::bigint[])
       AND note <> ''
     RETURNING id
-    """
+    """,
+    locks=("archive",),
 )
