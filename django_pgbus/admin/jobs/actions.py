@@ -187,7 +187,9 @@ def _discard_series(ids: Sequence[int], seen: datetime | None) -> list[ActionOut
 
 
 def _has_restarted(row: Any) -> bool:
-    return row.result is not None and isinstance(result := row.view.result, dict) and list(result) == ["restarted_as"]
+    if getattr(row, "result", None) is None:  # The copies of an event are listed without their results.
+        return False
+    return isinstance(result := row.view.result, dict) and list(result) == ["restarted_as"]
 
 
 DISCARD_SERIES: Final = replace(
