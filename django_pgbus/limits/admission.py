@@ -16,7 +16,7 @@ from django_pgbus.conf import database
 from django_pgbus.jobs import parked
 from django_pgbus.jobs.document import options_in
 from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, KeyConflict, LimitReached, NewJob
-from django_pgbus.limits import sql
+from django_pgbus.limits import admission_sql as sql
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.rate.policy import BoundRate

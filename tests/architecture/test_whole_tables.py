@@ -70,7 +70,7 @@ def statements():
     return {
         f"{component}.{statement}": found
         for name, found in all_statements()
-        if (match := re.fullmatch(r"django_pgbus\.(?:limits\.)?(\w+)\.sql\.(\w+)", name))
+        if (match := re.fullmatch(r"django_pgbus\.(?:limits\.)?(\w+)\.(?:admission_)?sql\.(\w+)", name))
         and (component := match[1]) in MODULES
         and (statement := match[2])
         and f"{component}.{statement}" not in REPORTS

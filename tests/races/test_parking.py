@@ -17,8 +17,7 @@ from django_pgbus import limits_concurrency, task
 from django_pgbus.jobs import end as job_end
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
-from django_pgbus.limits import admission, promoting
-from django_pgbus.limits import sql as limits_sql
+from django_pgbus.limits import admission, admission_sql, promoting
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot, UniquenessKey
 from django_pgbus.tasks import lifecycle
@@ -345,7 +344,7 @@ def test_a_process_that_dies_while_it_settles_has_settled_nothing(step, end, mon
 @pytest.mark.parametrize("task", [unique_and_one, unique_or_error], ids=["block", "raise"])
 def test_an_enqueue_with_a_lost_commit_reply_keeps_its_job_and_locks(task, monkeypatch):
     """The caller sees an error and the job is there: key and slot are kept beside it, and it runs."""
-    real = limits_sql.ADMIT
+    real = admission_sql.ADMIT
 
     class LosesItsReply:
         def rows(self, **params):
@@ -353,7 +352,7 @@ def test_an_enqueue_with_a_lost_commit_reply_keeps_its_job_and_locks(task, monke
             raise OperationalError("server closed the connection unexpectedly")
 
     with monkeypatch.context() as patch:
-        patch.setattr(limits_sql, "ADMIT", LosesItsReply())
+        patch.setattr(admission_sql, "ADMIT", LosesItsReply())
         if task is unique_and_one:  # in autocommit the statement has taken effect
             with pytest.raises(OperationalError):
                 task.enqueue("a")

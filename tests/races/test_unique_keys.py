@@ -17,8 +17,7 @@ from django_pgbus import ConcurrencyLimitExceeded, JobNotUnique, enqueue_many
 from django_pgbus.jobs import create
 from django_pgbus.jobs import end as job_end
 from django_pgbus.jobs.outcomes import Rescheduled
-from django_pgbus.limits import admission
-from django_pgbus.limits import sql as limits_sql
+from django_pgbus.limits import admission, admission_sql
 from django_pgbus.limits.uniqueness import keys as sweeps
 from django_pgbus.limits.uniqueness import keys as unique_keys
 from django_pgbus.limits.uniqueness.keys import discard_lock
@@ -308,7 +307,7 @@ def test_a_slot_passes_any_number_of_held_keys_in_the_same_few_statements():
 
 def test_a_bulk_of_more_rows_than_one_statement_takes_is_all_or_none(monkeypatch):
     monkeypatch.setattr(create, "MAX_ROWS_PER_INSERT", 2)
-    real, calls = limits_sql.ADMIT, []
+    real, calls = admission_sql.ADMIT, []
 
     class FailsLater:
         def rows(self, **params):
@@ -317,7 +316,7 @@ def test_a_bulk_of_more_rows_than_one_statement_takes_is_all_or_none(monkeypatch
                 raise RuntimeError("no")
             return real.rows(**params)
 
-    monkeypatch.setattr(limits_sql, "ADMIT", FailsLater())
+    monkeypatch.setattr(admission_sql, "ADMIT", FailsLater())
     with pytest.raises(RuntimeError):
         bulk("abcd")
     assert (keys(), Message.objects.count()) == ({}, 0)
