@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import time
 import uuid
 from types import SimpleNamespace
@@ -14,7 +15,7 @@ from django_pgbus.jobs import claim as job_claim
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.models import Message
-from django_pgbus.queues import queue
+from django_pgbus.queues import queue, wake
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
@@ -126,6 +127,60 @@ def test_the_loop_finds_jobs_without_a_notification(worker):
     w.settle()
     assert [d.id for d in w.shelf.buffer] == ids
     assert len(w.held) == 3
+
+
+def claimed_queues(w, count, sizes):
+    """Claim at least `count` jobs, in claims of the given sizes, and return their queues in order."""
+    queues, sizes = [], itertools.cycle(sizes)
+    while len(queues) < count:
+        w.shelf.size = next(sizes)
+        w.loop.on_capacity()
+        w.loop._next_poll = 0.0  # A poll sets the levels again, which must not reset the turns.
+        w.step()
+        assert w.shelf.buffer
+        queues += [delivery.level.queue for delivery in w.shelf.take_back()]
+    return queues
+
+
+@pytest.mark.parametrize(
+    ("busy", "sizes", "count"),
+    [(("t10", "t11"), [4], 80), (("t03", "t27"), [4], 80), (("t10", "t11"), [200, 7], 800)],
+    ids=["neighbours", "far-apart", "large-and-small-claims"],
+)
+def test_busy_queues_take_turns_beside_idle_ones(worker, busy, sizes, count):
+    wake.write_levels(Level(f"t{number:02}", 0) for number in range(32))
+    for name in busy:
+        put(count + max(sizes), queue=name)
+    queues = claimed_queues(worker("t*"), count, sizes)
+    leads = itertools.accumulate(1 if name == busy[0] else -1 for name in queues)
+    assert max(map(abs, leads)) <= max(sizes)
+
+
+def test_listed_queues_do_not_take_turns(worker):
+    put(8, queue="b")
+    put(8, queue="a")
+    assert claimed_queues(worker("a,b"), 16, [2]) == ["a"] * 8 + ["b"] * 8
+
+
+def test_queues_take_turns_at_each_priority(worker):
+    put(10, queue="a")
+    put(10, queue="b")
+    w, ordinary = worker("*"), []
+    for _ in range(6):
+        put(queue="c", priority=5)
+        (urgent, other) = claimed_queues(w, 2, [1])
+        assert urgent == "c"
+        ordinary.append(other)
+    assert ordinary == ["a", "b"] * 3
+
+
+def test_an_idle_queue_does_not_save_up_turns(worker):
+    wake.write_levels([Level("b", 0)])
+    put(30, queue="a")
+    w = worker("*")
+    claimed_queues(w, 20, [5])
+    put(20, queue="b")
+    assert claimed_queues(w, 20, [5]).count("b") == 10
 
 
 def test_the_loop_polls_fast_after_a_notification_even_if_it_claimed_a_job(worker, monkeypatch):

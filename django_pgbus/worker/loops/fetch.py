@@ -319,6 +319,7 @@ class FetchLoop(ConnectedLoop):
             for older in self._held.add(deliveries):
                 self._stop_run(older)
             self._reporter.claimed(deliveries)
+            group.on_claimed(deliveries)
             if any(delivery.constraints is not None for delivery in deliveries):
                 deliveries = self._acquire(group, deliveries)
                 group.put(self._paced.hold(group, deliveries))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections import Counter
 from collections.abc import Callable
 from itertools import groupby
 from typing import Any, Final
@@ -42,8 +43,9 @@ class QueueGroup:
         """`first` is the index of this group's first cell in `scoreboard`, the shared array of running jobs' ids."""
         scoreboard = scoreboard or Scoreboard.private([spec.threads])
         self.spec = spec
-        self._ranks: list[list[Level]] = []
-        self._turn = 0
+        # One entry for each set of queues that take turns, in claim order. It maps each level to its lead: the number of
+        # jobs by which it is ahead of the queue that was served last.
+        self._ranks: list[dict[Level, int]] = []
         self.suspects: list[Level] = []
         self._executor = executor
         self._on_outcome = on_outcome
@@ -75,8 +77,9 @@ class QueueGroup:
             key=lambda level: (ranks[level.queue], -level.priority, level.queue),
         )
         self.suspects = [level for level in served if level.suspect]
+        leads = {level: lead for rank in self._ranks for level, lead in rank.items()}
         self._ranks = [
-            list(equals)
+            {level: leads.get(level, 0) for level in equals}
             for _, equals in groupby(
                 (level for level in served if not level.suspect), lambda level: (ranks[level.queue], level.priority)
             )
@@ -86,10 +89,21 @@ class QueueGroup:
         """
         Return the levels (queue and priority) to claim from, in order.
 
-        Queues with the same `--queues` pattern and priority take turns at being first.
+        Among queues with the same `--queues` pattern and priority, the one that has supplied the fewest jobs goes first.
+        Jobs are counted instead of claims, because the size of a claim varies.
         """
-        self._turn += 1
-        return [level for rank in self._ranks for level in _rotated(rank, self._turn)]
+        return [level for rank in self._ranks for level in sorted(rank, key=rank.__getitem__)]
+
+    def on_claimed(self, deliveries: list[Delivery]) -> None:
+        """Count the claimed jobs towards their queues' turns."""
+        counts = Counter(delivery.level for delivery in deliveries)
+        for rank in self._ranks:
+            if leads := [rank[level] for level in counts if level in rank]:
+                # The claim has emptied the queues with a smaller lead. A lead is never negative, so an idle queue cannot
+                # save up turns and hold up the others later.
+                reached = max(leads)
+                for level, lead in rank.items():
+                    rank[level] = max(0, lead + counts.get(level, 0) - reached)
 
     def capacity(self) -> int:
         """Return how many jobs to claim now."""
@@ -230,8 +244,3 @@ class QueueGroup:
         if self._wants_more and self._is_worth_claiming():
             self._wants_more = False
             self._on_capacity()
-
-
-def _rotated(levels: list[Level], turn: int) -> list[Level]:
-    first = turn % len(levels)
-    return levels[first:] + levels[:first] if first else levels
