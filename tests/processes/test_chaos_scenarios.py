@@ -1,4 +1,4 @@
-"""Run the storm and mix scenarios of the chaos test, and check that they tested something."""
+"""Run the storm, limits and mix scenarios of the chaos test, and check that they tested something."""
 
 from __future__ import annotations
 
@@ -32,6 +32,16 @@ def test_limits_events_and_streams_survive_a_kill_every_second():
     assert result["workload"]["events"]["published"] > 0
     assert result["workload"]["streams"]["sent"] > 30 * 20
     assert result["workload"]["streams"]["alone"] > 0
+
+
+def test_limits_hold_and_are_used_on_busy_workers():
+    result = run("limits")
+    assert result["faults"]["kill_child"] > 0
+    assert result["workload"]["backlog"]["runs"] > 0
+    assert result["workload"]["computing"]["runs"] > 0
+    assert result["seen"]["limits that were reached"] == 2
+    assert result["seen"]["use of rate_busy"]["allowed"] >= 100
+    assert result["seen"]["use of slots"]["seconds"] >= 10
 
 
 def test_any_mix_of_options_ends_each_job_once():

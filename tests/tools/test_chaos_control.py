@@ -136,6 +136,12 @@ def test_starts_keep_to_the_rate():
     }
 
 
+def test_a_small_excess_shows_over_ten_periods():
+    slightly_fast = [5 + 0.095 * n for n in range(300)]
+    assert red(starts("rate_busy", slightly_fast[:50])) == set()
+    assert red(starts("rate_busy", slightly_fast)) == {"over-the-rate"}
+
+
 def test_a_burst_adds_its_size_less_one():
     assert red(starts("rate_burst", [5] * 7)) == set()
     assert red(starts("rate_burst", [5] * 8)) == {"over-the-rate"}

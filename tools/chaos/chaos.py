@@ -14,7 +14,7 @@ from django.db import connection, transaction
 
 from tests.processes.harness import RunWorker, execute
 from tests.processes.server import Server
-from tools.chaos import events, records, schedules, tables
+from tools.chaos import events, records, schedules, tables, usage
 from tools.chaos.causes import Causes
 from tools.chaos.checks import check
 from tools.chaos.faults import Faults
@@ -23,7 +23,7 @@ from tools.chaos.orders import checks as order_checks
 from tools.chaos.orders import reading as order_reading
 from tools.chaos.orders import sending as order_sending
 from tools.chaos.orders import tables as order_tables
-from tools.chaos.producers import KINDS, Producer
+from tools.chaos.producers import DEFAULT_KINDS, Producer
 from tools.chaos.recording import patiently
 from tools.chaos.samples import Sampler
 from tools.chaos.sender import Sender
@@ -50,7 +50,7 @@ class Plan:
 
     seconds: float
     seed: int = 1
-    kinds: tuple[str, ...] = tuple(KINDS)
+    kinds: tuple[str, ...] = DEFAULT_KINDS
     faults: tuple[str, ...] | None = None  # all
     every: float = 2.5  # seconds between two faults
     producers: int = 4
@@ -247,7 +247,7 @@ class Chaos:
         found.wrong["producers"] = [
             f"{sender.name}: {sender.failed!r}" for sender in (*producers, *attendants) if sender.failed is not None
         ]
-        found.seen = seen.seen()
+        found.seen = seen.seen() | usage.summary(seen)
 
 
 def _end(producers: Iterable[Sender]) -> None:

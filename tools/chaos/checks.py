@@ -12,7 +12,7 @@ from datetime import datetime
 from itertools import pairwise
 from typing import Final
 
-from tools.chaos import control_checks, steps
+from tools.chaos import control_checks, steps, usage
 from tools.chaos.causes import KILLS, LOSSES, STOPS, Causes
 from tools.chaos.records import Ending, Move, Records, Run
 from tools.chaos.resources import connections_leaked, memory_grown
@@ -171,6 +171,8 @@ CHECKS: Final[dict[str, Callable[[Records], Iterator[str]]]] = {
     "started-late": control_checks.started_late,
     "expired-early": control_checks.expired_early,
     "over-the-rate": control_checks.over_the_rate,
+    "rate-unused": usage.rate_unused,
+    "slot-idle": usage.slot_idle,
     "rate-attempts": control_checks.rate_attempts,
     "debounce-lost": control_checks.debounce_lost,
     "debounce-early": control_checks.debounce_early,

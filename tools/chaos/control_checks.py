@@ -25,7 +25,12 @@ class Rate(NamedTuple):
 
 
 PER: Final = timedelta(seconds=2)
-RATES: Final = {"rate_even": Rate(to=5, burst=1), "rate_burst": Rate(to=5, burst=3)}  # by kind
+RATES: Final = {  # by kind
+    "rate_even": Rate(to=5, burst=1),
+    "rate_burst": Rate(to=5, burst=3),
+    "rate_busy": Rate(to=20, burst=1),
+}
+WINDOWS: Final = (1, 10)  # in periods. The longer one shows an excess that is smaller than the uncertainty of a start.
 WAIT: Final = timedelta(seconds=1)  # of the debounced task
 AT_MOST: Final = timedelta(seconds=2)
 RETRY_DELAY: Final = timedelta(seconds=0.2)  # also of a snooze
@@ -116,15 +121,16 @@ def expired_early(records: Records) -> Iterator[str]:
 
 
 def over_the_rate(records: Records) -> Iterator[str]:
-    """Yield each period that contains too many starts, wherever each start lay within its possible range."""
+    """Yield each window that contains too many starts, wherever each start lay within its possible range."""
     causes = Causes(records.faults)
     for kind, rate in RATES.items():
         starts = sorted((_earliest_start(records, r, causes), r.began, r.id) for r in records.runs if r.kind == kind)
-        allowed = rate.to + rate.burst - 1
-        for index, (since, _, _) in enumerate(starts):
-            inside = [id for _, began, id in starts[index:] if began < since + PER]
-            if len(inside) > allowed:
-                yield f"{kind}: {len(inside)} starts in the period from {since}, allowed {allowed}: {inside}"
+        for periods in WINDOWS:
+            allowed, window = periods * (rate.to + rate.burst - 1), periods * PER
+            for index, (since, _, _) in enumerate(starts):
+                inside = [id for _, began, id in starts[index:] if began < since + window]
+                if len(inside) > allowed:
+                    yield f"{kind}: {len(inside)} starts in {window} from {since}, allowed {allowed}: {inside}"
 
 
 def rate_attempts(records: Records) -> Iterator[str]:

@@ -139,6 +139,12 @@ def rate_burst(context: Any, limited: str, seconds: float) -> None:
     _run_timed("rate_burst", context, seconds, limited)
 
 
+@limits_rate(per=PER, **RATES["rate_busy"]._asdict())
+@chaos_task
+def rate_busy(context: Any, seconds: float) -> None:
+    _run_timed("rate_busy", context, seconds)
+
+
 @debounce(key=_first, wait=WAIT, at_most=AT_MOST)
 @chaos_task
 def debounced(context: Any, key: str, argument: str, seconds: float) -> None:

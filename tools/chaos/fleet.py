@@ -14,11 +14,12 @@ from tests.processes.server import Server
 from tests.settings import WORKER_APPS
 from tools.chaos import clocks
 from tools.chaos.proxy import Proxy
+from tools.chaos.usage import THREADS
 
 LEASE: Final = 5.0
 PGBUS: Final = {"VISIBILITY_TIMEOUT": LEASE, "BACKOFF_BASE": 0.2, "BACKOFF_CAP": 3.0, "MAX_ATTEMPTS": 200}
 PROCESSES: Final = 2
-OPTIONS: Final = (f"--processes={PROCESSES}", "--threads=4", "--grace=2")
+OPTIONS: Final = (f"--processes={PROCESSES}", f"--threads={THREADS}", "--grace=2")
 APPS: Final = [*WORKER_APPS, "tools.chaos.streams"]
 SWEEPS: Final = 5  # seconds between two
 SKEW: Final = 600  # seconds

@@ -18,7 +18,7 @@ from django_pgbus import Batch, cancel, enqueue_many, publish_many
 from tools.chaos import batches, control_tasks, event_handlers, events, schedules, tasks
 from tools.chaos.orders import sending as order_sending
 from tools.chaos.sender import Sender
-from tools.chaos.tables import CALLED, CANCELLED, DEADLINE, HAS_STARTED, SENT
+from tools.chaos.tables import CALLED, CANCELLED, DEADLINE, HAS_STARTED, NOT_STARTED, SENT
 from tools.chaos.workflows import sending
 
 QUEUES: Final = ("default", "mail", "reports")
@@ -55,6 +55,11 @@ KINDS: Final[dict[str, int]] = {
     "schedules": 4,
     "streams": 0,  # by producers of their own
 }
+DEFAULT_KINDS: Final = tuple(KINDS)
+# These would crowd out the other kinds, so only the `limits` scenario and `--kinds` select them.
+KINDS.update(saturating=10, backlog=2, computing=2)
+BACKLOG_JOBS: Final = 400  # of 0.3 s each, which keep all threads busy for five seconds
+BACKLOG_EVERY: Final = 15.0  # seconds
 DEBOUNCE_KEYS: Final = 2  # few, so that calls are merged and producers contend for a key
 START_PATIENCE: Final = 0.6  # seconds that a producer waits for the start of a job that it will cancel
 AGAIN: Final = 0.15  # of the events are published once more
@@ -81,6 +86,7 @@ class Producer(Sender):
         super().__init__(number, seed, settings, wanted or {self.nothing: 1}, pace)
         self.undone: list[int] = []
         self._events: list[uuid.UUID] = []
+        self._next_backlog = time.monotonic() + BACKLOG_EVERY / 3
 
     def _seconds(self, low: float = 0.0, high: float = 0.04) -> float:
         return self.random.uniform(low, high)
@@ -248,6 +254,31 @@ class Producer(Sender):
         with transaction.atomic():
             for _ in range(self.random.randint(2, 8)):
                 self._send(kind, getattr(control_tasks, kind), *keys, self._seconds())
+
+    def send_saturating(self) -> None:
+        """Keep enough jobs waiting for two rate limits and two concurrency limits to outlast a backlog."""
+        for kind, task, arguments, waiting in (
+            ("rate_even", control_tasks.rate_even, [0.02], 20),
+            ("rate_busy", control_tasks.rate_busy, [0.02], 80),
+            ("saturating_one", tasks.one, ["limit-saturated-one", 0.2], 10),
+            ("saturating_three", tasks.three, ["limit-saturated-three", 0.2], 30),
+        ):
+            self._send_many(kind, task, arguments, waiting - _execute(NOT_STARTED, [kind]))
+
+    def send_backlog(self) -> None:
+        if time.monotonic() >= self._next_backlog:
+            self._next_backlog = time.monotonic() + BACKLOG_EVERY
+            self._send_many("backlog", tasks.backlog, [0.3], BACKLOG_JOBS)
+
+    def send_computing(self) -> None:
+        self._send("computing", tasks.computing, self._seconds(0.2, 1.0))
+
+    def _send_many(self, kind: str, task: Any, arguments: list[Any], count: int) -> None:
+        if count > 0:
+            with transaction.atomic():
+                results = enqueue_many(task, [(arguments, {})] * count)
+                _execute(SENT, [kind, None, None, [int(result.id) for result in results]])
+            self.tried[kind] += count
 
     def send_debounced(self) -> None:
         """Call the debounced task, keep its job locked for a moment, and sometimes roll the call back."""

@@ -49,6 +49,8 @@ class Run(NamedTuple):
     delivery: int | None = None
     lag: float | None = None  # the most seconds between the task's first line and `began`, if the task measured it
     argument: str | None = None
+    limited: str | None = None  # the key of its concurrency limit
+    allowed: int = 0
 
 
 class Move(NamedTuple):
@@ -196,7 +198,8 @@ def read(execute: Execute, undone: Iterable[int] = ()) -> Records:
     runs = [
         under_its_delivery(Run(*row), moves[row[0]])
         for row in execute(
-            "SELECT id, kind, worker, pid, began, ended, outcome, NULL, lag, argument FROM chaos_runs ORDER BY began"
+            "SELECT id, kind, worker, pid, began, ended, outcome, NULL, lag, argument, limited, coalesce(allowed, 0)"
+            " FROM chaos_runs ORDER BY began"
         )
     ]
     endings: dict[int, list[Ending]] = defaultdict(list)

@@ -4,7 +4,7 @@ Run the chaos test on a new PostgreSQL server, and print the result:
 
     python tools/chaos/run.py [--minutes 10] [--seed 1] [--json]
     python tools/chaos/run.py --minutes 1 --only kill_child,stop_child --kinds limited,unique
-    python tools/chaos/run.py --scenario storm|mix [--minutes 1]     (the same options, with other defaults)
+    python tools/chaos/run.py --scenario storm|mix|limits            (the same options, with other defaults)
     python tools/chaos/run.py --scenario relay|failover [--json]     (each has its own --help)
 
 The exit status is 1 if a check fails. README.md describes the scenarios and the checks.
@@ -39,6 +39,13 @@ SCENARIOS: dict[str, dict[str, Any]] = {
         "whole_deck": True,
     },
     "mix": {"minutes": 1.0, "kinds": (), "only": ("kill_child",) * 3 + ("kill_worker",), "every": 5.0, "producers": 2},
+    "limits": {
+        "minutes": 1.0,
+        "kinds": ("saturating", "backlog", "computing"),
+        "only": ("kill_child",) * 3 + ("kill_worker",),
+        "every": 8.0,
+        "producers": 1,
+    },
 }
 TOLD = 3  # violations printed per check
 SERVER = {"fsync": "on", "max_connections": "200", "max_prepared_transactions": "32", "max_wal_size": "512MB"}
@@ -90,7 +97,7 @@ def main(arguments: list[str] | None = None) -> int:
     from tools.chaos.chaos import Chaos, Plan
     from tools.chaos.faults import FAULTS
     from tools.chaos.mix.scenario import Mix
-    from tools.chaos.producers import KINDS
+    from tools.chaos.producers import DEFAULT_KINDS, KINDS
 
     for given, known in ((options.only or (), FAULTS), (options.without, FAULTS), (options.kinds or (), KINDS)):
         if unknown := set(given) - known.keys():
@@ -99,7 +106,7 @@ def main(arguments: list[str] | None = None) -> int:
     plan = Plan(
         seconds=options.minutes * 60,
         seed=options.seed,
-        kinds=tuple(KINDS) if options.kinds is None else options.kinds,
+        kinds=DEFAULT_KINDS if options.kinds is None else options.kinds,
         faults=faults,
         every=options.every,
         pace=options.pace,

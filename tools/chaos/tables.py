@@ -139,6 +139,10 @@ SENT: Final = """
 """
 LAG: Final = "UPDATE chaos_runs SET lag = %s::float8, argument = %s::text WHERE token = %s::uuid"
 HAS_STARTED: Final = "SELECT 1 FROM chaos_runs WHERE id = %s::bigint LIMIT 1"
+NOT_STARTED: Final = """
+    SELECT 1 FROM chaos_sent AS sent
+    WHERE kind = %s::text AND NOT EXISTS (SELECT 1 FROM chaos_runs AS run WHERE run.id = sent.id)
+"""
 # These three follow the call to pgbus in its transaction, so the job's row is still locked when the time is taken.
 CANCELLED: Final = "INSERT INTO chaos_cancels (id, accepted) VALUES (%s::bigint, %s::boolean)"
 CALLED: Final = "INSERT INTO chaos_calls (id, key, argument) VALUES (%s::bigint, %s::text, %s::text)"

@@ -102,6 +102,21 @@ def slow(context: Any, seconds: float) -> None:
 
 
 @task(takes_context=True, backoff=soon, max_attempts=MOST)
+def backlog(context: Any, seconds: float) -> None:
+    _run("backlog", context, seconds, fails=0.0)
+
+
+@task(takes_context=True, backoff=soon, max_attempts=MOST)
+def computing(context: Any, seconds: float) -> None:
+    """Compete for the GIL with the other threads of the process."""
+    run = Run("computing", context, None, None, None).begin()
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:
+        sum(range(1000))
+    run.end()
+
+
+@task(takes_context=True, backoff=soon, max_attempts=MOST)
 async def awaits(context: Any, seconds: float) -> None:
     run = Run("async", context, None, None, None)
     await sync_to_async(run.begin)()
