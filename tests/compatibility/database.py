@@ -78,9 +78,9 @@ def released_database(server, release):
         yield database
 
 
-def run_program(name, database, release, *, source=ROOT, lease=30):
-    """Run `project/<name>.py` with the django_pgbus package of the checkout `source`, and return its JSON output."""
-    environment = {
+def environment(database, release, *, source=ROOT, lease=30):
+    """Return the variables that run the project with the django_pgbus package of the checkout `source`."""
+    return {
         **os.environ,
         "DJANGO_SETTINGS_MODULE": "upgrade_app.settings",
         "PYTHONPATH": os.pathsep.join([str(Path(source).resolve()), str(HERE / "project")]),
@@ -88,7 +88,12 @@ def run_program(name, database, release, *, source=ROOT, lease=30):
         "UPGRADE_APP_RELEASE": release,
         "UPGRADE_APP_LEASE": str(lease),
     }
-    command = [sys.executable, str(HERE / "project" / f"{name}.py")]
-    done = subprocess.run(command, env=environment, cwd=HERE / "project", capture_output=True, text=True, timeout=100)
+
+
+def run_program(name, database, release, *arguments, source=ROOT, lease=30):
+    """Run `project/<name>.py` with the django_pgbus package of the checkout `source`, and return its JSON output."""
+    command = [sys.executable, str(HERE / "project" / f"{name}.py"), *arguments]
+    variables = environment(database, release, source=source, lease=lease)
+    done = subprocess.run(command, env=variables, cwd=HERE / "project", capture_output=True, text=True, timeout=100)
     assert done.returncode == 0, f"{name}.py exited with code {done.returncode}:\n{done.stdout}\n{done.stderr}"
     return json.loads(done.stdout)

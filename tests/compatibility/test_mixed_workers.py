@@ -1,0 +1,114 @@
+"""Upgrade while jobs are parked, and run real workers of 0.2.0 and of this checkout side by side."""
+
+import subprocess
+import sys
+from contextlib import contextmanager
+
+import pytest
+
+from tests.compatibility.database import (
+    HERE,
+    RELEASES,
+    ROOT,
+    configured_server,
+    connect,
+    empty_database,
+    environment,
+    run_program,
+)
+from tests.processes.harness import until
+
+pytestmark = [pytest.mark.processes, pytest.mark.slow, pytest.mark.timeout(300)]
+
+RELEASE = "0.2.0"
+KINDS = ("slot", "key", "rate")
+AT_ONCE = {"slot": 2, "key": 1}
+STARTS_PER_SECOND = 10
+CALL_LAG = 0.25  # seconds from a worker's decision to start a job to the task's first line, on a busy machine
+RUNS = "CREATE TABLE app_runs (id bigint, kind text, source text, began float8, ended float8)"
+
+
+@pytest.fixture
+def released(tmp_path):
+    """Return a folder with the release's package, taken from the repository's history."""
+    archive = subprocess.run(["git", "archive", RELEASES[RELEASE], "django_pgbus"], cwd=ROOT, capture_output=True)
+    if archive.returncode:
+        pytest.skip(f"Needs a clone that contains {RELEASE}: {archive.stderr.decode()}")
+    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive.stdout, check=True)
+    return tmp_path.resolve()
+
+
+@pytest.fixture
+def database():
+    with empty_database(configured_server()) as database:
+        yield database
+
+
+@contextmanager
+def command(database, source, *arguments):
+    """Run a management command with the package in `source`. Stop it after the block, and expect a clean exit."""
+    variables = environment(database, RELEASE, source=source)
+    process = subprocess.Popen([sys.executable, "-m", "django", *arguments], env=variables, cwd=HERE / "project")
+    try:
+        yield process
+    finally:
+        process.terminate()
+        process.wait(60)
+    assert process.returncode == 0
+
+
+def test_parked_jobs_run_and_limits_hold_while_old_and_new_workers_run_together(database, released):
+    def migrate(source):
+        with command(database, source, "migrate", "--verbosity=0") as process:
+            process.wait(100)
+
+    def enqueue(source, queues):
+        return run_program("enqueue_constrained", database, RELEASE, *queues, source=source)
+
+    def worker(source, queues):
+        return command(database, source, "runworker", f"--queues={queues}", "--threads=4")
+
+    def column(statement, *values):
+        return [value for (value,) in connection.execute(statement, values)]
+
+    def parked():
+        return column("SELECT DISTINCT split_part(task, '.', 3) FROM pgbus_blocked_executions")
+
+    def have_run(ids):
+        return set(ids) <= set(column("SELECT id FROM pgbus_archive WHERE outcome = 'succeeded'"))
+
+    with connect(database) as connection:
+        connection.execute(RUNS)
+        migrate(released)
+        before = enqueue(released, ["default"] * 40)
+        with worker(released, "default"):
+            until(lambda: set(parked()) == set(KINDS))
+        assert set(parked()) == set(KINDS)
+
+        migrate(ROOT)
+        with worker(ROOT, "default,new"):
+            until(lambda: have_run(before))
+            # Only one worker serves each of the queues "old" and "new", so slots, keys and turns must change sides.
+            with worker(released, "default,old"):
+                until(lambda: len(column("SELECT pid FROM pgbus_workers WHERE state = 'running'")) == 2)
+                queues = ["old", "new", "default"] * 12
+                together = enqueue(released, queues) + enqueue(ROOT, queues)
+                until(lambda: have_run(together), 90)
+
+        assert column("SELECT id FROM app_runs ORDER BY id") == sorted(before + together)
+        assert column("SELECT DISTINCT attempts FROM pgbus_archive") == [1]
+        assert column("SELECT key FROM pgbus_semaphore_slots UNION ALL SELECT key FROM pgbus_uniqueness_keys") == []
+        runs = {
+            kind: connection.execute("SELECT began, ended FROM app_runs WHERE kind = %s ORDER BY 1", [kind]).fetchall()
+            for kind in KINDS
+        }
+        for kind in KINDS:
+            sources = column("SELECT DISTINCT source FROM app_runs WHERE kind = %s AND id = ANY(%s)", kind, together)
+            assert set(sources) == {str(released), str(ROOT)}
+
+    for kind, allowed in AT_ONCE.items():
+        assert max(sum(began <= start < ended for began, ended in runs[kind]) for start, _ in runs[kind]) == allowed
+    starts = [began for began, _ in runs["rate"]]
+    for seconds in (1, 2, 5):
+        most = max(sum(since <= start < since + seconds - CALL_LAG for start in starts) for since in starts)
+        assert most <= seconds * STARTS_PER_SECOND
