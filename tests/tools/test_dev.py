@@ -82,6 +82,19 @@ def test_bench_everyday_measures_each_system_and_skips_missing_peers(postgres_pr
 
 @pytest.mark.processes
 @pytest.mark.timeout(300)
+@pytest.mark.parametrize("parts", ["limit_4", pytest.param("", marks=pytest.mark.slow, id="all")])
+def test_bench_options_compares_each_option_with_a_plain_drain(postgres_programs, parts):
+    result = dev_json("bench", "options", "--runs=1", "--jobs=50", f"--parts={parts}")
+    assert result["checks"] == {"doubled": 0, "failed": 0, "lost": 0}
+    measured = {name: goal["reached"] for name, goal in result["goals"].items() if goal["met"] is not None}
+    assert set(measured) == ({f"P13.{parts}"} if parts else set(result["goals"]))
+    for name, ratio in measured.items():
+        rate = result["median"][name.removeprefix("P13.")]
+        assert ratio == pytest.approx(rate / result["median"]["plain"], abs=0.001)
+
+
+@pytest.mark.processes
+@pytest.mark.timeout(300)
 def test_chaos_injects_faults_and_finds_no_violation(postgres_programs):
     faults = ("kill_child", "drop", "end_pgbus_sessions")
     result = dev_json("chaos", "--minutes=0.12", "--every=1.5", f"--only={','.join(faults)}", f"--seed={SEED}")

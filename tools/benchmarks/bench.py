@@ -38,7 +38,7 @@ class Bench:
     rows: int
     seconds: float | None
     peers: tuple[str, ...]
-    parts: tuple[str, ...] = ()  # of `everyday` or `streams`; empty means the default
+    parts: tuple[str, ...] = ()  # of `everyday`, `options` or `streams`; empty means the default
     versions: dict[str, str] = field(default_factory=dict)
     redis: Redis = field(default_factory=Redis)
     failed: dict[str, str] = field(default_factory=dict)  # peers that could not be measured, and why

@@ -1,4 +1,4 @@
-"""The goals P1 to P12 in words, in their order, and whether they are reached."""
+"""The goals P1 to P13 in words, in their order, and whether they are reached."""
 
 from __future__ import annotations
 
@@ -143,6 +143,17 @@ GOALS: Final = {
             # The margin is for a sweep more or fewer within the measured time.
             "P12.idle_statements": Part(1.1, "with 100,000 suspended workflows, relative to none", at_most=True),
             "P12.replay": Part(1, "statements to replay 1,000 finished steps", "", at_most=True),
+        },
+    ),
+    "P13": Wanted(
+        "Drain of a task with one option, relative to the same task without options",
+        "options",
+        {
+            "P13.limit_1": Part(0.2, "a concurrency limit of 1, one key"),
+            "P13.limit_4": Part(0.4, "a concurrency limit of 4, one key"),
+            "P13.many_keys": Part(0.8, "a concurrency limit of 1, 200 keys"),
+            "P13.rate": Part(0.5, "a rate limit that is never reached"),
+            "P13.transactional": Part(0.5, "transactional=True"),
         },
     ),
 }

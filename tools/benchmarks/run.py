@@ -5,7 +5,7 @@ Run a benchmark and print its results.
     python tools/benchmarks/run.py all --json record.json [--only NAMES | --resume]
 
 BENCH is everyday, jobs, enqueue, latency, depth, snapshot, idle, commits, burst, hotkey, streams, schedules, rates,
-workflows, batch, events, relay, budget or all.
+options, workflows, batch, events, relay, budget or all.
 
 `--json` prints a JSON object after the table. `--json FILE` saves the results after each benchmark, and `--only`,
 `--resume` or a single BENCH update an existing file. README.md explains the output.
@@ -124,7 +124,7 @@ def parser() -> argparse.ArgumentParser:
     made.add_argument("--rows", type=int, default=1_000_000, help="number of existing rows (depth, snapshot)")
     made.add_argument("--seconds", type=float, help="duration of a run, for timed benchmarks")
     made.add_argument(
-        "--parts", default="", metavar="NAMES", help="with `everyday` or `streams`: run only these parts (see cases/)"
+        "--parts", default="", metavar="NAMES", help="with `everyday`, `options` or `streams`: run only these parts"
     )
     made.add_argument(
         "--calm",
