@@ -41,6 +41,7 @@ MAX_OVERHEAD_BYTES: Final = 65_536
 MAX_DEPTH: Final = normalize.MAX_DEPTH + 2  # The body adds levels around a payload and around middleware context.
 
 _KINDS: Final = ("task", "topic", "stream")
+_CALL_MEMBERS: Final = frozenset({"task", "args", "kwargs", TYPES})
 _EARLIEST: Final = datetime(1, 1, 3, tzinfo=UTC)
 _LATEST: Final = datetime(9999, 12, 30, tzinfo=UTC)
 _MIN_EXPIRES: Final = 1e-6
@@ -221,8 +222,11 @@ def _document(body: bytes) -> dict[str, Any]:
 def _job(document: dict[str, Any]) -> JobMessage:
     call = {"args": _container(document, "args", list), "kwargs": _container(document, "kwargs", dict)}
     _restored(call, document)
+    task = _checked(document, "task", checked_task_path)
+    if document.keys() <= _CALL_MEMBERS:  # the common case
+        return JobMessage(task, call["args"], call["kwargs"], {})
     return JobMessage(
-        _checked(document, "task", checked_task_path),
+        task,
         call["args"],
         call["kwargs"],
         _container(document, "context", dict),

@@ -163,6 +163,24 @@ def test_trace_and_middleware_context_are_kept_and_other_members_are_not(configu
     assert Message.objects.values_list("batch_id", "backend").get() == (None, "default")
 
 
+def test_each_job_of_a_batch_keeps_its_own_trace_and_options():
+    store(
+        message("a", job(tasks.ship, 1)),
+        message("b", job(tasks.ship, 2), traceparent=TRACE),
+        message("c", job(tasks.ship, 3, max_attempts=2)),
+        message("d", job(tasks.ship, 4)),
+        message("e", job(tasks.ship, 5)),
+    )
+    stored = [json.loads(document) for document in documents()]
+    assert [(one["args"], one.get("trace"), one.get("options")) for one in stored] == [
+        ([1], None, None),
+        ([2], {"traceparent": TRACE}, None),
+        ([3], None, {"max_attempts": 2}),
+        ([4], None, None),
+        ([5], None, None),
+    ]
+
+
 def test_listed_events_are_published_and_listed_entries_appended(configure, monkeypatch):
     configure(TOPICS=["eventful.*"], STREAMS=["inbox-log"])
     sample_handlers.declare()

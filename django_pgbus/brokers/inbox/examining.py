@@ -19,7 +19,7 @@ from django_pgbus.brokers.transports.base import Incoming
 from django_pgbus.conf import get_settings
 from django_pgbus.events import publishing, topics
 from django_pgbus.exceptions import MessageRefused, PgbusError
-from django_pgbus.jobs.document import Document
+from django_pgbus.jobs.document import PLAIN, Document
 from django_pgbus.postgres.retrying import sqlstate
 from django_pgbus.postgres.values import storable
 from django_pgbus.reprs import short_repr, shorten
@@ -75,6 +75,7 @@ class Examiner:
         self._inbox = inbox
         self._now = datetime.now(UTC)
         self._tasks: dict[str, AnyTask] = {}
+        self._takes_locks: dict[str, bool] = {}  # by task path; a sender cannot override a task's rules
         self._middleware = middleware.installed() if get_settings().MIDDLEWARE else {}
 
     def examine(self, message: Incoming) -> Verdict:
@@ -107,6 +108,7 @@ class Examiner:
             raise MessageRefused(f"The task {path} must use a PgbusBackend, but uses {type(backend).__name__}.")
         checked_path(task)
         self._tasks[path] = task
+        self._takes_locks[path] = any(rule.locks_at_enqueue for rule in rules.rules_of(task))
         return task
 
     def _job(self, task: AnyTask, job: envelope.JobMessage, message: Incoming, *, has_secrets: bool) -> JobToEnqueue:
@@ -114,7 +116,8 @@ class Examiner:
             task = task.using(**overrides)
         payload = prepare_call(task, job.args, job.kwargs)
         group = (job.task, task.queue_name, task.priority, task.run_after)
-        return JobToEnqueue(task, payload, self._document(job.context, message), group, _takes_locks(task), has_secrets)
+        document = self._document(job.context, message)
+        return JobToEnqueue(task, payload, document, group, self._takes_locks[job.task], has_secrets)
 
     def _event(self, event: envelope.EventMessage, message: Incoming) -> EventToPublish:
         if not any(topics.matches(pattern, event.topic) for pattern in self._inbox.topics):
@@ -125,6 +128,8 @@ class Examiner:
 
     def _document(self, context: dict[str, Any], message: Incoming) -> Document:
         """Return the message's trace, and its context for the middleware that is installed here."""
+        if not (context or message.headers):
+            return PLAIN
         known = {name: value for name, value in context.items() if name in self._middleware and value is not None}
         return Document(context=middleware.encode_context(known), trace=envelope.trace_headers(message.headers))
 
@@ -142,7 +147,3 @@ def reason_for(error: BaseException) -> str:
     if isinstance(error, DatabaseError):
         return f"The database refused the message ({type(error.__cause__ or error).__name__}, {sqlstate(error)})."
     return storable(f"The message could not be stored ({type(error).__name__}).")
-
-
-def _takes_locks(task: AnyTask) -> bool:
-    return any(rule.locks_at_enqueue for rule in rules.rules_of(task))

@@ -8,8 +8,9 @@ order only within one statement. A transaction that fails is split in halves, un
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
+from itertools import groupby
 from typing import Final, NamedTuple
 
 from django.db import connections, transaction
@@ -33,6 +34,7 @@ from django_pgbus.conf import database
 from django_pgbus.events import publishing
 from django_pgbus.exceptions import MessageRefused
 from django_pgbus.jobs import create
+from django_pgbus.jobs.outcomes import Enqueued, NewJob
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.postgres.retrying import is_server_trouble
 from django_pgbus.postgres.timeouts import set_lock_timeout
@@ -184,11 +186,23 @@ def _enqueue(items: Sequence[_InboxItem]) -> list[tuple[str, str, Exception]]:
             groups[verdict.group].append((id, verdict))
     rejected: list[tuple[str, str, Exception]] = []
     for group in groups.values():
-        jobs = [create.new_jobs(one.task.get_backend(), one.task, [one.payload], one.document)[0] for _, one in group]
-        for (id, one), result in zip(group, create.enqueue(jobs, create.INBOX), strict=True):
-            if isinstance(result, Exception):
-                rejected.append((id, one.task.module_path, result))
+        jobs = _new_jobs(one for _, one in group)
+        for (id, _), job, outcome in zip(group, jobs, create.create(jobs, create.INBOX), strict=True):
+            if isinstance(outcome, Enqueued):  # Nobody needs its TaskResult.
+                continue
+            if isinstance(error := create.result_of(job, outcome, create.INBOX), Exception):
+                rejected.append((id, job.task, error))
     return rejected
+
+
+def _new_jobs(verdicts: Iterable[JobToEnqueue]) -> list[NewJob]:
+    """Describe the jobs. Consecutive ones that differ only in their arguments share the lookups of their task."""
+    jobs: list[NewJob] = []
+    for _, alike in groupby(verdicts, key=lambda one: (id(one.task), one.document)):
+        run = list(alike)
+        task, document = run[0].task, run[0].document
+        jobs += create.new_jobs(task.get_backend(), task, [one.payload for one in run], document)
+    return jobs
 
 
 def _publish_and_append(items: Sequence[_InboxItem]) -> None:
