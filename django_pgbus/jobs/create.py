@@ -41,7 +41,7 @@ from django_pgbus.jobs.outcomes import (
 )
 from django_pgbus.jobs.sql import FIND
 from django_pgbus.postgres import atomically
-from django_pgbus.postgres.values import from_microseconds, microseconds_of_binary, texts
+from django_pgbus.postgres.values import from_microseconds, json_texts, microseconds_of_binary, texts
 from django_pgbus.queues import requirements, sql, wake
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.signals import send_to_each
@@ -153,7 +153,7 @@ def _insert_plain(jobs: Sequence[NewJob]) -> list[Enqueued]:
         "task": first.task,
         "backend": first.backend,
         "batch": first.batch,
-        "payloads": texts([job.payload for job in jobs]),
+        "payloads": json_texts([job.payload for job in jobs]),
     }
     if due is None:
         ready = sorted(sql.SEND_MANY.tuples(**columns))

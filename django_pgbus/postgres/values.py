@@ -31,6 +31,15 @@ def texts(values: Iterable[str | None]) -> str:
     return "{" + ",".join(["NULL" if value is None else _quoted(value) for value in values]) + "}"
 
 
+def json_texts(values: Iterable[str]) -> str:
+    """
+    Join JSON documents for `string_to_array(..., chr(30))`. Valid JSON never contains that character unescaped.
+
+    An array literal would escape every quote, which the driver escapes again and PostgreSQL then undoes twice.
+    """
+    return "\x1e".join(values)
+
+
 def _formatted(element: str, values: tuple[float, ...]) -> str:
     # One format operation for the whole array is faster than one per element.
     return "{" + ",".join([element] * len(values)) % values + "}"

@@ -44,7 +44,7 @@ SEND_MANY = Statement(
     INSERT INTO pgbus_messages (queue, priority, task, backend, payload, batch_id)
     SELECT %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text, sent.payload::json,
            %(batch)s::bigint
-    FROM unnest(%(payloads)s::text[]) WITH ORDINALITY AS sent (payload, ordinal)
+    FROM unnest(string_to_array(%(payloads)s::text, chr(30))) WITH ORDINALITY AS sent (payload, ordinal)
     ORDER BY sent.ordinal
     RETURNING id, position, (extract(epoch FROM enqueued_at) * 1000000)::bigint AS enqueued_at
     """
@@ -59,7 +59,7 @@ SEND_LATER = Statement(
                coalesce(%(due_at)s::timestamptz, statement_timestamp() + %(due_in)s::interval) AS due_at,
                sent.payload,
                sent.ordinal
-        FROM unnest(%(payloads)s::text[]) WITH ORDINALITY AS sent (payload, ordinal)
+        FROM unnest(string_to_array(%(payloads)s::text, chr(30))) WITH ORDINALITY AS sent (payload, ordinal)
         ORDER BY sent.ordinal
     ), ready AS (
         INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, batch_id)

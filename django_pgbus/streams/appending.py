@@ -18,7 +18,7 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.postgres.after_commit import CommitHook, shared_hook
 from django_pgbus.postgres.retrying import sqlstate
-from django_pgbus.postgres.values import texts
+from django_pgbus.postgres.values import json_texts
 from django_pgbus.queues import wake
 from django_pgbus.streams import logs, logs_sql, partitions
 from django_pgbus.streams.logs import StreamTable
@@ -46,7 +46,7 @@ def append_many(stream: str, payloads: Sequence[str]) -> int:
     """Append JSON-encoded payloads atomically, in one statement, and return how many were appended."""
 
     def insert(log: StreamTable) -> int:
-        rows = logs_sql.APPEND_MANY.of(log.id).tuples(payloads=texts(payloads))
+        rows = logs_sql.APPEND_MANY.of(log.id).tuples(payloads=json_texts(payloads))
         log.headroom.record_position(rows[-1][0])
         return len(rows)
 

@@ -245,7 +245,7 @@ APPEND_MANY = LogStatement(
     sql="""
     INSERT INTO pgbus_stream_0 (payload)
     SELECT appended.payload::json
-    FROM unnest(%(payloads)s::text[]) WITH ORDINALITY AS appended (payload, ordinal)
+    FROM unnest(string_to_array(%(payloads)s::text, chr(30))) WITH ORDINALITY AS appended (payload, ordinal)
     ORDER BY appended.ordinal
     RETURNING position
     """

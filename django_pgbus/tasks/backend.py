@@ -165,7 +165,7 @@ def is_foreign(result: AnyTaskResult) -> bool:
 def prepare_row(task: AnyTask | None, index: int, row: Any) -> Payload:
     """Validate and encode one row of a bulk enqueue, naming it in any error. Without a task, skip the signature check."""
     match row:
-        case [list() | tuple() as args, Mapping() as kwargs]:
+        case [tuple() | list() as args, dict() | Mapping() as kwargs]:  # Testing for dict first is much faster.
             try:
                 return prepare_call(task, args, kwargs)
             except InvalidPayload as error:

@@ -340,7 +340,7 @@ def test_an_append_joins_the_callers_transaction():
 @pytest.mark.parametrize("how_many", [1, 7, 1000, 1001, 3500])
 def test_many_are_appended_in_their_order(how_many):
     ledger = made()
-    texts = [f'{n} "\\ \n\t ü \\N' for n in range(how_many)]
+    texts = [f'{n} "\\ \n\t\x1e ü \\N' for n in range(how_many)]
     assert ledger.append_many(texts) == how_many
     assert payloads(ledger) == texts
     with transaction.atomic():

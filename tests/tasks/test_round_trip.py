@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from datetime import timedelta
 
 import pytest
 from django.db import connection
@@ -37,6 +38,13 @@ def test_values_arrive_exactly():
     run_burst()
     result.refresh()
     assert repr(result.return_value) == repr(value)
+
+
+@pytest.mark.parametrize("run_after", [None, timedelta(0)])
+def test_separators_in_arguments_do_not_split_a_bulk_enqueue(run_after):
+    values = ["a\x1eb", '"},{\\', "\n", "NULL", ""]
+    many = enqueue_many(echo.using(run_after=run_after), [([value], {}) for value in values])
+    assert [echo.get_result(result.id).args for result in many] == [[value] for value in values]
 
 
 def test_a_secret_in_an_exception_is_not_stored():
