@@ -72,12 +72,7 @@ def complete(outcomes: Sequence[Success], now: float) -> dict[int, bool]:
     """
 
     def write(ordered: Sequence[Success]) -> dict[int, bool]:
-        rows = sql.SUCCEED.tuples(
-            **token_arrays([one.delivery for one in ordered]),
-            results=texts([one.result for one in ordered]),
-            ran_for=seconds([one.ran_for for one in ordered]),
-            ended_ago=seconds([max(0.0, now - one.ended) for one in ordered]),
-        )
+        rows = sql.SUCCEED.tuples(**success_arrays(ordered, now))
         written = {id: False for id, _ in rows}
         followed = (one.delivery for one in ordered if one.delivery.next_link is not None)
         if restarting := [run.id for run in followed if run.id in written and not document.has_chain(run.payload)]:
@@ -156,6 +151,16 @@ def transition_for(outcome: StoredOutcome) -> Transition:
 def _reschedule(ordered: Sequence[Rescheduled], now: float) -> dict[int, bool]:
     rows = sql.RESCHEDULE.tuples(**_failure_arrays(ordered, now), delays=[one.delay for one in ordered])
     return {id: discarded for id, discarded, _ in rows}
+
+
+def success_arrays(ordered: Sequence[Success], now: float) -> dict[str, Any]:
+    """Return the parameters of `SUCCEED` for outcomes that are sorted by job id."""
+    return {
+        **token_arrays([one.delivery for one in ordered]),
+        "results": texts([one.result for one in ordered]),
+        "ran_for": seconds([one.ran_for for one in ordered]),
+        "ended_ago": seconds([max(0.0, now - one.ended) for one in ordered]),
+    }
 
 
 def _failure_arrays(ordered: Sequence[Rescheduled | DeadLettered], now: float) -> dict[str, Any]:

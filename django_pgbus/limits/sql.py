@@ -17,7 +17,8 @@ Starting the job changes the lease, so either the slot is kept or the worker not
 
 from django_pgbus.jobs.sql import FIRST_PARKED_JOBS
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import lease_expired, queue_paused, same_claim
+from django_pgbus.queues.fragments import JOB, job, lease_expired, queue_paused, same_claim
+from django_pgbus.queues.sql import ARCHIVE_SUCCEEDED, DELETE_SUCCEEDED
 
 # --- Finding the next job for a slot or a uniqueness key ------------------------------------------------------
 
@@ -139,6 +140,134 @@ POINT_TO_SEMAPHORE = Statement(
       AND blocked.semaphore IS NOT NULL
     """,
     locks=("blocked_executions",),
+)
+
+# --- Passing a slot directly to the next job (see `handing_over.py`) ------------------------------------------
+
+# Archive jobs that succeeded, and pass each one's slot to the next parked job of its key, or else free the slot.
+#
+# `chosen` pairs slots with parked jobs. The key must hold exactly as many slots as the limit that the code declares, so a
+# changed limit is left to a promotion. The first parked jobs must all have the task and constraints of the finished job,
+# so the same limit and no other rule applies to them. That is checked before any is locked, because a concurrent promotion
+# would overtake a job that was locked and then left. Up to ten more are read than needed, as other workers may be taking
+# the first ones.
+#
+# `here` has a row if the chosen jobs are leased to the worker: they belong to its levels, where no other job is ready.
+#
+# `kind` is 'archived' for a finished job, 'freed' for a slot that was deleted, and 'leased' or 'ready' for a chosen job.
+HAND_OVER = Statement(
+    sql=f"""
+    WITH done AS ({DELETE_SUCCEEDED}), archived AS ({ARCHIVE_SUCCEEDED}), mine AS (
+        SELECT slot.message_id, slot.key
+        FROM pgbus_semaphore_slots AS slot
+        WHERE slot.message_id = ANY (ARRAY(SELECT id FROM done))
+        ORDER BY slot.message_id
+        FOR UPDATE OF slot
+    ), chosen AS MATERIALIZED (
+        SELECT own.ids[row_number() OVER (PARTITION BY own.nth)] AS holder, best.*,
+               (%(durations)s::float8[])[own.nth] AS duration
+        FROM (
+            SELECT key, array_agg(message_id) AS ids, array_position(%(keys)s::text[], key) AS nth,
+                   (%(limits)s::int[])[array_position(%(keys)s::text[], key)] AS most
+            FROM mine
+            GROUP BY key
+            OFFSET 0
+        ) AS own
+        CROSS JOIN LATERAL (
+            SELECT array_agg(head.id) AS ids
+            FROM (
+                SELECT blocked.id, blocked.task, blocked.constraints
+                FROM pgbus_blocked_executions AS blocked
+                WHERE blocked.waits_for = 'semaphore'
+                  AND blocked.key = own.key
+                  AND blocked.due_at IS NULL
+                  AND NOT {queue_paused("blocked.queue")}
+                ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
+                LIMIT least(own.most, cardinality(own.ids) + 10)
+            ) AS head
+            HAVING bool_and((head.task, head.constraints::text) IS NOT DISTINCT FROM
+                            ((%(tasks)s::text[])[own.nth], (%(constraints)s::text[])[own.nth]))
+               AND own.most = (SELECT capacity FROM pgbus_semaphores WHERE key = own.key)
+               AND own.most = (SELECT count(*) FROM pgbus_semaphore_slots WHERE key = own.key)
+        ) AS front
+        CROSS JOIN LATERAL (
+            SELECT blocked.id, blocked.queue, blocked.priority, blocked.suspect
+            FROM pgbus_blocked_executions AS blocked
+            WHERE blocked.id = ANY (front.ids)
+            ORDER BY blocked.priority DESC, blocked.id
+            LIMIT cardinality(own.ids)
+            FOR UPDATE OF blocked SKIP LOCKED
+        ) AS best
+    ), level AS (
+        SELECT *
+        FROM unnest(%(queues)s::text[], %(priorities)s::smallint[], %(suspects)s::boolean[], %(floors)s::bigint[])
+             AS level (queue, priority, suspect, floor)
+    ), here AS MATERIALIZED (
+        SELECT statement_timestamp() AS at, 1 AS claims, %(worker)s::uuid AS worker
+        FROM chosen
+        HAVING bool_and(NOT suspect AND (queue, priority) IN (SELECT queue, priority FROM level))
+           AND NOT EXISTS (
+               SELECT
+               FROM level
+               CROSS JOIN LATERAL (
+                   SELECT
+                   FROM pgbus_messages AS other
+                   WHERE (other.queue, other.priority, other.suspect) = (level.queue, level.priority, level.suspect)
+                     AND other.position > level.floor
+                     AND other.leased_until IS NULL
+                   ORDER BY other.position
+                   LIMIT 1
+               ) AS ready
+           )
+    ), passed AS (
+        UPDATE pgbus_semaphore_slots AS slot
+        SET message_id = chosen.id,
+            duration = chosen.duration,
+            taken_at = statement_timestamp(),
+            leased_until = (SELECT at FROM here) + make_interval(secs => greatest(chosen.duration, %(least)s::float8))
+        FROM chosen
+        WHERE slot.message_id = ANY (ARRAY[chosen.holder])
+    ), freed AS (
+        DELETE FROM pgbus_semaphore_slots AS slot
+        WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine EXCEPT SELECT holder FROM chosen))
+        RETURNING slot.key
+    ), gone AS (
+        DELETE FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.id = ANY (ARRAY(SELECT id FROM chosen))
+        RETURNING {job("blocked")}, blocked.suspect
+    ), entered AS (
+        INSERT INTO pgbus_messages ({JOB}, suspect, ready_at, claimed_at, leased_until, worker)
+        SELECT {job(delivery="delivery + coalesce(claims, 0)", attempts="attempts + coalesce(claims, 0)")},
+               suspect, statement_timestamp(), here.at, here.at + make_interval(secs => %(lease)s::float8), here.worker
+        FROM gone
+        LEFT JOIN here ON true
+        ORDER BY priority DESC, id
+        RETURNING *
+    )
+    SELECT CASE WHEN worker IS NULL THEN 'ready' ELSE 'leased' END AS kind, id, NULL AS key,
+           queue, priority, suspect, position, delivery, attempts, task, backend, batch_id, constraints::text,
+           errors::text, CASE WHEN worker IS NOT NULL THEN payload::text END AS payload,
+           (extract(epoch FROM enqueued_at) * 1000000)::bigint AS enqueued_at,
+           (extract(epoch FROM claimed_at) * 1000000)::bigint AS claimed_at
+    FROM entered
+    UNION ALL
+    SELECT 'archived', id{", NULL" * 15} FROM done
+    UNION ALL
+    SELECT 'freed', NULL, key{", NULL" * 14} FROM freed
+    """,
+    locks=("messages", "semaphore_slots", "blocked_executions"),
+)
+
+# Find the jobs that HAND_OVER has leased to a worker. No other job is claimed at the very time at which it became ready.
+HANDED_OVER = Statement(
+    sql="""
+    SELECT message.id, message.delivery, (extract(epoch FROM message.claimed_at) * 1000000)::bigint AS claimed_at
+    FROM pgbus_messages AS message
+    WHERE message.id = ANY (ARRAY(SELECT message_id FROM pgbus_semaphore_slots WHERE key = ANY (%(keys)s::text[])))
+      AND message.worker = %(worker)s::uuid
+      AND message.leased_until IS NOT NULL
+      AND message.claimed_at = message.ready_at
+    """
 )
 
 # --- Statements that create, lock and delete semaphore rows -------------------------------------------------

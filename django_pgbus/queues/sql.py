@@ -411,19 +411,19 @@ _ERRORS_WITH_OUTCOME = f"CASE WHEN outcome.error IS NULL THEN message.errors ELS
 # Archives jobs that succeeded. The arrays are sorted by id and each row is found through the primary key, so rows are
 # locked in ascending order. A worker that has lost a job cannot archive it: the delivery number and claim time must
 # match, and the job must still be leased. A result's second line, if any, holds its types (payload.RESULT_SEPARATOR).
-SUCCEED = Statement(
-    sql=f"""
-    WITH done AS (
-        DELETE FROM pgbus_messages AS message
-        USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(results)s::text[],
-                     %(ran_for)s::float8[], %(ended_ago)s::float8[])
-              AS outcome (id, delivery, claimed_at, result, ran_for, ended_ago)
-        WHERE message.id = ANY (ARRAY[outcome.id])
-          AND {same_claim("outcome")}
-          AND message.leased_until IS NOT NULL
-        RETURNING {job("message")},
-                  message.worker, message.discard_requested, outcome.result, outcome.ran_for, outcome.ended_ago
-    )
+# `HAND_OVER` in limits/sql.py shares the statement's two halves.
+DELETE_SUCCEEDED = f"""
+    DELETE FROM pgbus_messages AS message
+    USING unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(results)s::text[],
+                 %(ran_for)s::float8[], %(ended_ago)s::float8[])
+          AS outcome (id, delivery, claimed_at, result, ran_for, ended_ago)
+    WHERE message.id = ANY (ARRAY[outcome.id])
+      AND {same_claim("outcome")}
+      AND message.leased_until IS NOT NULL
+    RETURNING {job("message")},
+              message.worker, message.discard_requested, outcome.result, outcome.ran_for, outcome.ended_ago
+"""
+ARCHIVE_SUCCEEDED = f"""
     INSERT INTO pgbus_archive ({JOB}, outcome, result, result_types, note, worker, started_at, finished_at)
     SELECT {JOB}, 'succeeded', split_part(result, chr(10), 1)::json, nullif(split_part(result, chr(10), 2), '')::json,
            CASE WHEN discard_requested THEN 'The discard came too late.' ELSE '' END,
@@ -431,8 +431,9 @@ SUCCEED = Statement(
            statement_timestamp() - make_interval(secs => ended_ago + ran_for),
            statement_timestamp() - make_interval(secs => ended_ago)
     FROM done
-    RETURNING id, batch_id
-    """,
+"""
+SUCCEED = Statement(
+    sql=f"WITH done AS ({DELETE_SUCCEEDED}) {ARCHIVE_SUCCEEDED} RETURNING id, batch_id",
     locks=("messages",),
 )
 

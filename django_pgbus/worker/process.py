@@ -44,6 +44,7 @@ from django_pgbus.worker.loops.completer import Completer
 from django_pgbus.worker.loops.deadlines import DeadlineLoop
 from django_pgbus.worker.loops.dispatcher import Dispatcher
 from django_pgbus.worker.loops.fetch import FetchLoop
+from django_pgbus.worker.loops.handover import Handover
 from django_pgbus.worker.loops.heartbeat import HeartbeatLoop
 from django_pgbus.worker.loops.listener import ListenLoop
 from django_pgbus.worker.pools.queue_group import QueueGroup
@@ -131,6 +132,16 @@ class WorkerProcess:
             force_stop=self._force_stop,
             declare=self._declare if plan.declares else lambda: 0,
             completer_is_behind=self._completer.is_behind,
+        )
+        self._completer.handover = Handover(
+            worker=worker,
+            lease=plan.lease,
+            held=self._held,
+            groups=self._groups,
+            fetch_loop=self._fetch_loop,
+            reporter=self._reporter,
+            stop_run=self._stop_run,
+            on_outcome=self._on_outcome,
         )
         self._stream_loop = StreamLoop(
             plan=plan,

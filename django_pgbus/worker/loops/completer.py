@@ -20,6 +20,7 @@ from django_pgbus.tasks.execution import outcomes as unstorable
 from django_pgbus.tasks.execution import reporting
 from django_pgbus.tasks.execution.executor import Committed, Outcome, Requeued, Superseded
 from django_pgbus.worker.loops.base import ConnectedLoop
+from django_pgbus.worker.loops.handover import Handover
 from django_pgbus.worker.reports import Reporter
 
 COLLECT_SECONDS: Final = 0.003
@@ -53,9 +54,10 @@ class Completer(ConnectedLoop):
         self._held = held
         self._reporter = reporter
         self._on_settled = on_settled
-        self._due = float("inf")  # monotonic time at which the most urgent queued outcome is to be written
+        self._due = float("inf")  # monotonic time at which the most urgent queued outcome is to be written, or 0
         self._written_at = float("-inf")
         self.prompt = False  # Set this if the process is waiting to exit, to turn off `LONG_COLLECT_SECONDS`.
+        self.handover: Handover | None = None
         self._tries = 0
         self._counter = Counter(beat)
         self._progress = ProgressWriter(held)
@@ -69,6 +71,8 @@ class Completer(ConnectedLoop):
         now = time.monotonic()
         is_busy = now < self._written_at + QUIET_SECONDS and not self.prompt
         due = now + (LONG_COLLECT_SECONDS if is_busy and _can_wait(outcome) else COLLECT_SECONDS)
+        if outcome.delivery.constraints is not None and self.handover and self.handover.is_urgent(outcome):
+            due = 0.0
         if due < self._due:
             self._due = due
             self.wake()
@@ -95,7 +99,7 @@ class Completer(ConnectedLoop):
             return self._counter.write_if_due()
         collect = max(self._due, self._written_at + COLLECT_SECONDS) - time.monotonic()
         is_last = self.stopping or self._counter.flush_requested
-        if collect > 0 and len(self._outcomes) < WRITE_AT_ONCE_OUTCOMES and not is_last:
+        if collect > 0 and self._due > 0 and len(self._outcomes) < WRITE_AT_ONCE_OUTCOMES and not is_last:
             return collect
         self._due = float("inf")  # Reset before emptying the queue, so that a later put() wakes this thread.
         if not self._outcomes:  # The last write included the outcome that set `_due`.
@@ -160,10 +164,15 @@ class Completer(ConnectedLoop):
         by_transition: defaultdict[end.Transition, list[StoredOutcome]] = defaultdict(list)
         for kind in (Success, Rescheduled, DeadLettered, Cancelled):
             for stored in by_type[kind]:
-                by_transition[end.transition_for(stored)].append(stored)
+                if stored.delivery.constraints is not None and self.handover and self.handover.applies_to(stored):
+                    by_transition[self.handover.complete].append(stored)
+                else:
+                    by_transition[end.transition_for(stored)].append(stored)
         overrides.update((outcome.delivery, None) for outcome in by_type[Cancelled])
         for transition, outcomes in by_transition.items():
             self._write(transition, outcomes, overrides)
+        if self.handover:
+            self.handover.requeue_unknown()
         self._requeue([outcome.delivery for outcome in by_type[Requeued]], overrides)
         for outcome in by_type[Superseded]:
             self._report_superseded(outcome.delivery)
@@ -194,7 +203,7 @@ class Completer(ConnectedLoop):
         except Exception as error:
             if self.is_loss(error):
                 raise
-            written = self._one_by_one(transition, outcomes, overrides)
+            written = self._one_by_one(outcomes, overrides)
         if missing := [outcome.delivery for outcome in outcomes if outcome.delivery.id not in written]:
             # These outcomes were not written. Either an earlier try stored them and the reply to its COMMIT was lost, or
             # this worker has lost its lease on the job.
@@ -221,13 +230,11 @@ class Completer(ConnectedLoop):
             signals.loop_failed.send_robust(sender=type(self), part=self.part, exception=error)
         overrides.update((delivery, None) for delivery in deliveries if delivery.id not in returned)
 
-    def _one_by_one(
-        self, transition: end.Transition, outcomes: Sequence[StoredOutcome], overrides: Overrides
-    ) -> dict[int, bool]:
+    def _one_by_one(self, outcomes: Sequence[StoredOutcome], overrides: Overrides) -> dict[int, bool]:
         written: dict[int, bool] = {}
         for outcome in outcomes:
             try:
-                written |= transition([outcome], time.monotonic())
+                written |= end.transition_for(outcome)([outcome], time.monotonic())
             except Exception as error:
                 if self.is_loss(error):
                     raise

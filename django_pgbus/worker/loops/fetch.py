@@ -107,6 +107,16 @@ class FetchLoop(ConnectedLoop):
 
     # --- called from other threads ----------------------------------------------------------------------
 
+    @property
+    def is_claiming(self) -> bool:
+        """Return whether this process accepts more jobs."""
+        return self.may_claim and not self._draining
+
+    def floors(self, group: QueueGroup) -> dict[Level, int]:
+        """Return the levels that `group` claims from, each with the position above which the next claim will look."""
+        floors = self._claimer.floors
+        return {level: floors.get(level, Floor()).floor for level in (*group.levels(), *group.suspects)}
+
     def on_notifications(self, notifications: list[Any]) -> None:
         """Queue notifications from other processes. The loop reads them between claims, never during one."""
         if wake.CANCELLED in notifications:

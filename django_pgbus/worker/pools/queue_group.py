@@ -119,6 +119,12 @@ class QueueGroup:
             self._wants_more = False
         return max(0, capacity)
 
+    def free_threads(self) -> int:
+        """Return how many more jobs could start at once. Any thread may call this."""
+        if time.monotonic() < self._backoff_until:
+            return 0
+        return min(self._current_capacity(), self.spec.threads - self.threads.busy - self.threads.unassigned)
+
     def _current_capacity(self) -> int:
         capacity = self.spec.threads - self.threads.busy + self._buffer_size() - self.threads.buffered
         if pending := self.coroutines.pending:
@@ -139,8 +145,12 @@ class QueueGroup:
         work = self.spec.threads * BUFFER_SECONDS
         return min(MAX_BUFFERED_JOBS, int(work / max(self._average_seconds, 1e-6)))
 
-    def put(self, deliveries: list[Delivery]) -> None:
-        """Pass jobs to the pools. A task that has not been imported yet goes to a thread first, even if it is async."""
+    def put(self, deliveries: list[Delivery], *, wake_each: bool = False) -> None:
+        """
+        Pass jobs to the pools. A task that has not been imported yet goes to a thread first, even if it is async.
+
+        Short jobs share a thread unless `wake_each` is set, which a caller that never calls `wake_if_stalled()` must do.
+        """
         to_threads = []
         for delivery in deliveries:
             runnable = known(delivery)
@@ -151,7 +161,8 @@ class QueueGroup:
         if to_threads:
             if not self.threads.buffered:
                 self._filled_at = time.monotonic()
-            self.threads.put(to_threads, short_jobs=self._measured and self._average_seconds < SHORT_JOB_SECONDS)
+            short_jobs = self._measured and self._average_seconds < SHORT_JOB_SECONDS and not wake_each
+            self.threads.put(to_threads, short_jobs=short_jobs)
 
     def put_first(self, delivery: Delivery) -> None:
         """Pass a rate-limited job that may now start to a thread, ahead of the waiting jobs, even if the job is async."""

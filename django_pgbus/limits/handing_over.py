@@ -1,0 +1,134 @@
+"""
+Pass the concurrency slot of a job that has succeeded to the next parked job, in the statement that archives it.
+
+The slot's row changes its holder, so the number of slots stays the same and the semaphore needs no lock. This covers the
+common case of a full key whose next jobs have the same task and rules. In any other case the statement frees the slot, and
+`promoting.py` assigns it after the commit.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, NamedTuple
+from uuid import UUID
+
+from django_pgbus import signals
+from django_pgbus.jobs import constraints, end
+from django_pgbus.jobs.outcomes import EndedJob, Success, notify_ready
+from django_pgbus.limits import sql
+from django_pgbus.limits.concurrency import slots
+from django_pgbus.limits.concurrency.policy import BoundLimit
+from django_pgbus.limits.promoting import promote_parked_after_commit
+from django_pgbus.postgres import atomically, retrying
+from django_pgbus.postgres.values import from_microseconds, numbers, seconds, texts
+from django_pgbus.queues.message import Delivery, Level, Token
+from django_pgbus.tasks.rules import as_declared_now
+
+
+class Offer(NamedTuple):
+    """
+    A worker's offer to run the next jobs itself.
+
+    `floors` has the levels that it claims from, each with the position above which it looks for ready jobs. It is empty
+    if the worker has no room. `start` receives the jobs that were leased to the worker, after the commit.
+    """
+
+    worker: UUID
+    lease: float
+    floors: Mapping[Level, int]
+    start: Callable[[list[Delivery]], None]
+
+
+def limit_to_hand_over(run: Delivery) -> BoundLimit | None:
+    """Return the job's stored concurrency limit if `complete()` can store the job's success, and otherwise None."""
+    if run.constraints is None or run.next_link is not None or run.has_compensations:
+        return None
+    bound = constraints.readable(run.constraints)
+    return bound.get(BoundLimit) if len(bound.rules) == 1 and not bound.requires else None
+
+
+def complete(outcomes: Sequence[Success], now: float, offer: Offer) -> dict[int, bool]:
+    """
+    Archive jobs that ran successfully, as `end.complete` does, and pass their slots to the next parked jobs.
+
+    Those jobs are leased to the worker if it has room and no job is ready in its queues. Otherwise they join their queues.
+    Each outcome must have a `limit_to_hand_over()`.
+
+    Locks: messages, semaphore_slots, blocked_executions (skipping).
+    """
+    began = time.monotonic()
+    ordered = sorted(outcomes, key=lambda outcome: outcome.delivery.id)
+    members = [one for one in ordered if one.delivery.batch is not None]
+    params = end.success_arrays(ordered, now) | _key_arrays(ordered) | _offer_arrays(offer)
+
+    def transition() -> tuple[list[Any], set[int], list[Callable[[], None]]]:
+        rows = sql.HAND_OVER.rows(**params)
+        written = {row.id for row in rows if row.kind == "archived"}
+        ended = (EndedJob.from_outcome(one, "succeeded") for one in members if one.delivery.id in written)
+        return rows, written, end.end(replace(job, constrained=False) for job in ended)
+
+    rows, written, afterwards = (atomically if members else retrying)(transition)
+    if leased := [_delivery(row, began, offer.lease) for row in rows if row.kind == "leased"]:
+        offer.start(sorted(leased, key=lambda delivery: delivery.position))
+    if ready := [row for row in rows if row.kind == "ready"]:
+        notify_ready(ready)
+    if leased or ready:
+        signals.jobs_promoted.send_robust(sender=None, count=len(leased) + len(ready))
+    if freed := {row.key for row in rows if row.kind == "freed"}:
+        promote_parked_after_commit(freed)
+    for function in afterwards:
+        function()
+    return dict.fromkeys(written, False)
+
+
+def leased_to(worker: UUID, keys: Collection[str]) -> list[Token]:
+    """Return the jobs that `complete()` has leased to a worker with slots of these keys. Use this after a lost reply."""
+    return sql.HANDED_OVER.tuples(worker=worker, keys=sorted(keys))
+
+
+def _key_arrays(outcomes: Sequence[Success]) -> dict[str, Any]:
+    """Describe each key by one of its jobs, and by the limit that this job's task declares now, unless it was removed."""
+    runs = {limit.key: (one.delivery, limit) for one in outcomes if (limit := limit_to_hand_over(one.delivery))}
+    limits = [(run, limit) for run, stored in runs.values() if (limit := as_declared_now(run.task, stored))]
+    return {
+        "keys": texts([limit.key for _, limit in limits]),
+        "limits": numbers([limit.to for _, limit in limits]),
+        "durations": seconds([limit.duration for _, limit in limits]),
+        "tasks": texts([run.task for run, _ in limits]),
+        "constraints": texts([run.constraints for run, _ in limits]),
+    }
+
+
+def _offer_arrays(offer: Offer) -> dict[str, Any]:
+    return {
+        "queues": texts([level.queue for level in offer.floors]),
+        "priorities": numbers([level.priority for level in offer.floors]),
+        "suspects": numbers([int(level.suspect) for level in offer.floors]),
+        "floors": numbers(list(offer.floors.values())),
+        "worker": offer.worker,
+        "lease": offer.lease,
+        "least": slots.min_lease_seconds(),
+    }
+
+
+def _delivery(row: Any, began: float, lease: float) -> Delivery:
+    return Delivery(
+        position=row.position,
+        id=row.id,
+        level=Level(row.queue, row.priority),
+        delivery=row.delivery,
+        attempts=row.attempts,
+        task=row.task,
+        backend=row.backend,
+        payload=row.payload,
+        errors=row.errors,
+        enqueued_at=from_microseconds(row.enqueued_at),
+        confirmed_at=began,
+        claimed_at=row.claimed_at,
+        lease=lease,
+        constraints=row.constraints,
+        batch=row.batch_id,
+        ready_at=began,
+    )

@@ -1,0 +1,104 @@
+"""
+Decide whether this process runs the jobs that inherit the concurrency slots of its finished jobs, and start them.
+
+The process offers to run them only if it has free threads for them. They then cannot wait here while another process is
+idle. `limits/handing_over.py` has the transition.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from functools import partial
+from uuid import UUID
+
+from django_pgbus.jobs import recover
+from django_pgbus.jobs.outcomes import Success
+from django_pgbus.limits import handing_over
+from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks.execution.executor import Outcome, Requeued
+from django_pgbus.worker.loops.fetch import FetchLoop
+from django_pgbus.worker.pools.queue_group import QueueGroup
+from django_pgbus.worker.reports import Reporter
+
+
+class Handover:
+    """The completer's way to store the successes of jobs that have a concurrency limit."""
+
+    def __init__(
+        self,
+        *,
+        worker: UUID,
+        lease: float,
+        held: HeldDeliveries,
+        groups: Sequence[QueueGroup],
+        fetch_loop: FetchLoop,
+        reporter: Reporter,
+        stop_run: Callable[[Delivery], None],
+        on_outcome: Callable[[Outcome], None],
+    ) -> None:
+        self._worker = worker
+        self._lease = lease
+        self._held = held
+        self._groups = groups
+        self._fetch_loop = fetch_loop
+        self._reporter = reporter
+        self._stop_run = stop_run
+        self._on_outcome = on_outcome
+        self._keys_in_doubt: set[str] = set()  # the concurrency keys of writes that failed, but may have committed
+
+    def applies_to(self, outcome: Outcome) -> bool:
+        """Return whether `complete()` can store this outcome."""
+        return type(outcome) is Success and handing_over.limit_to_hand_over(outcome.delivery) is not None
+
+    def is_urgent(self, outcome: Outcome) -> bool:
+        """Return whether to store this outcome at once, because its thread may have nothing to do until then."""
+        return self.applies_to(outcome) and not self._group_of(outcome.delivery).threads.buffered
+
+    def complete(self, outcomes: Sequence[Success], now: float) -> dict[int, bool]:
+        """Store the successes as `end.complete` does, with one statement for each queue group."""
+        by_group: defaultdict[QueueGroup, list[Success]] = defaultdict(list)
+        for outcome in outcomes:
+            by_group[self._group_of(outcome.delivery)].append(outcome)
+        written: dict[int, bool] = {}
+        for group, successes in by_group.items():
+            has_room = self._fetch_loop.is_claiming and len(successes) <= group.free_threads()
+            floors = self._fetch_loop.floors(group) if has_room else {}
+            offer = handing_over.Offer(self._worker, self._lease, floors, partial(self._start, group))
+            try:
+                written |= handing_over.complete(successes, now, offer)
+            except BaseException:
+                limits = (handing_over.limit_to_hand_over(one.delivery) for one in successes)
+                self._keys_in_doubt.update(limit.key for limit in limits if limit)
+                raise
+        return written
+
+    def requeue_unknown(self) -> None:
+        """
+        Requeue the jobs that were leased to this process by a write whose reply was lost.
+
+        Call this after the outcomes were written again, which waits for the first write to end.
+        """
+        if self._keys_in_doubt:
+            known = {delivery.token for delivery in self._held.all()}
+            recover.requeue(set(handing_over.leased_to(self._worker, self._keys_in_doubt)) - known)
+            self._keys_in_doubt.clear()
+
+    def _group_of(self, delivery: Delivery) -> QueueGroup:
+        """Return the queue group that is best placed to run more jobs of this job's queue."""
+        if len(self._groups) == 1:
+            return self._groups[0]
+        return max(self._groups, key=lambda group: (group.spec.serves(delivery.queue), group.free_threads()))
+
+    def _start(self, group: QueueGroup, deliveries: list[Delivery]) -> None:
+        for older in self._held.add(deliveries):
+            self._stop_run(older)
+        self._reporter.claimed(deliveries)
+        # Check after adding the jobs to `_held`, so that a shutdown which begins later finds them there.
+        if self._fetch_loop.is_claiming:
+            group.put(deliveries, wake_each=True)
+            return
+        for delivery in deliveries:
+            delivery.ended = True
+            self._on_outcome(Requeued(delivery=delivery, ran_for=0.0))

@@ -1,0 +1,115 @@
+"""A worker runs the next job of a concurrency key itself, unless that would be unfair or it is stopping."""
+
+from __future__ import annotations
+
+import threading
+
+import pytest
+from django.db import OperationalError
+
+from django_pgbus import Batch, limits_concurrency, task
+from django_pgbus.jobs import claim
+from django_pgbus.limits import handing_over, sql
+from django_pgbus.models import Archived, Message, Slot
+from django_pgbus.worker.shutdown import ShutdownStage
+from tests.limits.constrained import parked, slots
+from tests.queueing import COMMITTED
+from tests.running import a_worker, run_burst
+from tests.sessions import until
+
+pytestmark = COMMITTED
+
+RAN = []
+
+
+@pytest.fixture(autouse=True)
+def _forget_runs():
+    RAN.clear()
+
+
+@limits_concurrency(to=1)
+@task
+def serial(name):
+    RAN.append(name)
+
+
+@task
+def plain(name):
+    RAN.append(name)
+
+
+@task
+def finished(*args, **kwargs):
+    RAN.append("finished")
+
+
+def enqueue_serial(count):
+    return [int(serial.enqueue(number).id) for number in range(count)]
+
+
+def after_first_statement(monkeypatch, function):
+    """Call `function` in the completer when its first hand-over has committed and the reply has not been read."""
+    statement = sql.HAND_OVER
+
+    class Interrupted:
+        def rows(self, **params):
+            rows = statement.rows(**params)
+            monkeypatch.setattr(sql, "HAND_OVER", statement)
+            function()
+            return rows
+
+    monkeypatch.setattr(sql, "HAND_OVER", Interrupted())
+
+
+def test_only_the_first_job_of_a_key_is_claimed(monkeypatch):
+    claimed, pick_up = [], claim.pick_up
+    monkeypatch.setattr(claim, "pick_up", lambda deliveries: claimed.extend(deliveries) or pick_up(deliveries))
+    ids = enqueue_serial(10)
+    assert run_burst(threads=12) == 0
+    assert list(range(10)) == RAN
+    assert [delivery.id for delivery in claimed] == ids[:1]
+    assert list(Archived.objects.values_list("outcome", "attempts")) == [("succeeded", 1)] * 10
+    assert slots() == {}
+
+
+def test_the_members_of_a_batch_are_counted():
+    with Batch(on_success=finished):
+        enqueue_serial(3)
+    assert run_burst() == 0
+    assert RAN == [0, 1, 2, "finished"]
+
+
+@pytest.mark.parametrize(("queues", "queue"), [("default", "default"), ("default,mail", "mail")])
+def test_a_busy_key_does_not_overtake_waiting_jobs(queues, queue):
+    serial.using(queue_name=queue).enqueue(0)
+    serial.using(queue_name=queue).enqueue(1)
+    for _ in range(10):
+        plain.enqueue("plain")
+    assert run_burst(queues, threads=1) == 0
+    assert (len(RAN), RAN[-1]) == (12, 1)
+
+
+def test_the_job_from_a_lost_reply_is_requeued_without_an_attempt(monkeypatch):
+    def lose_reply():
+        raise OperationalError("server closed the connection unexpectedly")
+
+    after_first_statement(monkeypatch, lose_reply)
+    enqueue_serial(3)
+    assert run_burst(lease=600.0) == 0
+    assert RAN == [0, 1, 2]
+    assert set(Archived.objects.values_list("outcome", "attempts")) == {("succeeded", 1)}
+
+
+def test_a_job_that_is_handed_over_during_a_shutdown_is_requeued(monkeypatch):
+    committed, stopping = threading.Event(), threading.Event()
+    after_first_statement(monkeypatch, lambda: (committed.set(), stopping.wait(20)))
+    ids = enqueue_serial(3)
+    with a_worker() as worker:
+        assert committed.wait(20)
+        assert handing_over.leased_to(worker.id, [Slot.objects.get().key])
+        worker.asked.ask(ShutdownStage.DRAIN)
+        until(lambda: worker.process._fetch_loop.drained)
+        stopping.set()
+    assert (RAN, parked()) == ([0], ids[2:])
+    assert list(Message.objects.values_list("id", "leased_until", "attempts")) == [(ids[1], None, 0)]
+    assert list(Slot.objects.values_list("message_id", "leased_until")) == [(ids[1], None)]
