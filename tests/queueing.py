@@ -87,6 +87,10 @@ def complete(*deliveries: Delivery, result: str = "null") -> set[int]:
     return set(end.complete([Success(delivery=d, result=result, ran_for=0.1, ended=now) for d in deliveries], now))
 
 
+def complete_transactional(delivery: Delivery, result: str = "null") -> bool:
+    return end.complete_transactional(Success(delivery=delivery, result=result, ran_for=0.1, ended=time.monotonic()))
+
+
 def fail(*deliveries: Delivery, delay: float = 0.0, reason: str = "retry") -> dict[int, bool]:
     now = time.monotonic()
     error = None if reason == "snoozed" else ERROR

@@ -30,6 +30,7 @@ TRIGGERS: Final = {  # name: table, migration
 FUNCTIONS: Final = (
     "pgbus_take_transaction_id",
     *TRIGGERS,
+    "pgbus_archive_success",
     "pgbus_create_log",
     "pgbus_attach_partition",
     "pgbus_detach_partition",

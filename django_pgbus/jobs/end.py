@@ -82,6 +82,23 @@ def complete(outcomes: Sequence[Success], now: float) -> dict[int, bool]:
     return _store(write, outcomes, "succeeded")
 
 
+def complete_transactional(success: Success) -> bool:
+    """
+    Archive a transactional job in its own transaction, and return whether it still had its lease.
+
+    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
+    """
+    run = success.delivery
+
+    def write(ordered: Sequence[Success]) -> dict[int, bool]:
+        ((archived,),) = sql.SUCCEED_ONE.tuples(
+            id=run.id, delivery=run.delivery, claimed_at=run.claimed_at, result=success.result, ran_for=success.ran_for
+        )
+        return {run.id: False} if archived else {}
+
+    return bool(_store(write, [success], "succeeded"))
+
+
 def retry(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
     """
     Delay jobs until their next attempt. They keep their concurrency slots.

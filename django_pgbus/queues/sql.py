@@ -437,6 +437,18 @@ SUCCEED = Statement(
     locks=("messages",),
 )
 
+# Does the same as SUCCEED for one job that has just ended, and returns whether it archived the job. It is for connections
+# on which statements are not prepared, because PostgreSQL keeps the plan of the function. A migration defines the function,
+# so a change to SUCCEED or to the job's columns needs a migration that replaces it.
+SUCCEED_ONE = Statement(
+    sql="""
+    SELECT pgbus_archive_success(
+        %(id)s::bigint, %(delivery)s::int, %(claimed_at)s::float8, %(result)s::text, %(ran_for)s::float8
+    )
+    """,
+    locks=("messages",),
+)
+
 # Reschedules failed or snoozed jobs. A job with a discard request is archived as discarded instead.
 RESCHEDULE = Statement(
     sql=f"""

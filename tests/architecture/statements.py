@@ -50,9 +50,16 @@ def prepare(statement: Statement, alias: str = "default") -> str:
     return "" if result.status == 1 else result.error_message.decode()
 
 
+def archive_function() -> str:
+    """Return the SQL that creates the function which `SUCCEED_ONE` calls."""
+    return importlib.import_module("django_pgbus.migrations.0028_archive_function").ARCHIVE_SUCCESS
+
+
 def tables_locked(sql: str) -> set[str]:
     """Return the tables whose existing rows the SQL changes or locks."""
     text = re.sub(r"--[^\n]*", "", sql)
+    if "pgbus_archive_success(" in text:
+        text += archive_function()
     taken = set(re.findall(r"(?:UPDATE|DELETE FROM) pgbus_(\w+)", text))
     if "DO UPDATE" in text:
         taken.add(re.search(r"INSERT INTO pgbus_(\w+)", text)[1])  # type: ignore[index]

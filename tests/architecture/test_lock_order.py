@@ -67,6 +67,7 @@ from tests.queueing import (
     LEASE,
     claim,
     complete,
+    complete_transactional,
     dead_letter,
     expire_leases,
     fail,
@@ -327,6 +328,10 @@ CASES: dict[str, list[Case]] = {
     ],
     "jobs.end.complete": [
         lambda w: partial(complete, *map(with_next_link, (w.running, w.marked, w.limited_running)), w.event_running)
+    ],
+    "jobs.end.complete_transactional": [
+        lambda w: partial(complete_transactional, w.limited_running),
+        lambda w: partial(complete_transactional, w.event_running),
     ],
     "jobs.end.retry": [lambda w: partial(fail, *EVERY_KIND(w))],
     "jobs.end.snooze": [

@@ -20,6 +20,7 @@ from tests.queueing import (
     claim,
     claim_one,
     complete,
+    complete_transactional,
     dead_letter,
     expire_leases,
     fail,
@@ -176,6 +177,43 @@ def test_a_successful_job_is_archived_with_its_result_and_its_times():
     assert archived.finished_at - archived.started_at == timedelta(seconds=2)
     assert began <= archived.finished_at + timedelta(seconds=5) <= database_now()
     assert not Message.objects.exists()
+
+
+@pytest.mark.parametrize("cancelled", [False, True])
+@pytest.mark.parametrize("result", ["null", '"it\'s 100%s \\\\"', '["1.5"]\n{"0": "decimal"}'])
+def test_a_transactional_job_leaves_the_same_archive_row_as_any_other(result, cancelled):
+    put(priority=3)
+    delivery = claim_one(levels=[Level("default", 3)])
+    execute(
+        "UPDATE pgbus_messages SET errors = '[{}]', constraints = '{}', batch_id = 7, event_id = gen_random_uuid(), "
+        "topic = 'a.b', discard_requested = %s",
+        [cancelled],
+    )
+    rows = []
+    for archive in (complete, complete_transactional):
+        with transaction.atomic():
+            began = database_now()
+            assert archive(delivery, result=result)
+            assert not Message.objects.exists()
+            row = Archived.objects.values().get()
+            started, finished = row.pop("started_at"), row.pop("finished_at")
+            assert began <= finished <= database_now()
+            rows.append((row, finished - started))
+            transaction.set_rollback(True)
+    assert rows[0] == rows[1]
+
+
+def test_archiving_a_transactional_job_does_not_scan_a_queue_that_was_small():
+    put(8)
+    *first, last = claim()
+    execute("ANALYZE pgbus_messages")
+    for delivery in first:  # PostgreSQL caches the plan.
+        assert complete_transactional(delivery)
+    scans = "SELECT pg_stat_get_xact_numscans('pgbus_messages'::regclass), current_setting('enable_seqscan')"
+    with transaction.atomic():
+        before = execute(scans)
+        assert complete_transactional(last)
+        assert execute(scans) == before
 
 
 def test_a_failed_job_waits_for_its_next_attempt_with_the_error():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 
 import pytest
 
@@ -19,6 +20,7 @@ from tests.queueing import (
     SAME_OUTCOME,
     claim_one,
     complete,
+    complete_transactional,
     dead_letter,
     expire_leases,
     fail,
@@ -84,6 +86,25 @@ def test_a_superseded_delivery_changes_nothing(ending, supersede, guarded, monke
     untouched = not end(delivery) and Message.objects.filter(id=id).values().first() == row
     # A renewal whose guard against older deliveries is missing would lengthen its successor's lease.
     assert untouched is guarded
+
+
+@pytest.mark.parametrize("supersede", [released, taken_over, handed_back_by_its_supervisor])
+def test_a_superseded_transactional_job_is_not_archived(supersede):
+    put()
+    delivery = claim_one()
+    supersede(delivery)
+    row = Message.objects.values().get()
+    assert not complete_transactional(delivery)
+    assert Message.objects.values().get() == row
+
+
+def test_a_transactional_job_is_archived_only_with_the_number_and_time_of_its_claim():
+    """After a failover has lost a claim, the next claim has the same delivery number."""
+    put()
+    delivery = claim_one()
+    assert not complete_transactional(replace(delivery, claimed_at=delivery.claimed_at - 1))
+    assert not complete_transactional(replace(delivery, delivery=delivery.delivery - 1))
+    assert complete_transactional(delivery)
 
 
 @pytest.mark.parametrize("ending", [name for name in ENDINGS if name != "renew"])

@@ -149,7 +149,7 @@ class JobRun:
     def archive(self, success: Success) -> bool:
         """Archive a transactional job and return whether it still had its lease. Raises InvalidPayload like `encode`."""
         try:
-            return bool(end.complete([success], success.ended))
+            return end.complete_transactional(success)
         except DatabaseError as error:
             if not outcomes.is_refusal(error):
                 raise
