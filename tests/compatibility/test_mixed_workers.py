@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
@@ -92,7 +93,9 @@ def test_parked_jobs_run_and_limits_hold_while_old_and_new_workers_run_together(
             with worker(released, "default,old"):
                 until(lambda: len(column("SELECT pid FROM pgbus_workers WHERE state = 'running'")) == 2)
                 queues = ["old", "new", "default"] * 12
-                together = enqueue(released, queues) + enqueue(ROOT, queues)
+                with ThreadPoolExecutor() as pool:
+                    by_old, by_new = pool.map(enqueue, [released, ROOT], [queues, queues])
+                together = by_old + by_new
                 until(lambda: have_run(together), 90)
 
         assert column("SELECT id FROM app_runs ORDER BY id") == sorted(before + together)
