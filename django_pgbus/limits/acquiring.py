@@ -16,6 +16,7 @@ from django_pgbus.jobs.claim import lock_leased
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob, KeyConflict, PickedUp
 from django_pgbus.jobs.parked import ParkRequest
+from django_pgbus.limits import admission_sql as sql
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.promoting import free_expired_keys, promote_parked_after_commit
@@ -23,9 +24,10 @@ from django_pgbus.limits.rate import pacing
 from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.limits.uniqueness.policy import BoundKey, while_executing
+from django_pgbus.postgres import retrying
 from django_pgbus.postgres.timeouts import all_or_each
 from django_pgbus.queues import wake
-from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.message import Delivery, token_arrays
 
 
 class _Needs(NamedTuple):
@@ -55,7 +57,11 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
     Locks: messages, rate_limits, semaphore_slots, uniqueness_keys.
     """
     result = PickedUp()
-    if not (needs := {delivery: needed for delivery in deliveries if any(needed := _Needs.of(delivery))}):
+    needs = {delivery: needed for delivery in deliveries if any(needed := _Needs.of(delivery))}
+    for delivery in _start_with_slot([d for d, needed in needs.items() if not (needed.key or needed.rate)]):
+        result.taken.append(delivery)
+        del needs[delivery]
+    if not needs:
         return result
     free_expired_keys(sorted({needed.key.key for needed in needs.values() if needed.key}))
     for subset, done in all_or_each(list(needs), lambda some, timeout: _acquire_slot_and_key(some, needs, timeout)):
@@ -71,6 +77,18 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
         if key := needs[delivery].key:
             KeyConflict(key=key.label, holder=None, on_conflict=key.on_conflict).report(delivery.task)
     return result
+
+
+def _start_with_slot(deliveries: Sequence[Delivery]) -> list[Delivery]:
+    """
+    Start the slot leases of jobs that need nothing else, in one statement, and return the jobs that may run.
+
+    A job is left out if it has lost its lease or its slot, or if another transaction has locked either.
+    """
+    if not deliveries:
+        return []
+    rows = retrying(lambda: sql.START_WITH_SLOT.tuples(**token_arrays(deliveries), least=slots.min_lease_seconds()))
+    return [deliveries[index] for (index,) in sorted(rows)]
 
 
 def _acquire_slot_and_key(

@@ -6,14 +6,14 @@ Check the limits of new jobs: decide which unique and limited jobs may be enqueu
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from datetime import datetime, timedelta
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
-from django.db import transaction
+from django.db import OperationalError, connections, transaction
 
 from django_pgbus.conf import database
-from django_pgbus.jobs import parked
+from django_pgbus.jobs import hooks, parked
 from django_pgbus.jobs.document import options_in
 from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, KeyConflict, LimitReached, NewJob
 from django_pgbus.limits import admission_sql as sql
@@ -22,9 +22,13 @@ from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.limits.uniqueness.policy import BoundKey, until_executed
+from django_pgbus.postgres import Statement, is_conflict
+from django_pgbus.postgres.after_commit import collect
+from django_pgbus.postgres.timeouts import ITEM_LOCK_TIMEOUT
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
+from django_pgbus.tasks.rules import as_declared_now
 from django_pgbus.tasks.scrubbing import MASK
 
 # The most tries to take a uniqueness key. A try is repeated if the job that held the key ends before its id can be read.
@@ -37,15 +41,19 @@ def admit(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
 
     Each job is accepted or rejected individually. An accepted job gets everything that it needs at enqueue: its
     `until_executed` key and, with `on_conflict` set to `discard` or `raise`, its slot. With `block`, a limited job is
-    parked, and moves to its queue after the commit if a slot is free. All jobs of one call must have the same due time.
+    parked, and moves to its queue after the commit if a slot is free. Outside a transaction, a single job takes a free
+    slot as it is inserted. All jobs of one call must have the same due time.
 
     If another open transaction has taken a key, this call waits for that transaction. All jobs are inserted by one
     statement, however many there are. With several statements, two callers could take the same keys in opposite order
     and deadlock.
 
-    Locks: semaphores (under `discard` and `raise`).
+    Locks: semaphores (under `discard` and `raise`; otherwise skipping, and only outside a transaction).
     """
-    admission = Admission([Candidate(job) for job in jobs])
+    candidates = [Candidate(job) for job in jobs]
+    if len(candidates) == 1 and (enqueued := _admit_single(candidates[0])):
+        return [enqueued]
+    admission = Admission(candidates)
     outcomes = admission.decide()
     parked.promote_after_commit(admission.awaited)
     return outcomes
@@ -199,6 +207,88 @@ class Admission:
                 lowest[level] = min(row.position, lowest.get(level) or row.position)
         if lowest:
             wake.after_commit(lowest, soonest)
+
+
+# --- One job that only needs a slot -------------------------------------------------------------------
+# Most limited jobs are enqueued one at a time, for a key that has room. These functions serve that case with few statements,
+# and leave every other to `Admission` and the ordinary promotion.
+
+
+class _NewlyParked(NamedTuple):
+    """A job that the caller's transaction has parked."""
+
+    id: int
+    queue: str
+    limit: BoundLimit
+
+
+def _admit_single(candidate: Candidate) -> Enqueued | None:
+    """Enqueue a new job that is due and only needs a slot. Return None if `Admission` must decide instead."""
+    job = candidate.job
+    if not candidate.limit or candidate.key or candidate.rate or job.due is not None or job.id is not None:
+        return None
+    if (limit := as_declared_now(job.task, candidate.limit)) is None:
+        return None
+    columns = {
+        "queue": job.queue,
+        "priority": job.priority,
+        "task": job.task,
+        "backend": job.backend,
+        "payload": job.payload,
+        "constraints": job.constraints.text(),
+        "batch": job.batch,
+    }
+    # In the caller's transaction, the slot and the semaphore's lock would be held until the commit.
+    is_autocommit = _is_autocommit()
+    if is_autocommit and (row := _take_free_slot(sql.SEND_WITH_SLOT, limit, **columns)):
+        wake.after_commit({Level(job.queue, job.priority): row.position})
+        collect(_promote_skipped, [limit.key])  # As a commit hook, a failure is logged and does not reach the caller.
+        return Enqueued(row.id, row.enqueued_at)
+    if candidate.needs_slot:
+        return None
+    row = sql.SEND_PARKED.row(**columns, key=limit.key)
+    if row.is_paused:
+        pass  # A search would read all of that queue's parked jobs for nothing.
+    elif is_autocommit:
+        parked.promote_after_commit([(limit.waits_for, limit.key)])
+    else:
+        collect(_promote_new, [_NewlyParked(row.id, job.queue, limit)])
+    return Enqueued(row.id, row.enqueued_at)
+
+
+def _promote_new(jobs: Collection[_NewlyParked]) -> None:
+    """Promote the jobs that a transaction has parked, as far as slots are free. Call this after its commit."""
+    if len(jobs) == 1 and _is_autocommit():
+        [job] = jobs
+        if row := _take_free_slot(sql.PROMOTE_NEW, job.limit, id=job.id, queue=job.queue):
+            parked.announce([row])
+            _promote_skipped([job.limit.key])
+            return
+    hooks.promote({(job.limit.waits_for, job.limit.key) for job in jobs})
+
+
+def _promote_skipped(semaphores: Collection[str]) -> None:
+    """Promote the jobs that other processes have skipped while this one had their semaphore locked."""
+    for key in semaphores:
+        if sql.ANY_PARKED.tuples(key=key) == [(True,)]:
+            hooks.promote({(BoundLimit.waits_for, key)})
+
+
+def _take_free_slot(statement: Statement, limit: BoundLimit, **params: Any) -> Any:
+    """Run a statement that gives a job a free slot, and return the job's row, or None. Call this outside a transaction."""
+    try:
+        return statement.row(
+            **params, key=limit.key, name=limit.name, to=limit.to, duration=limit.duration, lock_timeout=ITEM_LOCK_TIMEOUT
+        )
+    except OperationalError as error:
+        if is_conflict(error):
+            return None
+        raise
+
+
+def _is_autocommit() -> bool:
+    connection = connections[database()]
+    return not connection.in_atomic_block and connection.get_autocommit()
 
 
 def _refused_by(rule: BoundKey | BoundLimit) -> dict[str, Any]:

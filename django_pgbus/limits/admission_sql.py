@@ -1,6 +1,7 @@
-"""The SQL statements that admit new jobs."""
+"""The SQL statements that admit new jobs, and that let claimed jobs start."""
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import JOB, job, queue_paused, same_claim
 
 # Inserts unique and limited jobs. A job whose uniqueness key is already held is not inserted. A limited job gets the
 # slot that was reserved for it (`ordinal`), or is parked (stored to wait for a slot) if it has none. Keys are taken in
@@ -99,4 +100,147 @@ ADMIT = Statement(
     LEFT JOIN ready ON ready.id = entering.id
     ORDER BY entering.nth
     """
+)
+
+# --- Giving one new job a free slot, in a statement that is its own transaction -------------------------------
+
+
+def _free_slot(is_next: str) -> str:
+    """
+    Return the CTE `free`, which has a slot number if the job can have one at once. The key's semaphore is then locked.
+
+    `is_next` is the condition that no parked job precedes the job.
+
+    The statement's snapshot is older than the lock, so it can miss a slot that was assigned in between. The limit holds
+    nevertheless: no slot number is above it, and the unique index on (key, ordinal) rejects a number that is in use. A
+    key whose limit has changed is left to the ordinary promotion.
+
+    A locked semaphore is skipped. `lock_timeout` covers the inserts, which cannot skip an uncommitted row.
+    """
+    return f"""
+    room AS MATERIALIZED (
+        SELECT coalesce(min(nth) FILTER (WHERE ordinal <> nth), count(*) + 1) AS ordinal,
+               set_config('lock_timeout', %(lock_timeout)s::text, true)
+        FROM (
+            SELECT ordinal, row_number() OVER (ORDER BY ordinal) AS nth
+            FROM pgbus_semaphore_slots
+            WHERE key = %(key)s::text
+        ) AS held
+        HAVING count(*) < %(to)s::int
+           AND coalesce(max(ordinal), 0) <= %(to)s::int
+           AND {is_next}
+           AND NOT {queue_paused("%(queue)s::text")}
+    ), locked AS (
+        SELECT FROM pgbus_semaphores
+        WHERE key = %(key)s::text
+          AND capacity = %(to)s::int
+          AND EXISTS (SELECT FROM room)
+        FOR UPDATE SKIP LOCKED
+    ), created AS (
+        INSERT INTO pgbus_semaphores (key, name, capacity)
+        SELECT %(key)s::text, %(name)s::text, %(to)s::int
+        FROM room
+        WHERE CASE WHEN NOT EXISTS (SELECT FROM pgbus_semaphores WHERE key = %(key)s::text)
+                   THEN pg_try_advisory_xact_lock(hashtextextended(%(key)s::text, 20618)) END -- see TRY_TO_CREATE
+        ON CONFLICT DO NOTHING
+        RETURNING key
+    ), free AS (
+        SELECT ordinal FROM room WHERE EXISTS (SELECT FROM locked) OR EXISTS (SELECT FROM created)
+    )"""
+
+
+_DUE_JOBS_OF_KEY = "pgbus_blocked_executions WHERE waits_for = 'semaphore' AND key = %(key)s::text AND due_at IS NULL"
+
+# Inserts a ready job together with its slot, or nothing.
+SEND_WITH_SLOT = Statement(
+    sql=f"""
+    WITH {_free_slot(f"NOT EXISTS (SELECT FROM {_DUE_JOBS_OF_KEY})")}, slot AS (
+        INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration)
+        SELECT nextval('pgbus_task_id'), %(key)s::text, ordinal, %(duration)s::float8
+        FROM free
+        ON CONFLICT DO NOTHING
+        RETURNING message_id
+    )
+    INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, constraints, batch_id, enqueued_at)
+    SELECT message_id, %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text, %(payload)s::json,
+           %(constraints)s::json, %(batch)s::bigint, statement_timestamp()
+    FROM slot
+    RETURNING id, position, enqueued_at
+    """,
+    locks=("semaphores",),
+)
+
+# Does what ADMIT does for one job that is due and only needs a slot. It takes a fraction of the time to plan.
+SEND_PARKED = Statement(
+    sql=f"""
+    INSERT INTO pgbus_blocked_executions (id, queue, priority, task, backend, payload, constraints, batch_id,
+                                          enqueued_at, waits_for, key, semaphore)
+    VALUES (nextval('pgbus_task_id'), %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text,
+            %(payload)s::json, %(constraints)s::json, %(batch)s::bigint, statement_timestamp(), 'semaphore',
+            %(key)s::text, %(key)s::text)
+    RETURNING id, enqueued_at, {queue_paused("%(queue)s::text")} AS is_paused
+    """
+)
+
+_FIRST_PARKED = f"(SELECT id FROM {_DUE_JOBS_OF_KEY} ORDER BY due_at, priority DESC, id LIMIT 1)"
+
+# Gives a parked job a slot and moves it to its queue, if it is the next job of its key. Otherwise it changes nothing.
+PROMOTE_NEW = Statement(
+    sql=f"""
+    WITH {_free_slot(f"{_FIRST_PARKED} = %(id)s::bigint")}, mine AS (
+        SELECT id
+        FROM pgbus_blocked_executions
+        WHERE id = %(id)s::bigint
+          AND EXISTS (SELECT FROM free)
+        FOR UPDATE SKIP LOCKED
+    ), slot AS (
+        INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration)
+        SELECT id, %(key)s::text, (SELECT ordinal FROM free), %(duration)s::float8
+        FROM mine
+        ON CONFLICT DO NOTHING
+        RETURNING message_id
+    ), gone AS (
+        DELETE FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.id = (SELECT message_id FROM slot)
+        RETURNING {job("blocked")}, blocked.suspect
+    )
+    INSERT INTO pgbus_messages ({JOB}, suspect)
+    SELECT {JOB}, suspect
+    FROM gone
+    RETURNING id, queue, priority, suspect, position
+    """,
+    locks=("semaphores", "blocked_executions"),
+)
+
+ANY_PARKED = Statement(sql=f"SELECT EXISTS (SELECT FROM {_DUE_JOBS_OF_KEY})")
+
+# --- Letting claimed jobs start -------------------------------------------------------------------------------
+
+# Does what LOCK_LEASED and START_LEASES do together, but skips locked rows. Returns the index of each claim that may run.
+START_WITH_SLOT = Statement(
+    sql=f"""
+    WITH leased AS MATERIALIZED (
+        SELECT message.id, held.nth
+        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[])
+             WITH ORDINALITY AS held (id, delivery, claimed_at, nth)
+        JOIN pgbus_messages AS message ON message.id = ANY (ARRAY[held.id])
+        WHERE {same_claim("held")}
+          AND num_nonnulls(message.leased_until) = 1 -- with IS NOT NULL, the planner might scan all leased jobs
+        FOR UPDATE OF message SKIP LOCKED
+    ), started AS (
+        UPDATE pgbus_semaphore_slots AS slot
+        SET leased_until = statement_timestamp() + make_interval(secs => greatest(slot.duration, %(least)s::float8))
+        WHERE slot.message_id = ANY (ARRAY(
+            SELECT mine.message_id
+            FROM pgbus_semaphore_slots AS mine
+            WHERE mine.message_id = ANY (ARRAY(SELECT id FROM leased))
+            FOR UPDATE OF mine SKIP LOCKED
+        ))
+        RETURNING slot.message_id
+    )
+    SELECT nth - 1 AS index
+    FROM leased
+    WHERE id = ANY (ARRAY(SELECT message_id FROM started))
+    """,
+    locks=("messages", "semaphore_slots"),
 )

@@ -1,0 +1,186 @@
+"""A single job takes a free slot in one statement, without exceeding the limit, overtaking a job or waiting for a lock."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager, nullcontext
+
+import pytest
+from django.db import connection, transaction
+from django.test.utils import CaptureQueriesContext
+
+from django_pgbus.jobs.claim import pick_up
+from django_pgbus.limits import promoting
+from django_pgbus.models import Semaphore, Slot
+from tests.limits.constrained import enqueue, one, one_or_error, parked, slots, two
+from tests.mutations import fails_if, without, without_code
+from tests.queueing import COMMITTED, claim_one, complete, state
+from tests.races.guards import run_without_blocking, skipping_promotion_check, started, waits
+from tests.sessions import execute, sessions
+
+pytestmark = [COMMITTED, pytest.mark.races]
+
+STATEMENTS = ("SEND_WITH_SLOT", "PROMOTE_NEW")
+either_way = pytest.mark.parametrize("atomic", [False, True], ids=["autocommit", "atomic"])
+
+
+def send(task, atomic):
+    with transaction.atomic() if atomic else nullcontext():
+        return enqueue(task, "a")
+
+
+def in_both(*guards):
+    """Return a mutation that changes both statements."""
+
+    def break_it(monkeypatch):
+        for name in STATEMENTS:
+            without(name, *guards)(monkeypatch)
+
+    break_it.__doc__ = f"without {guards}"
+    return break_it
+
+
+GATE = "(SELECT pg_advisory_xact_lock_shared(4711)::text) = ''"
+BEFORE_THE_LOCK = "HAVING count(*)", f"HAVING {GATE} AND count(*)"
+BEFORE_THE_COMMIT = "RETURNING id, ", f"RETURNING {GATE} AS gate, id, "
+
+
+@contextmanager
+def stopped(place, monkeypatch):
+    """Make the statements wait at this place until the block ends."""
+    for name in STATEMENTS:
+        without(name, place)(monkeypatch)
+    monkeypatch.setattr("django_pgbus.limits.admission.ITEM_LOCK_TIMEOUT", "20s")
+    execute("SELECT pg_advisory_lock(4711)")
+    try:
+        yield
+    finally:
+        execute("SELECT pg_advisory_unlock(4711)")
+
+
+def promote_in_the_ordinary_way(task):
+    """Enqueue a job and promote it as 0.2.0 does, by counting the slots under the semaphore's lock."""
+    with skipping_promotion_check():
+        id = int(task.using(priority=1).enqueue("a").id)
+        promoting.promote_parked(["a"])
+    return id
+
+
+@either_way
+@pytest.mark.parametrize("known", [False, True], ids=["new key", "known key"])
+def test_a_job_for_a_free_key_takes_few_statements(atomic, known):
+    complete(started(two, "a" if known else "other"))
+    with CaptureQueriesContext(connection) as sent:
+        id = send(two, atomic)
+    # The insert, the notification and the check for skipped jobs. A transaction adds BEGIN, COMMIT and the promotion.
+    assert len(sent) == (6 if atomic else 3)
+    assert (state(id), slots("a"), Semaphore.objects.get(key="a").capacity) == ("ready", {id: 1}, 2)
+    delivery = claim_one()
+    with CaptureQueriesContext(connection) as sent:
+        assert pick_up([delivery]).taken == [delivery]
+    assert len(sent) == 1
+    assert Slot.objects.get().leased_until is not None
+
+
+@either_way
+def test_a_job_takes_the_lowest_free_slot(atomic):
+    first, second = started(two, "a"), started(two, "a")
+    complete(first)
+    third, fourth = send(two, atomic), send(two, atomic)
+    assert (slots("a"), parked()) == ({third: 1, second.id: 2}, [fourth])
+
+
+@either_way
+@fails_if(in_both(("WHERE waits_for = 'semaphore'", "WHERE id = currval('pgbus_task_id') AND waits_for = 'semaphore'")))
+def test_a_new_job_does_not_overtake_a_parked_one(atomic):
+    with skipping_promotion_check():
+        first = enqueue(one, "a")
+    execute("SELECT nextval('pgbus_task_id')")
+    second = send(one, atomic)
+    assert (slots("a"), parked()) == ({first: 1}, [second])
+
+
+@either_way
+@fails_if(in_both(("count(*) < %(to)s::int", "true")))
+def test_a_full_key_parks_the_job(atomic):
+    first, second = send(one, atomic), send(one, atomic)
+    assert (slots("a"), parked()) == ({first: 1}, [second])
+
+
+@either_way
+@pytest.mark.parametrize("known", [False, True], ids=["new key", "known key"])
+@pytest.mark.parametrize("isolation", ["read committed", "repeatable read", "serializable"])
+def test_a_slot_that_is_assigned_after_the_snapshot_is_not_assigned_again(atomic, known, isolation, monkeypatch):
+    if known:
+        complete(started(one, "a"))
+    with sessions() as web:
+        web.do(execute, f"SET default_transaction_isolation = '{isolation}'")
+        with stopped(BEFORE_THE_LOCK, monkeypatch):
+            sending = web.begin(send, one, atomic)
+            web.wait_until_blocked()
+            other = promote_in_the_ordinary_way(one)
+        id = sending.result(20)
+        web.do(execute, "RESET default_transaction_isolation")
+    assert (slots("a"), parked(), state(id)) == ({other: 1}, [id], "parked")
+
+
+@either_way
+@fails_if(without_code("if sql.ANY_PARKED.tuples(key=key) == [(True,)]:", "if False:"))
+def test_a_job_that_was_skipped_during_the_lock_is_promoted(atomic, monkeypatch):
+    complete(started(two, "a"))
+    with sessions() as web:
+        with stopped(BEFORE_THE_COMMIT, monkeypatch):
+            sending = web.begin(send, two, atomic)
+            web.wait_until_blocked()
+            with skipping_promotion_check():
+                skipped = enqueue(two, "a")
+            assert promoting.promote_parked(["a"]) == 0
+        id = sending.result(20)
+    assert slots("a") == {id: 1, skipped: 2}
+
+
+@either_way
+@pytest.mark.parametrize("known", [False, True], ids=["new key", "known key"])
+def test_an_enqueue_does_not_wait_for_a_transaction_that_holds_the_semaphore(atomic, known, monkeypatch):
+    monkeypatch.setattr("django_pgbus.limits.admission.ITEM_LOCK_TIMEOUT", "20s")
+    if known:
+        complete(started(one, "a"))
+    with sessions(2) as (ann, bob):
+        ann.open()
+        first = ann.do(enqueue, one_or_error, "a")
+        second = run_without_blocking(bob, send, one, atomic)
+        ann.commit()
+    assert (slots("a"), parked()) == ({first: 1}, [second])
+
+
+@either_way
+def test_an_enqueue_gives_way_to_a_transaction_that_creates_the_semaphore_unannounced(atomic):
+    with sessions(2) as (ann, bob):
+        ann.open()
+        ann.do(lambda: Semaphore.objects.create(key="a", capacity=1))
+        id = bob.do(send, one, atomic)
+        assert state(id) == "parked"
+        ann.commit()
+    assert promoting.promote_parked(["a"]) == 1
+
+
+def test_an_open_transaction_holds_no_slot():
+    with sessions(2) as (ann, bob):
+        ann.open()
+        first = ann.do(enqueue, one, "a")
+        second = run_without_blocking(bob, enqueue, one, "a")
+        ann.commit()
+    assert (slots("a"), parked()) == ({second: 1}, [first])
+
+
+def test_a_job_whose_slot_is_being_freed_does_not_start(monkeypatch):
+    monkeypatch.setattr("django_pgbus.postgres.timeouts.BATCH_LOCK_TIMEOUT", "20s")
+    enqueue(one, "a")
+    delivery = claim_one()
+    with sessions(2) as (operator, worker):
+        operator.open()
+        operator.do(lambda: Slot.objects.all().delete())
+        picking = worker.begin(pick_up, [delivery])
+        assert waits(worker, picking)
+        operator.commit()
+        picked = picking.result(20)
+    assert (picked.taken, picked.parked) == ([], [delivery])
