@@ -25,6 +25,7 @@ from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.limits.uniqueness.policy import BoundKey, while_executing
 from django_pgbus.postgres import retrying
+from django_pgbus.postgres.after_commit import in_autocommit
 from django_pgbus.postgres.timeouts import all_or_each
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery, token_arrays
@@ -85,10 +86,11 @@ def _start_with_slot(deliveries: Sequence[Delivery]) -> list[Delivery]:
 
     A job is left out if it has lost its lease or its slot, or if another transaction has locked either.
     """
-    if not deliveries:
+    # In the caller's transaction, the slots would stay locked while other jobs' rows are locked, against the lock order.
+    if not deliveries or not in_autocommit():
         return []
     rows = retrying(lambda: sql.START_WITH_SLOT.tuples(**token_arrays(deliveries), least=slots.min_lease_seconds()))
-    return [deliveries[index] for (index,) in sorted(rows)]
+    return [deliveries[index] for index, _ in sorted(rows)]
 
 
 def _acquire_slot_and_key(

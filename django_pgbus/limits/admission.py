@@ -10,7 +10,7 @@ from collections.abc import Collection, Sequence
 from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
 
-from django.db import OperationalError, connections, transaction
+from django.db import OperationalError, transaction
 
 from django_pgbus.conf import database
 from django_pgbus.jobs import hooks, parked
@@ -23,8 +23,7 @@ from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.limits.uniqueness.policy import BoundKey, until_executed
 from django_pgbus.postgres import Statement, is_conflict
-from django_pgbus.postgres.after_commit import collect
-from django_pgbus.postgres.timeouts import ITEM_LOCK_TIMEOUT
+from django_pgbus.postgres.after_commit import collect, in_autocommit
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
@@ -33,6 +32,8 @@ from django_pgbus.tasks.scrubbing import MASK
 
 # The most tries to take a uniqueness key. A try is repeated if the job that held the key ends before its id can be read.
 MAX_KEY_TRIES: Final = 3
+# How long taking a free slot may wait for an uncommitted row that it cannot skip, before the job is parked instead.
+LOCK_TIMEOUT: Final = "20ms"
 
 
 def admit(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
@@ -238,16 +239,18 @@ def _admit_single(candidate: Candidate) -> Enqueued | None:
         "constraints": job.constraints.text(),
         "batch": job.batch,
     }
+    row = None
     # In the caller's transaction, the slot and the semaphore's lock would be held until the commit.
-    is_autocommit = _is_autocommit()
-    if is_autocommit and (row := _take_free_slot(sql.SEND_WITH_SLOT, limit, **columns)):
+    if is_autocommit := in_autocommit():
+        row = _take_free_slot(sql.SEND_WITH_SLOT, limit, **columns, may_park=not candidate.needs_slot)
+    if row is None:
+        if candidate.needs_slot:
+            return None
+        row = sql.SEND_PARKED.row(**columns, key=limit.key)
+    if row.position is not None:
         wake.after_commit({Level(job.queue, job.priority): row.position})
         collect(_promote_skipped, [limit.key])  # As a commit hook, a failure is logged and does not reach the caller.
-        return Enqueued(row.id, row.enqueued_at)
-    if candidate.needs_slot:
-        return None
-    row = sql.SEND_PARKED.row(**columns, key=limit.key)
-    if row.is_paused:
+    elif row.is_paused:
         pass  # A search would read all of that queue's parked jobs for nothing.
     elif is_autocommit:
         parked.promote_after_commit([(limit.waits_for, limit.key)])
@@ -258,7 +261,7 @@ def _admit_single(candidate: Candidate) -> Enqueued | None:
 
 def _promote_new(jobs: Collection[_NewlyParked]) -> None:
     """Promote the jobs that a transaction has parked, as far as slots are free. Call this after its commit."""
-    if len(jobs) == 1 and _is_autocommit():
+    if len(jobs) == 1 and in_autocommit():
         [job] = jobs
         if row := _take_free_slot(sql.PROMOTE_NEW, job.limit, id=job.id, queue=job.queue):
             parked.announce([row])
@@ -278,17 +281,12 @@ def _take_free_slot(statement: Statement, limit: BoundLimit, **params: Any) -> A
     """Run a statement that gives a job a free slot, and return the job's row, or None. Call this outside a transaction."""
     try:
         return statement.row(
-            **params, key=limit.key, name=limit.name, to=limit.to, duration=limit.duration, lock_timeout=ITEM_LOCK_TIMEOUT
+            **params, key=limit.key, name=limit.name, to=limit.to, duration=limit.duration, lock_timeout=LOCK_TIMEOUT
         )
     except OperationalError as error:
         if is_conflict(error):
             return None
         raise
-
-
-def _is_autocommit() -> bool:
-    connection = connections[database()]
-    return not connection.in_atomic_block and connection.get_autocommit()
 
 
 def _refused_by(rule: BoundKey | BoundLimit) -> dict[str, Any]:

@@ -131,11 +131,12 @@ def _free_slot(is_next: str) -> str:
            AND {is_next}
            AND NOT {queue_paused("%(queue)s::text")}
     ), locked AS (
-        SELECT FROM pgbus_semaphores
-        WHERE key = %(key)s::text
-          AND capacity = %(to)s::int
+        SELECT semaphore.key
+        FROM pgbus_semaphores AS semaphore
+        WHERE semaphore.key = %(key)s::text
+          AND semaphore.capacity = %(to)s::int
           AND EXISTS (SELECT FROM room)
-        FOR UPDATE SKIP LOCKED
+        FOR UPDATE OF semaphore SKIP LOCKED
     ), created AS (
         INSERT INTO pgbus_semaphores (key, name, capacity)
         SELECT %(key)s::text, %(name)s::text, %(to)s::int
@@ -151,7 +152,18 @@ def _free_slot(is_next: str) -> str:
 
 _DUE_JOBS_OF_KEY = "pgbus_blocked_executions WHERE waits_for = 'semaphore' AND key = %(key)s::text AND due_at IS NULL"
 
-# Inserts a ready job together with its slot, or nothing.
+_NEW_COLUMNS = "queue, priority, task, backend, payload, constraints, batch_id, enqueued_at"
+_NEW_VALUES = """%(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text, %(payload)s::json,
+           %(constraints)s::json, %(batch)s::bigint, statement_timestamp()"""
+
+# Does what ADMIT does for one job that is due and only needs a slot. It takes a fraction of the time to plan.
+_PARK_NEW = f"""
+    INSERT INTO pgbus_blocked_executions (id, {_NEW_COLUMNS}, waits_for, key, semaphore)
+    SELECT nextval('pgbus_task_id'), {_NEW_VALUES}, 'semaphore', %(key)s::text, %(key)s::text"""
+_PARKED_ROW = f"id, enqueued_at, NULL::bigint AS position, {queue_paused('%(queue)s::text')} AS is_paused"
+SEND_PARKED = Statement(sql=f"{_PARK_NEW} RETURNING {_PARKED_ROW}")
+
+# Inserts a ready job together with its slot. If it gets none, the job is parked, or not inserted unless `may_park`.
 SEND_WITH_SLOT = Statement(
     sql=f"""
     WITH {_free_slot(f"NOT EXISTS (SELECT FROM {_DUE_JOBS_OF_KEY})")}, slot AS (
@@ -160,26 +172,21 @@ SEND_WITH_SLOT = Statement(
         FROM free
         ON CONFLICT DO NOTHING
         RETURNING message_id
+    ), ready AS (
+        INSERT INTO pgbus_messages (id, {_NEW_COLUMNS})
+        SELECT message_id, {_NEW_VALUES}
+        FROM slot
+        RETURNING id, enqueued_at, position
+    ), parked AS ({_PARK_NEW}
+        WHERE %(may_park)s::boolean
+          AND NOT EXISTS (SELECT FROM slot)
+        RETURNING id, enqueued_at
     )
-    INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, constraints, batch_id, enqueued_at)
-    SELECT message_id, %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text, %(payload)s::json,
-           %(constraints)s::json, %(batch)s::bigint, statement_timestamp()
-    FROM slot
-    RETURNING id, position, enqueued_at
+    SELECT id, enqueued_at, position, false AS is_paused FROM ready
+    UNION ALL
+    SELECT {_PARKED_ROW} FROM parked
     """,
     locks=("semaphores",),
-)
-
-# Does what ADMIT does for one job that is due and only needs a slot. It takes a fraction of the time to plan.
-SEND_PARKED = Statement(
-    sql=f"""
-    INSERT INTO pgbus_blocked_executions (id, queue, priority, task, backend, payload, constraints, batch_id,
-                                          enqueued_at, waits_for, key, semaphore)
-    VALUES (nextval('pgbus_task_id'), %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text,
-            %(payload)s::json, %(constraints)s::json, %(batch)s::bigint, statement_timestamp(), 'semaphore',
-            %(key)s::text, %(key)s::text)
-    RETURNING id, enqueued_at, {queue_paused("%(queue)s::text")} AS is_paused
-    """
 )
 
 _FIRST_PARKED = f"(SELECT id FROM {_DUE_JOBS_OF_KEY} ORDER BY due_at, priority DESC, id LIMIT 1)"
@@ -188,11 +195,11 @@ _FIRST_PARKED = f"(SELECT id FROM {_DUE_JOBS_OF_KEY} ORDER BY due_at, priority D
 PROMOTE_NEW = Statement(
     sql=f"""
     WITH {_free_slot(f"{_FIRST_PARKED} = %(id)s::bigint")}, mine AS (
-        SELECT id
-        FROM pgbus_blocked_executions
-        WHERE id = %(id)s::bigint
+        SELECT blocked.id
+        FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.id = %(id)s::bigint
           AND EXISTS (SELECT FROM free)
-        FOR UPDATE SKIP LOCKED
+        FOR UPDATE OF blocked SKIP LOCKED
     ), slot AS (
         INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration)
         SELECT id, %(key)s::text, (SELECT ordinal FROM free), %(duration)s::float8
@@ -217,6 +224,9 @@ ANY_PARKED = Statement(sql=f"SELECT EXISTS (SELECT FROM {_DUE_JOBS_OF_KEY})")
 # --- Letting claimed jobs start -------------------------------------------------------------------------------
 
 # Does what LOCK_LEASED and START_LEASES do together, but skips locked rows. Returns the index of each claim that may run.
+#
+# The job does not wait for this commit to be flushed. Its slot and its claim are already durable,
+# and the lease only lets the slot be freed. If a crash loses the lease, the job holds its slot until it ends or is requeued.
 START_WITH_SLOT = Statement(
     sql=f"""
     WITH leased AS MATERIALIZED (
@@ -238,7 +248,7 @@ START_WITH_SLOT = Statement(
         ))
         RETURNING slot.message_id
     )
-    SELECT nth - 1 AS index
+    SELECT nth - 1 AS index, set_config('synchronous_commit', 'off', true)
     FROM leased
     WHERE id = ANY (ARRAY(SELECT message_id FROM started))
     """,

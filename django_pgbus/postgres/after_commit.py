@@ -79,6 +79,12 @@ def collect(function: Callable[[Counter[T]], object], items: Iterable[T]) -> Non
         transaction.on_commit(lambda: function(Counter(items)), using=connection.alias, robust=True)
 
 
+def in_autocommit() -> bool:
+    """Return whether a statement would be its own transaction."""
+    connection = connections[database()]
+    return not connection.in_atomic_block and connection.get_autocommit()
+
+
 def isolate_commit_hooks(connection: Any, failed: Callable[[Exception], None]) -> None:
     """
     Wrap the transaction's `on_commit` callbacks so that an exception in one does not skip the rest.

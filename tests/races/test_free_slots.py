@@ -41,7 +41,7 @@ def in_both(*guards):
 
 GATE = "(SELECT pg_advisory_xact_lock_shared(4711)::text) = ''"
 BEFORE_THE_LOCK = "HAVING count(*)", f"HAVING {GATE} AND count(*)"
-BEFORE_THE_COMMIT = "RETURNING id, ", f"RETURNING {GATE} AS gate, id, "
+BEFORE_THE_COMMIT = "RETURNING message_id", f"RETURNING message_id, {GATE}"
 
 
 @contextmanager
@@ -49,7 +49,7 @@ def stopped(place, monkeypatch):
     """Make the statements wait at this place until the block ends."""
     for name in STATEMENTS:
         without(name, place)(monkeypatch)
-    monkeypatch.setattr("django_pgbus.limits.admission.ITEM_LOCK_TIMEOUT", "20s")
+    monkeypatch.setattr("django_pgbus.limits.admission.LOCK_TIMEOUT", "20s")
     execute("SELECT pg_advisory_lock(4711)")
     try:
         yield
@@ -141,7 +141,7 @@ def test_a_job_that_was_skipped_during_the_lock_is_promoted(atomic, monkeypatch)
 @either_way
 @pytest.mark.parametrize("known", [False, True], ids=["new key", "known key"])
 def test_an_enqueue_does_not_wait_for_a_transaction_that_holds_the_semaphore(atomic, known, monkeypatch):
-    monkeypatch.setattr("django_pgbus.limits.admission.ITEM_LOCK_TIMEOUT", "20s")
+    monkeypatch.setattr("django_pgbus.limits.admission.LOCK_TIMEOUT", "20s")
     if known:
         complete(started(one, "a"))
     with sessions(2) as (ann, bob):
@@ -184,3 +184,19 @@ def test_a_job_whose_slot_is_being_freed_does_not_start(monkeypatch):
         operator.commit()
         picked = picking.result(20)
     assert (picked.taken, picked.parked) == ([], [delivery])
+
+
+def test_a_running_job_keeps_its_slot_if_a_crash_loses_the_slots_lease():
+    running, waiting = started(one, "a"), enqueue(one, "a")
+    Slot.objects.update(leased_until=None)
+    assert (promoting.presume_dead(10), promoting.release("a"), promoting.promote_parked(["a"])) == (0, 0, 0)
+    complete(running)
+    assert slots("a") == {waiting: 1}
+
+
+def test_acquiring_leaves_a_callers_transaction_durable():
+    enqueue(one, "a")
+    with transaction.atomic():
+        execute("SET LOCAL synchronous_commit = on")
+        assert len(pick_up([claim_one()]).taken) == 1
+        assert execute("SHOW synchronous_commit") == [("on",)]
