@@ -6,7 +6,6 @@ Check the limits of claimed jobs: take the slot, the uniqueness key and the rate
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
@@ -41,7 +40,8 @@ class _Needs(NamedTuple):
     @classmethod
     def of(cls, delivery: Delivery) -> _Needs:
         bound = constraints.readable(delivery.constraints)
-        return cls(bound.get(BoundLimit), while_executing(bound), bound.get(BoundRate))
+        rate = bound.get(BoundRate) if delivery.rate_token is None else None
+        return cls(bound.get(BoundLimit), while_executing(bound), rate)
 
 
 def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
@@ -50,8 +50,8 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
 
     A job that needs both a slot and a key gets both or neither. If its slot is gone, the job is parked. If its key is
     held, the job is parked or discarded, depending on `on_conflict`. A workflow that has stored a step is always parked.
-    Neither case counts as an attempt. A rate-limited job also takes a token, an exact start time that is stored in its
-    `start`. Without a token it is parked, and keeps its slot.
+    Neither case counts as an attempt. A rate-limited job also takes a token, unless it was claimed with
+    one. Without a token it is parked, and keeps its slot.
 
     Keys held by unresponsive workers are freed first, in an earlier transaction.
 
@@ -101,9 +101,7 @@ def _acquire_slot_and_key(
 
     Also return the concurrency keys and the uniqueness keys that may now be free. Call this inside a transaction.
     """
-    began = time.monotonic()
     locked = lock_leased(deliveries, lock_timeout)
-    lead = pacing.lead_after(time.monotonic() - began)
     picked = PickedUp(lost=[delivery for delivery in deliveries if delivery not in locked])
     leased = {delivery: needs[delivery] for delivery in deliveries if delivery in locked}
     tokens = pacing.TokenRequests({d: needed.rate for d, needed in leased.items() if needed.rate})
@@ -122,7 +120,7 @@ def _acquire_slot_and_key(
             semaphores.add(limit.key)
         else:
             picked.taken.append(delivery)
-    refused = tokens.take(picked.taken, lead)
+    refused = tokens.take(picked.taken)
     parks += [ParkRequest(d, rate, needs[d].limit, deadline=pacing.deadline_of(d)) for d, rate in refused.items()]
     gone = parked.park(parks)
     for request in parks:

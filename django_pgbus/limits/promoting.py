@@ -53,7 +53,8 @@ def promote(awaited: Collection[parked.Awaited], *, eager: bool = False) -> int:
     count = promote_parked(semaphores, unique_keys) if semaphores or unique_keys else 0
     if rates and eager:
         count += pacing.release_expired()
-    return count + pacing.release_keys(rates, even_planned=eager)
+    pacing.announce_keys(rates)
+    return count
 
 
 def promote_parked(semaphores: Iterable[str], unique_keys: Iterable[str] = ()) -> int:

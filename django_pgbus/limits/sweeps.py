@@ -66,7 +66,7 @@ class PromotionSweep:
             keys = parked.awaited_keys(waits_for, self._after.get(waits_for, ""), KEYS_PER_PAGE)
             self._after[waits_for] = keys[-1] if len(keys) == KEYS_PER_PAGE else ""
             if waits_for == BoundRate.waits_for:
-                keys = tokens.unplanned(keys)  # The workers release the others on time.
+                keys = tokens.unplanned(keys)  # The workers claim these jobs where they are.
             count += sum(hooks.promote([(waits_for, key) for key in keys]))
             if not self._after[waits_for]:
                 break

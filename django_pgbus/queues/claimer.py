@@ -90,7 +90,7 @@ class PollResult:
     looked: bool = False
     # True after a database failover or restart. The scan positions were then reset, and the other fields are empty.
     new_server: bool = False
-    release_in: float = float("inf")  # seconds until jobs that wait for a rate limit must be moved back to their queues
+    rates_awaited: bool = False  # some parked job waits for a rate limit
     features_awaited: bool = False  # some parked job waits for a worker that supports its features
 
 
@@ -269,7 +269,7 @@ class Claimer:
                 case "due":
                     polled.due_in[queue] = min(number, polled.due_in.get(queue, number))
                 case "rate":
-                    polled.release_in = number
+                    polled.rates_awaited = True
                 case "feature":
                     polled.features_awaited = True
                 case "below":

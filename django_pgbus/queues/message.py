@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, Protocol
 from uuid import UUID
 
 from django_pgbus.postgres.values import numbers
@@ -29,16 +29,20 @@ class Level(NamedTuple):
     suspect: bool = False
 
 
-class StartWindow(NamedTuple):
-    """
-    The period in which a rate-limited job may start, in monotonic time.
+class StartGate(Protocol):
+    """Decides when a claimed, rate-limited job may start. A *token* is the permission for one start."""
 
-    `next_at` is the state of the job's rate limit key just after the job took its token (its permission to start).
-    """
+    def reserve(self) -> bool:
+        """Set a token aside for the job, which may query the database. Return False if none is due soon."""
 
-    earliest: float
-    latest: float
-    next_at: float
+    def spend(self) -> float | None:
+        """Spend the token and return 0 if it is due. Return the seconds to wait if it is not, and None if it has lapsed."""
+
+    def refuse(self) -> None:
+        """Have the job parked again, because `reserve()` has failed."""
+
+    def close(self) -> None:
+        """Record that the job has ended or will not start here, so that unspent tokens are given back."""
 
 
 @dataclass(slots=True, eq=False)
@@ -95,7 +99,8 @@ class Delivery:
     # The error raised while acquiring the job's concurrency slot or uniqueness key. The job then fails without running.
     not_picked_up: Exception | None = None
     started_at: float = 0.0
-    start: StartWindow | None = None  # set when the job's rate limit has given it a start time
+    rate_token: Any = None  # the token that was taken with a rate-limited job, until `start` takes it over
+    start: StartGate | None = None  # set for a rate-limited job that a worker is about to run
     too_late: bool = False  # the job would expire before its rate limit lets it start, so it must not run
     claim_sent_at: float = float("inf")  # the original `confirmed_at`, which the first lease renewal saves here
     progress: ProgressReport | None = None  # what this run last passed to report_progress()

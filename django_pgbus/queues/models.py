@@ -250,6 +250,16 @@ class BlockedExecution(Work):
                 name="pgbus_blocked_awaited",
                 condition=Q(due_at__isnull=True) & Q(GreaterThan(Length("key"), 0)),
             ),
+            # Lists the jobs that wait for a rate limit by queue, so that a worker does not read those of other queues. The
+            # condition on the length keeps other statements from using it.
+            models.Index(
+                F("key"),
+                F("queue"),
+                F("priority").desc(),
+                F("id"),
+                name="pgbus_blocked_rates",
+                condition=Q(waits_for="rate", due_at__isnull=True) & Q(GreaterThan(Length("queue"), 0)),
+            ),
             models.Index(fields=["queue", "due_at"], name="pgbus_blocked_due", condition=Q(due_at__isnull=False)),
             models.Index(fields=["parked_at"], name="pgbus_blocked_parked"),
             members_index("pgbus_blocked_batch"),

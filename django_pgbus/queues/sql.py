@@ -243,14 +243,8 @@ POLL = Statement(
         (SELECT due_at FROM pgbus_blocked_executions WHERE queue = mine.queue AND due_at IS NOT NULL ORDER BY due_at LIMIT 1)
     ) AS soonest
     UNION ALL
-    SELECT 'rate', NULL, NULL, NULL, NULL, NULL, extract(epoch FROM wake_at - statement_timestamp())::float8
-    FROM (
-        SELECT wake_at
-        FROM pgbus_rate_limits
-        WHERE wake_at IS NOT NULL
-        ORDER BY wake_at
-        LIMIT 1
-    ) AS soonest
+    SELECT 'rate', NULL, NULL, NULL, NULL, NULL, NULL
+    FROM (SELECT key FROM pgbus_blocked_executions WHERE waits_for = 'rate' ORDER BY key LIMIT 1) AS parked
     UNION ALL
     SELECT 'feature', NULL, NULL, NULL, NULL, NULL, NULL
     FROM (SELECT key FROM pgbus_blocked_executions WHERE waits_for = 'feature' ORDER BY key LIMIT 1) AS parked

@@ -20,6 +20,8 @@ from django_pgbus.conf import ANY_QUEUE, EVENT_QUEUE, database, get_settings
 from django_pgbus.jobs import claim, end, operations, outcomes, recover
 from django_pgbus.jobs.hooks import promote
 from django_pgbus.jobs.sql import FIND_DUE_QUEUES
+from django_pgbus.limits.rate import pacing
+from django_pgbus.limits.rate.backlog import Backlog
 from django_pgbus.progress.reporting import store_reports
 from django_pgbus.queues import requirements
 from django_pgbus.queues import sql as queues_sql
@@ -35,6 +37,7 @@ from django_pgbus.worker.config import QueueGroupSpec
 from django_pgbus.workflows import children, compensations, hooks, waking
 
 T = TypeVar("T")
+RATE_AHEAD_SECONDS: Final = 0.2  # a rate-limited job runs at once if a worker would claim it this soon
 MAX_BATCHES: Final = 1000
 
 
@@ -106,9 +109,9 @@ def run_all(
             )
         if delivery.constraints is not None and not claim.pick_up([delivery]).taken:
             # The job must wait for a concurrency slot or uniqueness key, or was dropped or skipped as a duplicate.
+            if delivery.rate_token is not None:
+                pacing.give_back([delivery.rate_token])
             continue
-        # A worker delays a rate-limited job until its assigned start time. A test runs it at once.
-        delivery.start = None
         error = executor.run_and_settle(delivery)
         if error is not None and (raise_failures or isinstance(error, KeyboardInterrupt)):
             raise error
@@ -137,10 +140,27 @@ def _claim_next(wanted: QueueGroupSpec, worker: uuid.UUID) -> Delivery | None:
         (level for level in used if level.queue in order and level.queue not in paused),
         key=lambda level: (level.suspect, order[level.queue], -level.priority),
     )
-    if not levels:
-        return None
-    claimed = claim.claim(Claimer(), levels, 1, worker, get_settings().VISIBILITY_TIMEOUT)
+    lease = get_settings().VISIBILITY_TIMEOUT
+    claimed = _claim_waiting(wanted, levels, worker)
+    if levels and not claimed:
+        claimed = claim.claim(Claimer(), levels, 1, worker, lease)
     return claimed[0] if claimed else None
+
+
+def _claim_waiting(wanted: QueueGroupSpec, levels: list[Level], worker: uuid.UUID) -> list[Delivery]:
+    """Claim a job that waits for a rate limit, if it is next. A test runs it at once if its token is due very soon."""
+    keys = [row.key for row in sql.AWAITED_KEYS.rows() if row.waits_for == "rate"]
+    if not keys:
+        return []
+    soon, backlog = time.monotonic() + RATE_AHEAD_SECONDS, Backlog(wanted.rank)
+    found = pacing.heads(keys)
+    backlog.update({key: [head._replace(due=0.0) for head in found[key] if head.due <= soon] for key in keys})
+    queued = pacing.first_queued({level: 0 for level in levels if not level.suspect})
+    for head, before in backlog.choose(len(keys), queued, ()).items():
+        lease = get_settings().VISIBILITY_TIMEOUT
+        if claimed := pacing.claim_waiting({head: before}, 1, worker, lease, RATE_AHEAD_SECONDS):
+            return claimed
+    return []
 
 
 def _move_due_jobs(wanted: QueueGroupSpec, *, include_delayed: bool) -> bool:

@@ -21,11 +21,11 @@ from django_pgbus.events import claiming
 from django_pgbus.jobs import constraints, create, end, operations, parked, recover
 from django_pgbus.jobs.claim import lock_leased, pick_up, promote_supported
 from django_pgbus.jobs.outcomes import Cancelled, EndedJob, HeldMessage, NewJob
+from django_pgbus.jobs.parked import promote
 from django_pgbus.limits import acquiring, promoting
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.rate import pacing
-from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.models import (
     ConsumerGroup,
     Cursor,
@@ -43,7 +43,6 @@ from django_pgbus.models import (
 )
 from django_pgbus.postgres import LOCK_ORDER
 from django_pgbus.queues import sql
-from django_pgbus.queues.message import StartWindow
 from django_pgbus.streams import appending, logs
 from django_pgbus.tasks import lifecycle, rules
 from django_pgbus.worker.loops.sweeps import SWEEPS
@@ -147,7 +146,7 @@ class World:
         expire_job_and_slot_leases(self.silent)
         expire_leases(self.over.id)
         enqueue(alone, "runs")
-        enqueue(paced, "ready")
+        promote([enqueue(paced, "ready")])
 
     def _claim_events(self) -> None:
         """Copies of events that are claimed in each place, one whose claim is taken, and one nobody has claimed."""
@@ -263,9 +262,12 @@ def expired_while_waiting() -> None:
     execute("UPDATE pgbus_blocked_executions SET deadline = 0 WHERE waits_for = 'rate'")
 
 
-def replace_a_token(delivery: Any) -> None:
-    delivery.task, delivery.start = paced.module_path, StartWindow(0.0, 0.0, 0.0)
-    pacing.replace_token(delivery, rules.bind(paced, [], {}).get(BoundRate))
+def claim_a_waiting_job(key: str) -> list[Any]:
+    return pacing.claim_waiting(dict.fromkeys(pacing.heads([key])[key]), 1, uuid.uuid4(), 30)
+
+
+def a_token() -> Any:
+    return claim_a_waiting_job(waiting_for_a_rate())[0].rate_token
 
 
 def with_next_link(delivery: Any) -> Any:
@@ -387,12 +389,12 @@ CASES: dict[str, list[Case]] = {
     "limits.promoting.presume_dead": [lambda w: partial(promoting.presume_dead, 10)],
     "limits.promoting.release": [lambda w: partial(promoting.release, "limit-runs", even_running=True)],
     "limits.promoting.discard_parked": [lambda w: partial(promoting.discard_parked, "limit-runs")],
-    "limits.rate.pacing.replace_token": [lambda w: partial(replace_a_token, w.running)],
-    "limits.rate.pacing.release_due": [lambda w: waiting_for_a_rate() and pacing.release_due],
+    "limits.rate.pacing.claim_waiting": [lambda w: partial(claim_a_waiting_job, waiting_for_a_rate())],
+    "limits.rate.pacing.exchange": [lambda w: partial(pacing.exchange, a_token(), [], 1)],
+    "limits.rate.pacing.give_back": [lambda w: partial(pacing.give_back, [a_token()])],
+    "limits.rate.pacing.park_again": [lambda w: partial(pacing.park_again, claim_a_waiting_job(waiting_for_a_rate()))],
     "limits.rate.pacing.release_expired": [lambda w: expired_while_waiting() or pacing.release_expired],
-    "limits.rate.pacing.release_keys": [
-        lambda w: partial(pacing.release_keys, [waiting_for_a_rate()], even_planned=True)
-    ],
+    "limits.rate.pacing.announce_keys": [lambda w: partial(pacing.announce_keys, ["paced"])],
     "workflows.hooks.cancel_children": [
         lambda w: partial(hooks.cancel_children, [w.parent_of(*w.all, w.handed_back, w.event_back)])
     ],

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus import ensures_uniqueness, limits_concurrency, limits_rate, task
+from django_pgbus.jobs.parked import promote
 from django_pgbus.limits.sweeps import PromotionSweep
 from django_pgbus.models import Archived, BlockedExecution, RateLimit
 from django_pgbus.tasks import lifecycle
@@ -24,12 +25,19 @@ pytestmark = pytest.mark.django_db(transaction=True)
 def guarded(): ...
 
 
+def queued(task):
+    """Enqueue a job and move it to its queue, as a retry would be."""
+    id = enqueue(task)
+    promote([id])
+    return id
+
+
 def expired():
     return sorted(Archived.objects.filter(note="expired", attempts=0).values_list("id", flat=True))
 
 
 def test_a_job_that_expired_in_its_queue_takes_no_token():
-    late = enqueue(hourly.using(expires=60))
+    late = queued(hourly.using(expires=60))
     execute("UPDATE pgbus_messages SET enqueued_at = enqueued_at - interval '61 seconds'")
     run_enqueued(raise_failures=False)
     assert expired() == [late]
@@ -48,7 +56,7 @@ def test_the_next_token_goes_to_a_job_behind_the_expired_ones():
 
 
 def test_a_job_that_would_expire_just_before_its_token_takes_none():
-    late = enqueue(hourly.using(expires=60))
+    late = queued(hourly.using(expires=60))
     execute("UPDATE pgbus_messages SET enqueued_at = clock_timestamp() - interval '59.85 seconds'")
     execute("UPDATE pgbus_rate_limits SET next_at = clock_timestamp() + interval '0.2 seconds'")
     before = RateLimit.objects.get().next_at

@@ -8,7 +8,8 @@ from django.urls import reverse
 from django_pgbus import limits_rate, task
 from django_pgbus.admin.common.formatting import period
 from django_pgbus.limits.concurrency import stats
-from tests.limits.constrained import claim_and_pick_up, enqueue
+from tests.limits.constrained import enqueue
+from tests.limits.test_rates import claim_waiting
 
 pytestmark = pytest.mark.django_db(transaction=True)
 LOCKS = "admin:pgbus_semaphore_changelist"
@@ -21,7 +22,7 @@ def call(account, token=""): ...
 
 def test_the_locks_page_lists_keys_and_links_to_their_jobs(admin_client):
     ids = [enqueue(call, account) for account in ("<b>", "<b>", "<b>", "quiet")]
-    claim_and_pick_up()
+    claim_waiting()
     response = admin_client.get(reverse(LOCKS))
     rows = response.context["rates"]["rows"]
     assert [(row["key"], row["waiting"]) for row in rows] == [("<b>", "2"), ("quiet", "0")]

@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.slow]
 @task
 def token_time():
     """Return the time of this job's token, by the database's clock."""
-    return running_job().start.next_at - token_time.rate.interval
+    return running_job().start.token.at
 
 
 def wait_until_finished(count):

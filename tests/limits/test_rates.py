@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+import sys
+import threading
 import time
+import uuid
 from datetime import timedelta
+from itertools import pairwise
+from types import SimpleNamespace
 
 import pytest
 from django.db import transaction
@@ -14,7 +19,8 @@ from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits import promoting
 from django_pgbus.limits.rate import pacing
 from django_pgbus.limits.rate import tokens as rate_state
-from django_pgbus.limits.rate.starts import replace_missed_token
+from django_pgbus.limits.rate.backlog import Backlog, Scanner
+from django_pgbus.limits.rate.starts import PacedJobs, switch_interval
 from django_pgbus.limits.rate.tokens import delete_idle
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import Archived, BlockedExecution, Message, RateLimit, Slot
@@ -22,16 +28,16 @@ from django_pgbus.models import Batch as BatchRow
 from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.compat import InvalidTask
-from django_pgbus.tasks.execution.outcomes import Requeued, outcome_if_skipped
 from django_pgbus.testing import run_enqueued
 from tests.limits.constrained import claim_and_pick_up, enqueue, keys, parked, slots
 from tests.mutations import fails_if, without_code
-from tests.queueing import claim, complete, fail, make_due, state
-from tests.running import a_worker
+from tests.queueing import claim, complete, fail, make_due
+from tests.running import a_worker, run_burst
 from tests.sessions import execute, sessions, until
 
 pytestmark = pytest.mark.django_db(transaction=True)
 starts = []
+unblocked = threading.Event()
 
 
 @limits_rate(to=1, per=timedelta(hours=1), key=lambda key="k": key)
@@ -68,19 +74,44 @@ async def fast_async():
 def everything(): ...
 
 
+@task
+def plain(): ...
+
+
+@task
+def blocking():
+    unblocked.wait(30)
+
+
 def let_pass(seconds):
     execute(
         "UPDATE pgbus_rate_limits SET next_at = next_at - %s::interval, wake_at = wake_at - %s::interval",
         [timedelta(seconds=seconds)] * 2,
     )
-    pacing.release_due()
 
 
-def start_all():
-    taken = claim_and_pick_up(levels=[Level("default", 5), Level("default", 0)]).taken
+def claim_waiting(limit=100, queues=("default",), queued=None, ahead=0.0):
+    """Claim the jobs that wait for a rate limit, as a worker that has just started would."""
+    backlog = Backlog(lambda queue: 0 if queue in queues else None)
+    Scanner([backlog]).update(pacing.heads(list(BlockedExecution.objects.values_list("key", flat=True).distinct())))
+    return pacing.claim_waiting(backlog.choose(limit, queued or {}, ()), limit, uuid.uuid4(), 30, ahead)
+
+
+def start_all(**more):
+    taken = (
+        pick_up(claim_waiting(**more)).taken
+        + claim_and_pick_up(levels=[Level("default", 5), Level("default", 0)]).taken
+    )
     if taken:
         complete(*taken)
     return [delivery.id for delivery in taken]
+
+
+def held(delivery):
+    """Prepare a claimed job for its thread, and return the worker's `PacedJobs`."""
+    paced = PacedJobs(lambda: None)
+    paced.hold(SimpleNamespace(put_first=lambda delivery: None), [delivery])
+    return paced
 
 
 @pytest.mark.parametrize(
@@ -119,7 +150,7 @@ def test_the_surplus_waits_in_order_unclaimed_and_no_burst_follows_an_outage():
         started = start_all()
         assert len(started) == 1
         order += started
-    assert order == [ids[0], urgent, *ids[1:]]
+    assert order == [urgent, *ids]
     assert set(Archived.objects.values_list("attempts", "delivery")) == {(1, 1)}
 
 
@@ -135,50 +166,88 @@ def test_burst_is_the_most_that_starts_at_once():
     assert len(start_all()) == 3
 
 
-@fails_if(without_code("state.next_at = rate.advance(state.next_at, now)"))
+@fails_if(without_code("self.next_at = max(self.next_at, at) + rate.interval"))
 def test_tokens_are_one_interval_apart():
     enqueue_many(ten_a_second, [([], {})] * 100)
-    times = [delivery.start.earliest for delivery in claim_and_pick_up().taken]
-    assert len(times) == 3
-    assert times[1] - times[0] >= 0.1
+    times = [delivery.rate_token.at for delivery in claim_waiting(ahead=0.3)]
+    assert 3 <= len(times) <= 15
+    assert min(later - earlier for earlier, later in pairwise(times)) >= 0.1
 
 
 def test_a_backlog_stays_parked_while_no_worker_claims():
     enqueue_many(ten_a_second, [([], {})] * 20)
     for _ in range(3):
         let_pass(60)
-    assert Message.objects.count() == 3
+        PromotionSweep().sweep()
+    assert (Message.objects.count(), len(parked())) == (0, 20)
 
 
 def test_a_retry_takes_a_token_and_waiting_costs_no_attempt():
     id = enqueue(hourly)
-    fail(*claim_and_pick_up().taken)
+    fail(*claim_waiting())
     make_due(id)
     recover.move_due(["default"])
     assert len(claim_and_pick_up().parked) == 1
     let_pass(3700)
-    assert [delivery.attempts for delivery in claim_and_pick_up().taken] == [2]
+    assert [delivery.attempts for delivery in claim_waiting()] == [2]
 
 
-def test_a_paused_queue_releases_nothing_and_does_not_block_others():
-    first = enqueue(hourly)
-    lifecycle.pause_queue("default")
-    second = enqueue(hourly)
+@pytest.mark.parametrize("paused", [True, False], ids=["paused", "not served"])
+def test_jobs_that_cannot_start_hold_up_no_others(paused):
+    first, second = enqueue(hourly), enqueue(hourly)
+    if paused:
+        lifecycle.pause_queue("default")
     other = enqueue(hourly.using(queue_name="other"))
-    assert [state(id) for id in (first, second, other)] == ["ready", "parked", "ready"]
-    lifecycle.discard([other])
+    assert start_all(queues=("default", "other") if paused else ("other",)) == [other]
     lifecycle.resume_queue("default")
-    PromotionSweep().sweep()
-    assert start_all() == [first]
-    let_pass(3700)
-    assert start_all() == [second]
+    for id in (first, second):
+        assert start_all() == []
+        let_pass(3700)
+        assert start_all() == [id]
 
 
-def test_discarding_a_released_job_lets_the_next_one_go():
+def test_discarding_the_first_job_lets_the_next_one_go():
     first, second = enqueue(hourly), enqueue(hourly)
     lifecycle.discard([first])
-    let_pass(2)
     assert start_all() == [second]
+
+
+def test_waiting_jobs_compete_with_ready_ones_by_priority_and_age():
+    first, ready, last = enqueue(three_at_once), enqueue(plain), enqueue(three_at_once)
+    assert claim_waiting(queued={Level("default", 5): last + 1}) == []
+    queued = pacing.first_queued({Level("default", 0): 0})
+    assert queued == {Level("default", 0): ready}
+    assert [delivery.id for delivery in claim_waiting(queued=queued)] == [first]
+    assert claim_waiting(queued=queued) == []
+    assert [delivery.id for delivery in claim_waiting(queued={Level("default", -1): 1})] == [last]
+
+
+@pytest.mark.parametrize(
+    ("before", "seconds_left", "started"),
+    [((1, 86400, 1), 86401 - 3700, 1), ((1, 86400, 1), 86401 - 3000, 0), ((10, 1, 1), -3000, 0)],
+)
+def test_a_changed_limit_counts_from_the_last_start(before, seconds_left, started):
+    enqueue(hourly)
+    execute(
+        "UPDATE pgbus_rate_limits SET starts = %s, period = %s, burst = %s, next_at = now() + %s::interval",
+        [*before, timedelta(seconds=seconds_left)],
+    )
+    assert len(start_all()) == started
+
+
+def test_a_removed_limit_frees_the_waiting_jobs(monkeypatch):
+    ids = [enqueue(hourly) for _ in range(3)]
+    assert start_all() == ids[:1]
+    monkeypatch.setattr("django_pgbus.tasks.rules.find_task", lambda path: plain)
+    assert start_all() == ids[1:]
+
+
+def test_a_suspect_goes_through_its_queue_and_keeps_its_turn():
+    first, _ = enqueue(hourly), enqueue(hourly)
+    execute("UPDATE pgbus_blocked_executions SET suspect = id = %s", [first])
+    assert claim_waiting() == []
+    assert [(delivery.id, delivery.level.suspect) for delivery in claim_and_pick_up().taken] == [(first, True)]
+    assert claim_waiting() == []
 
 
 @pytest.mark.parametrize("end", ["run", "discard", "discard_parked"])
@@ -218,6 +287,15 @@ def test_two_workers_cannot_take_the_same_token():
     assert pick_up([theirs]).parked == [theirs]
 
 
+def test_two_workers_cannot_claim_waiting_jobs_with_the_same_token():
+    enqueue_many(hourly, [([], {})] * 2)
+    with sessions() as other:
+        with transaction.atomic():
+            assert len(claim_waiting()) == 1
+            assert other.do(claim_waiting) == []
+        assert other.do(claim_waiting) == []
+
+
 def test_an_open_enqueue_does_not_block_workers():
     id = enqueue(hourly)
     with sessions() as other, transaction.atomic():
@@ -225,34 +303,96 @@ def test_an_open_enqueue_does_not_block_workers():
         assert other.do(start_all) == [id]
 
 
-def test_the_sweep_releases_jobs_whose_producer_died_after_its_commit(monkeypatch):
+def test_a_worker_finds_jobs_whose_producer_died_after_its_commit(monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr("django_pgbus.jobs.parked.promote_after_commit", lambda awaited: None)
         id = enqueue(hourly)
     assert parked() == [id]
-    PromotionSweep().sweep()
-    assert start_all() == [id]
+    run_burst()
+    assert Archived.objects.get().id == id
 
 
-def test_a_missed_start_time_is_refused_and_can_be_replaced():
+@pytest.mark.parametrize("taken_since", [False, True])
+def test_a_lapsed_token_is_not_spent_and_can_be_replaced(taken_since):
     enqueue(hourly)
-    (delivery,) = claim_and_pick_up().taken
-    missed = delivery.start = delivery.start._replace(earliest=0.0, latest=0.0)
-    assert isinstance(outcome_if_skipped(delivery), Requeued)
-    replace_missed_token(delivery)
-    assert delivery.start.earliest > 0
-    missed = delivery.start = missed._replace(next_at=missed.next_at - 60)  # Another job has taken a token since.
-    replace_missed_token(delivery)
-    assert delivery.start == missed
+    (delivery,) = claim_waiting()
+    held(delivery)
+    assert delivery.start.reserve()
+    delivery.start.token = delivery.start.token._replace(earliest=0.0, latest=0.0)
+    assert delivery.start.spend() is None
+    if taken_since:
+        execute("UPDATE pgbus_rate_limits SET next_at = next_at + interval '1 hour'")
+    assert delivery.start.reserve() is not taken_since
+
+
+def test_a_job_that_does_not_start_keeps_its_place_and_its_token():
+    first, _ = enqueue(hourly), enqueue(hourly)
+    (delivery,) = claim_waiting()
+    paced = held(delivery)
+    paced.forgo([delivery])
+    assert pacing.park_again([delivery]) == [delivery]
+    assert claim_waiting() == []
+    paced.give_back()
+    assert [(again.id, again.attempts) for again in claim_waiting()] == [(first, 1)]
+
+
+def test_a_token_of_a_burst_is_given_back_although_others_were_taken_since():
+    enqueue_many(three_at_once, [([], {})] * 5)
+    first, _, _ = claim_waiting()
+    pacing.give_back([first.rate_token])
+    let_pass(60)
+    assert len(claim_waiting()) == 1
+
+
+def test_a_waiting_job_overtakes_younger_jobs_that_were_claimed_in_advance(monkeypatch):
+    monkeypatch.setattr("django_pgbus.worker.pools.queue_group.QueueGroup._buffer_size", lambda self: 5)
+    monkeypatch.setattr("django_pgbus.worker.pools.queue_group.BUFFER_STALE_SECONDS", 60)
+    unblocked.clear()
+    _, id = enqueue(hourly), enqueue(hourly)
+    start_all()
+    younger = [enqueue(blocking) for _ in range(8)]
+    with a_worker("*: 1"):
+        until(lambda: Message.objects.filter(leased_until__isnull=False).count() == 6)
+        let_pass(3700)
+        until(Message.objects.filter(id=id).exists)
+        assert not Archived.objects.filter(id__in=younger).exists()
+        unblocked.set()
+
+
+def test_threads_switch_faster_only_while_a_worker_needs_it():
+    usual = sys.getswitchinterval()
+    switch_interval.shorten("worker", wanted=True)
+    assert sys.getswitchinterval() < usual
+    switch_interval.shorten("worker", wanted=False)
+    assert sys.getswitchinterval() == usual
+
+
+def test_a_started_job_gives_nothing_back():
+    enqueue_many(hourly, [([], {})] * 2)
+    with a_worker():
+        until(Archived.objects.exists)
+    assert start_all() == []
+
+
+def test_a_job_behind_a_busy_thread_is_parked_again_and_runs_later(monkeypatch):
+    monkeypatch.setattr("django_pgbus.worker.pools.queue_group.QueueGroup._buffer_size", lambda self: 5)
+    unblocked.clear()
+    blocking.enqueue()
+    with a_worker("*: 1") as worker:
+        until(lambda: worker.process._groups[0].running)
+        id = enqueue(hourly)
+        until(BlockedExecution.objects.filter(delivery__gt=0).exists)
+        unblocked.set()
+        until(Archived.objects.filter(id=id, attempts=1).exists)
 
 
 def test_the_clock_keeps_its_best_measurement_until_the_server_changes():
     clock = rate_state._DatabaseClock()
     clock.measure(10.0, 1000.0, 10.001)
-    clock.measure(11.0, 1001.0, 11.5)
-    assert clock.monotonic(1002.0) == pytest.approx(12.001)
+    clock.measure(10.7, 1001.0, 11.5)
+    assert clock.monotonic(1002.0) == pytest.approx(12.0)
     clock.measure(12.0, 900.0, 12.001)
-    assert clock.monotonic(901.0) == pytest.approx(13.001)
+    assert clock.monotonic(901.0) == pytest.approx(13.0)
 
 
 def test_only_idle_keys_are_deleted():
@@ -265,13 +405,19 @@ def test_only_idle_keys_are_deleted():
     assert RateLimit.objects.get().key == "recent"
 
 
-def test_a_job_with_a_malformed_limit_leaves_the_queue():
+def test_a_key_is_idle_once_its_waiting_jobs_are_gone():
+    lifecycle.discard([enqueue(hourly, "cancelled")])
+    enqueue(hourly, "awaited")
+    let_pass(86400)
+    assert (delete_idle(), RateLimit.objects.get().key) == (1, "awaited")
+
+
+def test_a_job_with_a_malformed_limit_stops_waiting():
     enqueue(hourly)
     start_all()
     id = enqueue(hourly)
     execute("""UPDATE pgbus_blocked_executions SET constraints = '{"rate": 1}'""")
-    let_pass(3700)
-    assert state(id) == "ready"
+    assert [delivery.id for delivery in claim_waiting()] == [id]
 
 
 def test_a_callback_cannot_have_a_rate_limit():

@@ -1,17 +1,19 @@
 """
 Rate limits: how often the jobs of one key may start, across all workers.
 
-Each key has one row in `pgbus_rate_limits`. Its timestamp `next_at` is the whole state of the generic cell rate algorithm
-(GCRA), so there is no window at whose edge a burst could pass. A job goes through three steps:
+Each key has one row in `pgbus_rate_limits`. Its timestamp `next_at` is the state of the generic cell rate algorithm
+(GCRA), so there is no window at whose edge a burst could pass. A *token* is the right to start one job in a short period.
 
-1. It waits as a parked job, with `waits_for = 'rate'`. Workers do not read it meanwhile. They only poll the earliest
-   `wake_at` of all keys.
-2. Shortly before a token is due, a worker *releases* the next job to its queue (`pacing.py`). Released jobs that have
-   not been claimed count against the next release, so a backlog never moves into the queue.
-3. The worker that claims the job takes a *token*: an exact start time, less than half a second ahead (`tokens.py`).
-   It holds the job until then, without a thread. A job that misses its start time needs a new token.
+1. A job waits as a parked job, with `waits_for = 'rate'`. Each worker process remembers the first waiting job of each key
+   in its queues, and when the key's next token is due (`backlog.py`).
+2. Shortly before that, a process with free capacity claims the job and its token in one transaction (`pacing.py`). The job
+   never waits in its queue, so it keeps its place, and a job that no worker claims holds up no other.
+3. The job's thread spends a token just before it calls the task (`starts.py`). If the token has lapsed, the thread gets
+   another. Tokens that were not spent are given back, and a job that cannot start is parked again.
 
-Only step 3 enforces the limit. Jobs that reach their queue another way, such as retries, are parked there if necessary.
+A job that reaches its queue another way, such as a retry, gets its token after the claim, or is parked then.
 
-A job that expires takes no token. A sweep moves it to its queue after its deadline, and the worker that claims it ends it.
+A job that expires spends no token. A sweep moves it to its queue after its deadline, and the worker that claims it ends it.
+
+Workers of 0.2.0 use the same rows. They move waiting jobs to their queues at `wake_at`, and list them in `released`.
 """

@@ -10,18 +10,18 @@ from django_pgbus.queues.models import ClockTimestamp
 
 
 class RateLimit(models.Model):
-    """The state of one rate limit key. A transaction must lock this row to assign start times or to queue waiting jobs."""
+    """The state of one rate limit key. A transaction must lock this row to take or give back tokens."""
 
     key = models.TextField(_("key"), primary_key=True)
     # The readable form of the key, if `key` is a hash or contains a secret (which is masked here). Otherwise empty.
     name = models.TextField(_("original key"), db_default="")
-    # The limit that was last applied, stored only for display. Workers enforce the limit that their own code declares.
+    # The limit under which `next_at` was computed. A worker whose code declares another one converts `next_at`.
     starts = models.IntegerField(null=True)
     period = models.FloatField(null=True)
     burst = models.IntegerField(null=True)
     # The earliest start time for the next job, ignoring `burst`.
     next_at = models.DateTimeField(db_default=ClockTimestamp())
-    # When to move more waiting jobs to their queues. NULL if no job of an unpaused queue is waiting.
+    # NULL if no job is waiting. Otherwise the time at which a worker of 0.2.0 moves waiting jobs to their queues.
     wake_at = models.DateTimeField(null=True)
     # The ids of the jobs that were moved to their queues and have not been given a start time yet.
     released = models.JSONField(null=True)

@@ -1,33 +1,160 @@
-"""Give rate-limited jobs their start times (tokens), and queue the jobs that wait for one."""
+"""The transactions of rate limits: claim waiting jobs with their tokens, give tokens back, and park jobs again."""
 
 from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Final
+from typing import Any, Final, NamedTuple
+from uuid import UUID
 
-from django_pgbus.jobs import parked
+from django.db import connections
+
+from django_pgbus import signals
+from django_pgbus.conf import database
+from django_pgbus.jobs import constraints, parked
+from django_pgbus.jobs.claim import lock_leased
 from django_pgbus.jobs.document import options_in
-from django_pgbus.jobs.outcomes import ReadyRow
-from django_pgbus.limits.rate import policy as rate_limits
-from django_pgbus.limits.rate import tokens
+from django_pgbus.jobs.end import end
+from django_pgbus.jobs.outcomes import EndedJob
+from django_pgbus.limits.concurrency.policy import BoundLimit
+from django_pgbus.limits.rate import policy, sql, tokens
 from django_pgbus.limits.rate.policy import BoundRate
+from django_pgbus.limits.rate.tokens import KeyState, Token, clock
 from django_pgbus.postgres import atomically
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
+from django_pgbus.postgres.values import from_microseconds
 from django_pgbus.queues import wake
-from django_pgbus.queues.message import Delivery, StartWindow
+from django_pgbus.queues.message import Delivery, Level
 
-# The most rate limit keys whose waiting jobs are queued after one commit. The periodic sweep handles the rest.
+# The most rate limit keys that are recorded after one commit. The periodic sweep handles the rest.
 MAX_KEYS_PER_CALL: Final = 1000
-# A rate-limited job's start time lies in the future by at least this many times the duration of one SQL statement,
-# because the transaction that assigns it must end before the job can start.
-STATEMENTS_UNTIL_START: Final = 3
-MAX_LEAD_SECONDS: Final = 0.5
+# A waiting job is passed over if it expires less than this long after its token. In a backlog, the oldest unexpired job is
+# always about to expire, so every token would otherwise go to a job that cannot use it.
+MIN_SECONDS_LEFT: Final = 0.05
+
+
+class Head(NamedTuple):
+    """The first job of one queue that waits for a rate limit key. `due` is the monotonic time at which to claim it."""
+
+    id: int
+    key: str
+    queue: str
+    priority: int
+    due: float
+
+
+def heads(keys: Sequence[str]) -> dict[str, list[Head]]:
+    """Return the first waiting job of each unpaused queue for these keys, by the limits that this process declares."""
+    found: dict[str, list[Head]] = {key: [] for key in keys}
+    sent = time.monotonic()
+    rows = sql.HEADS.rows(keys=list(keys), margin=MIN_SECONDS_LEFT) if keys else []
+    if rows:
+        clock.measure(sent, rows[0].now, time.monotonic())
+    for row in sorted(rows, key=lambda row: (-row.priority, row.id)):
+        rate, due = policy.of_parked(row.task, row.constraints)[1], 0.0
+        if rate is not None and row.next_at is not None:
+            next_at = tokens.next_at_under(rate, row)
+            if next_at <= tokens.furthest(rate, row.now):  # Otherwise a claim must correct the row.
+                due = clock.monotonic(rate.token_at(next_at, 0.0)) - clock.claim_ahead
+        # The key's best job gets a head start. If no worker claims it, the next queue can still use the token.
+        due += tokens.CLAIM_AHEAD_SECONDS * 0.7 if found[row.key] else 0.0
+        found[row.key].append(Head(row.id, row.key, row.queue, row.priority, due))
+    return found
+
+
+def first_queued(floors: Mapping[Level, int]) -> dict[Level, int]:
+    """Return the id of the first ready job above the given position, for each of these levels that has one."""
+    if not floors:
+        return {}
+    rows = sql.FIRST_QUEUED.tuples(
+        queues=[level.queue for level in floors],
+        priorities=[level.priority for level in floors],
+        floors=list(floors.values()),
+    )
+    return {Level(queue, priority): id for queue, priority, id in rows}
+
+
+def claim_waiting(
+    chosen: Mapping[Head, int | None], limit: int, worker: UUID, lease: float, ahead: float = 0.0
+) -> list[Delivery]:
+    """
+    Claim up to `limit` jobs that wait for rate limits, each with a token.
+
+    `chosen` gives each head the id at which to stop, if any. A key that another transaction has locked is left out.
+    `ahead` extends how far in the future the tokens may lie.
+
+    Locks: rate_limits (skipping), blocked_executions (skipping).
+    """
+
+    def transition() -> list[Delivery]:
+        states = tokens.lock_unless_locked({head.key for head in chosen})
+        if not (wanted := {head: before for head, before in chosen.items() if head.key in states}):
+            return []
+        given: dict[int, Token | None] = {}
+        suspects, spent = [], set()
+        for row in _lock_waiting(wanted, states, limit, ahead):
+            state, (name, rate) = states[row.key], policy.of_parked(row.task, row.constraints)
+            if row.key in spent or len(given) >= limit:
+                continue
+            if rate is not None:
+                state.adopt(name, rate)
+                if not state.has_token(rate, ahead):
+                    spent.add(row.key)
+                    continue
+                if state.is_too_late(rate, row.deadline):
+                    continue
+            if row.suspect:  # It must be claimed alone, so it goes through its queue and gets its token then.
+                suspects.append(row.id)
+                state.released = [*state.released[-tokens.MAX_KEYS :], row.id]
+                spent.add(row.key)
+            else:
+                given[row.id] = state.take(rate) if rate else None
+        deliveries = _claim(given, worker, lease)
+        parked.announce(parked.promote(suspects))
+        waiting = {key for (key,) in sql.STILL_AWAITED.tuples(keys=list(states))}
+        for key, state in states.items():
+            state.plan(is_awaited=key in waiting)
+        tokens.save(states.values())
+        return deliveries
+
+    if deliveries := atomically(transition):
+        signals.jobs_promoted.send_robust(sender=None, count=len(deliveries))
+    return deliveries
+
+
+def _lock_waiting(
+    wanted: Mapping[Head, int | None], states: Mapping[str, KeyState], limit: int, ahead: float
+) -> list[Any]:
+    share = -(-limit // len({head.key for head in wanted}))
+    return sql.LOCK_WAITING.rows(
+        keys=[head.key for head in wanted],
+        queues=[head.queue for head in wanted],
+        priorities=[head.priority for head in wanted],
+        before=list(wanted.values()),
+        counts=[min(share, states[head.key].tokens_expected(ahead)) for head in wanted],
+        margin=MIN_SECONDS_LEFT + clock.lead,
+    )
+
+
+def _claim(given: Mapping[int, Token | None], worker: UUID, lease: float) -> list[Delivery]:
+    if not given:
+        return []
+    parked.promote(list(given))
+    began = time.monotonic()
+    claimed = {
+        row.id: Delivery(
+            row.position, row.id, Level(row.queue, row.priority), row.delivery, row.attempts, row.task, row.backend,
+            row.payload, row.errors, from_microseconds(row.enqueued_at), began, row.claimed_at, lease, row.constraints,
+            row.batch_id, ready_at=began, rate_token=given[row.id],
+        )
+        for row in sql.CLAIM_PROMOTED.rows(ids=list(given), worker=worker, lease=f"{lease} seconds")
+    }  # fmt: skip
+    return [claimed[id] for id in given if id in claimed]
 
 
 class TokenRequests:
     """
-    Assigns start times (tokens) to the rate-limited jobs of one transaction.
+    Gives tokens to the rate-limited jobs that one transaction picks up from their queues.
 
     Creating it locks the rows of their rate limit keys. Locks: rate_limits.
     """
@@ -36,29 +163,42 @@ class TokenRequests:
         self._wanted = {
             delivery: (one, rate)
             for delivery, one in bound.items()
-            if (rate := rate_limits.current(delivery.task, one)) is not None
+            if (rate := policy.current(delivery.task, one)) is not None
         }
         self._states = tokens.lock(one.key for one, _ in self._wanted.values())
 
-    def take(self, deliveries: Iterable[Delivery], lead: float) -> dict[Delivery, BoundRate]:
+    def take(self, deliveries: Iterable[Delivery]) -> dict[Delivery, BoundRate]:
         """
-        Give each job a start time (token) in `start` if its rate limit allows. Return the jobs that must wait.
+        Set each job's `rate_token` at the commit, if its limit allows. Return the jobs that must wait.
 
-        A job that would expire before it starts takes no token and does not wait. It is marked as `too_late`.
+        While other jobs wait for the key, a job joins them, so that it overtakes none. A job that would expire before it
+        starts takes no token and does not wait. It is marked as `too_late`.
         """
-        refused = {}
+        refused, given = {}, {}
         for delivery in deliveries:
             if delivery in self._wanted:
                 one, rate = self._wanted[delivery]
-                self._states[one.key].describe(one.name, rate)
-                if tokens.is_too_late(self._states[one.key], rate, deadline_of(delivery), lead):
-                    tokens.forgo(self._states[one.key], delivery.id)
+                state = self._states[one.key]
+                state.adopt(one.name, rate)
+                if has_waited := delivery.id in state.released:
+                    state.released.remove(delivery.id)
+                if state.is_too_late(rate, deadline_of(delivery)):
                     delivery.too_late = True
-                    continue
-                delivery.start = tokens.take(self._states[one.key], rate, delivery.id, lead)
-                if delivery.start is None:
+                elif (has_waited or state.wake_at is None) and state.has_token(rate):
+                    given[delivery] = state.take(rate)
+                else:
                     refused[delivery] = one
+                    state.plan(is_awaited=True)
         tokens.save(self._states.values())
+
+        def hand_out() -> None:
+            for delivery, token in given.items():
+                delivery.rate_token = token
+
+        if given:
+            wake.once_committed(hand_out)
+        if refused:
+            _notify_after_commit()
         return refused
 
 
@@ -67,46 +207,78 @@ def deadline_of(delivery: Delivery) -> float | None:
     return options_in(delivery.payload).deadline(delivery.enqueued_at)
 
 
-def lead_after(statement_seconds: float) -> float:
-    """Return the minimum seconds from now to a rate-limited job's start, given how long one SQL statement just took."""
-    return min(statement_seconds * STATEMENTS_UNTIL_START, MAX_LEAD_SECONDS)
-
-
-def replace_token(delivery: Delivery, bound: BoundRate) -> StartWindow | None:
+def exchange(like: Token, lapsed: Sequence[Token], count: int) -> list[Token] | None:
     """
-    Get a new start time for a claimed, rate-limited job that missed its own. Return None if none is available soon.
+    Give back lapsed tokens, and take up to `count` new ones of the same key and limit as `like`.
+
+    This needs a separate transaction. Return None, and change nothing, inside another or if the key stays locked.
 
     Locks: rate_limits.
     """
-    rate, missed = rate_limits.current(delivery.task, bound), delivery.start
-    if rate is None or missed is None:
-        return None
 
-    def transition(keys: Sequence[str], lock_timeout: str | None) -> StartWindow | None:
-        began = time.monotonic()
+    def transition(keys: Sequence[str], lock_timeout: str | None) -> list[Token]:
         set_lock_timeout(lock_timeout)
-        lead = lead_after(time.monotonic() - began)
+        state = tokens.lock(keys)[like.key]
+        state.give_back(lapsed)
+        state.adopt(state.name, like.rate)
+        fresh: list[Token] = []
+        while len(fresh) < count and state.has_token(like.rate):
+            fresh.append(state.take(like.rate))
+        tokens.save([state])
+        return fresh
+
+    if connections[database()].in_atomic_block:  # A middleware's transaction would keep the key locked during the job.
+        return None
+    return next(all_or_each([like.key], transition))[1]
+
+
+def give_back(unspent: Sequence[Token]) -> list[Token]:
+    """
+    Give back tokens that no job has spent. Return those whose key is locked, for the caller to try again.
+
+    Locks: rate_limits.
+    """
+
+    def transition(keys: Sequence[str], lock_timeout: str | None) -> bool:
+        set_lock_timeout(lock_timeout)
         states = tokens.lock(keys)
-        if tokens.is_too_late(states[bound.key], rate, deadline_of(delivery), lead):
-            return None
-        window = tokens.replace(states[bound.key], rate, missed, lead)
-        if window is not None:
-            tokens.save(states.values())
-        return window
+        for key, state in states.items():
+            state.give_back([token for token in unspent if token.key == key])
+        tokens.save(states.values())
+        _notify_after_commit()
+        return True
 
-    return next(all_or_each([bound.key], transition))[1]
+    done = all_or_each(sorted({token.key for token in unspent}), transition)
+    locked = {key for keys, result in done if result is None for key in keys}
+    return [token for token in unspent if token.key in locked]
 
 
-def release_due() -> float:
+def park_again(deliveries: Sequence[Delivery]) -> list[Delivery]:
     """
-    Queue the waiting jobs that their rate limits will soon let start. Return the seconds until this is needed again.
+    Park claimed, rate-limited jobs that have not started, so that they keep their place. Return the jobs that were parked.
 
-    Locks: rate_limits (skipping), blocked_executions (skipping).
+    A job whose row another transaction has locked is left as it is.
+
+    Locks: messages, semaphore_slots, uniqueness_keys.
     """
-    if (seconds := tokens.next_release_in()) > 0:  # Usually another worker has been faster.
-        return seconds
-    parked.announce(atomically(lambda: tokens.release(tokens.lock_due(tokens.MAX_KEYS))))
-    return tokens.next_release_in()
+
+    def transition(some: Sequence[Delivery], lock_timeout: str | None) -> list[Delivery]:
+        leased = lock_leased(some, lock_timeout)
+        gone = parked.park(
+            parked.ParkRequest(one, rate, bound.get(BoundLimit), deadline=deadline_of(one))
+            for one in leased
+            if (rate := (bound := constraints.readable(one.constraints)).get(BoundRate))
+        )
+        end(
+            EndedJob(id, "discarded" if one.discarded else "waiting", one.batch, constrained=True)
+            for id, one in gone.items()
+        )
+        _notify_after_commit()
+        return [one for one in leased if one.id in gone]
+
+    # A job that was cancelled is left to the usual requeue, which also ends its children.
+    wanted = [one for one in deliveries if not one.discard]
+    return [one for _, done in all_or_each(wanted, transition) for one in done or ()] if wanted else []
 
 
 def release_expired() -> int:
@@ -120,27 +292,22 @@ def release_expired() -> int:
     return parked.announce(atomically(lambda: parked.promote(tokens.lock_expired())))
 
 
-def release_keys(keys: Iterable[str], *, even_planned: bool = False) -> int:
+def announce_keys(keys: Iterable[str]) -> None:
     """
-    Start moving the jobs that wait for these rate limit keys to their queues, and return how many were moved at once.
+    Record that jobs wait for these rate limit keys, and notify the workers. A key that stays locked is left to the sweep.
 
-    A key that already has a time set for moving its next job is left to the workers, unless `even_planned` is set. A
-    key that stays locked is left to the periodic sweep. Each group of keys is handled in a separate transaction.
-
-    Locks: rate_limits, blocked_executions (skipping).
+    Locks: rate_limits.
     """
 
-    def transition(subset: Sequence[str], lock_timeout: str | None) -> tuple[list[ReadyRow], bool]:
+    def transition(subset: Sequence[str], lock_timeout: str | None) -> bool:
         set_lock_timeout(lock_timeout)
-        states = {key: one for key, one in tokens.lock(subset).items() if even_planned or one.wake_at is None}
-        rows = tokens.release(states)
-        return rows, any(one.wake_at is not None for one in states.values())
+        return bool(sql.MARK_AWAITED.count(keys=list(subset)))
 
-    wanted, count = sorted(set(keys))[:MAX_KEYS_PER_CALL], 0
-    for start in range(0, len(wanted), tokens.MAX_KEYS):
-        for _, done in all_or_each(wanted[start : start + tokens.MAX_KEYS], transition):
-            rows, planned = done or ([], False)
-            count += parked.announce(rows)
-            if planned:
-                wake.once_committed(lambda: wake.notify([["rate"]]))
-    return count
+    if wanted := sorted(set(keys))[:MAX_KEYS_PER_CALL]:
+        if unplanned := tokens.unplanned(wanted):
+            list(all_or_each(unplanned, transition))
+        _notify_after_commit()
+
+
+def _notify_after_commit() -> None:
+    wake.once_committed(lambda: wake.notify([["rate"]]))

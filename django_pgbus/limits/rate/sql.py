@@ -1,7 +1,7 @@
 """The SQL statements of rate limits. Times are exchanged as seconds since 1970, by the database's clock."""
 
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import JOB, job, queue_paused
+from django_pgbus.queues.fragments import queue_paused
 
 # Lock the rows of these rate limit keys, creating the missing ones. The update changes nothing, but it makes the
 # statement return the latest version of a row that it had to wait for.
@@ -19,18 +19,35 @@ LOCK = Statement(
     locks=("rate_limits",),
 )
 
-# Lock the rate limit keys whose waiting jobs are due to be moved to their queues. A locked row is skipped, and is still
-# due at the caller's next try.
-LOCK_DUE = Statement(
+# Like LOCK, but skip the rows that are locked. A missing row is created, which waits at most for another short insert.
+LOCK_UNLESS_LOCKED = Statement(
     sql="""
+    WITH found AS (
+        SELECT * FROM pgbus_rate_limits WHERE key = ANY (%(keys)s::text[]) ORDER BY key FOR UPDATE SKIP LOCKED
+    ), created AS (
+        INSERT INTO pgbus_rate_limits (key, next_at)
+        SELECT wanted.key, statement_timestamp()
+        FROM unnest(%(keys)s::text[]) AS wanted (key)
+        WHERE NOT EXISTS (SELECT 1 FROM pgbus_rate_limits AS rate WHERE rate.key = wanted.key OFFSET 0)
+        ORDER BY wanted.key
+        ON CONFLICT (key) DO NOTHING
+        RETURNING *
+    )
     SELECT rate.key, rate.name, rate.starts, rate.period, rate.burst, rate.released::text AS released,
            extract(epoch FROM rate.next_at)::float8 AS next_at, extract(epoch FROM rate.wake_at)::float8 AS wake_at,
            extract(epoch FROM statement_timestamp())::float8 AS now
-    FROM pgbus_rate_limits AS rate
-    WHERE rate.wake_at <= statement_timestamp()
-    ORDER BY rate.wake_at
-    LIMIT %(limit)s::int
-    FOR UPDATE SKIP LOCKED
+    FROM (SELECT * FROM found UNION ALL SELECT * FROM created) AS rate
+    """,
+    locks=("rate_limits",),
+)
+
+MARK_AWAITED = Statement(
+    sql="""
+    INSERT INTO pgbus_rate_limits AS rate (key, next_at, wake_at)
+    SELECT wanted.key, statement_timestamp(), statement_timestamp()
+    FROM unnest(%(keys)s::text[]) AS wanted (key)
+    ORDER BY wanted.key
+    ON CONFLICT (key) DO UPDATE SET wake_at = coalesce(rate.wake_at, excluded.wake_at)
     """,
     locks=("rate_limits",),
 )
@@ -55,80 +72,125 @@ SAVE = Statement(
     again=("rate_limits",),
 )
 
-NEXT_WAKE = Statement(
-    sql="""
-    SELECT extract(epoch FROM rate.wake_at - statement_timestamp())::float8 AS seconds
-    FROM pgbus_rate_limits AS rate
-    WHERE rate.wake_at IS NOT NULL
-    ORDER BY rate.wake_at
-    LIMIT 1
+# The condition of the index `pgbus_blocked_rates`, for the table `blocked`.
+_WAITING = "blocked.waits_for = 'rate' AND blocked.due_at IS NULL AND length(blocked.queue) > 0"
+_HAS_TIME_LEFT = (
+    "(blocked.deadline < extract(epoch FROM statement_timestamp())::float8 + %(margin)s::float8) IS NOT TRUE"
+)
+
+# Read the first waiting job of each key in each unpaused queue, with the key's state. A loose index scan finds the queues.
+HEADS = Statement(
+    sql=f"""
+    WITH RECURSIVE line AS (
+        SELECT wanted.key, ''::text AS queue
+        FROM unnest(%(keys)s::text[]) AS wanted (key)
+        UNION ALL
+        SELECT line.key, following.queue
+        FROM line
+        CROSS JOIN LATERAL (
+            SELECT blocked.queue::text
+            FROM pgbus_blocked_executions AS blocked
+            WHERE {_WAITING} AND blocked.key = line.key AND blocked.queue > line.queue
+            ORDER BY blocked.queue
+            LIMIT 1
+        ) AS following
+    )
+    SELECT line.key, line.queue, head.id, head.priority, head.task, head.constraints::text AS constraints,
+           rate.starts, rate.period, rate.burst, extract(epoch FROM rate.next_at)::float8 AS next_at,
+           extract(epoch FROM statement_timestamp())::float8 AS now
+    FROM line
+    CROSS JOIN LATERAL (
+        SELECT blocked.id, blocked.priority, blocked.task, blocked.constraints
+        FROM pgbus_blocked_executions AS blocked
+        WHERE {_WAITING} AND blocked.key = line.key AND blocked.queue = line.queue AND {_HAS_TIME_LEFT}
+        ORDER BY blocked.priority DESC, blocked.id
+        LIMIT 1
+    ) AS head
+    LEFT JOIN LATERAL (SELECT * FROM pgbus_rate_limits WHERE key = line.key OFFSET 0) AS rate ON true
+    WHERE line.queue <> ''
+      AND NOT {queue_paused("line.queue")}
     """
 )
 
-# Read the first waiting jobs of each key, in the order in which they start. Jobs of paused queues are ignored. `due_at` is
-# NULL in all matching rows, and appears only to match the index.
-FIRST_WAITING = Statement(
+# Read the rate limit keys among the most recently parked jobs.
+NEWEST_KEYS = Statement(
+    sql="""
+    SELECT DISTINCT newest.key
+    FROM (SELECT waits_for, key FROM pgbus_blocked_executions ORDER BY parked_at DESC LIMIT %(limit)s::int) AS newest
+    WHERE newest.waits_for = 'rate'
+    """
+)
+
+STILL_AWAITED = Statement(
     sql=f"""
-    SELECT wanted.key, best.task, best.constraints::text AS constraints
+    SELECT wanted.key
     FROM unnest(%(keys)s::text[]) AS wanted (key)
     CROSS JOIN LATERAL (
-        SELECT blocked.task, blocked.constraints
-        FROM pgbus_blocked_executions AS blocked
-        WHERE blocked.waits_for = 'rate'
-          AND blocked.key = wanted.key
-          AND blocked.due_at IS NULL
-          AND NOT {queue_paused("blocked.queue")}
-        ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
+        SELECT FROM pgbus_blocked_executions AS blocked
+        WHERE {_WAITING} AND blocked.key = wanted.key
+        ORDER BY blocked.queue
         LIMIT 1
-    ) AS best
+    ) AS waiting
     """
 )
 
-# Of these jobs, which were moved to their queues after waiting for a rate limit, find those that are still to be given a
-# start time.
-STILL_QUEUED = Statement(
-    sql=f"""
-    SELECT message.id
-    FROM pgbus_messages AS message
-    WHERE message.id = ANY (%(ids)s::bigint[])
-      AND NOT {queue_paused("message.queue")}
+# Read the job that a claim would take first from each level.
+FIRST_QUEUED = Statement(
+    sql="""
+    SELECT level.queue, level.priority, first.id
+    FROM unnest(%(queues)s::text[], %(priorities)s::smallint[], %(floors)s::bigint[]) AS level (queue, priority, floor)
+    CROSS JOIN LATERAL (
+        SELECT message.id
+        FROM pgbus_messages AS message
+        WHERE message.queue = level.queue
+          AND message.priority = level.priority
+          AND message.suspect = false
+          AND message.position > level.floor
+          AND message.leased_until IS NULL
+        ORDER BY message.position
+        LIMIT 1
+    ) AS first
     """
 )
 
-# Move the next `most` waiting jobs of each key to their queues, except those that expire before `deadline`.
-RELEASE = Statement(
+# Lock the next `most` waiting jobs of each key and queue, down to the given priority and, within it, below the id `before`.
+LOCK_WAITING = Statement(
     sql=f"""
-    WITH chosen AS (
-        SELECT best.id
-        FROM unnest(%(keys)s::text[], %(counts)s::int[], %(deadlines)s::float8[]) AS wanted (key, most, deadline)
-        CROSS JOIN LATERAL (
-            SELECT blocked.id
-            FROM pgbus_blocked_executions AS blocked
-            WHERE blocked.waits_for = 'rate'
-              AND blocked.key = wanted.key
-              AND blocked.due_at IS NULL
-              AND (blocked.deadline < wanted.deadline) IS NOT TRUE
-              AND NOT {queue_paused("blocked.queue")}
-            ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
-            LIMIT wanted.most
-            FOR UPDATE OF blocked SKIP LOCKED
-        ) AS best
-    ), gone AS (
-        DELETE FROM pgbus_blocked_executions AS blocked
-        WHERE blocked.id = ANY (ARRAY(SELECT id FROM chosen))
-        RETURNING {job("blocked")}, blocked.suspect, blocked.key
-    ), ready AS (
-        INSERT INTO pgbus_messages ({JOB}, suspect)
-        SELECT {JOB}, suspect
-        FROM gone
-        ORDER BY id
-        RETURNING id, queue, priority, suspect, position
-    )
-    SELECT ready.id, ready.queue, ready.priority, ready.suspect, ready.position, gone.key
-    FROM ready
-    JOIN gone ON gone.id = ready.id
+    SELECT next.id, wanted.key, next.task, next.constraints::text AS constraints, next.deadline, next.suspect
+    FROM unnest(%(keys)s::text[], %(queues)s::text[], %(priorities)s::smallint[], %(before)s::bigint[], %(counts)s::int[])
+         AS wanted (key, queue, priority, before, most)
+    CROSS JOIN LATERAL (
+        SELECT blocked.id, blocked.priority, blocked.task, blocked.constraints, blocked.deadline, blocked.suspect
+        FROM pgbus_blocked_executions AS blocked
+        WHERE {_WAITING} AND blocked.key = wanted.key AND blocked.queue = wanted.queue AND {_HAS_TIME_LEFT}
+        ORDER BY blocked.priority DESC, blocked.id
+        LIMIT wanted.most
+        FOR UPDATE OF blocked SKIP LOCKED
+    ) AS next
+    WHERE (next.priority > wanted.priority OR (next.priority = wanted.priority AND (next.id >= wanted.before) IS NOT TRUE))
+      AND NOT {queue_paused("wanted.queue")}
+    ORDER BY next.priority DESC, next.id
     """,
     locks=("blocked_executions",),
+)
+
+# Claim jobs that this transaction has moved to their queues. It is an update, so that the trigger which checks a job's
+# required features sees it. It declares no lock, because no other transaction can see the rows.
+CLAIM_PROMOTED = Statement(
+    sql="""
+    UPDATE pgbus_messages AS message
+    SET leased_until = statement_timestamp() + %(lease)s::interval,
+        delivery = message.delivery + 1,
+        attempts = message.attempts + 1,
+        claimed_at = statement_timestamp(),
+        worker = %(worker)s::uuid
+    WHERE message.id = ANY (%(ids)s::bigint[])
+    RETURNING message.position, message.id, message.queue, message.priority, message.delivery, message.attempts,
+              message.task, message.backend, message.payload::text AS payload, message.errors::text AS errors,
+              (extract(epoch FROM message.enqueued_at) * 1000000)::bigint AS enqueued_at,
+              message.constraints::text AS constraints, message.batch_id,
+              (SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint) AS claimed_at
+    """,
 )
 
 # Lock the waiting jobs that have expired. Only jobs that wait for a rate limit have a `deadline`.
@@ -144,7 +206,7 @@ LOCK_EXPIRED = Statement(
     locks=("blocked_executions",),
 )
 
-# Of these rate limit keys, find those with no time set for moving waiting jobs to their queues.
+# Of these rate limit keys, find those whose rows do not record that jobs wait.
 UNPLANNED = Statement(
     sql="""
     SELECT wanted.key
@@ -166,6 +228,20 @@ DELETE_IDLE = Statement(
         WHERE idle.wake_at IS NULL
           AND idle.next_at < statement_timestamp() - interval '1 minute'
         ORDER BY idle.next_at
+        LIMIT %(limit)s::int
+        FOR UPDATE SKIP LOCKED
+    ) || ARRAY(
+        -- The jobs that waited for these keys were cancelled or have expired.
+        SELECT idle.key
+        FROM pgbus_rate_limits AS idle
+        WHERE idle.wake_at < statement_timestamp() - interval '1 minute'
+          AND idle.next_at < statement_timestamp() - interval '1 minute'
+          AND NOT EXISTS (
+              SELECT FROM pgbus_blocked_executions AS blocked
+              WHERE blocked.waits_for = 'rate' AND blocked.key = idle.key
+              OFFSET 0
+          )
+        ORDER BY idle.wake_at
         LIMIT %(limit)s::int
         FOR UPDATE SKIP LOCKED
     ))

@@ -1,26 +1,54 @@
-"""Start rate-limited jobs on time in a worker: release them to their queue, and hold claimed ones until their turn."""
+"""Start claimed, rate-limited jobs on time: hold them until their tokens are due, and spend a token at each start."""
 
 from __future__ import annotations
 
+import sys
 import threading
 import time
 from bisect import insort
-from collections.abc import Callable, Container, Sequence
+from collections import deque
+from collections.abc import Callable, Container, Iterable, Sequence
 from typing import Final, Protocol
 
-from django_pgbus.jobs import constraints
-from django_pgbus.limits.rate import pacing
-from django_pgbus.limits.rate.policy import BoundRate
+from django_pgbus.limits.rate import pacing, tokens
+from django_pgbus.limits.rate.tokens import Token
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution.reporting import report_error
 
-# The minimum time between two tries to move rate-limited jobs back to their queues. A rate limit key that another process
-# has locked stays due, and would otherwise be retried in a tight loop.
-MIN_RELEASE_SECONDS: Final = 0.02
 TIMER_IDLE_SECONDS: Final = 1.0
 # The minimum time between two calls of `on_capacity`, which tells the fetch loop that it may be able to claim more
 # jobs.
 CAPACITY_REPORT_SECONDS: Final = 0.05
+MAX_MISSES: Final = 20  # a job that has missed this many tokens in a row gives up its thread
+SWITCH_SECONDS: Final = 0.0005
+
+
+class _SwitchInterval:
+    """
+    Makes Python pass the GIL on sooner while rate-limited jobs are about to start.
+
+    A thread that computes keeps the GIL for 5 ms, and a statement needs it many times. Beside a few such threads, taking a
+    token would last half a second, and waking for it would take longer than the token is valid.
+    """
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._users: set[object] = set()
+        self._usual = 0.0
+
+    def shorten(self, user: object, *, wanted: bool) -> None:
+        """Record whether `user` needs the short interval. The usual one returns when no user does."""
+        if wanted == (user in self._users):
+            return
+        with self._lock:
+            if not self._users:
+                self._usual = sys.getswitchinterval()
+            self._users ^= {user}
+            # Python truncates the value to whole microseconds.
+            sys.setswitchinterval((min(SWITCH_SECONDS, self._usual) if self._users else self._usual) + 1e-7)
+
+
+switch_interval: Final = _SwitchInterval()
 
 
 class QueueGroup(Protocol):
@@ -30,55 +58,162 @@ class QueueGroup(Protocol):
         """Run the job next."""
 
 
+class _Purse:
+    """
+    The unspent tokens that this process has for one key and limit.
+
+    Its jobs share them. A job that reaches a thread late then uses a later token, instead of making every job late.
+    """
+
+    def __init__(self) -> None:
+        self.tokens: list[Token] = []  # earliest first
+        self.lapsed: list[Token] = []  # to be given back
+        self.jobs: set[Start] = set()  # the jobs that have not started
+        self.refilling = threading.Lock()
+
+
+class Start:
+    """The `StartGate` of a claimed job. See `queues/message.py`."""
+
+    def __init__(self, paced: PacedJobs, purse: _Purse, delivery: Delivery, first: Token) -> None:
+        self._paced, self.purse, self._delivery, self._first = paced, purse, delivery, first
+        self.token: Token | None = None
+        self._misses = 0
+
+    def reserve(self) -> bool:
+        """Set a token aside for the job, from the database if necessary. Return False if none is due soon."""
+        if self._misses > MAX_MISSES:
+            return False
+        if self._pick():
+            return True
+        with self.purse.refilling:
+            if self._pick():
+                return True
+            with self._paced.lock:
+                lapsed, self.purse.lapsed = self.purse.lapsed, []
+                count = sum(job.token is None for job in self.purse.jobs)
+            try:
+                fresh = pacing.exchange(self._first, lapsed, count)
+            except Exception as error:
+                report_error("replacement of a rate limit's token", error)
+                return False
+            with self._paced.lock:
+                if fresh is None:
+                    self.purse.lapsed += lapsed
+                elif fresh:
+                    self.token = fresh[0]
+                    self.purse.tokens = sorted(self.purse.tokens + fresh[1:])
+        return self.token is not None
+
+    def _pick(self) -> bool:
+        purse = self.purse
+        with self._paced.lock:
+            now = time.monotonic()
+            while purse.tokens and self.token is None:
+                token = purse.tokens.pop(0)
+                if now < token.latest:
+                    self.token = token
+                else:
+                    purse.lapsed.append(token)
+            del purse.lapsed[: -tokens.MAX_GIVEN_BACK]
+        return self.token is not None
+
+    def spend(self) -> float | None:
+        """Spend the token and return 0 if it is due. Return the seconds to wait if it is not, and None if it has lapsed."""
+        with self._paced.lock:
+            now = time.monotonic()
+            if self.token is None:
+                return None
+            if now < self.token.earliest:
+                return self.token.earliest - now
+            if now > self.token.latest:
+                self.purse.lapsed.append(self.token)
+                self.token = None
+                self._misses += 1
+                return None
+            self.purse.jobs.discard(self)
+            return 0.0
+
+    def close(self) -> None:
+        """Record that the job has ended or will not start here. The last job of a key gives back the unspent tokens."""
+        with self._paced.lock:
+            purse = self.purse
+            if self in purse.jobs:
+                purse.jobs.remove(self)
+                if self.token is not None:
+                    insort(purse.tokens, self.token)
+            if purse.jobs:
+                return
+            unspent, purse.lapsed, purse.tokens = purse.lapsed + purse.tokens, [], []
+            if self._paced.purses.get(name := (self._first.key, self._first.rate)) is purse:
+                del self._paced.purses[name]
+        if unspent:
+            self._paced.unspent.extend(unspent)
+            self._paced.on_capacity()
+
+    def refuse(self) -> None:
+        """Have the fetch loop park the job again."""
+        self._paced.refused.append(self._delivery)
+        self._paced.on_capacity()
+
+
 class PacedJobs:
     """
-    Holds claimed jobs until the start time that their rate limit gave them, earliest first.
+    Holds claimed jobs until their tokens are due, so that they wait without a thread.
 
-    One timer thread starts them, because the fetch loop would miss start times while it waits for the database.
+    One timer thread passes them on, because the fetch loop would be late while it waits for the database.
     """
 
     def __init__(self, on_capacity: Callable[[], None]) -> None:
-        self._on_capacity = on_capacity
+        self.on_capacity = on_capacity
+        self.lock = threading.Lock()  # guards the purses
+        self.purses: dict[object, _Purse] = {}
+        self.unspent: deque[Token] = deque()  # for the fetch loop to give back
+        self.refused: deque[Delivery] = deque()  # for the fetch loop to park
         self._changed = threading.Condition()
         self._has_timer = False
         self._jobs: list[tuple[float, QueueGroup, Delivery]] = []
-        self.next_release = float("inf")  # the monotonic time at which waiting jobs are next released
-
-    def release_in(self, seconds: float) -> None:
-        """Record that jobs waiting for a rate limit must be moved back to their queues within `seconds`."""
-        self.next_release = min(self.next_release, time.monotonic() + seconds)
-
-    def on_parked(self, deliveries: Sequence[Delivery]) -> None:
-        """
-        If any of these jobs, just set aside to wait, has a rate limit, have the waiting jobs checked at once.
-
-        The check moves the jobs that may start soon back to their queues.
-
-        This process must do that itself, because no other process knows that the jobs are waiting.
-        """
-        if any(constraints.readable(delivery.constraints).get(BoundRate) for delivery in deliveries):
-            self.release_in(0.0)
-
-    def release_if_due(self) -> None:
-        """
-        If it is time, move the waiting jobs that their rate limit will soon allow to start back to their queues.
-
-        If this fails, the next poll schedules another release.
-        """
-        if time.monotonic() >= self.next_release:
-            self.next_release = float("inf")
-            self.release_in(max(MIN_RELEASE_SECONDS, pacing.release_due()))
 
     def hold(self, group: QueueGroup, deliveries: Sequence[Delivery]) -> list[Delivery]:
-        """Hold back the jobs whose rate limit has given them a start time, and return the others."""
-        with self._changed:
+        """Hold back the jobs that were claimed with a token, and return the others."""
+        if all(delivery.rate_token is None for delivery in deliveries):
+            return list(deliveries)
+        with self._changed, self.lock:
             for delivery in deliveries:
-                if delivery.start is not None:
-                    insort(self._jobs, (delivery.start.earliest, group, delivery), key=lambda job: job[0])
-            if self._jobs and not self._has_timer:
+                if (token := delivery.rate_token) is not None:
+                    purse = self.purses.setdefault((token.key, token.rate), _Purse())
+                    delivery.start = start = Start(self, purse, delivery, token)
+                    delivery.rate_token = None
+                    purse.jobs.add(start)
+                    insort(purse.tokens, token)
+                    # Where threads compete for the GIL, a job needs a while to reach its task.
+                    due = token.earliest - min(tokens.clock.lead / 3, token.rate.interval / 4)
+                    insort(self._jobs, (due, group, delivery), key=lambda job: job[0])
+            if not self._has_timer:
                 self._start_timer()
             self._changed.notify()
         return [delivery for delivery in deliveries if delivery.start is None]
+
+    def forgo(self, deliveries: Iterable[Delivery]) -> None:
+        """Give up the tokens of claimed jobs that will not start now."""
+        for delivery in deliveries:
+            if delivery.start is not None:
+                delivery.start.close()
+            elif delivery.rate_token is not None:
+                self.unspent.append(delivery.rate_token)
+                delivery.rate_token = None
+
+    def take_refused(self) -> list[Delivery]:
+        """Remove and return the jobs for which their thread could not get a token."""
+        return [self.refused.popleft() for _ in range(len(self.refused))]
+
+    def give_back(self) -> bool:
+        """Give back the unspent tokens, and return whether there were any."""
+        if not self.unspent:
+            return False
+        # After an error the tokens are dropped. The commit may have succeeded, and a second refund would break the limit.
+        self.unspent.extend(pacing.give_back([self.unspent.popleft() for _ in range(len(self.unspent))]))
+        return True
 
     def count(self, group: QueueGroup) -> int:
         """Return the number of jobs that wait here for the queue group `group`. They count against its capacity."""
@@ -119,29 +254,5 @@ class PacedJobs:
                 group.put_first(delivery)
                 if not self._jobs or now - reported_at > CAPACITY_REPORT_SECONDS:
                     reported_at = now
-                    self._on_capacity()
+                    self.on_capacity()
             self._has_timer = False
-
-
-def replace_missed_token(delivery: Delivery) -> None:
-    """
-    If the job has missed its start time, get a new one from the rate limit and sleep until then (under half a second).
-
-    Requeueing would not help on a worker whose threads are always busy, because the job would be late again. If the
-    rate limit allows no start that soon, the job keeps its missed start time and the executor requeues it.
-    """
-    if delivery.start is None:
-        return
-    if (now := time.monotonic()) <= delivery.start.latest:
-        if now < delivery.start.earliest:  # This happens only if the timer thread could not be started.
-            time.sleep(delivery.start.earliest - now)
-        return
-    bound = constraints.readable(delivery.constraints).get(BoundRate)
-    try:
-        window = pacing.replace_token(delivery, bound) if bound is not None else None
-    except Exception as error:
-        report_error("replacement of a rate limit's token", error)
-        return
-    if window is not None:
-        delivery.start = window
-        time.sleep(max(0.0, window.earliest - time.monotonic()))

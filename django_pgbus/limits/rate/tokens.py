@@ -1,99 +1,115 @@
-"""Give rate-limited jobs their start times. A *token* is the right to start one attempt at an exact time."""
+"""The state of a rate limit key, and its tokens. A *token* is the right to start one attempt in a short period."""
 
 from __future__ import annotations
 
 import json
 import time
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from django_pgbus.limits.rate import sql
-from django_pgbus.limits.rate.policy import Rate, of_parked
-from django_pgbus.queues.message import StartWindow
+from django_pgbus.limits.rate.policy import MAX_BURST, Rate
+from django_pgbus.postgres import Statement
 
-# Jobs are given start times up to this many seconds ahead, so that one transaction can serve many jobs.
-HORIZON_SECONDS: Final = 0.4
+CLAIM_AHEAD_SECONDS: Final = 0.07  # a waiting job is claimed this long before its token is due
+BATCH_SECONDS: Final = 0.04  # the claim also takes the tokens of this much more time
+# A token is due at least this many round trips after it is taken, because its transaction must end first.
+ROUND_TRIPS_UNTIL_START: Final = 6
+MAX_LEAD_SECONDS: Final = 0.5
+MAX_AHEAD_SECONDS: Final = 1.5  # no worker, including one of 0.2.0, takes a token that is due later than this
+OLD_WORKER_WAKE_SECONDS: Final = 0.2  # a worker of 0.2.0 moves a job to its queue this long before its token
 # A job may start late by this fraction of the delay that its rate limit tolerates (`Rate.allowance`). The rest covers
 # clock error and the time between checking the clock and calling the task.
 USABLE_ALLOWANCE: Final = 0.8
-# A job's start time must be at least this long before the job expires, or it could expire while it is passed to a thread.
+# A job's token must be due at least this long before the job expires, or it could expire while it is passed to a thread.
 DEADLINE_MARGIN_SECONDS: Final = 0.02
+MAX_CLOCK_DRIFT: Final = 0.0005  # seconds per second, the most that NTP slews a clock
+MAX_KEYS: Final = 200  # the most rate limit keys that one transaction handles
+MAX_EXPIRED: Final = 1000  # the most expired jobs that one transaction handles
+MAX_GIVEN_BACK: Final = MAX_BURST  # the most lapsed tokens that a process remembers for one key
 
 
-def is_too_late(state: KeyState, rate: Rate, deadline: float | None, lead: float) -> bool:
+class Token(NamedTuple):
     """
-    Return whether a job expires before the next start time that its rate limit allows.
+    The right to start one job between the monotonic times `earliest` and `latest`.
 
-    A job whose deadline is further away than `HORIZON_SECONDS` may still wait.
+    `at` is `earliest` by the database's clock, and `next_at` the key's state just after the token was taken.
     """
-    if deadline is None:
-        return False
-    now = state.now + lead
-    return deadline <= min(rate.token_at(state.next_at, now), now + HORIZON_SECONDS) + DEADLINE_MARGIN_SECONDS
+
+    earliest: float
+    latest: float
+    at: float
+    next_at: float
+    key: str
+    rate: Rate
 
 
-def forgo(state: KeyState, job_id: int) -> None:
+class _DatabaseClock:
     """
-    Give up the start that the rate limit had set aside for this job, so that the next waiting job gets it.
+    Converts the database's time to this process's monotonic time, and measures how long a statement takes.
 
-    The caller must save `state`.
+    A request that was delayed makes the offset look smaller than it is, so the largest recent measurement is the best.
+    Replies are less useful, because a thread that waits for the GIL reads every one of them late.
     """
-    if job_id in state.released:
-        state.released.remove(job_id)
-        if state.wake_at is not None:
-            state.wake_at = state.now
+
+    def __init__(self) -> None:
+        self._sample = (float("-inf"), 0.0)  # (offset, when it was measured), one value because threads share it
+        self._round_trip = 0.0
+
+    def measure(self, sent: float, database_time: float, received: float) -> None:
+        """Record that the database's clock showed `database_time` between two monotonic times."""
+        offset, measured = self._sample
+        offset -= (received - measured) * MAX_CLOCK_DRIFT
+        # An offset outside these bounds is less precise than this one, or else a clock was set or the server changed.
+        if not sent - database_time <= offset <= received - database_time:
+            self._sample = (sent - database_time, received)
+
+    def time_round_trip(self, seconds: float) -> None:
+        """Record the duration of a short statement."""
+        change = min(seconds, MAX_LEAD_SECONDS / 4) - self._round_trip
+        self._round_trip += change / (2 if change > 0 else 8)  # Too low an estimate costs more than too high a one.
+
+    def monotonic(self, database_time: float) -> float:
+        """Return the monotonic time at which the database's clock has reached `database_time`."""
+        return database_time + self._sample[0]
+
+    @property
+    def lead(self) -> float:
+        """Return the seconds that this process needs to commit a token."""
+        return min(self._round_trip * ROUND_TRIPS_UNTIL_START, MAX_LEAD_SECONDS)
+
+    @property
+    def claim_ahead(self) -> float:
+        """Return how many seconds before its token a waiting job is claimed."""
+        return CLAIM_AHEAD_SECONDS + 2 * self.lead
 
 
-def take(state: KeyState, rate: Rate, job_id: int, lead: float = 0.0) -> StartWindow | None:
-    """
-    Give a claimed job a start time under its rate limit, or return None if the job must wait outside its queue.
-
-    While other jobs wait, only a job that has already waited its turn gets a start time, so that none overtakes them.
-    `lead` is the time that the caller needs to commit. The caller must save `state`.
-    """
-    is_next = state.wake_at is None
-    if job_id in state.released:
-        state.released.remove(job_id)
-        is_next = True
-    window = _next_token(state, rate, lead) if is_next else None
-    if window is None and state.wake_at is None:
-        state.wake_at = state.now
-    return window
+clock: Final = _DatabaseClock()
 
 
-def replace(state: KeyState, rate: Rate, missed: StartWindow, lead: float = 0.0) -> StartWindow | None:
-    """
-    Give a new start time to a job that missed its own, or return None if the rate limit allows none soon.
-
-    The missed start time is given back if it was the last one assigned. Otherwise a slow rate would lose a whole
-    interval. The caller must save `state`.
-    """
-    if abs(state.next_at - missed.next_at) < min(1e-5, rate.interval / 2):
-        state.next_at -= rate.interval
-    return _next_token(state, rate, lead)
+def _stored_rate(row: Any) -> Rate | None:
+    return None if row.starts is None else Rate(to=row.starts, per=row.period, burst=row.burst)
 
 
-def _next_token(state: KeyState, rate: Rate, lead: float) -> StartWindow | None:
-    now = state.now + lead
-    start = rate.token_at(state.next_at, now)
-    if start > now + HORIZON_SECONDS:
-        return None
-    state.next_at = rate.advance(state.next_at, now)
-    earliest = clock.monotonic(start)
-    return StartWindow(earliest, earliest + rate.allowance * USABLE_ALLOWANCE, state.next_at)
+def next_at_under(rate: Rate, row: Any) -> float:
+    """Return the `next_at` that a key's row would have if its last starts had been counted under `rate`."""
+    if (stored := _stored_rate(row)) is None or stored.interval == rate.interval:
+        return float(row.next_at)
+    last = row.next_at - stored.interval
+    if last > row.now + MAX_AHEAD_SECONDS:  # A burst has used several tokens, each of which now costs the new interval.
+        last = row.now + (last - row.now) * rate.interval / stored.interval
+    return float(last + rate.interval)
 
 
-# --- Lock, read and save the database rows of rate limit keys -----------------------------------------------
-
-CLOCK_SAMPLE_SECONDS: Final = (
-    5.0  # how long a measurement of the database's clock is used, so that drift stays negligible
-)
+def furthest(rate: Rate, now: float) -> float:
+    """Return the latest `next_at` that starts under `rate` can cause. A later one is left from another limit or clock."""
+    return now + MAX_AHEAD_SECONDS + rate.burst * rate.interval
 
 
 @dataclass(slots=True, kw_only=True)
 class KeyState:
-    """A locked row of `pgbus_rate_limits`. `now` is the database's time when the row was read."""
+    """A locked row of `pgbus_rate_limits`. `now` is the database's time when the row was read. Changes must be saved."""
 
     key: str
     name: str
@@ -105,129 +121,85 @@ class KeyState:
     released: list[int]
     now: float
 
-    @classmethod
-    def from_row(cls, row: Any) -> KeyState:
-        """Build the state from a row of LOCK or LOCK_DUE."""
-        return cls(**row._asdict() | {"released": json.loads(row.released or "[]")})
+    def adopt(self, name: str, rate: Rate) -> None:
+        """Apply the limit that this process declares, and record the key's display name."""
+        if (self.starts, self.period, self.burst) != (rate.to, rate.seconds, rate.burst):
+            self.next_at = next_at_under(rate, self)
+            self.starts, self.period, self.burst = rate.to, rate.seconds, rate.burst
+        self.name, self.next_at = name, min(self.next_at, furthest(rate, self.now))
 
-    def describe(self, name: str, rate: Rate) -> None:
-        """Record the key's display name and the limit being applied, for the admin."""
-        self.name, self.starts, self.period, self.burst = name, rate.to, rate.seconds, rate.burst
+    def has_token(self, rate: Rate, ahead: float = 0.0) -> bool:
+        """Return whether the next token is due soon enough to be taken."""
+        return rate.token_at(self.next_at, self.now) <= self.now + _horizon(ahead)
+
+    def tokens_expected(self, ahead: float) -> int:
+        """Return an estimate, at least 1, of how many tokens can be taken."""
+        rate = _stored_rate(self)
+        return MAX_BURST if rate is None else int(_horizon(ahead) / rate.interval) + rate.burst + 1
+
+    def is_too_late(self, rate: Rate, deadline: float | None) -> bool:
+        """Return whether a job expires before the next token. A job with a more distant deadline may still wait."""
+        start = min(rate.token_at(self.next_at, self.now + clock.lead), self.now + _horizon(0.3))
+        return deadline is not None and deadline <= start + DEADLINE_MARGIN_SECONDS
+
+    def take(self, rate: Rate) -> Token:
+        """Take the next token."""
+        lead = clock.lead  # A much longer allowance covers this time.
+        at = rate.token_at(self.next_at, self.now + (lead if lead > rate.allowance / 8 else 0.0))
+        self.next_at = max(self.next_at, at) + rate.interval
+        earliest = clock.monotonic(at)
+        return Token(earliest, earliest + rate.allowance * USABLE_ALLOWANCE, at, self.next_at, self.key, rate)
+
+    def give_back(self, unspent: Iterable[Token]) -> None:
+        """Undo the taking of these tokens, as far as the tokens that were taken after them allow."""
+        for token in sorted(unspent, key=lambda token: token.next_at, reverse=True):
+            interval = token.rate.interval
+            if (self.starts, self.period) != (token.rate.to, token.rate.seconds):
+                continue
+            if abs(self.next_at - token.next_at) < min(1e-5, interval / 2):
+                self.next_at -= interval
+            else:  # Without this token, the later ones would have been counted from their own times.
+                self.next_at -= max(0.0, interval - max(0.0, self.now + MAX_AHEAD_SECONDS - token.at))
+        if self.wake_at is not None:
+            self.plan(is_awaited=True)
+
+    def plan(self, *, is_awaited: bool) -> None:
+        """Record whether jobs wait for this key."""
+        rate = _stored_rate(self)
+        due = self.now if rate is None else rate.token_at(self.next_at, self.now)
+        self.wake_at = max(self.now, due - OLD_WORKER_WAKE_SECONDS) if is_awaited else None
 
 
-class _DatabaseClock:
-    """
-    Converts the database's time to this process's monotonic time.
-
-    A reply that was delayed makes the offset look larger than it is, so the smallest recent measurement is the best.
-    """
-
-    def __init__(self) -> None:
-        self._sample = (0.0, float("-inf"))  # (offset, monotonic expiry time), one value because threads share it
-
-    def measure(self, sent: float, database_time: float, received: float) -> None:
-        """Record that the database's clock showed `database_time` between two monotonic times."""
-        offset, expires = self._sample
-        # Replace the stored offset between the two clocks if it is too old or outside these bounds. In the latter case,
-        # either this measurement is more precise, or a clock was set or the server changed.
-        if received > expires or not sent - database_time <= offset <= received - database_time:
-            self._sample = (received - database_time, received + CLOCK_SAMPLE_SECONDS)
-
-    def monotonic(self, database_time: float) -> float:
-        """Return the monotonic time at which the database's clock has reached `database_time`."""
-        return database_time + self._sample[0]
-
-
-clock: Final = _DatabaseClock()
+def _horizon(ahead: float) -> float:
+    return min(clock.claim_ahead + BATCH_SECONDS + ahead, MAX_AHEAD_SECONDS)
 
 
 def lock(keys: Iterable[str]) -> dict[str, KeyState]:
     """Lock the rows of these keys, creating the missing ones, and return their states. Locks: rate_limits."""
+    return _locked(sql.LOCK, keys)
+
+
+def lock_unless_locked(keys: Collection[str]) -> dict[str, KeyState]:
+    """Do as `lock()`, but leave out the keys that another transaction has locked. Locks: rate_limits (skipping)."""
+    return _locked(sql.LOCK_UNLESS_LOCKED, keys)
+
+
+def _locked(statement: Statement, keys: Iterable[str]) -> dict[str, KeyState]:
     if not (wanted := sorted(set(keys))):
         return {}
     sent = time.monotonic()
-    rows = sql.LOCK.rows(keys=wanted)
-    clock.measure(sent, rows[0].now, time.monotonic())
-    return {row.key: KeyState.from_row(row) for row in rows}
-
-
-def lock_due(limit: int) -> dict[str, KeyState]:
-    """
-    Lock up to `limit` rate limit keys whose waiting jobs are due to be queued, and return their states.
-
-    Locks: rate_limits (skipping).
-    """
-    return {row.key: KeyState.from_row(row) for row in sql.LOCK_DUE.rows(limit=limit)}
+    if rows := statement.rows(keys=wanted):
+        clock.measure(sent, rows[0].now, time.monotonic())
+    return {row.key: KeyState(**row._asdict() | {"released": json.loads(row.released or "[]")}) for row in rows}
 
 
 def save(states: Collection[KeyState]) -> None:
     """Write the states of keys that this transaction has locked. Locks: rate_limits."""
     if states:
         documents = [{name: getattr(state, name) for name in state.__slots__} for state in states]
+        sent = time.monotonic()
         sql.SAVE.count(keys=[state.key for state in states], states=json.dumps(documents))
-
-
-# --- Move ("release") the jobs that wait for a rate limit to their queues, shortly before they may start ----
-
-# Waiting jobs are moved to their queues if their rate limit lets them start within this many seconds. This is less than
-# `tokens.HORIZON_SECONDS`, so that such a job can be given its start time as soon as it is claimed.
-LEAD_SECONDS: Final = 0.3
-# Move more waiting jobs to their queues this long before the first start time that has no job yet.
-WAKE_LEAD_SECONDS: Final = 0.2
-MIN_WAKE_SECONDS: Final = 0.05
-# While jobs that were moved to their queues remain unclaimed, check this often whether they still exist, since they may
-# be discarded.
-RECHECK_SECONDS: Final = 1.0
-MAX_JOBS_PER_KEY: Final = 1000  # the most waiting jobs of one rate limit key that are queued at a time
-MAX_KEYS: Final = 100  # the most rate limit keys that one transaction handles
-MAX_EXPIRED: Final = 1000  # the most expired jobs that one transaction handles
-# When waiting jobs are moved to their queues, skip those that expire less than this long after the last of them would
-# start. In a backlog, the oldest unexpired job is always about to expire, so every start would otherwise go to a job that
-# cannot use it.
-MIN_SECONDS_LEFT: Final = 0.05
-
-
-def release(states: Mapping[str, KeyState]) -> list[Any]:
-    """
-    Queue the waiting jobs that their rate limit will soon allow to start, and return their new rows.
-
-    Also set the time at which each key's next jobs are queued.
-
-    The caller has locked `states` in an earlier statement, so this sees every job that was parked before the lock.
-
-    Locks: rate_limits, blocked_executions (skipping).
-    """
-    if not states:
-        return []
-    rates = {row.key: of_parked(row.task, row.constraints) for row in sql.FIRST_WAITING.rows(keys=list(states))}
-    released = [id for key in rates for id in states[key].released]
-    queued = {id for (id,) in sql.STILL_QUEUED.tuples(ids=released)} if released else set()
-    counts, deadlines = {}, []
-    for key, (name, rate) in rates.items():
-        state = states[key]
-        state.released = [id for id in state.released if id in queued]
-        tokens = MAX_JOBS_PER_KEY
-        if rate is not None:
-            state.describe(name, rate)
-            tokens = rate.tokens_within(LEAD_SECONDS, state.next_at, state.now)
-        if (count := min(tokens - len(state.released), MAX_JOBS_PER_KEY)) > 0:
-            counts[key] = count
-            deadlines.append(_last_token(state, rate, count) + MIN_SECONDS_LEFT)
-    rows = sql.RELEASE.rows(keys=list(counts), counts=list(counts.values()), deadlines=deadlines) if counts else []
-    for row in rows:
-        states[row.key].released.append(row.id)
-    emptied = counts.keys() - {row.key for row in sql.FIRST_WAITING.rows(keys=list(counts))} if counts else set()
-    for key, state in states.items():
-        state.wake_at = _next_release(state, rates[key][1]) if key in rates and key not in emptied else None
-    save(states.values())
-    return rows
-
-
-def _last_token(state: KeyState, rate: Rate | None, count: int) -> float:
-    """Return when the last job would start if `count` more waiting jobs were moved to their queues."""
-    if rate is None:
-        return state.now
-    return rate.token_at(rate.advance(state.next_at, state.now, len(state.released) + count - 1), state.now)
+        clock.time_round_trip(time.monotonic() - sent)
 
 
 def lock_expired() -> list[int]:
@@ -235,24 +207,8 @@ def lock_expired() -> list[int]:
     return [id for (id,) in sql.LOCK_EXPIRED.tuples(limit=MAX_EXPIRED)]
 
 
-def _next_release(state: KeyState, rate: Rate | None) -> float:
-    if rate is None:
-        return state.now + MIN_WAKE_SECONDS
-    next_at = rate.advance(state.next_at, state.now, len(state.released))
-    wake_at = rate.token_at(next_at, state.now) - WAKE_LEAD_SECONDS
-    if state.released:
-        wake_at = min(wake_at, state.now + RECHECK_SECONDS)
-    return max(wake_at, state.now + MIN_WAKE_SECONDS)
-
-
-def next_release_in() -> float:
-    """Return the seconds until jobs that wait for a rate limit must next be queued, or infinity if no job waits."""
-    row = sql.NEXT_WAKE.row()
-    return float("inf") if row is None else float(row.seconds)
-
-
 def unplanned(keys: Sequence[str]) -> list[str]:
-    """Return the rate limit keys that have no time set for moving waiting jobs to their queues."""
+    """Return the rate limit keys whose rows do not record that jobs wait for them."""
     return [key for (key,) in sql.UNPLANNED.tuples(keys=list(keys))] if keys else []
 
 

@@ -31,7 +31,7 @@ from django_pgbus.jobs.document import NO_OPTIONS, PLAIN_PREFIX, for_error_entry
 from django_pgbus.jobs.outcomes import Cancelled, DeadLettered, Success
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
-from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.message import Delivery, StartGate
 from django_pgbus.queues.requirements import UNBOUND_RULES
 from django_pgbus.tasks import tracing
 from django_pgbus.tasks.execution import awaiting, backoff, outcomes, reporting, scope, threads, wrapping
@@ -235,6 +235,8 @@ class Executor:
 
     def _attempt(self, run: JobRun) -> tuple[Any, str] | Outcome:
         """Call a sync function. Return its value and the value's JSON, or the outcome of a transactional job."""
+        if run.delivery.start is not None:
+            _wait_for_token(run.call, run.delivery.start)
         if run.runnable.policy.transactional:
             return self._run_transactional(run)
         value = self._call(run)
@@ -262,6 +264,8 @@ class Executor:
         runnable.enter(call)
         try:
             await asend_safely(runnable.asend_started(call))
+            if run.delivery.start is not None:
+                await _await_token(call, run.delivery.start)
             value = await self._acall(run)
             if run.delivery.discard and (run.delivery.cancel_seen or caught_cancellation()):
                 raise JobCancelled
@@ -540,6 +544,41 @@ class Executor:
             "attempt": run.delivery.attempts,
             **for_error_entry(run.delivery.payload),
         }
+
+
+def _wait_for_token(call: Call, gate: StartGate) -> None:
+    """
+    Return at a moment at which the job's rate limit lets it start, or else snooze the job.
+
+    This comes after the signals and the middleware, whose duration would otherwise move the start.
+    """
+    while (wait := gate.spend()) != 0:
+        if wait is not None:
+            time.sleep(wait)
+        elif not gate.reserve():
+            raise Snooze(0)
+        _require_runnable(call)
+    call.began = time.monotonic()
+
+
+async def _await_token(call: Call, gate: StartGate) -> None:
+    """See _wait_for_token()."""
+    while (wait := gate.spend()) != 0:
+        if wait is not None:
+            await asyncio.sleep(wait)
+        elif not await await_uncancelled(sync_to_async(gate.reserve)()):
+            raise Snooze(0)
+        _require_runnable(call)
+
+
+def _require_runnable(call: Call) -> None:
+    """Raise if the job was cancelled, lost its lease or expired while it waited for a token."""
+    if call.delivery.may_be_taken_over(time.monotonic()):
+        raise TaskSuperseded("The job lost its lease while it waited for its rate limit.")
+    if call.delivery.discard:
+        raise JobCancelled
+    if outcomes.expires_within(call, 0.0):
+        raise Snooze(0)
 
 
 def _omitted(error: BaseException) -> str:

@@ -39,21 +39,19 @@ class Superseded(BareOutcome):
 
 
 class Requeued(BareOutcome):
-    """The run was stopped by a shutdown, or started too late for its rate limit. It does not count as an attempt."""
+    """The run was stopped by a shutdown. It does not count as an attempt."""
 
 
 Outcome = StoredOutcome | Requeued | Committed | Superseded
 
 
-def outcome_if_skipped(delivery: Delivery) -> Superseded | Cancelled | Requeued | None:
+def outcome_if_skipped(delivery: Delivery) -> Superseded | Cancelled | None:
     """Return an outcome if the job lost its lease or was cancelled while it waited to start, otherwise None."""
     # The lease may have expired unnoticed, for example while this process was suspended.
     if delivery.may_be_taken_over(time.monotonic()):
         return Superseded(delivery=delivery, ran_for=0.0)
     if delivery.discard:
         return Cancelled(delivery=delivery, ran_for=0.0)
-    if delivery.start is not None and time.monotonic() > delivery.start.latest:
-        return Requeued(delivery=delivery, ran_for=0.0)  # Starting this late could exceed the job's rate limit.
     return None
 
 

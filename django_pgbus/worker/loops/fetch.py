@@ -19,8 +19,11 @@ from uuid import UUID
 from django_pgbus import signals
 from django_pgbus.events import claims
 from django_pgbus.events.subscriptions import SubscriptionWriter
-from django_pgbus.jobs import claim, recover
-from django_pgbus.limits.rate.starts import PacedJobs
+from django_pgbus.jobs import claim, constraints, recover
+from django_pgbus.limits.rate import pacing
+from django_pgbus.limits.rate.backlog import Backlog, Scanner
+from django_pgbus.limits.rate.policy import BoundRate
+from django_pgbus.limits.rate.starts import PacedJobs, switch_interval
 from django_pgbus.postgres.listen import Calm
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import is_connection_loss
@@ -40,6 +43,9 @@ MAX_JOBS_PER_CLAIM: Final = 200
 POLL_AFTER_MOVE_SECONDS: Final = 0.05  # after delayed jobs have become ready, poll the database again this soon
 CONTENDED_RETRY_SECONDS: Final = 0.25  # between retries for a job that needs a row locked by another transaction
 STALL_CHECK_SECONDS: Final = 0.005  # seconds between checks for claimed jobs that wait for a thread behind a long job
+RATE_CHECK_SECONDS: Final = 0.01  # between checks for free capacity while a rate-limited job could start
+PACING_SECONDS: Final = 1.5  # threads switch faster from this long before a rate-limited job is claimed
+BURST_WAITS_SECONDS: Final = 0.25  # a process is not idle if it can claim a rate-limited job this soon
 
 
 class FetchLoop(ConnectedLoop):
@@ -90,6 +96,10 @@ class FetchLoop(ConnectedLoop):
         self._parked_keys: dict[QueueGroup, list[str]] = {}
         self._is_turn_of_parked = False
         self._paced = PacedJobs(self.on_capacity)
+        self._backlogs = {group: Backlog(group.spec.rank) for group in queue_groups}
+        self._passed_over: dict[QueueGroup, dict[Level, int]] = {}  # the ready jobs that last preceded waiting ones
+        self._rates = Scanner(self._backlogs.values())
+        self._last_held_at = time.monotonic()  # the last poll at which this process had claimed jobs
         self.may_claim = True  # False while heartbeats are failing
         self.drained = False
         self._found_nothing = False  # the last poll found no claimed, ready or due job
@@ -111,6 +121,10 @@ class FetchLoop(ConnectedLoop):
     def is_claiming(self) -> bool:
         """Return whether this process accepts more jobs."""
         return self.may_claim and not self._draining
+
+    def is_pacing(self, group: QueueGroup) -> bool:
+        """Return whether a rate-limited job needs the next free thread of `group`."""
+        return self._backlogs[group].has_due or self._paced.count(group) >= max(1, group.free_threads())
 
     def floors(self, group: QueueGroup) -> dict[Level, int]:
         """Return the levels that `group` claims from, each with the position above which the next claim will look."""
@@ -178,21 +192,24 @@ class FetchLoop(ConnectedLoop):
     def _round(self) -> float:
         if self._draining:
             if not self.drained:
+                switch_interval.shorten(self, wanted=False)
                 # Empty the timer that holds rate-limited jobs first, or it could refill the pools after they are emptied.
                 self._to_requeue += self._paced.take()
                 self._next_requeue = 0.0
                 self._requeue([delivery for group in self._groups for delivery in group.threads.take_back()])
                 self._requeue(self._contended.take())
+                self._paced.give_back()
                 self.drained = True
-            self._requeue(())
-            return CONTENDED_RETRY_SECONDS if self._to_requeue else 3600.0
+            self._requeue(self._paced.take_refused())
+            self._paced.give_back()
+            return CONTENDED_RETRY_SECONDS if self._to_requeue or self._paced.unspent else 3600.0
         self._subscriptions.write_if_due()
         if not self._groups:  # This process only consumes streams.
             self._found_nothing = True
             return max(0.0, self._subscriptions.due_at - time.monotonic())
-        self._requeue(())  # Retry jobs that a lost connection or a row lock kept from being requeued.
+        # This also retries the jobs that a lost connection or a row lock kept from being requeued.
+        self._requeue(self._paced.take_refused())
         self._read_notifications()
-        self._paced.release_if_due()
         if time.monotonic() >= self._next_due:
             self._move_due()
         for group in self._groups:
@@ -203,22 +220,28 @@ class FetchLoop(ConnectedLoop):
         # the last poll failed (for example on a locked table that claims do not need), claim first instead.
         if not self._poll_failed:
             self._poll_if_due()
+        if self._paced.give_back():
+            self._rates.on_parked()
+        self._rates.read_if_due()
+        is_pacing = bool(self._paced.purses) or self._next_waiting() < time.monotonic() + PACING_SECONDS
+        switch_interval.shorten(self, wanted=is_pacing)
         self._waits_for_completer = self._completer_is_behind()
         may_claim = self.may_claim and not self._waits_for_completer
-        if self._notified.take_due_recheck():
+        if self._notified.take_due_recheck() or any(map(self._room_for_waiting, self._groups)):
             self._may_have_work = True
         if may_claim and (self._may_have_work or self._fast_poll.is_open or self._notified.pending) and self._claim():
             return 0.0
         if self._poll_failed and self._poll_if_due():
             return 0.0
         now = time.monotonic()
-        next_at = min(self._next_poll, self._next_due, self._paced.next_release, self._notified.next_recheck)
+        next_rate = min(self._rates.next_due(), self._next_waiting() or now + RATE_CHECK_SECONDS)
+        next_at = min(self._next_poll, self._next_due, next_rate, self._notified.next_recheck)
         wait = max(0.0, min(next_at - now, retry_in))
         if self._fast_poll.is_open and may_claim:
             if not self._fast_poll.is_busy:
-                return max(0.0, min(self._fast_poll.pause, self._paced.next_release - now))
+                return max(0.0, min(self._fast_poll.pause, next_rate - now))
             wait = min(wait, self._fast_poll.pause)
-        if self._to_requeue:
+        if self._to_requeue or self._paced.unspent:
             wait = min(wait, CONTENDED_RETRY_SECONDS)
         stalled = [group.wake_if_stalled() for group in self._groups]
         return min(wait, STALL_CHECK_SECONDS) if any(stalled) else wait
@@ -232,9 +255,10 @@ class FetchLoop(ConnectedLoop):
                     if queue is None or self._serves(queue):
                         self._next_due = min(self._next_due, time.monotonic() + seconds)
                 case ["rate"]:
-                    self._paced.release_in(0.0)
+                    self._rates.on_parked()
                 case ["queue", str()] | ["look"]:
                     self._claimer.rescan_soon()
+                    self._rates.scan_soon()
                     self._next_poll = 0.0
 
     def _on_ready(self, level: Level, position: int, *, calm: bool) -> None:
@@ -278,6 +302,8 @@ class FetchLoop(ConnectedLoop):
             else:
                 suspects_wait |= bool(group.suspects)
             limit = min(capacity, MAX_JOBS_PER_CLAIM)
+            if room := self._room_for_waiting(group):
+                limit = max(0, limit - self._take_waiting(group, room))
             if limit > 0 and self._parked_keys.get(group):
                 full = True
                 if self._is_turn_of_parked:
@@ -296,6 +322,39 @@ class FetchLoop(ConnectedLoop):
     def _reserved(self, group: QueueGroup) -> int:
         """Return the number of jobs that were claimed for `group` and have not been passed to it yet."""
         return self._contended.count(group) + self._paced.count(group)
+
+    def _next_waiting(self) -> float:
+        """Return the monotonic time from which a job that waits for a rate limit can be claimed, or 0 if one can be now."""
+        return min(backlog.next_due() for backlog in self._backlogs.values())
+
+    def _room_for_waiting(self, group: QueueGroup) -> int:
+        """Return how many jobs that wait for a rate limit to claim now. Younger jobs in the buffer do not keep them out."""
+        backlog = self._backlogs[group]
+        if backlog.next_due():
+            return 0
+        buffered, places = group.threads.overtakable()
+        room = max(group.capacity(), places if buffered and backlog.precedes(buffered) else 0)
+        return min(max(0, room - self._reserved(group)), MAX_JOBS_PER_CLAIM)
+
+    def _take_waiting(self, group: QueueGroup, limit: int) -> int:
+        """Claim the jobs whose rate limit lets them start and that precede the group's ready jobs. Return their number."""
+        backlog, floors = self._backlogs[group], self._claimer.floors
+        levels = [level for level, paused in self._levels.items() if not (paused or level.suspect)]
+        queued = pacing.first_queued(
+            {level: floors.get(level, Floor()).floor for level in levels if group.spec.serves(level.queue)}
+        )
+        if not (chosen := backlog.choose(limit, queued, self._paused)):
+            # If the ready jobs are the same as last time, another transaction has locked them, so do not wait for them.
+            are_locked, self._passed_over[group] = queued == self._passed_over.get(group), queued
+            are_locked &= group.capacity() > self._reserved(group)
+            if not (are_locked and (chosen := backlog.choose(limit, {}, self._paused))):
+                return 0
+        claimed, _ = self._receive(group, lambda: pacing.claim_waiting(chosen, limit, self._worker, self._plan.lease))
+        keys = {head.key for head in chosen}
+        self._rates.update(pacing.heads(list(keys)))
+        if not claimed:
+            backlog.postpone(keys)
+        return claimed
 
     def _take_parked(self, group: QueueGroup, limit: int) -> None:
         """Claim jobs that an older worker could not run. They skip their queue, where that worker would find them again."""
@@ -317,9 +376,14 @@ class FetchLoop(ConnectedLoop):
         self, group: QueueGroup, levels: list[Level], limit: int, claimer: Claimer | None = None
     ) -> tuple[int, list[Delivery]]:
         """Claim up to `limit` jobs. Return the number claimed, and the jobs that were passed to the queue group."""
+        line = claimer or self._claimer
+        return self._receive(group, lambda: claim.claim(line, levels, limit, self._worker, self._plan.lease))
+
+    def _receive(self, group: QueueGroup, run_claim: Callable[[], list[Delivery]]) -> tuple[int, list[Delivery]]:
+        """Run a claim, and pass its jobs to the queue group. The result is that of `_take()`."""
         self._claim_in_progress = True
         try:
-            deliveries = claim.claim(claimer or self._claimer, levels, limit, self._worker, self._plan.lease)
+            deliveries = run_claim()
         except BaseException:
             self._in_doubt_until = time.monotonic() + self._plan.lease
             raise
@@ -346,7 +410,9 @@ class FetchLoop(ConnectedLoop):
         except BaseException:  # A signal receiver may even raise SystemExit.
             self._to_requeue.extend(deliveries)  # Requeue all, as it is unknown which slots and keys they hold.
             raise
-        self._paced.on_parked(picked.parked)
+        if any(constraints.readable(one.constraints).get(BoundRate) for one in picked.parked):
+            self._rates.on_parked()
+        self._paced.forgo((*picked.gone, *picked.contested))
         dropped = picked.gone
         self._reporter.ended(self._held.drop(dropped))
         self._contended.add(group, picked.contested)
@@ -424,7 +490,7 @@ class FetchLoop(ConnectedLoop):
             self._next_poll = now
             self._claimer.rescan_soon()
         self._next_due = now + min(polled.due_in.values(), default=float("inf"))
-        self._paced.release_in(polled.release_in)
+        self._rates.on_poll(any_waiting=polled.rates_awaited)
         if polled.expired_leases and (released := recover.requeue_expired(polled.expired_leases, self._plan.lease)):
             signals.leases_released.send_robust(sender=type(self), count=len(released))
             self._suspects.waiting = True
@@ -436,6 +502,12 @@ class FetchLoop(ConnectedLoop):
                 for group in self._groups
             }
         nothing = not (changed or any(self._parked_keys.values())) and self._nothing_in(polled) and self._next_due > now
+        if not nothing_held:
+            self._last_held_at = began
+        elif nothing and self._plan.burst and not self._rates.is_complete(self._last_held_at):
+            self._rates.scan_soon()
+            nothing = False
+        nothing &= self._next_waiting() > now + BURST_WAITS_SECONDS and not self._paced.unspent
         # Two more conditions apply before concluding that no work is left. This poll must have searched the queue
         # positions that claims no longer scan (`looked`), since nothing else finds jobs there. And if the database's
         # reply to a claim was lost, any leases that the claim took must have expired.
@@ -482,9 +554,14 @@ class FetchLoop(ConnectedLoop):
         self._to_requeue.extend(deliveries)
         if not self._to_requeue or (not deliveries and time.monotonic() < self._next_requeue):
             return
-        returned, contested = recover.requeue_uncontested(self._to_requeue)
+        self._paced.forgo(self._to_requeue)
+        # A rate-limited job is parked instead, because it would lose its place at the end of its queue.
+        if waiting := pacing.park_again([one for one in self._to_requeue if one.start is not None]):
+            self._rates.on_parked()
+        others = [one for one in self._to_requeue if one not in waiting]
+        returned, contested = recover.requeue_uncontested(others) if others else ([], [])
         back, self._to_requeue = set(self._to_requeue).difference(contested), contested
         self._next_requeue = time.monotonic() + CONTENDED_RETRY_SECONDS if contested else 0.0
         if back:
             self._reporter.ended(self._held.drop(back))
-            signals.jobs_handed_back.send_robust(sender=type(self), count=len(returned))
+            signals.jobs_handed_back.send_robust(sender=type(self), count=len(returned) + len(waiting))

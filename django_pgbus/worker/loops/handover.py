@@ -64,7 +64,7 @@ class Handover:
         written: dict[int, bool] = {}
         for group, successes in by_group.items():
             has_room = self._fetch_loop.is_claiming and len(successes) <= group.free_threads()
-            floors = self._fetch_loop.floors(group) if has_room else {}
+            floors = self._fetch_loop.floors(group) if has_room and not self._fetch_loop.is_pacing(group) else {}
             offer = handing_over.Offer(self._worker, self._lease, floors, partial(self._start, group))
             try:
                 written |= handing_over.complete(successes, now, offer)

@@ -8,7 +8,6 @@ from collections.abc import Callable
 from itertools import groupby
 from typing import Any, Final
 
-from django_pgbus.limits.rate.starts import replace_missed_token
 from django_pgbus.queues.message import Delivery, Level
 from django_pgbus.tasks.execution.executor import START_RETRY_SECONDS, Executor, JobRun, Outcome
 from django_pgbus.tasks.execution.runnable import known
@@ -201,8 +200,9 @@ class QueueGroup:
     # --- called in the pools' threads -------------------------------------------------------------------
 
     def _run(self, delivery: Delivery) -> None:
-        if delivery.start is not None:
-            replace_missed_token(delivery)
+        if delivery.start is not None and not delivery.start.reserve():
+            delivery.start.refuse()
+            return
         run = self._prepare(delivery)
         if run is not None:
             self._ended(run.sync())
@@ -243,6 +243,8 @@ class QueueGroup:
         self._average_seconds += ((ran_for - self._average_seconds) * AVERAGE_WEIGHT) if self._measured else ran_for
         self._measured = True
         outcome.delivery.ended = True
+        if outcome.delivery.start is not None:
+            outcome.delivery.start.close()
         self._on_outcome(outcome)
         if outcome.delivery.level.suspect:
             # This job was a suspect (it was running during an earlier crash). Suspects run one at a time, so the next

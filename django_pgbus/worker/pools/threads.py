@@ -11,6 +11,7 @@ to lose theirs.
 
 from __future__ import annotations
 
+import contextlib
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable
@@ -51,6 +52,7 @@ class ThreadPool:
         self._on_idle = on_idle
         self._name = name
         self._buffer: deque[Delivery] = deque()
+        self._first: deque[Delivery] = deque()  # the part of the buffer that `put_first()` fills
         self._lock = threading.Lock()
         self._threads = 0
         self._idle: list[SimpleQueue[None]] = []  # a stack with the wake-up queue of each idle thread
@@ -71,13 +73,13 @@ class ThreadPool:
             self._report_start_failure(error)
 
     def put_first(self, delivery: Delivery) -> None:
-        """Buffer a job ahead of all others, and wake a thread for it."""
-        self._buffer.appendleft(delivery)
+        """Buffer a job ahead of those that `put()` has buffered, and wake a thread for it."""
+        self._first.append(delivery)
         self.put(())
 
     def wake_if_stalled(self) -> bool:
         """Wake one more thread if no job has left the buffer since the last call. Return whether the buffer is stalled."""
-        if not self._buffer or self._waking or self.taken != self._taken_at_last_check:
+        if not self.buffered or self._waking or self.taken != self._taken_at_last_check:
             self._taken_at_last_check = self.taken
             return False
         try:
@@ -93,20 +95,34 @@ class ThreadPool:
         back = []
         while True:
             try:
-                back.append(self._buffer.popleft())
+                back.append(self._take())
             except IndexError:
                 return back
+
+    def _take(self) -> Delivery:
+        """Remove and return the next job. Raises IndexError if there is none."""
+        if self._first:
+            with contextlib.suppress(IndexError):  # Another thread was faster.
+                return self._first.popleft()
+        return self._buffer.popleft()
+
+    def overtakable(self) -> tuple[Delivery | None, int]:
+        """Return the next job that `put_first()` would overtake, and how many more jobs may overtake the buffer."""
+        try:
+            return self._buffer[0], len(self._buffer) - len(self._first)
+        except IndexError:
+            return None, 0
 
     @property
     def buffered(self) -> int:
         """Return the number of jobs waiting for a thread."""
-        return len(self._buffer)
+        return len(self._buffer) + len(self._first)
 
     @property
     def unassigned(self) -> int:
         """Return the number of buffered jobs for which no thread has been woken."""
         # Read the buffer first. A thread that takes a job between the two reads then makes the result too high, not too low.
-        return max(0, len(self._buffer) - self._waking)
+        return max(0, self.buffered - self._waking)
 
     @property
     def busy(self) -> int:
@@ -133,7 +149,7 @@ class ThreadPool:
 
     def _work(self, number: int) -> None:
         """Run buffered jobs in this thread. When the buffer is empty, clean up the connections and sleep until woken."""
-        take, run, set_running = self._buffer.popleft, self._run, self._set_running
+        take, run, set_running = self._take, self._run, self._set_running
         job_context = adopt_thread()
         wake_up: SimpleQueue[None] = SimpleQueue()
         self._note_awake()
@@ -143,7 +159,7 @@ class ThreadPool:
             except IndexError:
                 _clean_up(idle=True)
                 with self._lock:
-                    if self._buffer:  # A job arrived during the cleanup.
+                    if self.buffered:  # A job arrived during the cleanup.
                         continue
                     self._idle.append(wake_up)
                     all_idle = not self.busy
