@@ -91,8 +91,13 @@ def complete_transactional(success: Success) -> bool:
     run = success.delivery
 
     def write(ordered: Sequence[Success]) -> dict[int, bool]:
+        # All parameters are strings, because psycopg sets up a converter for each type on every new cursor.
         ((archived,),) = sql.SUCCEED_ONE.tuples(
-            id=run.id, delivery=run.delivery, claimed_at=run.claimed_at, result=success.result, ran_for=success.ran_for
+            id=str(run.id),
+            delivery=str(run.delivery),
+            claimed_at=str(run.claimed_at),
+            result=success.result,
+            ran_for=f"{success.ran_for:.6f}",
         )
         return {run.id: False} if archived else {}
 
