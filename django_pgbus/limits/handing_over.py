@@ -41,6 +41,13 @@ class Offer(NamedTuple):
     start: Callable[[list[Delivery]], None]
 
 
+class Completed(NamedTuple):
+    """The result of `complete()`: what `end.complete` returns, and whether any job was waiting for one of the slots."""
+
+    written: dict[int, bool]
+    was_awaited: bool
+
+
 def limit_to_hand_over(run: Delivery) -> BoundLimit | None:
     """Return the job's stored concurrency limit if `complete()` can store the job's success, and otherwise None."""
     if run.constraints is None or run.next_link is not None or run.has_compensations:
@@ -49,7 +56,7 @@ def limit_to_hand_over(run: Delivery) -> BoundLimit | None:
     return bound.get(BoundLimit) if len(bound.rules) == 1 and not bound.requires else None
 
 
-def complete(outcomes: Sequence[Success], now: float, offer: Offer) -> dict[int, bool]:
+def complete(outcomes: Sequence[Success], now: float, offer: Offer) -> Completed:
     """
     Archive jobs that ran successfully, as `end.complete` does, and pass their slots to the next parked jobs.
 
@@ -69,18 +76,18 @@ def complete(outcomes: Sequence[Success], now: float, offer: Offer) -> dict[int,
         ended = (EndedJob.from_outcome(one, "succeeded") for one in members if one.delivery.id in written)
         return rows, written, end.end(replace(job, constrained=False) for job in ended)
 
-    rows, written, afterwards = (atomically if members else retrying)(transition)
+    rows, written, afterwards = atomically(transition) if members else retrying(transition)
     if leased := [_delivery(row, began, offer.lease) for row in rows if row.kind == "leased"]:
         offer.start(sorted(leased, key=lambda delivery: delivery.position))
     if ready := [row for row in rows if row.kind == "ready"]:
         notify_ready(ready)
     if leased or ready:
         signals.jobs_promoted.send_robust(sender=None, count=len(leased) + len(ready))
-    if freed := {row.key for row in rows if row.kind == "freed"}:
+    if freed := {row.key for row in rows if row.kind in ("freed", "awaited")}:
         promote_parked_after_commit(freed)
     for function in afterwards:
         function()
-    return dict.fromkeys(written, False)
+    return Completed(dict.fromkeys(written, False), any(row.kind not in ("archived", "freed") for row in rows))
 
 
 def leased_to(worker: UUID, keys: Collection[str]) -> list[Token]:

@@ -154,7 +154,8 @@ POINT_TO_SEMAPHORE = Statement(
 #
 # `here` has a row if the chosen jobs are leased to the worker: they belong to its levels, where no other job is ready.
 #
-# `kind` is 'archived' for a finished job, 'freed' for a slot that was deleted, and 'leased' or 'ready' for a chosen job.
+# `kind` is 'archived' for a finished job, and 'leased' or 'ready' for a chosen job. For a deleted slot, it is 'awaited' if a
+# job is parked for the key, and otherwise 'freed'.
 HAND_OVER = Statement(
     sql=f"""
     WITH done AS ({DELETE_SUCCEEDED}), archived AS ({ARCHIVE_SUCCEEDED}), mine AS (
@@ -253,7 +254,14 @@ HAND_OVER = Statement(
     UNION ALL
     SELECT 'archived', id{", NULL" * 15} FROM done
     UNION ALL
-    SELECT 'freed', NULL, key{", NULL" * 14} FROM freed
+    SELECT CASE WHEN EXISTS (
+               SELECT
+               FROM pgbus_blocked_executions
+               WHERE waits_for = 'semaphore' AND key = freed.key AND due_at IS NULL
+               OFFSET 0
+           ) THEN 'awaited' ELSE 'freed' END,
+           NULL, key{", NULL" * 14}
+    FROM freed
     """,
     locks=("messages", "semaphore_slots", "blocked_executions"),
 )

@@ -3,18 +3,27 @@
 from __future__ import annotations
 
 import threading
+import time
+import uuid
+from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 from django.db import OperationalError
 
 from django_pgbus import Batch, limits_concurrency, task
 from django_pgbus.jobs import claim
+from django_pgbus.jobs.outcomes import Success
 from django_pgbus.limits import handing_over, sql
 from django_pgbus.models import Archived, Message, Slot
+from django_pgbus.queues.message import Level
+from django_pgbus.worker.loops.handover import Handover
+from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.shutdown import ShutdownStage
-from tests.limits.constrained import parked, slots
+from tests.limits.constrained import one, one_or_error, parked, run, slots, two
 from tests.queueing import COMMITTED
-from tests.running import a_worker, run_burst
+from tests.races.guards import started
+from tests.running import a_plan, a_worker, run_burst
 from tests.sessions import until
 
 pytestmark = COMMITTED
@@ -113,3 +122,42 @@ def test_a_job_that_is_handed_over_during_a_shutdown_is_requeued(monkeypatch):
     assert (RAN, parked()) == ([0], ids[2:])
     assert list(Message.objects.values_list("id", "leased_until", "attempts")) == [(ids[1], None, 0)]
     assert list(Slot.objects.values_list("message_id", "leased_until")) == [(ids[1], None)]
+
+
+def a_handover(*, busy=0, buffered=0):
+    """Return a `Handover` whose one queue group has four threads and runs jobs of 10 ms, and that group."""
+    group = QueueGroup(a_plan().queue_groups[0], *[mock.Mock()] * 4, "test")
+    group.threads = SimpleNamespace(busy=busy, buffered=buffered, unassigned=buffered)
+    group._measured, group._average_seconds = True, 0.01
+    fetch_loop = mock.Mock(is_pacing=lambda group: False, floors=lambda group: {Level("default", 0): 0})
+    others = dict.fromkeys(["held", "reporter", "stop_run", "on_outcome"], mock.Mock(add=lambda deliveries: []))
+    group.put = mock.Mock()
+    return Handover(worker=uuid.uuid4(), lease=30.0, groups=[group], fetch_loop=fetch_loop, **others), group
+
+
+def success(run):
+    return Success(delivery=run, result="null", ran_for=0.01, ended=time.monotonic())
+
+
+@pytest.mark.parametrize(("busy", "buffered", "kept"), [(3, 0, 8), (4, 4, 6), (4, 40, 0)])
+def test_a_process_without_a_free_thread_shares_jobs_with_others(busy, buffered, kept):
+    handover, group = a_handover(busy=busy, buffered=buffered)
+    enqueue_serial(9)
+    current = run()
+    for _ in range(8):
+        handover.complete([success(current)], time.monotonic())
+        current = run() if Message.objects.get().leased_until is None else group.put.call_args.args[0][0]
+    assert group.put.call_count == kept
+
+
+@pytest.mark.parametrize(("buffered", "patience"), [(0, 0.0), (8, 0.01)])
+def test_outcomes_are_hurried_once_a_job_has_waited_for_a_slot(buffered, patience):
+    handover, _ = a_handover(buffered=buffered)
+    alone, roomy, strict = (success(started(*job)) for job in ((one, "a"), (two, "b"), (one_or_error, "c")))
+    assert [handover.patience(outcome) for outcome in (alone, roomy, strict)] == [None, float("inf"), None]
+    handover.complete([strict], time.monotonic())
+    assert handover.patience(roomy) == float("inf")
+    for _ in range(2):
+        two.enqueue("b")
+    handover.complete([roomy], time.monotonic())
+    assert handover.patience(alone) == pytest.approx(patience)

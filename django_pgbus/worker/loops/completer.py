@@ -69,15 +69,22 @@ class Completer(ConnectedLoop):
         """Queue an outcome for writing. Thread-safe."""
         self._outcomes.append(outcome)
         now = time.monotonic()
-        is_busy = now < self._written_at + QUIET_SECONDS and not self.prompt
-        due = now + (LONG_COLLECT_SECONDS if is_busy and _can_wait(outcome) else COLLECT_SECONDS)
-        if outcome.delivery.constraints is not None and self.handover and self.handover.is_urgent(outcome):
-            due = 0.0
+        delay = self._delay_for(outcome, now)
+        due = now + delay if delay else 0.0
         if due < self._due:
             self._due = due
             self.wake()
         elif len(self._outcomes) == WRITE_AT_ONCE_OUTCOMES:
             self.wake()
+
+    def _delay_for(self, outcome: Outcome, now: float) -> float:
+        """Return for how many seconds to collect other outcomes before this one is written."""
+        patience = LONG_COLLECT_SECONDS
+        if outcome.delivery.constraints is not None:
+            known = self.handover.patience(outcome) if self.handover else None
+            patience = COLLECT_SECONDS if known is None else known
+        is_busy = now < self._written_at + QUIET_SECONDS and not self.prompt
+        return min(patience, LONG_COLLECT_SECONDS if is_busy and _can_wait(outcome) else COLLECT_SECONDS)
 
     def __len__(self) -> int:
         return len(self._outcomes)
@@ -269,12 +276,11 @@ class Completer(ConnectedLoop):
 
 
 def _can_wait(outcome: Outcome) -> bool:
-    """Return whether this is the success of a short job that no other job, batch or cancel request is waiting for."""
+    """Return whether this is the success of a short job that no link, batch or cancel request is waiting for."""
     delivery = outcome.delivery
     return (
         type(outcome) in (Success, Committed)
         and outcome.ran_for < LONG_COLLECT_SECONDS
-        and delivery.constraints is None
         and delivery.batch is None
         and delivery.next_link is None
         and not (delivery.discard or delivery.level.suspect)

@@ -1,15 +1,17 @@
 """
 Decide whether this process runs the jobs that inherit the concurrency slots of its finished jobs, and start them.
 
-The process offers to run them only if it has free threads for them. They then cannot wait here while another process is
-idle. `limits/handing_over.py` has the transition.
+The process offers to run them if it has free threads for them, and usually also if they fit into its buffer.
+`limits/handing_over.py` has the transition.
 """
 
 from __future__ import annotations
 
+import time
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import Final
 from uuid import UUID
 
 from django_pgbus.jobs import recover
@@ -21,6 +23,12 @@ from django_pgbus.tasks.execution.executor import Outcome, Requeued
 from django_pgbus.worker.loops.fetch import FetchLoop
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.reports import Reporter
+
+# If jobs would have to wait for a thread here, every nth write sends them through their queue instead. Otherwise a busy
+# process could keep all slots while another one is idle.
+SHARE_EVERY: Final = 4
+# For this long after a job was found waiting for a slot, others are expected to wait too.
+AWAITED_SECONDS: Final = 10.0
 
 
 class Handover:
@@ -46,15 +54,23 @@ class Handover:
         self._reporter = reporter
         self._stop_run = stop_run
         self._on_outcome = on_outcome
+        self._awaited_until = float("-inf")
+        self._writes_while_busy = 0
         self._keys_in_doubt: set[str] = set()  # the concurrency keys of writes that failed, but may have committed
 
     def applies_to(self, outcome: Outcome) -> bool:
         """Return whether `complete()` can store this outcome."""
         return type(outcome) is Success and handing_over.limit_to_hand_over(outcome.delivery) is not None
 
-    def is_urgent(self, outcome: Outcome) -> bool:
-        """Return whether to store this outcome at once, because its thread may have nothing to do until then."""
-        return self.applies_to(outcome) and not self._group_of(outcome.delivery).threads.buffered
+    def patience(self, outcome: Outcome) -> float | None:
+        """Return how many seconds this outcome can wait to be stored without idling a thread, or None if unknown."""
+        run = outcome.delivery
+        if type(outcome) is not Success or (limit := handing_over.limit_to_hand_over(run)) is None:
+            return None
+        if time.monotonic() < self._awaited_until:
+            return self._group_of(run).buffered_seconds() / 2
+        # No job has waited lately. Holding the slot for longer must not fill the key at once, or get a new job rejected.
+        return float("inf") if limit.to > 1 and limit.on_conflict == "block" else None
 
     def complete(self, outcomes: Sequence[Success], now: float) -> dict[int, bool]:
         """Store the successes as `end.complete` does, with one statement for each queue group."""
@@ -63,15 +79,17 @@ class Handover:
             by_group[self._group_of(outcome.delivery)].append(outcome)
         written: dict[int, bool] = {}
         for group, successes in by_group.items():
-            has_room = self._fetch_loop.is_claiming and len(successes) <= group.free_threads()
-            floors = self._fetch_loop.floors(group) if has_room and not self._fetch_loop.is_pacing(group) else {}
+            floors = self._fetch_loop.floors(group) if self._accepts(group, len(successes)) else {}
             offer = handing_over.Offer(self._worker, self._lease, floors, partial(self._start, group))
             try:
-                written |= handing_over.complete(successes, now, offer)
+                completed = handing_over.complete(successes, now, offer)
             except BaseException:
                 limits = (handing_over.limit_to_hand_over(one.delivery) for one in successes)
                 self._keys_in_doubt.update(limit.key for limit in limits if limit)
                 raise
+            written |= completed.written
+            if completed.was_awaited:
+                self._awaited_until = now + AWAITED_SECONDS
         return written
 
     def requeue_unknown(self) -> None:
@@ -85,11 +103,20 @@ class Handover:
             recover.requeue(set(handing_over.leased_to(self._worker, self._keys_in_doubt)) - known)
             self._keys_in_doubt.clear()
 
+    def _accepts(self, group: QueueGroup, count: int) -> bool:
+        """Return whether to offer to run `count` more jobs in this queue group."""
+        if not self._fetch_loop.is_claiming or self._fetch_loop.is_pacing(group) or count > group.room():
+            return False
+        if count <= group.free_threads():
+            return True
+        self._writes_while_busy += 1
+        return self._writes_while_busy % SHARE_EVERY != 0
+
     def _group_of(self, delivery: Delivery) -> QueueGroup:
         """Return the queue group that is best placed to run more jobs of this job's queue."""
         if len(self._groups) == 1:
             return self._groups[0]
-        return max(self._groups, key=lambda group: (group.spec.serves(delivery.queue), group.free_threads()))
+        return max(self._groups, key=lambda group: (group.spec.serves(delivery.queue), group.room()))
 
     def _start(self, group: QueueGroup, deliveries: list[Delivery]) -> None:
         for older in self._held.add(deliveries):

@@ -118,11 +118,17 @@ class QueueGroup:
             self._wants_more = False
         return max(0, capacity)
 
+    def room(self) -> int:
+        """Return how many more jobs this group can take. Unlike `capacity()`, this may be called in any thread."""
+        return 0 if time.monotonic() < self._backoff_until else self._current_capacity()
+
     def free_threads(self) -> int:
         """Return how many more jobs could start at once. Any thread may call this."""
-        if time.monotonic() < self._backoff_until:
-            return 0
-        return min(self._current_capacity(), self.spec.threads - self.threads.busy - self.threads.unassigned)
+        return min(self.room(), self.spec.threads - self.threads.busy - self.threads.unassigned)
+
+    def buffered_seconds(self) -> float:
+        """Return how long the jobs that wait for a thread are expected to keep all threads busy."""
+        return self.threads.unassigned * self._average_seconds / self.spec.threads
 
     def _current_capacity(self) -> int:
         capacity = self.spec.threads - self.threads.busy + self._buffer_size() - self.threads.buffered
