@@ -36,8 +36,14 @@ def limited(began, ended, allowed=1, enqueued=0.0):
     return job("limited", enqueued, began, ended, limited="key", allowed=allowed)
 
 
-def busy(kind="plain", enqueued=-1.0, threads=usage.THREADS):
-    return [job(kind, enqueued, 0.5, 11)] * threads
+def busy(threads=usage.THREADS):
+    return [job("plain", -1, 0.5, 11)] * threads
+
+
+def backlog(enqueued, seconds):
+    """Return jobs that keep all threads busy. The threads take their next jobs at the same moments."""
+    moments = [0.5 + n * seconds for n in range(round(10 / seconds) + 1)]
+    return [job("backlog", enqueued, began, began + seconds) for began in moments] * usage.THREADS
 
 
 def test_nine_in_ten_allowed_starts_must_happen():
@@ -59,8 +65,13 @@ def test_a_thread_that_holds_a_job_until_its_turn_is_free():
 
 
 def test_a_backlog_excuses_a_rate_only_if_it_is_older():
-    assert red(*rated(1), *busy("backlog", enqueued=-1)) == set()
-    assert red(*rated(1), *busy("backlog", enqueued=0.4)) == {"rate-unused"}
+    assert red(*rated(1), *backlog(enqueued=-1, seconds=0.25)) == set()
+    assert red(*rated(1), *backlog(enqueued=0.4, seconds=0.25)) == {"rate-unused"}
+
+
+def test_a_start_is_expected_only_when_a_thread_takes_a_job():
+    assert red(*rated(0.25), *backlog(enqueued=0.4, seconds=0.25)) == set()
+    assert red(*rated(0.25), *backlog(enqueued=0.4, seconds=0.125)) == {"rate-unused"}
 
 
 @pytest.mark.parametrize("jobs", [rated(1), [limited(0, 1), limited(9, 10)]], ids=["rate", "slot"])

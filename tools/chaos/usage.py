@@ -90,13 +90,15 @@ class _Timeline:
         found = {}
         for kind in JUDGED_RATES:
             waits = [self._wait(id) for id, sent in self.records.sent.items() if sent.kind == kind]
-            judged = self._judged(waits, _union([*self.free, *self._overtaken(waits)]))
+            overtaken = [(since, until) for since, until in self._overtaken(waits) if since < until]
+            judged = self._judged(waits, _union([*self.free, *overtaken]))
+            # A thread that ran the backlog was free only when it took its job.
+            chances = sorted([*self.free, *((since, since) for since, _ in overtaken)])
             starts = [run.began for run in self.records.runs if run.kind == kind]
             found[kind] = RateUse(
                 seconds=_seconds(judged),
                 starts=sum(since <= start <= until for since, until in judged for start in starts),
-                # Rounded down, because a span may begin just after a start.
-                allowed=sum((until - since) * RATES[kind].to // PER for since, until in judged),
+                allowed=sum(_possible_starts(span, chances, PER / RATES[kind].to) for span in judged),
             )
         return found
 
@@ -179,6 +181,15 @@ class _Timeline:
         for fault in self.records.faults:
             if fault.name not in KILLS and not (fault.name == "pause" and fault.detail != "default"):
                 yield fault.after, fault.before + RECOVERY
+
+
+def _possible_starts(span: Span, chances: list[Span], spacing: timedelta) -> int:
+    """Count the starts of a limiter that takes every chance, if its previous start was at the beginning of the span."""
+    count, due = 0, span[0] + spacing
+    for since, until in chances:
+        while (start := max(due, since)) <= min(until, span[1]):
+            count, due = count + 1, start + spacing
+    return count
 
 
 def _leases(moves: list[Move]) -> Iterator[tuple[Move, Move]]:
