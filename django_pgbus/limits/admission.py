@@ -263,7 +263,10 @@ def _promote_new(jobs: Collection[_NewlyParked]) -> None:
     """Promote the jobs that a transaction has parked, as far as slots are free. Call this after its commit."""
     if len(jobs) == 1 and in_autocommit():
         [job] = jobs
-        if row := _take_free_slot(sql.PROMOTE_NEW, job.limit, id=job.id, queue=job.queue):
+        row = _take_free_slot(sql.PROMOTE_NEW, job.limit, id=job.id, queue=job.queue)
+        if row and row.was_full:
+            return  # The process that frees a slot will find the job.
+        if row and row.id is not None:
             parked.announce([row])
             _promote_skipped([job.limit.key])
             return

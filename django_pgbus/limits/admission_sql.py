@@ -118,14 +118,14 @@ def _free_slot(is_next: str) -> str:
     A locked semaphore is skipped. `lock_timeout` covers the inserts, which cannot skip an uncommitted row.
     """
     return f"""
-    room AS MATERIALIZED (
+    held AS (
+        SELECT ordinal, row_number() OVER (ORDER BY ordinal) AS nth
+        FROM pgbus_semaphore_slots
+        WHERE key = %(key)s::text
+    ), room AS MATERIALIZED (
         SELECT coalesce(min(nth) FILTER (WHERE ordinal <> nth), count(*) + 1) AS ordinal,
                set_config('lock_timeout', %(lock_timeout)s::text, true)
-        FROM (
-            SELECT ordinal, row_number() OVER (ORDER BY ordinal) AS nth
-            FROM pgbus_semaphore_slots
-            WHERE key = %(key)s::text
-        ) AS held
+        FROM held
         HAVING count(*) < %(to)s::int
            AND coalesce(max(ordinal), 0) <= %(to)s::int
            AND {is_next}
@@ -191,7 +191,7 @@ SEND_WITH_SLOT = Statement(
 
 _FIRST_PARKED = f"(SELECT id FROM {_DUE_JOBS_OF_KEY} ORDER BY due_at, priority DESC, id LIMIT 1)"
 
-# Gives a parked job a slot and moves it to its queue, if it is the next job of its key. Otherwise it changes nothing.
+# Gives a parked job a slot and moves it to its queue, if it is the next job of its key. Otherwise `id` is NULL.
 PROMOTE_NEW = Statement(
     sql=f"""
     WITH {_free_slot(f"{_FIRST_PARKED} = %(id)s::bigint")}, mine AS (
@@ -210,11 +210,15 @@ PROMOTE_NEW = Statement(
         DELETE FROM pgbus_blocked_executions AS blocked
         WHERE blocked.id = (SELECT message_id FROM slot)
         RETURNING {job("blocked")}, blocked.suspect
+    ), ready AS (
+        INSERT INTO pgbus_messages ({JOB}, suspect)
+        SELECT {JOB}, suspect
+        FROM gone
+        RETURNING id, queue, priority, suspect, position
     )
-    INSERT INTO pgbus_messages ({JOB}, suspect)
-    SELECT {JOB}, suspect
-    FROM gone
-    RETURNING id, queue, priority, suspect, position
+    SELECT ready.*, (SELECT count(*) FROM held) >= %(to)s::int AS was_full
+    FROM (SELECT) AS always
+    LEFT JOIN ready ON true
     """,
     locks=("semaphores", "blocked_executions"),
 )

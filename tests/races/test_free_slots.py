@@ -102,8 +102,11 @@ def test_a_new_job_does_not_overtake_a_parked_one(atomic):
 @either_way
 @fails_if(in_both(("count(*) < %(to)s::int", "true")))
 def test_a_full_key_parks_the_job(atomic):
-    first, second = send(one, atomic), send(one, atomic)
+    first = send(one, atomic)
+    with CaptureQueriesContext(connection) as sent:
+        second = send(one, atomic)
     assert (slots("a"), parked()) == ({first: 1}, [second])
+    assert len(sent) == (4 if atomic else 2)
 
 
 @either_way
