@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus.jobs import operations
-from django_pgbus.limits.concurrency import slots
+from django_pgbus.limits import acquiring
 from tests.limits.constrained import enqueue, one
 from tests.queueing import COMMITTED, state
 from tests.running import run_burst
@@ -15,14 +15,14 @@ pytestmark = [COMMITTED, pytest.mark.sampled]
 
 
 def refuse(monkeypatch, id, code):
-    real = slots.start_leases
+    real = acquiring._start_with_slot
 
-    def start_leases(ids):
-        if id in ids:
+    def start_with_slot(deliveries):
+        if any(delivery.id == id for delivery in deliveries):
             execute(f"DO $$ BEGIN RAISE SQLSTATE '{code}'; END $$")
-        return real(ids)
+        return real(deliveries)
 
-    monkeypatch.setattr(slots, "start_leases", start_leases)
+    monkeypatch.setattr(acquiring, "_start_with_slot", start_with_slot)
 
 
 @pytest.mark.parametrize("code", ["53200", "53100", "57014", "58030"])
