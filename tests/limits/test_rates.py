@@ -6,6 +6,7 @@ import sys
 import threading
 import time
 import uuid
+from bisect import bisect
 from datetime import timedelta
 from itertools import pairwise
 from types import SimpleNamespace
@@ -139,6 +140,21 @@ def test_a_late_start_and_punctual_ones_keep_to_the_limit(to, per):
     assert per / rate.interval >= 0.97 * to
 
 
+@pytest.mark.parametrize("to", [500, 2000, 20_000])
+def test_no_period_overlaps_more_tokens_than_the_limit_when_a_quiet_key_becomes_busy(to, monkeypatch):
+    monkeypatch.setattr(rate_state, "clock", SimpleNamespace(lead=0.0, monotonic=lambda at: at))
+    rate, given = Rate(to=to, per=1), []
+    state = rate_state.KeyState(
+        key="k", name="", starts=None, period=None, burst=None, next_at=0.0, wake_at=None, released=[], now=0.0
+    )
+    while state.next_at < 2:
+        state.now, state.is_ample = state.next_at - (0.0 if state.next_at < 0.5 else 0.001), False
+        state.adopt("", rate)
+        given += [state.take(rate) for _ in range(20)]
+    earliest, latest = sorted(token.earliest for token in given), sorted(token.latest for token in given)
+    assert 0.9 * to < max(bisect(earliest, end + 1) - ended for ended, end in enumerate(latest)) <= to
+
+
 def test_the_surplus_waits_in_order_unclaimed_and_no_burst_follows_an_outage():
     ids = [enqueue(hourly) for _ in range(4)]
     urgent = enqueue(hourly.using(priority=5))
@@ -166,7 +182,9 @@ def test_burst_is_the_most_that_starts_at_once():
     assert len(start_all()) == 3
 
 
-@fails_if(without_code("self.next_at = max(self.next_at, at) + rate.interval"))
+@fails_if(
+    without_code("self.next_at = max(self.next_at, at) + rate.interval * (LONG_TOKEN_INTERVALS if is_long else 1)")
+)
 def test_tokens_are_one_interval_apart():
     enqueue_many(ten_a_second, [([], {})] * 100)
     times = [delivery.rate_token.at for delivery in claim_waiting(ahead=0.3)]

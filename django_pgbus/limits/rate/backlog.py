@@ -17,7 +17,7 @@ KEYS_PER_PAGE: Final = 500
 SCAN_SECONDS: Final = 1.0  # the least time between two scans of all keys
 MIN_LOOK_SECONDS: Final = 0.02  # the least time between two searches for newly parked jobs
 PAUSE_FACTOR: Final = 10  # after a search, pause for this many times its duration
-RETRY_SECONDS: Final = 0.05  # before a key is tried again that was locked, or gave no job
+RETRY_SECONDS: Final = 0.02  # before a key is tried again that was locked, or gave no job
 NEVER: Final = float("inf")
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Mapping, Sequence
+from functools import cache
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
@@ -91,9 +92,9 @@ def claim_waiting(
         if not (wanted := {head: before for head, before in chosen.items() if head.key in states}):
             return []
         given: dict[int, Token | None] = {}
-        suspects, spent = [], set()
+        suspects, spent, limit_of = [], set(), cache(policy.of_parked)
         for row in _lock_waiting(wanted, states, limit, ahead):
-            state, (name, rate) = states[row.key], policy.of_parked(row.task, row.constraints)
+            state, (name, rate) = states[row.key], limit_of(row.task, row.constraints)
             if row.key in spent or len(given) >= limit:
                 continue
             if rate is not None:

@@ -23,6 +23,9 @@ MAX_PER_SECONDS: Final = 366 * 86400
 ALLOWANCE_SHARE: Final = 0.03
 MIN_ALLOWANCE_SECONDS: Final = 0.03
 MAX_ALLOWANCE_SECONDS: Final = 1.0
+# A high limit lengthens the period further, by up to this share of one second. See `Rate.reserve`.
+RESERVE_SHARE: Final = 0.04
+RESERVE_FROM, RESERVE_FULL_AT = 1000, 5000  # starts a second
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,9 +60,19 @@ class Rate(Rule):
         return min(max(self.seconds * ALLOWANCE_SHARE, MIN_ALLOWANCE_SECONDS), MAX_ALLOWANCE_SECONDS)
 
     @property
+    def reserve(self) -> float:
+        """
+        Return the seconds of each period that are set aside for tokens that stay valid for longer than the allowance.
+
+        Under a high limit, a batch of ordinary tokens would lapse before a process could start its jobs.
+        """
+        share = (self.to / self.seconds - RESERVE_FROM) / (RESERVE_FULL_AT - RESERVE_FROM)
+        return min(max(share, 0.0), 1.0) * RESERVE_SHARE * min(self.seconds, 1.0)
+
+    @property
     def interval(self) -> float:
         """Return the seconds between two consecutive job starts."""
-        return (self.seconds + self.allowance) / self.to
+        return (self.seconds + self.allowance + self.reserve) / self.to
 
     def token_at(self, next_at: float, now: float) -> float:
         """Return the start time for the next job, given the `next_at` timestamp stored for the rate limit key."""

@@ -24,6 +24,9 @@ OLD_WORKER_WAKE_SECONDS: Final = 0.2  # a worker of 0.2.0 moves a job to its que
 USABLE_ALLOWANCE: Final = 0.8
 # A job's token must be due at least this long before the job expires, or it could expire while it is passed to a thread.
 DEADLINE_MARGIN_SECONDS: Final = 0.02
+# While a high limit is not being reached, a token uses this many intervals, and stays valid for this many times
+# `Rate.reserve` longer. All such tokens that are late at one moment then fit into the reserve.
+LONG_TOKEN_INTERVALS: Final = 8
 MAX_CLOCK_DRIFT: Final = 0.0005  # seconds per second, the most that NTP slews a clock
 MAX_KEYS: Final = 200  # the most rate limit keys that one transaction handles
 MAX_EXPIRED: Final = 1000  # the most expired jobs that one transaction handles
@@ -120,12 +123,14 @@ class KeyState:
     wake_at: float | None
     released: list[int]
     now: float
+    is_ample: bool = False  # no token was taken in advance, so the limit is not being reached
 
     def adopt(self, name: str, rate: Rate) -> None:
         """Apply the limit that this process declares, and record the key's display name."""
         if (self.starts, self.period, self.burst) != (rate.to, rate.seconds, rate.burst):
             self.next_at = next_at_under(rate, self)
             self.starts, self.period, self.burst = rate.to, rate.seconds, rate.burst
+        self.is_ample |= self.next_at <= self.now
         self.name, self.next_at = name, min(self.next_at, furthest(rate, self.now))
 
     def has_token(self, rate: Rate, ahead: float = 0.0) -> bool:
@@ -144,11 +149,13 @@ class KeyState:
 
     def take(self, rate: Rate) -> Token:
         """Take the next token."""
-        lead = clock.lead  # A much longer allowance covers this time.
-        at = rate.token_at(self.next_at, self.now + (lead if lead > rate.allowance / 8 else 0.0))
-        self.next_at = max(self.next_at, at) + rate.interval
+        # Workers of 0.2.0, which list jobs in `released`, keep no reserve.
+        is_long = self.is_ample and not self.released and rate.reserve > 0 and self.next_at < self.now + BATCH_SECONDS
+        valid = rate.allowance * USABLE_ALLOWANCE + (rate.reserve * LONG_TOKEN_INTERVALS if is_long else 0.0)
+        at = rate.token_at(self.next_at, self.now + (clock.lead if clock.lead > valid / 4 else 0.0))
+        self.next_at = max(self.next_at, at) + rate.interval * (LONG_TOKEN_INTERVALS if is_long else 1)
         earliest = clock.monotonic(at)
-        return Token(earliest, earliest + rate.allowance * USABLE_ALLOWANCE, at, self.next_at, self.key, rate)
+        return Token(earliest, earliest + valid, at, self.next_at, self.key, rate)
 
     def give_back(self, unspent: Iterable[Token]) -> None:
         """Undo the taking of these tokens, as far as the tokens that were taken after them allow."""

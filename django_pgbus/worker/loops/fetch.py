@@ -44,7 +44,7 @@ POLL_AFTER_MOVE_SECONDS: Final = 0.05  # after delayed jobs have become ready, p
 CONTENDED_RETRY_SECONDS: Final = 0.25  # between retries for a job that needs a row locked by another transaction
 STALL_CHECK_SECONDS: Final = 0.005  # seconds between checks for claimed jobs that wait for a thread behind a long job
 RATE_CHECK_SECONDS: Final = 0.01  # between checks for free capacity while a rate-limited job could start
-PACING_SECONDS: Final = 1.5  # threads switch faster from this long before a rate-limited job is claimed
+PACING_SECONDS: Final = 1.5  # a process prepares for a rate-limited job this long before it can claim it
 BURST_WAITS_SECONDS: Final = 0.25  # a process is not idle if it can claim a rate-limited job this soon
 
 
@@ -122,7 +122,7 @@ class FetchLoop(ConnectedLoop):
         """Return whether this process accepts more jobs."""
         return self.may_claim and not self._draining
 
-    def is_pacing(self, group: QueueGroup) -> bool:
+    def needs_thread(self, group: QueueGroup) -> bool:
         """Return whether a rate-limited job needs the next free thread of `group`."""
         return self._backlogs[group].has_due or self._paced.count(group) >= max(1, group.free_threads())
 
@@ -223,8 +223,9 @@ class FetchLoop(ConnectedLoop):
         if self._paced.give_back():
             self._rates.on_parked()
         self._rates.read_if_due()
-        is_pacing = bool(self._paced.purses) or self._next_waiting() < time.monotonic() + PACING_SECONDS
-        switch_interval.shorten(self, wanted=is_pacing)
+        for group, backlog in self._backlogs.items():
+            group.is_pacing = backlog.next_due() < time.monotonic() + PACING_SECONDS
+        switch_interval.shorten(self, wanted=bool(self._paced.purses) or any(one.is_pacing for one in self._groups))
         self._waits_for_completer = self._completer_is_behind()
         may_claim = self.may_claim and not self._waits_for_completer
         if self._notified.take_due_recheck() or any(map(self._room_for_waiting, self._groups)):
@@ -334,6 +335,8 @@ class FetchLoop(ConnectedLoop):
             return 0
         buffered, places = group.threads.overtakable()
         room = max(group.capacity(), places if buffered and backlog.precedes(buffered) else 0)
+        if group.threads.buffered_first > room:  # The threads have work until a larger claim is possible.
+            return 0
         return min(max(0, room - self._reserved(group)), MAX_JOBS_PER_CLAIM)
 
     def _take_waiting(self, group: QueueGroup, limit: int) -> int:

@@ -105,7 +105,7 @@ class Handover:
 
     def _accepts(self, group: QueueGroup, count: int) -> bool:
         """Return whether to offer to run `count` more jobs in this queue group."""
-        if not self._fetch_loop.is_claiming or self._fetch_loop.is_pacing(group) or count > group.room():
+        if not self._fetch_loop.is_claiming or self._fetch_loop.needs_thread(group) or count > group.room():
             return False
         if count <= group.free_threads():
             return True

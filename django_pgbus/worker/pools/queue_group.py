@@ -22,6 +22,9 @@ BUFFER_STALE_SECONDS: Final = 0.25  # buffered jobs are requeued if none has sta
 # Jobs count as short if their average run time is below this. Waking a thread for such a job costs more than running
 # the job.
 SHORT_JOB_SECONDS: Final = 0.0005
+# While rate-limited jobs are due, jobs that take longer than this are claimed only for free threads. A token then goes to a
+# process that can use it on time.
+LONG_JOB_SECONDS: Final = 0.03
 AVERAGE_WEIGHT: Final = 0.05  # weight of the latest run in the moving average of run times
 
 
@@ -67,6 +70,7 @@ class QueueGroup:
         self._filled_at = time.monotonic()  # when the buffer last went from empty to filled
         self._wants_more = False
         self._backoff_until = 0.0
+        self.is_pacing = False  # a job of this group's queues waits for a rate limit and is due soon
 
     def set_levels(self, levels: dict[Level, bool]) -> None:
         """Select and order the levels (queue and priority) to claim from. `levels` maps each to whether it is paused."""
@@ -145,7 +149,7 @@ class QueueGroup:
         return self.threads.buffered * 2 <= self._buffer_size() and self.coroutines.pending * 2 <= self._max_coroutines
 
     def _buffer_size(self) -> int:
-        if not self._measured:
+        if not self._measured or (self.is_pacing and self._average_seconds > LONG_JOB_SECONDS):
             return 0
         work = self.spec.threads * BUFFER_SECONDS
         return min(MAX_BUFFERED_JOBS, int(work / max(self._average_seconds, 1e-6)))

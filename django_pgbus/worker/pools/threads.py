@@ -119,6 +119,11 @@ class ThreadPool:
         return len(self._buffer) + len(self._first)
 
     @property
+    def buffered_first(self) -> int:
+        """Return how many of the buffered jobs came from `put_first()`."""
+        return len(self._first)
+
+    @property
     def unassigned(self) -> int:
         """Return the number of buffered jobs for which no thread has been woken."""
         # Read the buffer first. A thread that takes a job between the two reads then makes the result too high, not too low.
