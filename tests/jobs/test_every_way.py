@@ -19,6 +19,7 @@ from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
 from django_pgbus.brokers.inbox import receiving
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.jobs import constraints, create, end, operations, recover
+from django_pgbus.jobs.claim import pick_up
 from django_pgbus.jobs.document import options_in
 from django_pgbus.limits import promoting
 from django_pgbus.queues import requirements
@@ -158,9 +159,12 @@ def start(id):
     """Claim a job and check that it holds the key and the slot that its task declares."""
     make_ready(id)
     found = operations.find(id)
-    picked = constrained.claim_and_pick_up(
-        levels=[Level(found.queue, found.priority)], worker=requirements.UNREGISTERED_WORKER
-    )
+    if (found.state, found.note) == ("parked", "rate"):  # A worker claims such a job where it waits.
+        picked = pick_up(inline._claim_waiting(inline._task_queues(found.queue), [], requirements.UNREGISTERED_WORKER))
+    else:
+        picked = constrained.claim_and_pick_up(
+            levels=[Level(found.queue, found.priority)], worker=requirements.UNREGISTERED_WORKER
+        )
     (delivery,) = picked.taken
     task = result_of(id).task
     assert (id in constrained.keys().values(), id in constrained.slots()) == (bool(task.unique), bool(task.limit))

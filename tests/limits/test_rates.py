@@ -182,9 +182,7 @@ def test_burst_is_the_most_that_starts_at_once():
     assert len(start_all()) == 3
 
 
-@fails_if(
-    without_code("self.next_at = max(self.next_at, at) + rate.interval * (LONG_TOKEN_INTERVALS if is_long else 1)")
-)
+@fails_if(without_code("self.next_at = rate.advance(self.next_at, at, LONG_TOKEN_INTERVALS if is_long else 1)"))
 def test_tokens_are_one_interval_apart():
     enqueue_many(ten_a_second, [([], {})] * 100)
     times = [delivery.rate_token.at for delivery in claim_waiting(ahead=0.3)]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, Final, Self
@@ -77,6 +78,14 @@ class Rate(Rule):
     def token_at(self, next_at: float, now: float) -> float:
         """Return the start time for the next job, given the `next_at` timestamp stored for the rate limit key."""
         return max(now, next_at - (self.burst - 1) * self.interval)
+
+    def advance(self, next_at: float, now: float, tokens: int = 1) -> float:
+        """Return the rate limit key's new `next_at` timestamp after this many jobs have been given start times."""
+        return max(next_at, now) + tokens * self.interval
+
+    def tokens_within(self, seconds: float, next_at: float, now: float) -> int:
+        """Return how many jobs the rate limit allows to start within the next `seconds`."""
+        return max(0, math.floor((seconds - max(0.0, next_at - now)) / self.interval) + self.burst)
 
     def problem(self) -> str | None:
         """Return why the terms are invalid, or None."""

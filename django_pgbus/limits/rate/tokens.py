@@ -140,7 +140,7 @@ class KeyState:
     def tokens_expected(self, ahead: float) -> int:
         """Return an estimate, at least 1, of how many tokens can be taken."""
         rate = _stored_rate(self)
-        return MAX_BURST if rate is None else int(_horizon(ahead) / rate.interval) + rate.burst + 1
+        return MAX_BURST if rate is None else rate.tokens_within(_horizon(ahead), self.now, self.now) + 1
 
     def is_too_late(self, rate: Rate, deadline: float | None) -> bool:
         """Return whether a job expires before the next token. A job with a more distant deadline may still wait."""
@@ -153,7 +153,7 @@ class KeyState:
         is_long = self.is_ample and not self.released and rate.reserve > 0 and self.next_at < self.now + BATCH_SECONDS
         valid = rate.allowance * USABLE_ALLOWANCE + (rate.reserve * LONG_TOKEN_INTERVALS if is_long else 0.0)
         at = rate.token_at(self.next_at, self.now + (clock.lead if clock.lead > valid / 4 else 0.0))
-        self.next_at = max(self.next_at, at) + rate.interval * (LONG_TOKEN_INTERVALS if is_long else 1)
+        self.next_at = rate.advance(self.next_at, at, LONG_TOKEN_INTERVALS if is_long else 1)
         earliest = clock.monotonic(at)
         return Token(earliest, earliest + valid, at, self.next_at, self.key, rate)
 
