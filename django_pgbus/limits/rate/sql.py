@@ -175,7 +175,7 @@ LOCK_WAITING = Statement(
 )
 
 # Claim jobs that this transaction has moved to their queues. It is an update, so that the trigger which checks a job's
-# required features sees it. It declares no lock, because no other transaction can see the rows.
+# required features sees it. The lock order does not apply, because no other transaction can see the rows.
 CLAIM_PROMOTED = Statement(
     sql="""
     UPDATE pgbus_messages AS message
@@ -191,6 +191,7 @@ CLAIM_PROMOTED = Statement(
               message.constraints::text AS constraints, message.batch_id,
               (SELECT (extract(epoch FROM statement_timestamp()) * 1000000)::bigint) AS claimed_at
     """,
+    locks=("messages",),
 )
 
 # Lock the waiting jobs that have expired. Only jobs that wait for a rate limit have a `deadline`.
@@ -229,7 +230,7 @@ DELETE_IDLE = Statement(
           AND idle.next_at < statement_timestamp() - interval '1 minute'
         ORDER BY idle.next_at
         LIMIT %(limit)s::int
-        FOR UPDATE SKIP LOCKED
+        FOR UPDATE OF idle SKIP LOCKED
     ) || ARRAY(
         -- The jobs that waited for these keys were cancelled or have expired.
         SELECT idle.key
@@ -243,7 +244,7 @@ DELETE_IDLE = Statement(
           )
         ORDER BY idle.wake_at
         LIMIT %(limit)s::int
-        FOR UPDATE SKIP LOCKED
+        FOR UPDATE OF idle SKIP LOCKED
     ))
     """,
     locks=("rate_limits",),
