@@ -129,7 +129,7 @@ def a_handover(*, busy=0, buffered=0):
     group = QueueGroup(a_plan().queue_groups[0], *[mock.Mock()] * 4, "test")
     group.threads = SimpleNamespace(busy=busy, buffered=buffered, unassigned=buffered)
     group._measured, group._average_seconds = True, 0.01
-    fetch_loop = mock.Mock(is_pacing=lambda group: False, floors=lambda group: {Level("default", 0): 0})
+    fetch_loop = mock.Mock(needs_thread=lambda group: False, floors=lambda group: {Level("default", 0): 0})
     others = dict.fromkeys(["held", "reporter", "stop_run", "on_outcome"], mock.Mock(add=lambda deliveries: []))
     group.put = mock.Mock()
     return Handover(worker=uuid.uuid4(), lease=30.0, groups=[group], fetch_loop=fetch_loop, **others), group

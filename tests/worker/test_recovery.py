@@ -18,7 +18,7 @@ from django_pgbus.worker.supervisor.exit_codes import ExitReason
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, RepairLoop
 from tests.jobs import noop
 from tests.limits.constrained import enqueue, one, parked
-from tests.races.guards import patch_lifecycle
+from tests.races.guards import skipping_promotion_check
 
 pytestmark = pytest.mark.django_db(transaction=True)
 
@@ -140,11 +140,10 @@ def test_a_connection_that_was_cut_is_opened_anew(repairs):
     assert job.leased_until is None
 
 
-def test_a_job_waiting_for_the_slot_of_a_dead_process_is_promoted_at_once(repairs, monkeypatch):
+def test_a_job_waiting_for_the_slot_of_a_dead_process_is_promoted_at_once(repairs):
     """It died between its commit and its look; with a kill a second no dispatcher lives long enough to sweep."""
-    patch_lifecycle(monkeypatch, "promote_parked", lambda *args: 0)
-    id = enqueue(one, "a")
-    monkeypatch.undo()
+    with skipping_promotion_check():
+        id = enqueue(one, "a")
     assert parked() == [id]
     make(repairs, ExitReason.DIED, [])
     assert parked() == []
