@@ -174,7 +174,7 @@ def test_under_raise_the_second_enqueue_waits_and_counts_the_first():
     with sessions(2) as (ann, bob):
         ann.open()
         first = ann.do(enqueue, one_or_error, "a")
-        begun = bob.begin(enqueue, one_or_error, "a")
+        begun = bob.begin(transaction.atomic(enqueue), one_or_error, "a")  # Autocommit would try SEND_WITH_SLOT first.
         assert waits(bob, begun)
         ann.commit()
         assert outcome_of(begun) is ConcurrencyLimitExceeded
