@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import namedtuple
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -10,6 +11,7 @@ from typing import Any, Final, TypeVar
 
 from django.db import DEFAULT_DB_ALIAS, ProgrammingError, connections
 from django.db.backends.postgresql.base import ServerBindingCursor
+from psycopg import RawCursor
 
 from django_pgbus.conf import database
 
@@ -113,6 +115,23 @@ MAX_CURSORS: Final = 200
 MAX_CACHED_ROWS: Final = 10
 
 
+class _LongStatementCursor(RawCursor[Any]):
+    """Sends a statement with PostgreSQL's own placeholders, which psycopg does not have to parse."""
+
+    def execute(self, query: Any, params: Any = None, **options: Any) -> Any:
+        if params is None:
+            return super().execute(query, **options)
+        text, names = _numbered(query)
+        return super().execute(text, [params[name] for name in names], **options)
+
+
+@lru_cache(maxsize=16)
+def _numbered(sql: str) -> tuple[str, list[str]]:
+    """Return the SQL with $1, $2 and so on in place of its named placeholders, and the names in that order."""
+    names = list(dict.fromkeys(filter(None, re.findall(r"%%|%\((\w+)\)s", sql))))
+    return sql % {name: f"${number}" for number, name in enumerate(names, 1)}, names
+
+
 class CursorCache:
     """The cached cursors of one database session. Use it only in the thread that owns the session."""
 
@@ -123,7 +142,7 @@ class CursorCache:
 
     def run(self, text: str, params: dict[str, Any] | None, read: Callable[[Any], T]) -> T:
         """Execute the statement and return `read(cursor)`. If the statement fails, its cursor is not cached."""
-        cursor = self._cursors.pop(text, None) or self._new_cursor()
+        cursor = self._cursors.pop(text, None) or self._new_cursor(text)
         cursor.execute(text, params)
         answer = read(cursor)
         if cursor.rowcount <= MAX_CACHED_ROWS and len(self._cursors) < MAX_CURSORS:
@@ -132,13 +151,14 @@ class CursorCache:
             cursor.close()
         return answer
 
-    def _new_cursor(self) -> Any:
+    def _new_cursor(self, text: str) -> Any:
         """
         Return a cursor that binds parameters on the server, as prepared statements require.
 
         The project's receivers use this connection too, so other cursors keep the binding that the project has chosen.
         """
-        usual, self.session.cursor_factory = self.session.cursor_factory, ServerBindingCursor
+        factory = ServerBindingCursor if len(text) <= MAX_CACHED_CHARACTERS else _LongStatementCursor
+        usual, self.session.cursor_factory = self.session.cursor_factory, factory
         try:
             return self._connection.cursor()
         finally:

@@ -78,6 +78,7 @@ from tests.queueing import (
     work,
 )
 from tests.races.guards import skipping_promotion_check
+from tests.races.test_handing_over import hand_over
 from tests.sessions import execute
 from tests.workflows.waiting import dying_after_commit, suspend
 
@@ -382,6 +383,7 @@ CASES: dict[str, list[Case]] = {
     "events.claiming.acquire": [lambda w: partial(claiming.acquire, claim_events())],
     "limits.acquiring.acquire": [lambda w: partial(acquiring.acquire, claim())],
     "limits.concurrency.slots.promote": [lambda w: w.make_room() or partial(slots.promote_until_full, ["limit-gone"])],
+    "limits.handing_over.complete": [lambda w: partial(hand_over, w.limited_running)],
     "limits.promoting.promote_parked": [
         lambda w: w.make_room() or partial(promoting.promote_parked, ["limit-gone"], ["runs"])
     ],

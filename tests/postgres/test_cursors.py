@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 from django.db import DataError, connection
+from psycopg import RawCursor
 
 from django_pgbus.postgres import Statement
 from django_pgbus.postgres.statement import MAX_CACHED_CHARACTERS, MAX_CACHED_ROWS, CursorCache
@@ -52,8 +53,16 @@ def test_a_cursor_does_not_outlive_its_session(used):
     assert [UP_TO.count(last=1), UP_TO.count(last=2)] == [1, 2]
 
 
-def test_the_drivers_query_cache_can_hold_every_statement():
-    assert [name for name, statement in all_statements() if len(statement.sent.encode()) > MAX_CACHED_CHARACTERS] == []
+def test_a_long_statement_is_not_parsed_by_the_driver(used):
+    long = Statement(sql=f"SELECT %(b)s::int, %(a)s::text, %(b)s::int %% 4, '{'x' * MAX_CACHED_CHARACTERS}' = ''")
+    assert [long.tuples(a="%s", b=b, unused=0) for b in (6, 7)] == [[(6, "%s", 2, False)], [(7, "%s", 3, False)]]
+    assert len(set(used)) == 1
+    assert isinstance(used[0].cursor, RawCursor)
+
+
+def test_the_drivers_query_cache_can_hold_every_statement_of_an_application():
+    long = [name for name, statement in all_statements() if len(statement.sent.encode()) > MAX_CACHED_CHARACTERS]
+    assert long == ["django_pgbus.limits.sql.HAND_OVER"]  # Only the completer's dedicated connection sends it.
 
 
 def test_no_literal_spans_the_lines_of_a_statement_that_is_sent_without_indentation():
