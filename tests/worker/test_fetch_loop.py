@@ -11,6 +11,7 @@ import pytest
 from django.db import OperationalError, connections
 from psycopg.errors import LockNotAvailable
 
+from django_pgbus import enqueue_many, limits_rate, task
 from django_pgbus.jobs import claim as job_claim
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage
@@ -140,6 +141,39 @@ def claimed_queues(w, count, sizes):
         assert w.shelf.buffer
         queues += [delivery.level.queue for delivery in w.shelf.take_back()]
     return queues
+
+
+@limits_rate(to=1000, per=3600, burst=1000, key=lambda key: key)
+@task
+def rated(key): ...
+
+
+@task
+def unlimited(key): ...
+
+
+@pytest.mark.parametrize(
+    "jobs",
+    [
+        [("a", rated, "a" * 40), ("a", unlimited, "a"), ("b", unlimited, "b" * 40)],
+        [("a", rated, "a" * 40), ("b", rated, "b" * 40)],
+        [("a", rated, "k" * 40), ("b", rated, "k" * 40)],
+        [("a", rated, "klmnopqrst" * 4), ("b", rated, "b" * 40)],
+    ],
+    ids=["beside-ready-jobs", "a-key-each", "one-key", "many-keys-and-one"],
+)
+def test_queues_take_turns_when_their_jobs_wait_for_rate_limits(worker, monkeypatch, jobs):
+    monkeypatch.setattr("django_pgbus.limits.rate.tokens.CLAIM_AHEAD_SECONDS", 0.0)  # no head start for the oldest job
+    monkeypatch.setattr("django_pgbus.limits.rate.starts.PacedJobs.hold", lambda self, group, jobs: jobs)
+    monkeypatch.setattr(fetch_module.switch_interval, "shorten", lambda user, wanted: None)
+    monkeypatch.setattr(Shelf, "overtakable", lambda self: (None, 0), raising=False)
+    monkeypatch.setattr(Shelf, "buffered_first", 0, raising=False)
+    for name, function, keys in jobs:
+        enqueue_many(function.using(queue_name=name), [([key], {}) for key in keys])
+    w = worker("*", size=0)
+    w.settle()
+    queues = claimed_queues(w, 30, [3])
+    assert abs(queues.count("a") - queues.count("b")) <= 3
 
 
 @pytest.mark.parametrize(

@@ -26,15 +26,15 @@ class Backlog:
     The first waiting job (*head*) of each rate limit key in each queue that one queue group serves.
 
     This is only a hint: a claim reads the rows again. `rank` gives a queue's place in the group's claim order, or None.
+    `lead` gives the number of jobs by which a level is ahead of those that it takes turns with.
     """
 
-    def __init__(self, rank: Callable[[str], int | None]) -> None:
-        self._rank = rank
+    def __init__(self, rank: Callable[[str], int | None], lead: Callable[[Level], int] = lambda level: 0) -> None:
+        self._rank, self._lead = rank, lead
         self._heads: dict[str, list[Head]] = {}
-        # Two heaps. An entry whose head is no longer in `_heads` is dropped when it reaches the top.
+        # Heaps, by time and by age. An entry whose head is no longer in `_heads` is dropped when it reaches the top.
         self._later: list[tuple[float, Head]] = []
-        self._due: list[tuple[tuple[int | None, int, int], Head]] = []
-        self._queues_first = False
+        self._due: dict[Level, list[Head]] = {}
 
     @property
     def has_due(self) -> bool:
@@ -53,46 +53,45 @@ class Backlog:
                 self._heads[key] = served
                 for head in served:
                     heapq.heappush(self._later, (head.due, head))
-        if len(self._later) + len(self._due) > 2 * len(self._heads) + KEYS_PER_PAGE:
-            self._due, self._later = [], sorted((head.due, head) for some in self._heads.values() for head in some)
+        if len(self._later) + sum(map(len, self._due.values())) > 2 * len(self._heads) + KEYS_PER_PAGE:
+            self._due, self._later = {}, sorted((head.due, head) for some in self._heads.values() for head in some)
 
     def next_due(self) -> float:
         """Return the monotonic time from which a job can be claimed, which may have passed."""
         now = time.monotonic()
         while self._later and (self._later[0][0] <= now or not self._is_current(self._later[0][1])):
             head = heapq.heappop(self._later)[1]
-            heapq.heappush(self._due, ((self._rank(head.queue), -head.priority, head.id), head))
-        while self._due and not self._is_current(self._due[0][1]):
-            heapq.heappop(self._due)
+            heapq.heappush(self._due.setdefault(Level(head.queue, head.priority), []), head)
+        while self._due and self._oldest(next(iter(self._due))) is None:
+            pass
         return 0.0 if self._due else self._later[0][0] if self._later else NEVER
 
     def precedes(self, job: Delivery) -> bool:
         """Return whether a head is due that should start before this claimed job."""
-        return not self.next_due() and self._due[0][0] < (self._rank(job.queue), -job.priority, job.id)
+        own, turn = Level(job.queue, job.priority), self._turn(job.level)
+        return any(
+            head.id < job.id if level == own else self._turn(level) <= turn for level, head in self._due_levels()
+        )
 
     def choose(self, limit: int, queued: Mapping[Level, int], paused: Container[str]) -> dict[Head, int | None]:
         """
-        Return up to `limit` due heads that precede the ready jobs. Pass the result of claiming them to `update()`.
+        Return up to `limit` due heads that precede the ready jobs, in order. Pass the result of the claim to `update()`.
 
-        `queued` has the id of the first ready job of each level. Within a level, the older job goes first, so each head is
-        returned with the id at which its claim must stop. Waiting jobs take turns with other queues of the same rank.
+        Levels take turns, whether their jobs are ready or waiting. `queued` has the id of the first ready job of each level.
+        Within a level, the older job goes first, so each head is returned with the id at which its claim must stop.
         """
-        best = min(((self._rank(level.queue), -level.priority) for level in queued), default=None)
+        first_ready = min(map(self._turn, queued), default=None)
         chosen: dict[Head, int | None] = {}
-        passed: list[tuple[tuple[int | None, int, int], Head]] = []
-        while len(chosen) < limit and len(passed) < KEYS_PER_PAGE and not self.next_due():
-            order, head = entry = heapq.heappop(self._due)
-            if head.queue in paused:
-                continue  # The scan finds it again once the queue is resumed.
-            passed.append(entry)
-            before = queued.get(Level(head.queue, head.priority))
-            if best is not None and order[:2] > best:
-                break
-            if order[:2] != best or (not self._queues_first if before is None else head.id < before):
-                chosen[head] = before
-        for entry in passed:
-            heapq.heappush(self._due, entry)
-        self._queues_first = len(chosen) > 0
+        for turn, _, level in sorted((self._turn(level), head.id, level) for level, head in self._due_levels()):
+            if level.queue in paused:
+                del self._due[level]  # The scan finds its heads again once the queue is resumed.
+            elif first_ready is None or turn <= first_ready:
+                before, taken = queued.get(level), []
+                while len(chosen) < limit and (head := self._oldest(level)) and (before is None or head.id < before):
+                    taken.append(heapq.heappop(self._due[level]))
+                    chosen[head] = before
+                for head in taken:
+                    heapq.heappush(self._due.setdefault(level, []), head)
         return chosen
 
     def postpone(self, keys: Iterable[str]) -> None:
@@ -101,6 +100,22 @@ class Backlog:
         self.update(
             {key: [head._replace(due=max(head.due, soonest)) for head in self._heads.get(key, ())] for key in keys}
         )
+
+    def _turn(self, level: Level) -> tuple[int | None, int, int]:
+        return self._rank(level.queue), -level.priority, self._lead(level)
+
+    def _due_levels(self) -> list[tuple[Level, Head]]:
+        self.next_due()
+        return [(level, head) for level in list(self._due) if (head := self._oldest(level))]
+
+    def _oldest(self, level: Level) -> Head | None:
+        """Return the oldest due head of a level, or forget the level if it has none."""
+        heap = self._due[level]
+        while heap and not self._is_current(heap[0]):
+            heapq.heappop(heap)
+        if not heap:
+            del self._due[level]
+        return heap[0] if heap else None
 
     def _is_current(self, head: Head) -> bool:
         return any(head is one for one in self._heads.get(head.key, ()))

@@ -81,8 +81,8 @@ def claim_waiting(
     """
     Claim up to `limit` jobs that wait for rate limits, each with a token.
 
-    `chosen` gives each head the id at which to stop, if any. A key that another transaction has locked is left out.
-    `ahead` extends how far in the future the tokens may lie.
+    `chosen` has the heads in the order of their queues' turns, each with the id at which to stop, if any. A key that
+    another transaction has locked is left out. `ahead` extends how far in the future the tokens may lie.
 
     Locks: rate_limits (skipping), blocked_executions (skipping).
     """
@@ -126,15 +126,19 @@ def claim_waiting(
 def _lock_waiting(
     wanted: Mapping[Head, int | None], states: Mapping[str, KeyState], limit: int, ahead: float
 ) -> list[Any]:
-    share = -(-limit // len({head.key for head in wanted}))
-    return sql.LOCK_WAITING.rows(
+    queues = [head.queue for head in wanted]
+    turns = {queue: turn for turn, queue in enumerate(dict.fromkeys(queues))}
+    # The queue whose turn it is may fill the claim, however many keys the others have.
+    share, first_share = -(-limit // len({head.key for head in wanted})), -(-limit // queues.count(queues[0]))
+    rows = sql.LOCK_WAITING.rows(
         keys=[head.key for head in wanted],
-        queues=[head.queue for head in wanted],
+        queues=queues,
         priorities=[head.priority for head in wanted],
         before=list(wanted.values()),
-        counts=[min(share, states[head.key].tokens_expected(ahead)) for head in wanted],
+        counts=[min(share if turns[head.queue] else first_share, states[head.key].tokens_expected(ahead)) for head in wanted],
         margin=MIN_SECONDS_LEFT + clock.lead,
     )
+    return sorted(rows, key=lambda row: (-row.priority, turns[row.queue], row.id))
 
 
 def _claim(given: Mapping[int, Token | None], worker: UUID, lease: float) -> list[Delivery]:

@@ -156,7 +156,8 @@ FIRST_QUEUED = Statement(
 # Lock the next `most` waiting jobs of each key and queue, down to the given priority and, within it, below the id `before`.
 LOCK_WAITING = Statement(
     sql=f"""
-    SELECT next.id, wanted.key, next.task, next.constraints::text AS constraints, next.deadline, next.suspect
+    SELECT next.id, wanted.key, wanted.queue, next.priority, next.task, next.constraints::text AS constraints,
+           next.deadline, next.suspect
     FROM unnest(%(keys)s::text[], %(queues)s::text[], %(priorities)s::smallint[], %(before)s::bigint[], %(counts)s::int[])
          AS wanted (key, queue, priority, before, most)
     CROSS JOIN LATERAL (
@@ -169,7 +170,6 @@ LOCK_WAITING = Statement(
     ) AS next
     WHERE (next.priority > wanted.priority OR (next.priority = wanted.priority AND (next.id >= wanted.before) IS NOT TRUE))
       AND NOT {queue_paused("wanted.queue")}
-    ORDER BY next.priority DESC, next.id
     """,
     locks=("blocked_executions",),
 )

@@ -96,7 +96,7 @@ class FetchLoop(ConnectedLoop):
         self._parked_keys: dict[QueueGroup, list[str]] = {}
         self._is_turn_of_parked = False
         self._paced = PacedJobs(self.on_capacity)
-        self._backlogs = {group: Backlog(group.spec.rank) for group in queue_groups}
+        self._backlogs = {group: Backlog(group.spec.rank, group.lead) for group in queue_groups}
         self._passed_over: dict[QueueGroup, dict[Level, int]] = {}  # the ready jobs that last preceded waiting ones
         self._rates = Scanner(self._backlogs.values())
         self._last_held_at = time.monotonic()  # the last poll at which this process had claimed jobs

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Callable
+from functools import lru_cache
 from itertools import groupby
 from typing import Any, Final
 
@@ -25,6 +26,7 @@ SHORT_JOB_SECONDS: Final = 0.0005
 # While rate-limited jobs are due, jobs that take longer than this are claimed only for free threads. A token then goes to a
 # process that can use it on time.
 LONG_JOB_SECONDS: Final = 0.03
+MAX_CACHED_RANKS: Final = 10_000
 AVERAGE_WEIGHT: Final = 0.05  # weight of the latest run in the moving average of run times
 
 
@@ -45,9 +47,10 @@ class QueueGroup:
         """`first` is the index of this group's first cell in `scoreboard`, the shared array of running jobs' ids."""
         scoreboard = scoreboard or Scoreboard.private([spec.threads])
         self.spec = spec
-        # One entry for each set of queues that take turns, in claim order. It maps each level to its lead: the number of
-        # jobs by which it is ahead of the queue that was served last.
-        self._ranks: list[dict[Level, int]] = []
+        self._rank = lru_cache(MAX_CACHED_RANKS)(spec.rank)  # Every claim looks up the rank of each queue.
+        self._ranks: list[list[Level]] = []  # each set of levels that take turns, in claim order
+        # The leads above 0, by rank and priority. They include levels whose jobs all wait for rate limits.
+        self._leads: dict[tuple[int | None, int], dict[Level, int]] = {}
         self.suspects: list[Level] = []
         self._executor = executor
         self._on_outcome = on_outcome
@@ -80,9 +83,8 @@ class QueueGroup:
             key=lambda level: (ranks[level.queue], -level.priority, level.queue),
         )
         self.suspects = [level for level in served if level.suspect]
-        leads = {level: lead for rank in self._ranks for level, lead in rank.items()}
         self._ranks = [
-            {level: leads.get(level, 0) for level in equals}
+            list(equals)
             for _, equals in groupby(
                 (level for level in served if not level.suspect), lambda level: (ranks[level.queue], level.priority)
             )
@@ -95,18 +97,26 @@ class QueueGroup:
         Among queues with the same `--queues` pattern and priority, the one that has supplied the fewest jobs goes first.
         Jobs are counted instead of claims, because the size of a claim varies.
         """
-        return [level for rank in self._ranks for level in sorted(rank, key=rank.__getitem__)]
+        return [level for rank in self._ranks for level in (sorted(rank, key=self.lead) if len(rank) > 1 else rank)]
+
+    def lead(self, level: Level) -> int:
+        """Return the number of jobs by which a level is ahead of the queue that was served last."""
+        return self._leads.get((self._rank(level.queue), level.priority), {}).get(level, 0)
 
     def on_claimed(self, deliveries: list[Delivery]) -> None:
         """Count the claimed jobs towards their queues' turns."""
-        counts = Counter(delivery.level for delivery in deliveries)
-        for rank in self._ranks:
-            if leads := [rank[level] for level in counts if level in rank]:
-                # The claim has emptied the queues with a smaller lead. A lead is never negative, so an idle queue cannot
-                # save up turns and hold up the others later.
-                reached = max(leads)
-                for level, lead in rank.items():
-                    rank[level] = max(0, lead + counts.get(level, 0) - reached)
+        supplied: dict[tuple[int | None, int], dict[Level, int]] = {}
+        for level, count in Counter(delivery.level for delivery in deliveries).items():
+            if not level.suspect:
+                supplied.setdefault((self._rank(level.queue), level.priority), {})[level] = count
+        for rank, counts in supplied.items():
+            leads = self._leads.get(rank, {})
+            # The claim has emptied the queues with a smaller lead. A lead is never negative, so an idle queue cannot save up
+            # turns and hold up the others later.
+            reached = max(leads.get(level, 0) for level in counts)
+            self._leads[rank] = {
+                level: lead for level in leads | counts if (lead := leads.get(level, 0) + counts.get(level, 0) - reached) > 0
+            }
 
     def capacity(self) -> int:
         """Return how many jobs to claim now."""
