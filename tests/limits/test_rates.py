@@ -12,7 +12,7 @@ from itertools import pairwise
 from types import SimpleNamespace
 
 import pytest
-from django.db import transaction
+from django.db import connection, transaction
 
 from django_pgbus import Batch, Rate, enqueue_many, ensures_uniqueness, limits_concurrency, limits_rate, task
 from django_pgbus.jobs import recover
@@ -21,7 +21,7 @@ from django_pgbus.limits import promoting
 from django_pgbus.limits.rate import pacing
 from django_pgbus.limits.rate import tokens as rate_state
 from django_pgbus.limits.rate.backlog import Backlog, Scanner
-from django_pgbus.limits.rate.starts import PacedJobs, switch_interval
+from django_pgbus.limits.rate.starts import PacedJobs, Start, switch_interval
 from django_pgbus.limits.rate.tokens import delete_idle
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import Archived, BlockedExecution, Message, RateLimit, Slot
@@ -73,6 +73,11 @@ async def fast_async():
 @ensures_uniqueness(key=lambda: "alone", strategy="while_executing")
 @task
 def everything(): ...
+
+
+@limits_rate(to=10, per=1)
+@task(transactional=True)
+def in_a_transaction(): ...
 
 
 @task
@@ -381,6 +386,23 @@ def test_threads_switch_faster_only_while_a_worker_needs_it():
     assert sys.getswitchinterval() < usual
     switch_interval.shorten("worker", wanted=False)
     assert sys.getswitchinterval() == usual
+
+
+def test_a_transactional_job_connects_before_it_spends_its_token(monkeypatch):
+    connected, spend = [], Start.spend
+
+    def watched(start):
+        connected.append(connection.connection is not None)
+        return spend(start)
+
+    monkeypatch.setattr(Start, "spend", watched)
+    monkeypatch.setattr(
+        "django_pgbus.limits.rate.tokens.USABLE_ALLOWANCE", 1000
+    )  # Replacing a token would connect too.
+    enqueue(in_a_transaction)
+    with a_worker():
+        until(Archived.objects.exists)
+    assert set(connected) == {True}
 
 
 def test_a_started_job_gives_nothing_back():

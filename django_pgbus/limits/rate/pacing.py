@@ -135,7 +135,9 @@ def _lock_waiting(
         queues=queues,
         priorities=[head.priority for head in wanted],
         before=list(wanted.values()),
-        counts=[min(share if turns[head.queue] else first_share, states[head.key].tokens_expected(ahead)) for head in wanted],
+        counts=[
+            min(share if turns[head.queue] else first_share, states[head.key].tokens_expected(ahead)) for head in wanted
+        ],
         margin=MIN_SECONDS_LEFT + clock.lead,
     )
     return sorted(rows, key=lambda row: (-row.priority, turns[row.queue], row.id))

@@ -235,10 +235,10 @@ class Executor:
 
     def _attempt(self, run: JobRun) -> tuple[Any, str] | Outcome:
         """Call a sync function. Return its value and the value's JSON, or the outcome of a transactional job."""
-        if run.delivery.start is not None:
-            _wait_for_token(run.call, run.delivery.start)
         if run.runnable.policy.transactional:
             return self._run_transactional(run)
+        if run.delivery.start is not None:
+            _wait_for_token(run.call, run.delivery.start)
         value = self._call(run)
         if type(value) is CoroutineType:
             value = self._await_returned(run, value)
@@ -356,6 +356,10 @@ class Executor:
         for tries in range(1, MAX_CONFLICT_TRIES + 1):
             committed = threading.Event()
             try:
+                if tries == 1 and run.delivery.start is not None:
+                    # Connect first. Connecting after the token is spent would make the job start too late for its limit.
+                    connections[database()].cursor().close()
+                    _wait_for_token(run.call, run.delivery.start)
                 with contextlib.ExitStack() as limits, transaction.atomic(using=database()):
                     transaction.on_commit(partial(self._on_commit, run, committed, limits), using=database())
                     with restore_connections(database()):

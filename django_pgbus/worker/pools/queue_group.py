@@ -115,7 +115,9 @@ class QueueGroup:
             # turns and hold up the others later.
             reached = max(leads.get(level, 0) for level in counts)
             self._leads[rank] = {
-                level: lead for level in leads | counts if (lead := leads.get(level, 0) + counts.get(level, 0) - reached) > 0
+                level: lead
+                for level in leads | counts
+                if (lead := leads.get(level, 0) + counts.get(level, 0) - reached) > 0
             }
 
     def capacity(self) -> int:
