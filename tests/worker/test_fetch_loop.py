@@ -58,7 +58,7 @@ class Shelf(QueueGroup):
         self.buffer = []
         self.went_stale = []
         self.threads = self
-        self.busy = 0
+        self.busy = self.buffered_first = 0
 
     def capacity(self):
         return max(0, self.size - len(self.buffer))
@@ -74,6 +74,9 @@ class Shelf(QueueGroup):
         back, self.went_stale = self.went_stale, []
         self.buffer = [delivery for delivery in self.buffer if delivery not in back]
         return back
+
+    def overtakable(self):
+        return next(iter(self.buffer), None), 0
 
     def wake_if_stalled(self):
         return False
@@ -152,6 +155,27 @@ def rated(key): ...
 def unlimited(key): ...
 
 
+@pytest.fixture
+def unpaced(monkeypatch):
+    """Pass rate-limited jobs on as soon as they are claimed, and give the oldest job of a key no head start."""
+    monkeypatch.setattr("django_pgbus.limits.rate.tokens.CLAIM_AHEAD_SECONDS", 0.0)
+    monkeypatch.setattr(fetch_module.PacedJobs, "hold", lambda self, group, jobs: jobs)
+    monkeypatch.setattr(fetch_module.switch_interval, "shorten", lambda user, wanted: None)
+
+
+@pytest.mark.parametrize("options", [{"priority": 5}, {}], ids=["higher-priority", "older"])
+def test_rate_limited_jobs_do_not_overtake_a_claimed_job_that_precedes_them(worker, unpaced, options):
+    first = unlimited.using(**options).enqueue("k")
+    w = worker(size=3)
+    w.settle()
+    enqueue_many(rated, [(["k"], {})] * 5)
+    w.loop.catch_up()
+    w.settle()
+    assert [str(job.id) for job in w.shelf.take_back()] == [first.id]
+    w.settle()
+    assert len(w.shelf.buffer) == 3
+
+
 @pytest.mark.parametrize(
     "jobs",
     [
@@ -162,12 +186,7 @@ def unlimited(key): ...
     ],
     ids=["beside-ready-jobs", "a-key-each", "one-key", "many-keys-and-one"],
 )
-def test_queues_take_turns_when_their_jobs_wait_for_rate_limits(worker, monkeypatch, jobs):
-    monkeypatch.setattr("django_pgbus.limits.rate.tokens.CLAIM_AHEAD_SECONDS", 0.0)  # no head start for the oldest job
-    monkeypatch.setattr("django_pgbus.limits.rate.starts.PacedJobs.hold", lambda self, group, jobs: jobs)
-    monkeypatch.setattr(fetch_module.switch_interval, "shorten", lambda user, wanted: None)
-    monkeypatch.setattr(Shelf, "overtakable", lambda self: (None, 0), raising=False)
-    monkeypatch.setattr(Shelf, "buffered_first", 0, raising=False)
+def test_queues_take_turns_when_their_jobs_wait_for_rate_limits(worker, unpaced, jobs):
     for name, function, keys in jobs:
         enqueue_many(function.using(queue_name=name), [([key], {}) for key in keys])
     w = worker("*", size=0)

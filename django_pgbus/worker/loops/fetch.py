@@ -334,7 +334,11 @@ class FetchLoop(ConnectedLoop):
         if backlog.next_due():
             return 0
         buffered, places = group.threads.overtakable()
-        room = max(group.capacity(), places if buffered and backlog.precedes(buffered) else 0)
+        if buffered and not backlog.precedes(
+            buffered
+        ):  # A rate-limited job would start before it, so let it start first.
+            return 0
+        room = max(group.capacity(), places)
         if group.threads.buffered_first > room:  # The threads have work until a larger claim is possible.
             return 0
         return min(max(0, room - self._reserved(group)), MAX_JOBS_PER_CLAIM)
