@@ -36,7 +36,7 @@ class StartGate(Protocol):
         """Set a token aside for the job, which may query the database. Return False if none is due soon."""
 
     def spend(self) -> float | None:
-        """Spend the token and return 0 if it is due. Return the seconds to wait if it is not, and None if it has lapsed."""
+        """Spend the token and return 0 if it is due. Return the seconds to wait if it is not, and None if it has expired."""
 
     def refuse(self) -> None:
         """Have the job parked again, because `reserve()` has failed."""

@@ -334,7 +334,7 @@ def test_a_worker_finds_jobs_whose_producer_died_after_its_commit(monkeypatch):
 
 
 @pytest.mark.parametrize("taken_since", [False, True])
-def test_a_lapsed_token_is_not_spent_and_can_be_replaced(taken_since):
+def test_an_expired_token_is_not_spent_and_can_be_replaced(taken_since):
     enqueue(hourly)
     (delivery,) = claim_waiting()
     held(delivery)

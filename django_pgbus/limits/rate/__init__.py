@@ -8,7 +8,7 @@ Each key has one row in `pgbus_rate_limits`. Its timestamp `next_at` is the stat
    in its queues, and when the key's next token is due (`backlog.py`).
 2. Shortly before that, a process with free capacity claims the job and its token in one transaction (`pacing.py`). The job
    never waits in its queue, so it keeps its place, and a job that no worker claims holds up no other.
-3. The job's thread spends a token just before it calls the task (`starts.py`). If the token has lapsed, the thread gets
+3. The job's thread spends a token just before it calls the task (`starts.py`). If the token has expired, the thread gets
    another. Tokens that were not spent are given back, and a job that cannot start is parked again.
 
 A job that reaches its queue another way, such as a retry, gets its token after the claim, or is parked then.

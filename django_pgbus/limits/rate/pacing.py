@@ -214,9 +214,9 @@ def deadline_of(delivery: Delivery) -> float | None:
     return options_in(delivery.payload).deadline(delivery.enqueued_at)
 
 
-def exchange(like: Token, lapsed: Sequence[Token], count: int) -> list[Token] | None:
+def exchange(like: Token, expired: Sequence[Token], count: int) -> list[Token] | None:
     """
-    Give back lapsed tokens, and take up to `count` new ones of the same key and limit as `like`.
+    Give back expired tokens, and take up to `count` new ones of the same key and limit as `like`.
 
     This needs a separate transaction. Return None, and change nothing, inside another or if the key stays locked.
 
@@ -226,7 +226,7 @@ def exchange(like: Token, lapsed: Sequence[Token], count: int) -> list[Token] | 
     def transition(keys: Sequence[str], lock_timeout: str | None) -> list[Token]:
         set_lock_timeout(lock_timeout)
         state = tokens.lock(keys)[like.key]
-        state.give_back(lapsed)
+        state.give_back(expired)
         state.adopt(state.name, like.rate)
         fresh: list[Token] = []
         while len(fresh) < count and state.has_token(like.rate):

@@ -65,7 +65,7 @@ class Rate(Rule):
         """
         Return the seconds of each period that are set aside for tokens that stay valid for longer than the allowance.
 
-        Under a high limit, a batch of ordinary tokens would lapse before a process could start its jobs.
+        Under a high limit, a batch of ordinary tokens would expire before a process could start its jobs.
         """
         share = (self.to / self.seconds - RESERVE_FROM) / (RESERVE_FULL_AT - RESERVE_FROM)
         return min(max(share, 0.0), 1.0) * RESERVE_SHARE * min(self.seconds, 1.0)

@@ -67,7 +67,7 @@ class _Purse:
 
     def __init__(self) -> None:
         self.tokens: list[Token] = []  # earliest first
-        self.lapsed: list[Token] = []  # to be given back
+        self.expired: list[Token] = []  # to be given back
         self.jobs: set[Start] = set()  # the jobs that have not started
         self.refilling = threading.Lock()
 
@@ -90,16 +90,16 @@ class Start:
             if self._pick():
                 return True
             with self._paced.lock:
-                lapsed, self.purse.lapsed = self.purse.lapsed, []
+                expired, self.purse.expired = self.purse.expired, []
                 count = sum(job.token is None for job in self.purse.jobs)
             try:
-                fresh = pacing.exchange(self._first, lapsed, count)
+                fresh = pacing.exchange(self._first, expired, count)
             except Exception as error:
                 report_error("replacement of a rate limit's token", error)
                 return False
             with self._paced.lock:
                 if fresh is None:
-                    self.purse.lapsed += lapsed
+                    self.purse.expired += expired
                 elif fresh:
                     self.token = fresh[0]
                     self.purse.tokens = sorted(self.purse.tokens + fresh[1:])
@@ -114,12 +114,12 @@ class Start:
                 if now < token.latest:
                     self.token = token
                 else:
-                    purse.lapsed.append(token)
-            del purse.lapsed[: -tokens.MAX_GIVEN_BACK]
+                    purse.expired.append(token)
+            del purse.expired[: -tokens.MAX_GIVEN_BACK]
         return self.token is not None
 
     def spend(self) -> float | None:
-        """Spend the token and return 0 if it is due. Return the seconds to wait if it is not, and None if it has lapsed."""
+        """Spend the token and return 0 if it is due. Return the seconds to wait if it is not, and None if it has expired."""
         with self._paced.lock:
             now = time.monotonic()
             if self.token is None:
@@ -127,7 +127,7 @@ class Start:
             if now < self.token.earliest:
                 return self.token.earliest - now
             if now > self.token.latest:
-                self.purse.lapsed.append(self.token)
+                self.purse.expired.append(self.token)
                 self.token = None
                 self._misses += 1
                 return None
@@ -144,7 +144,7 @@ class Start:
                     insort(purse.tokens, self.token)
             if purse.jobs:
                 return
-            unspent, purse.lapsed, purse.tokens = purse.lapsed + purse.tokens, [], []
+            unspent, purse.expired, purse.tokens = purse.expired + purse.tokens, [], []
             if self._paced.purses.get(name := (self._first.key, self._first.rate)) is purse:
                 del self._paced.purses[name]
         if unspent:

@@ -30,7 +30,7 @@ LONG_TOKEN_INTERVALS: Final = 8
 MAX_CLOCK_DRIFT: Final = 0.0005  # seconds per second, the most that NTP slews a clock
 MAX_KEYS: Final = 200  # the most rate limit keys that one transaction handles
 MAX_EXPIRED: Final = 1000  # the most expired jobs that one transaction handles
-MAX_GIVEN_BACK: Final = MAX_BURST  # the most lapsed tokens that a process remembers for one key
+MAX_GIVEN_BACK: Final = MAX_BURST  # the most expired tokens that a process remembers for one key
 
 
 class Token(NamedTuple):

@@ -79,12 +79,12 @@ class Completer(ConnectedLoop):
 
     def _delay_for(self, outcome: Outcome, now: float) -> float:
         """Return for how many seconds to collect other outcomes before this one is written."""
-        patience = LONG_COLLECT_SECONDS
+        max_delay = LONG_COLLECT_SECONDS
         if outcome.delivery.constraints is not None:
-            known = self.handover.patience(outcome) if self.handover else None
-            patience = COLLECT_SECONDS if known is None else known
+            known = self.handover.max_delay(outcome) if self.handover else None
+            max_delay = COLLECT_SECONDS if known is None else known
         is_busy = now < self._written_at + QUIET_SECONDS and not self.prompt
-        return min(patience, LONG_COLLECT_SECONDS if is_busy and _can_wait(outcome) else COLLECT_SECONDS)
+        return min(max_delay, LONG_COLLECT_SECONDS if is_busy and _can_wait(outcome) else COLLECT_SECONDS)
 
     def __len__(self) -> int:
         return len(self._outcomes)

@@ -62,7 +62,7 @@ class Handover:
         """Return whether `complete()` can store this outcome."""
         return type(outcome) is Success and handing_over.limit_to_hand_over(outcome.delivery) is not None
 
-    def patience(self, outcome: Outcome) -> float | None:
+    def max_delay(self, outcome: Outcome) -> float | None:
         """Return how many seconds this outcome can wait to be stored without idling a thread, or None if unknown."""
         run = outcome.delivery
         if type(outcome) is not Success or (limit := handing_over.limit_to_hand_over(run)) is None:
