@@ -150,14 +150,14 @@ def test_a_process_without_a_free_thread_shares_jobs_with_others(busy, buffered,
     assert group.put.call_count == kept
 
 
-@pytest.mark.parametrize(("buffered", "patience"), [(0, 0.0), (8, 0.01)])
-def test_outcomes_are_hurried_once_a_job_has_waited_for_a_slot(buffered, patience):
+@pytest.mark.parametrize(("buffered", "max_delay"), [(0, 0.0), (8, 0.01)])
+def test_outcomes_are_hurried_once_a_job_has_waited_for_a_slot(buffered, max_delay):
     handover, _ = a_handover(buffered=buffered)
     alone, roomy, strict = (success(started(*job)) for job in ((one, "a"), (two, "b"), (one_or_error, "c")))
-    assert [handover.patience(outcome) for outcome in (alone, roomy, strict)] == [None, float("inf"), None]
+    assert [handover.max_delay(outcome) for outcome in (alone, roomy, strict)] == [None, float("inf"), None]
     handover.complete([strict], time.monotonic())
-    assert handover.patience(roomy) == float("inf")
+    assert handover.max_delay(roomy) == float("inf")
     for _ in range(2):
         two.enqueue("b")
     handover.complete([roomy], time.monotonic())
-    assert handover.patience(alone) == pytest.approx(patience)
+    assert handover.max_delay(alone) == pytest.approx(max_delay)

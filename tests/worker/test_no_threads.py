@@ -18,7 +18,7 @@ from django_pgbus.worker.pools import threads
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from tests import jobs
 from tests.queueing import COMMITTED, claim_one, make_due, state
-from tests.running import a_worker
+from tests.running import a_plan, a_worker
 from tests.sessions import TIMEOUT_SECONDS, until
 
 pytestmark = COMMITTED
@@ -66,7 +66,7 @@ def test_an_async_job_is_rescheduled_and_the_rest_of_its_claim_runs():
 def test_a_queue_group_without_its_event_loop_leaves_the_jobs_to_others():
     jobs.anote.enqueue(1)
     executor = Executor(worker="w", watch=TimeoutWatch())
-    group = QueueGroup(SimpleNamespace(threads=2), executor, [].append, [].append, lambda: None, "scarce")
+    group = QueueGroup(a_plan(threads=2).queue_groups[0], executor, [].append, [].append, lambda: None, "scarce")
     assert group.capacity()
     with refused("-async"):
         group._prepare(claim_one())
