@@ -83,6 +83,9 @@ class Steps:
         return (workflows.ChildFailed,) if self.plan.child in {"late", "abandoned"} else ()
 
     def close(self) -> None:
+        if self.plan.gives_up and self.plan.remedy == "discard":
+            # Give up every time, because a bulk redrive that is meant for other orders may take this one too.
+            raise GiveUp("planned")
         if self.plan.gives_up:
             self.give_up_once()
         self.effect("close")()
