@@ -157,6 +157,12 @@ class Settings:
         "Dotted paths of the middleware classes that wrap tasks and event handlers, outermost first.",
         kind="paths",
     )
+    CELERY_APP: str | None = _setting(
+        None, "The Celery app whose tasks the workers run, as for `celery -A`. It needs `django_pgbus.contrib.celery`."
+    )
+    CELERY_BEAT: bool = _setting(
+        False, "Whether workers fire the Celery app's `beat_schedule`, in place of `celery beat`.", kind="flag"
+    )
     ORIGIN: str | None = _setting(
         None, "This database's unique name among those that share a broker. It is required with BROKERS."
     )

@@ -2,7 +2,7 @@
 The features that plug into the job core, and the modules through which they do.
 
 The core imports no feature. As the admin finds each app's `admin` module, it finds a feature's modules by their names, when
-it first needs them.
+it first needs them. An installed app is a feature too if its AppConfig sets `pgbus_feature = True`.
 """
 
 from __future__ import annotations
@@ -12,6 +12,8 @@ from importlib import import_module
 from importlib.util import find_spec
 from types import ModuleType
 from typing import Any, Final
+
+from django.apps import AppConfig, apps
 
 # The packages below `django_pgbus`. Their hooks run in this order, which is the order in which they lock their tables.
 FEATURES: Final = (
@@ -27,10 +29,20 @@ FEATURES: Final = (
 )
 
 
-@cache
+def installed() -> list[AppConfig]:
+    """Return the installed apps that are features. Their hooks run after those of FEATURES."""
+    return [config for config in apps.app_configs.values() if getattr(config, "pgbus_feature", False)]
+
+
 def modules(name: str) -> tuple[ModuleType, ...]:
     """Import and return the module called `name` of every feature that has one."""
-    paths = (f"django_pgbus.{feature}.{name}" for feature in FEATURES)
+    return _modules(name) if apps.apps_ready else _modules.__wrapped__(name)
+
+
+@cache
+def _modules(name: str) -> tuple[ModuleType, ...]:
+    packages = [*(f"django_pgbus.{feature}" for feature in FEATURES), *(config.name for config in installed())]
+    paths = (f"{package}.{name}" for package in packages)
     return tuple(import_module(path) for path in paths if find_spec(path))
 
 

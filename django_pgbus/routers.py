@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from django_pgbus import features
 from django_pgbus.conf import get_settings
 
 APP_LABEL = "pgbus"
@@ -18,11 +19,15 @@ class PgbusRouter:
 
     def db_for_read(self, model: Any, **hints: Any) -> str | None:
         """Return the configured alias for pgbus models, and None for other models."""
-        return get_settings().DATABASE if model._meta.app_label == APP_LABEL else None
+        return get_settings().DATABASE if _is_ours(model._meta.app_label) else None
 
     db_for_write = db_for_read
 
     def allow_migrate(self, db: str, app_label: str, **hints: Any) -> bool | None:
         """Return whether the pgbus tables belong on `db`, or None for other apps."""
         alias = get_settings().DATABASE
-        return None if alias is None or app_label != APP_LABEL else db == alias
+        return None if alias is None or not _is_ours(app_label) else db == alias
+
+
+def _is_ours(app_label: str) -> bool:
+    return app_label == APP_LABEL or any(config.label == app_label for config in features.installed())

@@ -116,6 +116,7 @@ if env("PGBUS_TEST_DIRECT_URL", default=""):
     DATABASES["direct"] = {**env.db("PGBUS_TEST_DIRECT_URL"), "TEST": {"MIRROR": "default"}}
 
 with_unfold = env.bool("PGBUS_TEST_UNFOLD", default=False)
+CELERY_APPS = ["django_pgbus.contrib.celery", "django_celery_results"]
 INSTALLED_APPS = [
     *(["unfold"] if with_unfold else []),
     "django.contrib.admin",
@@ -126,6 +127,7 @@ INSTALLED_APPS = [
     "django.contrib.staticfiles",
     *(["django_tasks"] if django.VERSION < (6,) else []),
     "django_pgbus",
+    *CELERY_APPS,
     "shop",  # the example is tested too
 ]
 # Apps for the workers that tests start. Loading the admin and the shop would take a quarter of their startup time.

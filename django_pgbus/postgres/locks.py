@@ -29,6 +29,7 @@ LOCK_ORDER: Final = {
     "steps": "A step is stored or purged by a transaction that has already locked its job.",
     "workflow_waits": "A wait is written for a job whose row is already locked. Waking and sweeps skip locked waits.",
     "concurrent_waits": "These rows are deleted with the job's row in `workflow_waits`. The sweep skips locked rows.",
+    "celery_ids": "A row is marked after its job is locked, or in a separate transaction. The sweep skips locked rows.",
     "event_counts": "A sweep merges these event counts in separate transactions.",
     "run_counts": "A sweep merges these run counts in separate transactions.",
     "progress": "Workers store the progress of jobs, and a sweep purges it, in separate transactions.",

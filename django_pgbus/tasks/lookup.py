@@ -6,17 +6,28 @@ import sys
 from collections.abc import Callable, Sequence
 from functools import lru_cache
 from importlib import import_module
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from django.apps import apps
 from django.utils.module_loading import module_has_submodule
 
-from django_pgbus import signals
+from django_pgbus import features, signals
 from django_pgbus.reprs import short_repr, shorten
 from django_pgbus.tasks.compat import AnyTask, InvalidTask, Task
 
 
 def find_task(path: str) -> AnyTask:
+    """Return the task at a dotted path, or the one that a feature knows by this name, or raise ImportError."""
+    try:
+        return import_task(path)
+    except ImportError:
+        for find in features.attributes("lookup", "find_task"):
+            if (found := find(path)) is not None:
+                return cast("AnyTask", found)
+        raise
+
+
+def import_task(path: str) -> AnyTask:
     """Return the task at a dotted path. Raises ImportError if the path does not lead to a task."""
     found = imported(path, "task")
     if not isinstance(found, Task):

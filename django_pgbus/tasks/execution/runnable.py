@@ -11,6 +11,7 @@ import copy
 import inspect
 import logging
 import time
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
@@ -24,6 +25,7 @@ from django.utils import timezone
 from django_pgbus import features
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
+from django_pgbus.jobs import constraints
 from django_pgbus.jobs.document import PLAIN_PREFIX, JobOptions, options_in
 from django_pgbus.postgres.values import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery, current_job
@@ -39,7 +41,7 @@ from django_pgbus.tasks.compat import (
     task_started,
 )
 from django_pgbus.tasks.listeners import has_effect, only_django_listens
-from django_pgbus.tasks.lookup import find_task
+from django_pgbus.tasks.lookup import import_task
 from django_pgbus.tasks.masking import secrets_of, without
 from django_pgbus.tasks.policy import Policy, SensitiveSteps, policy_of
 from django_pgbus.tasks.scrubbing import Scrubber
@@ -285,11 +287,11 @@ async def _asend(signal: Signal, sender: type, result: Any) -> None:
 
 Loader = Callable[[str], Runnable]
 
-_loaded: Final[dict[str, dict[str, Runnable]]] = {"task": {}, "handler": {}, "entry": {}}
+_loaded: Final[dict[str, dict[str, Runnable]]] = defaultdict(dict)
 
 
 # For each kind of job, the function that turns a dotted path into a `Runnable`. See `load_path()` for the other kinds.
-loaders: Final[dict[str, Loader]] = {"task": lambda path: RunnableTask(find_task(path))}
+loaders: Final[dict[str, Loader]] = {"task": lambda path: RunnableTask(import_task(path))}
 
 
 def kind_of(topic: str | None) -> str:
@@ -300,15 +302,24 @@ def kind_of(topic: str | None) -> str:
     return "entry" if "/" in topic else "handler"
 
 
+def _kind_of_job(delivery: Delivery) -> str:
+    """Return the job's kind. A feature that the job requires is its kind if a loader has that name."""
+    if delivery.constraints is not None:
+        for feature in constraints.readable(delivery.constraints).requires:
+            if any(feature in found for found in features.attributes("running", "LOADERS")):
+                return feature
+    return kind_of(delivery.topic)
+
+
 def known(delivery: Delivery) -> Runnable | None:
     """Return the job's runnable if this process has already loaded it, otherwise None."""
-    found = _loaded[kind_of(delivery.topic)].get(delivery.task)
+    found = _loaded[_kind_of_job(delivery)].get(delivery.task)
     return found and _for_job(found, delivery)
 
 
 def load(delivery: Delivery) -> Runnable:
     """Return the job's runnable, importing it if necessary. A failed import raises, and is tried again next time."""
-    return known(delivery) or _for_job(load_path(delivery.task, kind_of(delivery.topic)), delivery)
+    return known(delivery) or _for_job(load_path(delivery.task, _kind_of_job(delivery)), delivery)
 
 
 def _for_job(runnable: Runnable, delivery: Delivery) -> Runnable:

@@ -1,0 +1,1 @@
+"""Optional apps that connect pgbus to other libraries."""

@@ -1,0 +1,3 @@
+"""Run Celery code unchanged. A kombu transport stores each message as a job, and the job calls Celery's tracer."""
+
+FEATURE = "celery"  # what each Celery job requires of its worker (see `queues/requirements.py`)

@@ -1,0 +1,62 @@
+"""Find the project's Celery app, and its tasks by their Celery names."""
+
+from __future__ import annotations
+
+import threading
+from dataclasses import dataclass
+from typing import Any, Final
+
+from celery.app.utils import find_app
+from django.core.exceptions import ImproperlyConfigured
+
+from django_pgbus.conf import get_settings
+from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS
+from django_pgbus.tasks.task import PgbusTask
+
+_lock: Final = threading.RLock()
+_apps: Final[dict[str, Any]] = {}
+
+
+def celery_app() -> Any:
+    """Return the app that `PGBUS["CELERY_APP"]` names, with its task modules imported."""
+    if not (path := get_settings().CELERY_APP):
+        raise ImproperlyConfigured("PGBUS['CELERY_APP'] is not set. Set it to what you pass to `celery -A`.")
+    with _lock:
+        if path not in _apps:
+            # Store it first: Celery runs Django's system checks before the imports, and the checks call this function.
+            _apps[path] = find_app(path)
+            try:
+                _apps[path].loader.import_default_modules()
+            except BaseException:
+                del _apps[path]
+                raise
+        return _apps[path]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CeleryTask(PgbusTask):
+    """Describes a Celery task to the code that displays and counts jobs."""
+
+    celery_name: str
+
+    def __post_init__(self) -> None:
+        """Skip the validation, because Celery has its own rules for a task's function."""
+
+    @property
+    def module_path(self) -> str:
+        """Return the Celery name."""
+        return self.celery_name
+
+
+def find_task(name: str) -> CeleryTask | None:
+    """Return the Celery task with this name, or None."""
+    if not get_settings().CELERY_APP or (task := celery_app().tasks.get(name)) is None:
+        return None
+    return CeleryTask(
+        celery_name=name,
+        func=task.run,
+        priority=0,
+        queue_name="celery",
+        backend=DEFAULT_TASK_BACKEND_ALIAS,
+        run_after=None,
+    )

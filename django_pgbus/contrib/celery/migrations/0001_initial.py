@@ -1,0 +1,30 @@
+from django.db import migrations, models
+
+from django_pgbus.migrations._base import OnlineMigration
+
+
+class Migration(OnlineMigration):
+    initial = True
+
+    operations = [
+        migrations.CreateModel(
+            name="CeleryId",
+            fields=[
+                (
+                    "pk",
+                    models.CompositePrimaryKey(
+                        "task_id", "job_id", blank=True, editable=False, primary_key=True, serialize=False
+                    ),
+                ),
+                ("task_id", models.TextField()),
+                ("job_id", models.BigIntegerField()),
+                ("started", models.IntegerField(null=True)),
+                ("check_at", models.DateTimeField()),
+            ],
+            options={
+                "db_table": "pgbus_celery_ids",
+                "default_permissions": (),
+                "indexes": [models.Index(fields=["check_at"], name="pgbus_celery_ids_check")],
+            },
+        ),
+    ]
