@@ -166,6 +166,12 @@ def without_expiry(document: str) -> str:
     return found.replaced(document, kept) if "expires" in found.options else document
 
 
+def with_max_attempts(document: str, max_attempts: int) -> str:
+    """Return a stored payload with its own limit on attempts."""
+    found = _find_options(document)
+    return found.replaced(document, {**found.options, "max_attempts": max_attempts})
+
+
 def with_delay(document: str, delay: timedelta) -> str:
     """Return a payload whose expiry, if any, counts from `delay` after the enqueue. DEBOUNCE needs `due_in` to be first."""
     found = _find_options(document)

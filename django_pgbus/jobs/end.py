@@ -172,7 +172,11 @@ def transition_for(outcome: StoredOutcome) -> Transition:
 
 def _reschedule(ordered: Sequence[Rescheduled], now: float) -> dict[int, bool]:
     rows = sql.RESCHEDULE.tuples(**_failure_arrays(ordered, now), delays=[one.delay for one in ordered])
-    return {id: discarded for id, discarded, _ in rows}
+    written = {id: discarded for id, discarded, _ in rows}
+    for one in ordered:
+        if (new := one.replacement) is not None and written.get(one.delivery.id) is False:
+            sql.REPLACE_DELAYED.count(id=one.delivery.id, payload=new.payload, queue=new.queue, priority=new.priority)
+    return written
 
 
 def success_arrays(ordered: Sequence[Success], now: float) -> dict[str, Any]:
@@ -227,6 +231,8 @@ def _store(
 def _uses_feature(outcome: StoredOutcome) -> bool:
     run = outcome.delivery
     if run.constraints is not None or run.batch is not None or run.next_link is not None or run.has_compensations:
+        return True
+    if type(outcome) is Rescheduled and outcome.replacement is not None:
         return True
     return type(outcome) is not Success and (getattr(outcome, "wait", None) is not None or is_expired_parent(outcome))
 

@@ -98,6 +98,7 @@ class Rescheduled:
     ran_for: float
     ended: float
     wait: AwaitedStep | None = None  # set if the job is a suspended workflow
+    replacement: NewJob | None = None  # has the payload, queue and priority for the job's next attempt
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

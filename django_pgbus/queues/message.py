@@ -105,6 +105,8 @@ class Delivery:
     claim_sent_at: float = float("inf")  # the original `confirmed_at`, which the first lease renewal saves here
     progress: ProgressReport | None = None  # what this run last passed to report_progress()
     draining: bool = False  # the process is stopping, so a workflow is to be requeued before its next step
+    at_most_once: bool = False  # the job is running and would not be run again, so a stopping process waits for it
+    reported: bool = False  # the run has reported its own end to another system, so `on_end` hooks need not
     workflow: Any = field(default=None, repr=False)  # the `WorkflowRun`, once the job has called a workflow function
     halt: BaseException | None = field(default=None, repr=False)  # why a workflow function has ended this run
     has_compensations: bool = False  # this run has reached a call of on_cancel()

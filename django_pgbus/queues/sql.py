@@ -475,6 +475,17 @@ RESCHEDULE = Statement(
     again=("messages",),
 )
 
+# Changes a job that RESCHEDULE has delayed in this transaction.
+REPLACE_DELAYED = Statement(
+    sql="""
+    UPDATE pgbus_delayed
+    SET payload = %(payload)s::json,
+        queue = %(queue)s::text,
+        priority = %(priority)s::smallint
+    WHERE id = %(id)s::bigint
+    """,
+)
+
 # Dead-letters jobs. A job that has expired or has a discard request is archived as discarded instead.
 DEAD_LETTER = Statement(
     sql=f"""

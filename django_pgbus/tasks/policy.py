@@ -44,6 +44,9 @@ class Policy:
     sensitive: tuple[str, ...] = ()
     retry_on: tuple[type[BaseException], ...] | None = None  # None retries every exception
     no_retry_on: tuple[type[BaseException], ...] | None = None
+    # Only a feature's own `Runnable` sets these, for a sync function.
+    soft_timeout: tuple[float, type[Exception]] | None = None  # seconds and an exception that the job may survive
+    aborts: bool = False  # whether a timeout, a forced cancellation or a lost lease raises `timeouts.Aborted`
 
     def retries(self, error: BaseException) -> bool:
         """Return whether an attempt whose function raised `error` may be retried."""

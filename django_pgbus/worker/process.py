@@ -75,7 +75,16 @@ def main(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID | None, rep
     handlers.autodiscover()
     schedules.autodiscover()
     schedules.registry.in_use_by_worker = True
-    return WorkerProcess(plan, worker, supervisor, reports, name, shutdown, schedules.registry.definitions()).run()
+    _enter_stage("starting", name)
+    code = WorkerProcess(plan, worker, supervisor, reports, name, shutdown, schedules.registry.definitions()).run()
+    _enter_stage("stopped", name)
+    return code
+
+
+def _enter_stage(stage: str, name: str) -> None:
+    """Call the features' `on_process_stage`, in the main thread. A process that abandons jobs never enters "stopped"."""
+    for on_stage in features.attributes("running", "on_process_stage"):
+        on_stage(stage, name)
 
 
 class WorkerProcess:
@@ -92,14 +101,17 @@ class WorkerProcess:
         schedules_in_code: Sequence[Definition] = (),
     ) -> None:
         self._plan = plan
+        self._name = name
         self._shutdown = shutdown
         self._supervised = reports is not None
         self._state = "running"
         self._began = time.monotonic()
         self._spread = random.random()  # noqa: S311
         self._stuck: Leased | None = None
+        self._stuck_at = float("inf")
+        self._vitals = reports.vitals if reports else None
         self._held = HeldDeliveries()
-        self._watch = TimeoutWatch(reports.vitals if reports else None)
+        self._watch = TimeoutWatch(self._vitals)
         self._reporter = Reporter(reports, self._held)
         self._completer = Completer(self._held, self._reporter, self._on_settled, plan.beat)
         self._completer.prompt = plan.burst
@@ -198,6 +210,7 @@ class WorkerProcess:
                 loop.outage = self._outage
                 self._threads[loop] = threading.Thread(target=loop.run, name=f"pgbus-{loop.part}", daemon=True)
                 self._threads[loop].start()
+            _enter_stage("running", self._name)
             code = self._wait_for_exit_reason()
         return self._shut_down(code)
 
@@ -272,6 +285,7 @@ class WorkerProcess:
         for delivery in self._held.all():
             delivery.draining = True
         self._stream_loop.drain()
+        _enter_stage("draining", self._name)
         if code == RECYCLE:
             # The process is being replaced because it reached its job, memory or age limit, so wait for its jobs without a
             # time limit. Otherwise a long job could be interrupted by every replacement and never finish.
@@ -280,7 +294,7 @@ class WorkerProcess:
             code = code if self._stuck is None else HARD_TIMEOUT
         grace_ends = time.monotonic() + (0.0 if code == HARD_TIMEOUT else self._plan.grace)
         drained_by = time.monotonic() + DRAIN_TIMEOUT_SECONDS
-        while time.monotonic() < grace_ends and self._shutdown.level < ShutdownStage.NOW:
+        while (self._extends_grace() or time.monotonic() < grace_ends) and self._shutdown.level < ShutdownStage.NOW:
             # Also wait until the loops have stopped claiming: the jobs of a claim in progress are not in `_held` yet.
             drained = self._fetch_loop.drained and (self._stream_loop.drained or self._stream_loop.busy)
             claiming = not (drained and self._inbox_loop.drained) and time.monotonic() < drained_by
@@ -298,6 +312,22 @@ class WorkerProcess:
         for thread in self._threads.values():
             thread.join(FLUSH_TIMEOUT_SECONDS)
         return code
+
+    def _extends_grace(self) -> bool:
+        """
+        Return whether to wait for running jobs that would not be run again, and if so tell the supervisor to wait too.
+
+        Only exiting stops a stuck job, so the others then get no more than the grace period.
+        """
+        now = time.monotonic()
+        if now >= self._stuck_at + self._plan.grace:
+            return False
+        if not any(one.at_most_once and one is not self._stuck for one in self._held.all()):
+            return False
+        self._watch.delay_kill(now)
+        if self._vitals is not None:
+            self._vitals.extend_grace()
+        return True
 
     def _busy(self) -> bool:
         return bool(self._held) or bool(self._stream_loop.busy)
@@ -382,7 +412,7 @@ class WorkerProcess:
         self._deadlines.wake()
 
     def _on_stuck(self, held: Leased) -> None:
-        self._stuck = held
+        self._stuck, self._stuck_at = held, min(self._stuck_at, time.monotonic())
         self._shutdown.poke()
 
     def _on_unresponsive(self) -> None:

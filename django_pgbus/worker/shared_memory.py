@@ -85,7 +85,7 @@ def cells_for(threads: int) -> int:
 
 # The number of running stream handlers for which the shared memory has room, in addition to the jobs.
 MAX_STREAM_HANDLERS: Final = 1000
-_ANSWERED, _FIRST_RENEWAL, _LAST_RENEWAL = range(3)
+_ANSWERED, _FIRST_RENEWAL, _LAST_RENEWAL, _GRACE_EXTENDED = range(4)
 _LIMIT: Final = struct.Struct("ddqqqq")
 _DUE_AT: Final = struct.Struct("d")
 
@@ -115,7 +115,7 @@ class Vitals:
 
         `context` is the `multiprocessing` context that starts the worker process.
         """
-        self._times = context.RawArray(ctypes.c_double, 3)
+        self._times = context.RawArray(ctypes.c_double, 4)
         self._limits = context.RawArray(ctypes.c_char, _LIMIT.size * (runs + MAX_STREAM_HANDLERS))
         self._free = list(range(0, len(self._limits), _LIMIT.size))
         self._offsets: dict[object, int] = {}
@@ -150,6 +150,10 @@ class Vitals:
         """Reply to the supervisor's liveness check, to show that this process can still run Python code."""
         self._times[_ANSWERED] = time.monotonic()
 
+    def extend_grace(self) -> None:
+        """Tell the supervisor that this process is still waiting, on purpose, for jobs that would not be run again."""
+        self._times[_GRACE_EXTENDED] = time.monotonic()
+
     def renewals(self) -> tuple[float, float]:
         """
         Return when the supervisor first and last renewed this worker's leases, in its latest series of renewals.
@@ -167,6 +171,11 @@ class Vitals:
     def answered_at(self) -> float:
         """Return when the worker process last replied to the supervisor's liveness check."""
         return float(self._times[_ANSWERED])
+
+    @property
+    def grace_extended_at(self) -> float:
+        """Return when the worker process last called `extend_grace()`, or 0."""
+        return float(self._times[_GRACE_EXTENDED])
 
     def overdue(self, now: float) -> set[HardLimit]:
         """Return the jobs and stream handlers that are still running at the deadline for ending their process."""

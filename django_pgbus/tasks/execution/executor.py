@@ -63,7 +63,7 @@ from django_pgbus.tasks.execution.reporting import (
     send_safely,
 )
 from django_pgbus.tasks.execution.runnable import Call, Runnable, load
-from django_pgbus.tasks.execution.timeouts import INTERRUPTS, TimeoutWatch
+from django_pgbus.tasks.execution.timeouts import Aborted, TimeoutWatch
 from django_pgbus.tasks.masking import Masked
 from django_pgbus.tasks.results import history
 
@@ -92,6 +92,7 @@ class JobRun:
     # True if the function returned a result that cannot be stored. The job is then not retried, because a retry would
     # repeat its effects.
     returned: bool = False
+    retry: outcomes.RetryAs | None = None
 
     @property
     def runnable(self) -> Runnable:
@@ -292,10 +293,10 @@ class Executor:
         delivery = run.delivery
         armed = timeout is not None or delivery.constraints is not None
         if armed:
-            self._watch.arm(delivery, timeout and timeout - call.entered_in)
+            self._watch.arm(delivery, timeout and timeout - call.entered_in, runnable.policy)
         try:
             delivery.thread = threading.get_ident()
-            if armed:
+            if timeout is not None or runnable.policy.soft_timeout is not None or delivery.superseded:
                 self._on_armed()
             # The job was cancelled before `thread` was set, when `TimeoutWatch.force` could not yet interrupt this
             # thread.
@@ -312,7 +313,7 @@ class Executor:
                         self._watch.disarm_forced()
                     else:
                         self._watch.disarm()
-                except INTERRUPTS:
+                except BaseException:
                     # The timeout or cancellation was raised just as the function ended, and may have cut the disarm()
                     # call short.
                     self._watch.disarm()  # A run is interrupted at most once, so this second call completes.
@@ -423,6 +424,11 @@ class Executor:
         """Return the outcome of a run that raised."""
         if run.delivery.halt is not None:
             error = run.delivery.halt
+        if isinstance(error, Aborted):
+            error = error.reason(run.delivery)
+        if isinstance(error, outcomes.RetryAs):
+            run.retry = error
+            return self._failed(run, error.error)
         if isinstance(error, TaskSuperseded):
             return Superseded(delivery=run.delivery, ran_for=time.monotonic() - run.call.began)
         if run.delivery.discard and (run.delivery.cancel_seen or isinstance(error, JobCancelled)):
@@ -469,6 +475,10 @@ class Executor:
         ended, call = time.monotonic(), run.call
         if call.runnable is not None:
             call.runnable.remember(call, failure.path, failure.traceback)
+        if run.retry is not None:
+            report_failure(type(self), call, error, failure, run.retry.delay, "retry")
+            entry = self._error_entry(run, error, failure.traceback) | for_error_entry(run.retry.replacement.payload)
+            return outcome_of_failure(call, entry, run.retry.delay, "retry", ended, run.retry)
         forbidden, is_last = run.forbids_retry(error), run.delivery.attempts >= run.max_attempts
         delay = None if forbidden or is_last or run.returned else self._retry_delay(run, error)
         reason = "retry" if delay is not None else "exhausted" if is_last and not forbidden else "gave_up"
@@ -485,14 +495,16 @@ class Executor:
         delivery, runnable = run.delivery, run.call.runnable
         limit = run.max_attempts
         delay, reason = None, "exhausted" if delivery.attempts >= limit else "gave_up"
-        if not (delivery.attempts >= limit or run.returned or run.forbids_retry(error)):
+        if run.retry is not None:
+            delay, reason = run.retry.delay, "retry"
+        elif not (delivery.attempts >= limit or run.returned or run.forbids_retry(error)):
             delay, reason = backoff.default_delay(delivery.attempts), "retry"
         if failure is not None:
             if runnable is not None:
                 send_safely(runnable.remember, run.call, failure.path, failure.traceback)
             send_safely(report_failure, type(self), run.call, error, failure, delay, reason)
         entry = self._error_entry(run, error, _omitted(error))
-        return outcome_of_failure(run.call, entry, delay, reason, time.monotonic())
+        return outcome_of_failure(run.call, entry, delay, reason, time.monotonic(), run.retry)
 
     def snooze_unstarted(self, run: JobRun, part: str, error: Exception) -> Outcome:
         """

@@ -45,6 +45,18 @@ class Requeued(BareOutcome):
 Outcome = StoredOutcome | Requeued | Committed | Superseded
 
 
+class RetryAs(BaseException):
+    """
+    Fails the attempt with `error`, and retries the job after `delay` seconds whatever its policy says.
+
+    The job takes the payload, queue and priority of `replacement` in the transaction that stores the failure.
+    """
+
+    def __init__(self, error: BaseException, replacement: NewJob, delay: float) -> None:
+        super().__init__("The job is retried.")
+        self.error, self.replacement, self.delay = error, replacement, delay
+
+
 def outcome_if_skipped(delivery: Delivery) -> Superseded | Cancelled | None:
     """Return an outcome if the job lost its lease or was cancelled while it waited to start, otherwise None."""
     # The lease may have expired unnoticed, for example while this process was suspended.
@@ -67,13 +79,21 @@ def outcome_if_cancelled(call: Call) -> Superseded | Cancelled | Requeued | None
 
 
 def outcome_of_failure(
-    call: Call, entry: dict[str, Any], delay: float | None, reason: str, ended: float
+    call: Call, entry: dict[str, Any], delay: float | None, reason: str, ended: float, retry: RetryAs | None = None
 ) -> Rescheduled | DeadLettered:
     """Return a retry after `delay` seconds, or a dead letter if `delay` is None. `entry` is the error to store."""
     delivery, ran_for, error_json = call.delivery, ended - call.began, json.dumps(entry)
     if delay is None:
         return DeadLettered(delivery=delivery, reason=reason, error=error_json, ran_for=ran_for, ended=ended)
-    return Rescheduled(delivery=delivery, delay=delay, reason=reason, error=error_json, ran_for=ran_for, ended=ended)
+    return Rescheduled(
+        delivery=delivery,
+        delay=delay,
+        reason=reason,
+        error=error_json,
+        ran_for=ran_for,
+        ended=ended,
+        replacement=retry.replacement if retry else None,
+    )
 
 
 def record_for_tracing(trace: tracing.Running, outcome: Outcome) -> Outcome:

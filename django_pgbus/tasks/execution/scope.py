@@ -73,9 +73,9 @@ class Scope:
                 for oldest in list(record)[: MAX_PROGRAMS // 10]:
                     record.pop(oldest, None)
 
-    def stop(self) -> None:
+    def stop(self, *, again: bool = False) -> None:
         """Start terminating the job's current subprocesses and statements. Its cleanup code may still start new ones."""
-        if not self.stopped:
+        if again or not self.stopped:
             self._terminate_running()
 
     def finish(self) -> None:

@@ -23,10 +23,20 @@ from typing import Final, Protocol
 from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution import scope
+from django_pgbus.tasks.policy import Policy
 
 HARD_MARGIN_SECONDS: Final = 10.0  # seconds between a job's timeout and its hard limit
 EXIT_SECONDS: Final = 10.0  # how long a process gets to exit by itself after it finds a stuck job
 INTERRUPTS: Final = (TaskTimeout, TaskSuperseded, JobCancelled)  # the exceptions that are raised in a job's thread
+
+
+class Aborted(BaseException):
+    """Raised instead of any of `INTERRUPTS` in a job whose policy has `aborts`. `except Exception` does not catch it."""
+
+    def reason(self, job: Delivery) -> BaseException:
+        """Return the interrupt that this stands for, with the same traceback."""
+        kind = JobCancelled if job.cancel_seen else TaskSuperseded if job.superseded else TaskTimeout
+        return kind().with_traceback(self.__traceback__)
 
 
 class LeasedWork(Protocol):
@@ -65,6 +75,20 @@ class _Timed:
 class _Armed(_Timed):
     raised: bool = False
     started: scope.Scope | None = field(default_factory=scope.current)  # the job's subprocesses and statements
+    aborts: bool = False
+    soft_deadline: float = float("inf")
+    soft_exception: type[Exception] | None = None
+
+    def raise_in(self, thread: int, interrupt: type[Exception]) -> None:
+        self.raised, self.soft_deadline = True, float("inf")
+        _raise_in(thread, Aborted if self.aborts else interrupt)
+        self.stop_started()
+
+    def stop_started(self) -> None:
+        # Kill subprocesses only after interrupting the thread. Otherwise the job could see one exit and carry on as if it
+        # had finished normally.
+        if self.started is not None:
+            self.started.stop(again=self.soft_exception is not None)
 
 
 class TimeoutWatch:
@@ -81,14 +105,22 @@ class TimeoutWatch:
         self._armed: dict[int, _Armed] = {}
         self._awaited: dict[LeasedWork, _Timed] = {}
 
-    def arm(self, held: LeasedWork, timeout: float | None = None) -> None:
-        """Allow this thread to be interrupted after `timeout` seconds, or when `held` loses its lease."""
+    def arm(self, held: LeasedWork, timeout: float | None = None, policy: Policy | None = None) -> None:
+        """
+        Allow this thread to be interrupted after `timeout` seconds, or when `held` loses its lease.
+
+        `policy` supplies the job's `soft_timeout` and `aborts`.
+        """
         deadline = time.monotonic() + timeout if timeout is not None else float("inf")
         thread_id, hard_limit = threading.get_ident(), deadline + HARD_MARGIN_SECONDS
+        armed = _Armed(held, deadline, hard_limit, aborts=policy is not None and policy.aborts)
+        if policy is not None and policy.soft_timeout is not None:
+            seconds, armed.soft_exception = policy.soft_timeout
+            armed.soft_deadline = time.monotonic() + seconds
         with self._lock:
             if timeout is not None and self._limits is not None:
                 self._limits.publish(thread_id, held, hard_limit)
-            self._armed[thread_id] = _Armed(held, deadline, hard_limit)
+            self._armed[thread_id] = armed
 
     def disarm(self) -> None:
         """
@@ -104,7 +136,7 @@ class TimeoutWatch:
                     if self._limits is not None:
                         self._limits.withdraw(thread_id)
                     self._armed.pop(thread_id, None)
-            except INTERRUPTS as error:
+            except BaseException as error:  # A soft timeout can have any class.
                 pending = error
         _raise_in(thread_id, None)
         scope.finish()
@@ -129,10 +161,7 @@ class TimeoutWatch:
             armed.deadline = min(armed.deadline, now)
             armed.hard_limit = min(armed.hard_limit, now + HARD_MARGIN_SECONDS)
             if not armed.raised:
-                armed.raised = True
-                _raise_in(thread_id, JobCancelled)
-                if armed.started is not None:
-                    armed.started.stop()
+                armed.raise_in(thread_id, JobCancelled)
 
     def disarm_forced(self) -> None:
         """
@@ -196,24 +225,29 @@ class TimeoutWatch:
                         run.stuck = True
                         self._postpone(key, now + EXIT_SECONDS)
             for thread, armed in self._armed.items():
-                if armed.stuck:
+                if armed.stuck or armed.raised:
                     continue
-                if not armed.raised and armed.deadline <= now:
-                    armed.raised = True
-                    _raise_in(thread, TaskTimeout)
-                elif not armed.raised and armed.held.superseded:
-                    armed.raised = True
-                    _raise_in(thread, TaskSuperseded)
-                if armed.raised and armed.started is not None:
-                    # Kill subprocesses only after interrupting the thread. Otherwise the job could see one exit and carry
-                    # on as if it had finished normally.
-                    armed.started.stop()
+                if armed.deadline <= now:
+                    armed.raise_in(thread, TaskTimeout)
+                elif armed.held.superseded:
+                    armed.raise_in(thread, TaskSuperseded)
+                elif armed.soft_deadline <= now:
+                    armed.soft_deadline = float("inf")
+                    _raise_in(thread, armed.soft_exception)
+                    armed.stop_started()
         return stuck
+
+    def delay_kill(self, now: float) -> None:
+        """Keep the supervisor from killing this process for its stuck jobs during the next `EXIT_SECONDS`."""
+        with self._lock:
+            for key, run in self._timed():
+                if run.stuck:
+                    self._postpone(key, now + EXIT_SECONDS)
 
     def next_deadline(self) -> float:
         """Return the monotonic time at which `interrupt` must next be called."""
         with self._lock:
-            soft = (a.hard_limit if a.raised else a.deadline for a in self._armed.values())
+            soft = (a.hard_limit if a.raised else min(a.deadline, a.soft_deadline) for a in self._armed.values())
             return min([*soft, *(run.hard_limit for run in self._awaited.values())], default=float("inf"))
 
     def _timed(self) -> list[tuple[object, _Timed]]:

@@ -161,6 +161,9 @@ class Supervisor:
                 self._handle_exit(slot, slot.child, code, now)
         if self._inherits_orphans:
             reap_orphans({child.pid for child in self._children()})
+        if self._deadline is not None and self.level == ShutdownStage.DRAIN:
+            extended = (child.vitals.grace_extended_at + SHUTDOWN_MARGIN_SECONDS for child in self._children())
+            self._deadline = max([self._deadline, *extended])
         if self._deadline is not None and now >= self._deadline and self._children():
             self._enter_stage(ShutdownStage(self.level + 1), now)
         for slot in self.slots:
