@@ -350,6 +350,9 @@ schedule_paused = Signal()  # name, paused, by
 # the previous task.
 schedule_replaced = Signal()  # name, task
 
+# A schedule in the project's configuration will not fire, because it is invalid or unsupported.
+schedule_not_declared = Signal()  # name, reason
+
 # A schedule will not fire, because its module was first imported after the worker had started.
 schedule_not_discovered = Signal()  # name
 

@@ -26,6 +26,8 @@ DEVELOPMENT_BACKENDS: Final = frozenset({"ImmediateBackend", "DummyBackend"})
 def check_recurring() -> Iterator[CheckMessage]:
     """Yield a warning for each @recurring task that workers could not enqueue."""
     for name, declaration in sorted(registry.declarations.items()):
+        if declaration.task is None:
+            continue
         try:
             checked_path(declaration.task)
         except InvalidTask as error:

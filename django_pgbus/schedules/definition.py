@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any, Final, Literal, get_args
 
+from django_pgbus import features
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.reprs import short_repr
 from django_pgbus.schedules.missed import Missed
 from django_pgbus.schedules.timing import Timing
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.calls import check_arguments
-from django_pgbus.tasks.compat import AnyTask, Task
-from django_pgbus.tasks.lookup import checked_path, find_task
+from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, Task
+from django_pgbus.tasks.lookup import checked_path, find_task, task_at
+from django_pgbus.tasks.task import missing_task
 
 Overlap = Literal["allow", "skip"]
 
@@ -25,7 +28,11 @@ MAX_MISSED_LIMIT: Final = 1000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Target:
-    """The task that a schedule enqueues. An option is None where the task's own value applies."""
+    """
+    The task that a schedule enqueues. An option is None where the task's own value applies.
+
+    `backend` is an alias in TASKS, or the `BACKEND` of a feature's `schedules` module, which then enqueues the jobs.
+    """
 
     path: str
     backend: str | None = None
@@ -46,10 +53,21 @@ class Target:
 
     def load(self) -> AnyTask:
         """Import the task and apply the options. Raises whatever importing it raises."""
-        return self.apply(find_task(self.path))
+        return self.apply(self.find())
+
+    def find(self) -> AnyTask:
+        """Import the task. A feature may send a task that only other workers have, and then gets a placeholder."""
+        return (task_at(self.path) or missing_task(self.path)) if self.sender() else find_task(self.path)
+
+    def sender(self) -> Callable[[Definition, datetime], AnyTaskResult | None] | None:
+        """Return the function with which a feature enqueues the job of a slot, or None for an ordinary task."""
+        modules = features.modules("schedules") if self.backend else ()
+        return next((module.enqueue_slot for module in modules if self.backend == module.BACKEND), None)
 
     def apply(self, task: AnyTask) -> AnyTask:
         """Return the task with these options. Raises an error if its backend refuses them."""
+        if self.sender():
+            return task
         options: dict[str, Any] = {"backend": self.backend, "queue_name": self.queue, "priority": self.priority}
         return task.using(**{name: value for name, value in options.items() if value is not None})
 

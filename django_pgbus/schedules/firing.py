@@ -45,7 +45,6 @@ from django_pgbus.tasks import payload
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, task_enqueued
 from django_pgbus.tasks.execution.failures import Scrub, describe
 from django_pgbus.tasks.listeners import only_django_listens
-from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import scrubbed
 
 MAX_SCHEDULES: Final = 500  # per transaction
@@ -76,7 +75,7 @@ class _Due:
     slots: DueSlots
     history: History  # including `slots`
     unfinished_job_id: int | None  # Only set if the schedule has overlap="skip".
-    outcomes: list[ResultOrError] = field(default_factory=list)  # one per run time in `to_enqueue`
+    outcomes: list[ResultOrError | None] = field(default_factory=list)  # one per run time in `to_enqueue`
 
     @property
     def to_enqueue(self) -> Sequence[datetime]:
@@ -174,7 +173,7 @@ class _Batch:
     def _load(self, target: Target, schedules: Sequence[StoredSchedule]) -> AnyTask | None:
         """Return the task of these schedules, or record why it cannot be loaded."""
         try:
-            task = find_task(target.path)
+            task = target.find()
         except (Exception, SystemExit) as error:
             # This process cannot import the task, but another worker may be able to, as during a deploy. So the
             # schedules stay due, and this process ignores them.
@@ -231,7 +230,7 @@ class _Batch:
         for due in done:
             last_slot = last_job_id = None
             for slot, outcome in zip(due.to_enqueue, due.outcomes, strict=True):
-                if not isinstance(outcome, Exception):
+                if outcome is not None and not isinstance(outcome, Exception):
                     self.fired.results.append(outcome)
                     new_jobs.append((due.stored, int(outcome.id)))
                     last_slot, last_job_id = str(microseconds(slot)), outcome.id
@@ -303,7 +302,7 @@ def _skips_of(due: _Due) -> list[Skip]:
             skip(slot, "not_unique", int(outcome.holder) if outcome.holder else None)
         elif isinstance(outcome, ConcurrencyLimitExceeded):
             skip(slot, "concurrency_limit")
-        else:
+        elif outcome is not None:
             last_job_id = int(outcome.id)
     for slot in due.slots.to_enqueue[len(due.to_enqueue) :]:
         skip(slot, "overlap", due.unfinished_job_id or last_job_id)

@@ -50,15 +50,18 @@ def backend_of(task: AnyTask) -> PgbusBackend:
     return backend
 
 
-def enqueue_slots(task: AnyTask, slots: Sequence[tuple[Definition, datetime]]) -> list[ResultOrError]:
+def enqueue_slots(task: AnyTask, slots: Sequence[tuple[Definition, datetime]]) -> list[ResultOrError | None]:
     """
     Enqueue one job per scheduled run time, in the caller's transaction.
 
-    If a uniqueness key or a concurrency limit refuses a job, the exception is returned in place of its result.
+    If a uniqueness key or a concurrency limit refuses a job, the exception is returned in place of its result. None means
+    that a feature, which sends the jobs of these schedules itself, has stored no job.
     """
+    if send := slots[0][0].target.sender():
+        return [send(one, slot.astimezone(one.timing.zone)) for one, slot in slots]
     calls = [payload.Payload(one.payload, *payload.decode(one.payload)) for one, _ in slots]
     times = [slot.astimezone(one.timing.zone).isoformat() for one, slot in slots]
-    return backend_of(task).enqueue_payloads(task, calls, times)
+    return [*backend_of(task).enqueue_payloads(task, calls, times)]
 
 
 def unfinished_jobs(schedules: Sequence[StoredSchedule]) -> dict[int, int]:

@@ -46,6 +46,11 @@ def _schedule_failed(*, name: str, task: str, count: int, **kwargs: Any) -> None
     )
 
 
+@logs_signal(signals.schedule_not_declared)
+def _schedule_not_declared(*, name: str, reason: str, **kwargs: Any) -> None:
+    logger.error("Schedule %s will not fire. %s", name, reason)
+
+
 @logs_signal(signals.schedule_rewound)
 def _schedule_rewound(*, name: str, count: int, was_due_at: datetime, slot: datetime, **kwargs: Any) -> None:
     logger.warning(

@@ -160,6 +160,11 @@ def run_schedule(name: str) -> AnyTaskResult:
         (outcome,) = jobs.enqueue_slots(stored.definition.target.load(), [(stored.definition, now)])
         if isinstance(outcome, Exception):
             raise outcome
+        if outcome is None:
+            raise InvalidSchedule(
+                f"Expected the task of {name!r} to store a job at once, but it stored none. Send the task yourself.",
+                field="task",
+            )
         job_id = int(outcome.id)
         sql.RECORD_MANUAL_RUN.count(id=stored.id, slot=now, job_id=job_id, history=stored.history.encode(job_id))
         jobs.track([(stored, job_id)])
@@ -206,5 +211,5 @@ def _refuse_if_in_code(stored: StoredSchedule) -> None:
 
 def _declared_in_code(name: str) -> InvalidSchedule:
     return InvalidSchedule(
-        f"The schedule {name!r} is declared with @recurring. Change it in the code, or pause it.", field="name"
+        f"The schedule {name!r} is declared in code, as with @recurring. Change it there, or pause it.", field="name"
     )

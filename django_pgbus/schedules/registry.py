@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from datetime import timedelta, tzinfo
 from typing import Any, Final, TypeVar
 
-from django_pgbus import signals
+from django_pgbus import features, signals
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.schedules import definition
 from django_pgbus.schedules.definition import DEFAULT_MAX_MISSED, MAX_NAME_CHARS, Definition, Overlap, Target
@@ -29,13 +29,17 @@ UNNAMED: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Declaration:
-    """One use of @recurring. The task's options are resolved later, because its module is still being imported."""
+    """
+    One use of @recurring, or a schedule that a feature declares, which has no `task`.
+
+    The task's options are resolved later, because its module is still being imported.
+    """
 
     definition: Definition
-    task: AnyTask = field(compare=False)
+    task: AnyTask | None = field(default=None, compare=False)
     # The task's backend, queue and priority. They identify the same declaration when a module reload creates a new task
     # object.
-    options: tuple[str, str, int]
+    options: tuple[str, str, int] | None = None
 
 
 class Registry:
@@ -112,8 +116,13 @@ def recurring(
 
 
 def autodiscover(*, send_signal: bool = True) -> dict[str, Exception]:
-    """Import the modules that may declare schedules. Return the error of each module that could not be imported."""
-    return lookup.autodiscover(MODULES, send_signal=send_signal)
+    """Import the modules that may declare schedules, and let features declare theirs. Return each module's error."""
+    failed = lookup.autodiscover(MODULES, send_signal=send_signal)
+    for declare in features.attributes("schedules", "declare"):
+        for name, reason in declare().items():
+            if send_signal:
+                signals.schedule_not_declared.send_robust(sender=None, name=name, reason=reason)
+    return failed
 
 
 def _default_names(unnamed: Definition) -> list[str]:
@@ -124,6 +133,8 @@ def _default_names(unnamed: Definition) -> list[str]:
 
 
 def _resolved(declaration: Declaration) -> Definition:
+    if declaration.task is None:
+        return declaration.definition
     try:
         return replace(declaration.definition, target=Target.of(declaration.task))
     except Exception:

@@ -50,6 +50,9 @@ SPLIT_RANGES: Final = {
     "day-of-week": "FRI-SUN,MON instead of FRI-MON",
 }
 RANGE_TO_SUNDAY: Final = re.compile(r"\b([1-7]|MON|TUE|WED|THU|FRI|SAT)-(?:SUN|0)\b(?=\S*$)", re.IGNORECASE)
+# Precedes the weekday if both it and the day of the month must match, as in "0 0 13 * +5". Workers of 0.2.0 cannot read
+# it, so only `with_both_days()` writes it, for schedules in code, which those workers do not fire.
+AND_WEEKDAY: Final = " +"
 FIELD_SIZES: Final = {"minute": 60, "hour": 24, "day of month": 31, "month": 12, "day of week": 7}
 
 
@@ -96,6 +99,16 @@ class Timing:
         """Return the first `limit` run times that are later than `after`."""
         return list(islice(self.slots_after(after), limit))
 
+    def with_both_days(self) -> Timing:
+        """Return this timing, limited to the dates that match both the day of the month and the weekday."""
+        assert self.cron is not None
+        *fields, weekday = self.cron.split()
+        if fields[2].startswith("*") or weekday.startswith("*"):
+            return self
+        timing = replace(self, cron=f"{' '.join(fields)}{AND_WEEKDAY}{weekday}")
+        timing.next_slot(datetime.now(UTC))
+        return timing
+
     def means_the_same(self, other: Timing) -> bool:
         """Return whether both timings have the same run times, apart from those in an hour that is skipped or repeated."""
         if self == other or _same_slots(self, other):
@@ -121,7 +134,7 @@ def _cron_slots(cron: str, start: datetime) -> Iterator[datetime]:
     # In the first pass through a repeated hour, local times before `start` are still to come.
     found = start.replace(tzinfo=None) - (in_utc(start)[1] - start.astimezone(UTC))
     repeats: deque[datetime] = deque()
-    for match in CronSim(cron, found):
+    for match in _matches(cron, found):
         local = match
         first, second = in_utc(local)
         while is_fixed_time and first > second:
@@ -138,6 +151,13 @@ def _cron_slots(cron: str, start: datetime) -> Iterator[datetime]:
         if second > first and not is_fixed_time:
             repeats.append(second)
     yield from repeats
+
+
+def _matches(cron: str, start: datetime) -> Iterator[datetime]:
+    """Return the naive times after `start` that match a cron expression."""
+    matches = CronSim(cron.replace(AND_WEEKDAY, " "), start)
+    matches.day_and |= AND_WEEKDAY in cron
+    return matches
 
 
 def _same_slots(one: Timing, other: Timing) -> bool:

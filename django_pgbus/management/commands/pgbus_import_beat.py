@@ -56,7 +56,7 @@ class Command(BaseCommand):
             entries, notes = _read(options["path"], options["database"], options["timezone"])
             if unused := sorted(task_paths.keys() - {entry.task for entry in entries}):
                 raise CommandError(f"--map names {unused[0]!r}, but no periodic task has this task name.")
-            steps = plan.translate(entries, task_paths)
+            steps = plan.translate(entries, task_paths, for_code=options["print_code"])
             if options["print_code"]:
                 lines = plan.as_code(steps, notes)
             else:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
@@ -12,6 +13,7 @@ from django.conf import settings
 from django.utils.timezone import make_aware
 
 from django_pgbus.reprs import short_repr
+from django_pgbus.schedules.definition import MAX_NAME_CHARS
 from django_pgbus.schedules.missed import Missed
 from django_pgbus.schedules.timing import Timing
 
@@ -97,6 +99,14 @@ class BeatEntry:
             self.notes.append(f"It starts at {start.isoformat()}. It is imported paused; resume it at that time.")
 
 
+def schedule_name(name: str) -> str:
+    """Return the name under which workers fire an entry. Celery names an unnamed one after its call, which can be long."""
+    if len(name) <= MAX_NAME_CHARS and name.isprintable():
+        return name
+    digest = hashlib.sha256(ascii(name).encode()).hexdigest()[:8]
+    return f"{''.join(filter(str.isprintable, name))[: MAX_NAME_CHARS - 9]}:{digest}"
+
+
 def _time(fields: Mapping[str, Any], name: str) -> datetime | None:
     if (value := fields.get(name)) is None:
         return None
@@ -158,12 +168,16 @@ def expand(field: str, text: str) -> set[int]:
     return values
 
 
-def to_cron(values: Mapping[str, Collection[int]]) -> str:
-    """Return the cron expression for the values of each field. Raises UntranslatableError."""
+def to_cron(values: Mapping[str, Collection[int]], *, in_code: bool = False) -> str:
+    """
+    Return the cron expression for the values of each field. Raises UntranslatableError.
+
+    With `in_code`, the caller must apply `Timing.with_both_days()`, which can express every combination of days.
+    """
     minute, hour, day, month, weekday = (_write(sorted(values[name]), allowed) for name, allowed in FIELDS.items())
     # Celery requires both the day of the month and the weekday to match. Cron does so only if one of the two fields
     # starts with "*".
-    if not day.startswith("*") and not weekday.startswith("*"):
+    if not (in_code or day.startswith("*") or weekday.startswith("*")):
         days = sorted(values["day_of_month"])
         if days not in WEEKS_OF_MONTH:
             raise UntranslatableError(

@@ -14,7 +14,7 @@ from django.db import transaction
 from django_pgbus.conf import database
 from django_pgbus.exceptions import PgbusError
 from django_pgbus.schedules import registry, stats, store
-from django_pgbus.schedules.beat.entries import BeatEntry, UntranslatableError
+from django_pgbus.schedules.beat.entries import BeatEntry, UntranslatableError, schedule_name
 from django_pgbus.schedules.definition import DEFAULT_MAX_MISSED, Definition, Target, check_name, encode_arguments
 from django_pgbus.schedules.jobs import backend_of
 from django_pgbus.schedules.operations import pause_schedule, schedule
@@ -26,6 +26,14 @@ from django_pgbus.tasks.masking import masked
 Action = Literal["create", "update", "leave", "skip", "refuse"]
 
 BACKEND_CLEANUP: Final = "celery.backend_cleanup"
+CLEANUP: Final = (
+    "It purges Celery's results, and workers purge their own archive. While Celery tasks still store results, keep beat "
+    "running or set PGBUS['CELERY_BEAT']."
+)
+FIRED: Final = (
+    "Workers already fire the beat_schedule entry of this name, because PGBUS['CELERY_BEAT'] is set. To move it to "
+    "@recurring, use --print-code."
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,15 +50,28 @@ class Step:
     reason: str = ""
 
 
-def translate(entries: Sequence[BeatEntry], task_paths: Mapping[str, str]) -> list[Step]:
+def translate(entries: Sequence[BeatEntry], task_paths: Mapping[str, str], *, for_code: bool = False) -> list[Step]:
     """
     Return the import step for each Celery beat entry, as if no schedule were stored yet. This runs no SQL.
 
-    `task_paths` maps Celery's task names to dotted paths.
+    `task_paths` maps Celery's task names to dotted paths. An entry that workers already fire from `beat_schedule` is
+    skipped, unless the steps are `for_code` that will replace it.
     """
     registry.autodiscover()
     in_code = registry.registry.definitions()
-    return [_step(entry, task_paths, in_code) for entry in sorted(entries, key=lambda entry: entry.name)]
+    fired = {one.name: one.target.path for one in in_code if one.target.sender()}
+    if for_code:
+        in_code = [one for one in in_code if one.name not in fired]
+    steps = []
+    for entry in sorted(entries, key=lambda entry: entry.name):
+        is_fired = fired.get(schedule_name(entry.name)) == entry.task
+        if is_fired and not for_code:
+            steps.append(Step(entry=entry, action="skip", reason=FIRED))
+            continue
+        if is_fired:
+            entry.notes.append("Remove the entry from beat_schedule in the same deploy.")
+        steps.append(_step(entry, task_paths, in_code))
+    return steps
 
 
 def compare(steps: Sequence[Step]) -> list[Step]:
@@ -96,7 +117,7 @@ def apply(steps: Sequence[Step]) -> None:
 
 def _step(entry: BeatEntry, task_paths: Mapping[str, str], in_code: Sequence[Definition]) -> Step:
     if entry.task == BACKEND_CLEANUP:
-        return Step(entry=entry, action="skip", reason="It purges Celery's results. Workers purge their own archive.")
+        return Step(entry=entry, action="skip", reason=CLEANUP)
     if entry.timing is None:
         return Step(entry=entry, action="refuse", reason=entry.problem)
     try:
@@ -193,7 +214,7 @@ def _compared(step: Step, stored: store.StoredSchedule) -> Step:
 
 
 def _name_in_code(entry: BeatEntry) -> Step:
-    return Step(entry=entry, action="refuse", reason="@recurring declares a schedule of this name. Rename one of them.")
+    return Step(entry=entry, action="refuse", reason="The code declares a schedule of this name. Rename one of them.")
 
 
 # --- Describe what an import from Celery beat does, as a text report or as @recurring lines -----------------
@@ -233,7 +254,10 @@ def describe(steps: Sequence[Step], notes: Sequence[str], *, applied: bool) -> I
         yield INTERVALS
     yield from map(_printable, notes)
     if not applied:
-        yield "This was a dry run. Stop Celery beat, then repeat the command with --apply."
+        yield (
+            "This was a dry run. Stop Celery beat, then repeat the command with --apply. If you start beat again for the "
+            "other entries, first remove or disable the imported ones, or they run twice."
+        )
 
 
 def as_code(steps: Sequence[Step], notes: Sequence[str]) -> Iterator[str]:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 import sys
 from collections.abc import Mapping
-from datetime import timedelta
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from django.conf import settings
@@ -79,7 +80,7 @@ def _entry(name: str, fields: Any, timezone: Any) -> BeatEntry:
         if not isinstance(options := fields.get("options") or {}, Mapping):
             raise UntranslatableError(f"Expected a dict in `options`, got {type(options).__name__}. Correct the entry.")
         entry.read_options(options)
-        entry.timing = _timing(fields["schedule"], timezone)
+        entry.timing = timing_of(fields["schedule"], timezone)
         if entry.timing.every and (fields.get("relative") or getattr(fields["schedule"], "relative", False)):
             entry.notes.append("`relative` is not imported. For a local time of day, use a cron expression.")
         entry.notes += [f"The key {key!r} is not imported." for key in fields if key not in READ_KEYS | IGNORED_KEYS]
@@ -88,7 +89,28 @@ def _entry(name: str, fields: Any, timezone: Any) -> BeatEntry:
     return entry
 
 
-def _timing(value: Any, timezone: Any) -> Timing:
+def rounded(timing: Timing) -> Timing:
+    """Return the timing of an interval with `relative=True`, which ends on a whole local day, hour or minute."""
+    assert timing.every is not None
+    day, hour = timedelta(days=1), timedelta(hours=1)
+    unit = next((unit for unit in (day, hour, timedelta(minutes=1)) if timing.every >= unit), timing.every)
+    every = timing.every // unit * unit
+    # Intervals count from midnight UTC, which suffices if the zone's offset is a whole number of units all year.
+    offsets = (datetime(datetime.now(UTC).year, month, 1, tzinfo=timing.zone).utcoffset() for month in range(1, 13))
+    if unit < hour or not any(offset and offset % unit for offset in offsets):
+        return replace(timing, every=every)
+    if every == 7 * day:
+        return parse_timing("@weekly", timezone=timing.timezone)
+    if day % every:
+        raise UntranslatableError(
+            f"A relative interval of {every} cannot be aligned to the clock in {timing.timezone}. Use a crontab, or "
+            "remove `relative`."
+        )
+    return parse_timing("@daily" if every == day else f"0 */{every // hour} * * *", timezone=timing.timezone)
+
+
+def timing_of(value: Any, timezone: Any, *, in_code: bool = False) -> Timing:
+    """Return the timing of an entry's `schedule`. See `to_cron()`. Raises UntranslatableError or InvalidSchedule."""
     if isinstance(value, (int, float, timedelta)):
         return parse_timing(every=value, timezone=timezone)
     # Match the schedule's exact class, because a subclass can override is_due() and run at any time.
@@ -103,8 +125,8 @@ def _timing(value: Any, timezone: Any) -> Timing:
                 "Its crontab has its own clock (nowfun), so its time zone is unknown. Declare it with "
                 "@recurring(..., timezone=...)."
             )
-        expression = to_cron({name: getattr(value, name) for name in FIELDS})
-        return parse_timing(expression, timezone=timezone)
+        expression = to_cron({name: getattr(value, name) for name in FIELDS}, in_code=in_code)
+        return parse_timing(expression, timezone=timezone).with_both_days()
     if kind in ("solar", "clocked"):
         raise UntranslatableError(SOLAR if kind == "solar" else ONCE)
     raise UntranslatableError(
