@@ -20,6 +20,8 @@ System checks. docs/generate.py takes the titles in the reference from this list
     E017  invalid broker settings
     E018  a broker's transport cannot be loaded
     E019  a relay sends a stream back to itself
+    E040  workers cannot fire an entry of Celery's `beat_schedule`
+    E041  CELERY_BEAT is combined with another beat scheduler
     W001  Channels overrides `runworker`
     W002  USE_TZ is off
     W003  transactional tasks do not cover models in other databases
@@ -40,6 +42,7 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W018  broker credentials are sent without TLS
     W019  a relay uses a broker that is not configured
     W020  a broker's TLS or credentials file cannot be read
+    W040  CELERY_BEAT is set while django-celery-beat is installed
     I001  pgbus overrides the `runworker` command of Channels
 """
 

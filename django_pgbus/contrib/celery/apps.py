@@ -17,7 +17,15 @@ class CeleryConfig(AppConfig):
 
     def ready(self) -> None:
         """Register the transport, and let this process claim Celery jobs."""
+        from celery.signals import beat_init
         from kombu.transport import TRANSPORT_ALIASES
 
         TRANSPORT_ALIASES["pgbus"] = f"{self.name}.transport:Transport"
         requirements.SUPPORTED |= {FEATURE}
+        beat_init.connect(_start_beat)
+
+
+def _start_beat(**kwargs: object) -> None:
+    from django_pgbus.contrib.celery import schedules
+
+    schedules.start_beat()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import threading
 from dataclasses import dataclass
 from typing import Any, Final
@@ -23,13 +24,19 @@ def celery_app() -> Any:
         raise ImproperlyConfigured("PGBUS['CELERY_APP'] is not set. Set it to what you pass to `celery -A`.")
     with _lock:
         if path not in _apps:
-            # Store it first: Celery runs Django's system checks before the imports, and the checks call this function.
-            _apps[path] = find_app(path)
+            _apps[path] = find_app(path)  # Store it first, because a task module may call this function.
+            # Celery would run Django's system checks before the imports. A check that reads the tasks would finalize
+            # the app, and the task modules' receivers of `on_after_finalize` would never be called.
+            skipped = os.environ.get("CELERY_SKIP_CHECKS", "")
+            os.environ["CELERY_SKIP_CHECKS"] = "1"
             try:
                 _apps[path].loader.import_default_modules()
+                _apps[path].finalize()
             except BaseException:
                 del _apps[path]
                 raise
+            finally:
+                os.environ["CELERY_SKIP_CHECKS"] = skipped
         return _apps[path]
 
 

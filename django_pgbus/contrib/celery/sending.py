@@ -12,7 +12,7 @@ from django_pgbus.conf import get_settings
 from django_pgbus.contrib.celery import FEATURE, payloads, sql
 from django_pgbus.jobs import create
 from django_pgbus.jobs.constraints import Constraints
-from django_pgbus.jobs.outcomes import NewJob
+from django_pgbus.jobs.outcomes import AdmissionResult, NewJob
 from django_pgbus.tasks.compat import TASK_MAX_PRIORITY
 from django_pgbus.tasks.policy import checked_queue
 
@@ -46,8 +46,8 @@ def send(queue: str, message: dict[str, Any]) -> None:
         store(job, str(headers["id"]))
 
 
-def store(job: NewJob, task_id: str, source: create.Source = create.ENQUEUE) -> None:
+def store(job: NewJob, task_id: str, source: create.Source = create.ENQUEUE) -> AdmissionResult:
     """Create a job from `new_job()` under its Celery id, and set `job.id`."""
     keep = timedelta(seconds=get_settings().ARCHIVE_RETENTION, hours=1)
     [(job.id,)] = sql.REGISTER.tuples(task_id=task_id, keep=keep)
-    create.create([job], source)
+    return create.create([job], source)[0]

@@ -1,0 +1,124 @@
+"""Fire Celery's `beat_schedule` as schedules in code, or support a `celery beat` process that does so itself."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import datetime
+from typing import Any, Final
+
+from celery import beat, signals
+from django.apps import apps
+from django.core.checks import CheckMessage, Error, Warning
+from django.db import connections
+
+from django_pgbus.conf import get_settings
+from django_pgbus.contrib.celery import sending
+from django_pgbus.contrib.celery.lookup import celery_app
+from django_pgbus.exceptions import InvalidSchedule
+from django_pgbus.jobs import create
+from django_pgbus.jobs.document import Document
+from django_pgbus.jobs.outcomes import NewJob
+from django_pgbus.schedules import registry, store
+from django_pgbus.schedules.beat import declaring
+from django_pgbus.schedules.definition import Definition
+
+BACKEND: Final = "Celery beat"
+_entries: Final[dict[str, Any]] = {}  # Celery's entry for each declared schedule
+
+
+def declare() -> dict[str, str]:
+    """Declare a schedule for each entry. Return the reason for each entry that cannot fire, by name."""
+    if not get_settings().CELERY_BEAT:
+        return {}
+    try:
+        scheduler = beat.Scheduler(app := celery_app(), lazy=True)
+        scheduler.install_default_entries({})
+    except Exception as error:  # Loading the app and its result backend runs the project's code.
+        return {"beat_schedule": f"The Celery app cannot be loaded: {error}"}
+    problems = {}
+    for key, fields in {**scheduler.schedule, **app.conf.beat_schedule}.items():
+        try:
+            entry = beat.ScheduleEntry(**dict(fields, name=key, app=app))
+            definition = declaring.declare(entry, app.timezone, app.conf.beat_cron_starting_deadline, BACKEND)
+            _entries[definition.name] = entry
+        except Exception as error:  # Celery raises errors of several classes for a malformed entry.
+            problems[key] = str(error)
+    return problems
+
+
+def enqueue_slot(definition: Definition, slot: datetime) -> create.ResultOrError | None:
+    """Send an entry's task as beat does, in the caller's transaction. Return the result of its job, if one was stored."""
+    if definition.name not in _entries:
+        declare()
+    if (entry := _entries.get(definition.name)) is None:
+        raise InvalidSchedule(f"This process has no beat_schedule entry {definition.name!r}. Check CELERY_BEAT.")
+    app, results = entry.app, []
+    deadline = app.conf.beat_cron_starting_deadline if definition.timing.cron and definition.missed != "skip" else None
+    if deadline is not None and (store.database_now() - slot).total_seconds() > deadline:
+        return None
+
+    def store_job(job: NewJob, headers: dict[str, Any]) -> bool:
+        job = replace(job, payload=Document(slot=slot.isoformat()).around(job.payload))
+        results.append(create.result_of(job, sending.store(job, str(headers["id"]), create.SCHEDULE), create.SCHEDULE))
+        return True
+
+    args = [_evaluated(value) for value in entry.args or ()]
+    kwargs = {name: _evaluated(value) for name, value in entry.kwargs.items()}
+    options = {**entry.options, "headers": {**(entry.options.get("headers") or {}), "celery_beat_task": True}}
+    token = sending.intercept.set(store_job)
+    try:
+        # An eager task would run in the scheduler's transaction, and hold up the other schedules.
+        if entry.task in app.tasks and not app.conf.task_always_eager:
+            app.tasks[entry.task].apply_async(args, kwargs, **options)
+        else:
+            app.send_task(entry.task, args, kwargs, **options)
+    finally:
+        sending.intercept.reset(token)
+    return results[0] if results else None
+
+
+def _evaluated(value: Any) -> Any:
+    return value() if isinstance(value, beat.BeatLazyFunc) else value
+
+
+def check_beat() -> Iterator[CheckMessage]:
+    """Report the periodic tasks that beat would run, but workers would not."""
+    if not get_settings().CELERY_BEAT:
+        return
+    registry.autodiscover(send_signal=False)  # Declare the @recurring schedules first, to find names that are taken.
+    hint = "Or remove PGBUS['CELERY_BEAT'] and run `celery beat`."
+    for name, reason in (problems := declare()).items():
+        yield Error(f"Workers cannot fire the beat entry {name!r}: {reason}", hint=hint, id="pgbus.E040")
+    scheduler = "celery.beat" if "beat_schedule" in problems else str(celery_app().conf.beat_scheduler)
+    if "celery.beat" not in scheduler:
+        yield Error(
+            f"With CELERY_BEAT, workers fire only beat_schedule, not the entries that {scheduler} stores. Move those "
+            "to beat_schedule or import them with pgbus_import_beat, then remove the setting beat_scheduler.",
+            hint=hint,
+            id="pgbus.E041",
+        )
+    elif apps.is_installed("django_celery_beat"):
+        yield Warning(
+            "With CELERY_BEAT, nothing fires the periodic tasks in the tables of django-celery-beat. Move them to "
+            "beat_schedule or import them with pgbus_import_beat, then uninstall that app.",
+            hint=hint,
+            id="pgbus.W040",
+        )
+
+
+def start_beat() -> None:
+    """Prepare a `celery beat` process, or end it if workers fire the same entries."""
+    if get_settings().CELERY_BEAT:
+        # Celery logs and ignores any other exception of a signal receiver.
+        raise SystemExit("PGBUS['CELERY_BEAT'] is set, so beat would send every job a second time. Remove one of them.")
+    signals.before_task_publish.connect(_close_broken_connections)
+
+
+def _close_broken_connections(**kwargs: Any) -> None:
+    """Let beat reconnect before it sends. It has no request cycle, and does not repeat a send that failed."""
+    for connection in connections.all(initialized_only=True):
+        if connection.connection is not None and not connection.in_atomic_block and not connection.is_usable():
+            connection.close()
