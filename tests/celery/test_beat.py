@@ -11,13 +11,13 @@ from io import StringIO
 from zoneinfo import ZoneInfo
 
 import pytest
-from celery import Celery, beat, signals
+from celery import beat, signals
 from celery.schedules import crontab, schedule
 from django.core.management import call_command
 from django.db import connection, transaction
 
 from django_pgbus import current_slot, pause_schedule, recurring, run_schedule, task
-from django_pgbus.contrib.celery import lookup, payloads, schedules
+from django_pgbus.contrib.celery import payloads, schedules
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.jobs.document import slot_in
 from django_pgbus.models import Message, Schedule
@@ -272,6 +272,7 @@ def test_beat_with_its_file(start):
     assert_beat_survives_a_lost_connection(start("celery", "-A", BEAT_APP, "beat"))
 
 
+@pytest.mark.extended  # not `processes`, which CI leaves out where django-celery-beat is installed
 def test_beat_with_django_celery_beat(start):
     pytest.importorskip("django_celery_beat")
     apps = ["django_celery_beat"]
