@@ -11,6 +11,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Final, ParamSpec, TypeVar, cast
 
 from asgiref.sync import sync_to_async
+from django.core.exceptions import SynchronousOnlyOperation
 
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload
@@ -18,8 +19,8 @@ from django_pgbus.jobs import create, operations
 from django_pgbus.jobs.create import ResultOrError
 from django_pgbus.jobs.document import PLAIN, Document
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import middleware, results, tracing
-from django_pgbus.tasks.calls import check_arguments, prepare_call
+from django_pgbus.tasks import middleware, patching, results, tracing
+from django_pgbus.tasks.calls import check_arguments, prepare_call, suggest_awaiting
 from django_pgbus.tasks.checks import check_backend
 from django_pgbus.tasks.compat import (
     TASK_MAX_PRIORITY,
@@ -208,9 +209,15 @@ def enqueue_many(task: AnyTask, rows: Rows) -> list[ResultOrError]:
 
     With another backend, for example in tests, the rows are enqueued one by one.
     """
+    if patching.patched and (replacement := patching.replacement(task, "enqueue")) is not None:
+        return [replacement(*args, **kwargs) for args, kwargs in rows]
     backend = task.get_backend()
     if isinstance(backend, PgbusBackend):
-        return backend.enqueue_many(task, rows)
+        try:
+            return backend.enqueue_many(task, rows)
+        except SynchronousOnlyOperation as error:
+            suggest_awaiting(error, "enqueue_many", "aenqueue_many(...)")
+            raise
     return [backend.enqueue(task, list(args), dict(kwargs)) for args, kwargs in rows]
 
 

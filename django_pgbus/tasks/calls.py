@@ -14,8 +14,8 @@ from types import FunctionType
 from typing import Any, Final
 
 from django_pgbus.exceptions import InvalidPayloadType
-from django_pgbus.reprs import shorten
-from django_pgbus.tasks.compat import AnyTask
+from django_pgbus.reprs import short_repr, shorten
+from django_pgbus.tasks.compat import AnyTask, TaskContext
 from django_pgbus.tasks.payload import Payload, prepare
 
 # The signature check is not cached for calls with more keyword arguments than this, to keep the cache small.
@@ -58,6 +58,24 @@ def check_arguments(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any
         raise InvalidPayloadType(message + for_keywords(unknown), path="kwargs" if unknown else "args")
 
 
+def require_context(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
+    """Raise TypeError if a direct call lacks only the task's context. Any object may stand in for the context."""
+    if not task.takes_context or (args and isinstance(args[0], TaskContext)):
+        return
+    if call_error(task.func, len(args), kwargs) and not call_error(task.func, len(args) + 1, kwargs):
+        raise TypeError(
+            f"{task.name} has takes_context=True, but call() runs no job and so passes no context. Pass a stand-in as "
+            "the first argument, or use current_job() in the task instead of takes_context."
+        )
+
+
+def suggest_awaiting(error: Exception, name: str, instead: str) -> None:
+    """Replace the message of Django's SynchronousOnlyOperation, which names neither the call nor its async version."""
+    error.args = (
+        f"{name}() queries the database, so it cannot be called from an async context. Use `await {instead}`.",
+    )
+
+
 # --- Hints for error messages: the pgbus equivalents of options and methods from Celery and other task queues
 
 _ATTEMPTS: Final = "Use max_attempts, which counts the first attempt too."
@@ -68,21 +86,42 @@ _RUN_AFTER: Final = "To delay one job, write .using(run_after=...).enqueue(...) 
 _ACKS: Final = "Leave it out: a job is acknowledged after it ran, and runs again if its worker is lost."
 _ARGUMENTS: Final = "Pass the task's arguments directly, as in .enqueue(1, b=2)."
 _ENQUEUE: Final = "Use .enqueue(*args, **kwargs)."
-_BATCH: Final = "Use .enqueue(*args, **kwargs), and Batch to run a task after a group of jobs."
+_CHAIN: Final = "Use workflows.chain() to run one task after another, or a Batch with callbacks."
+_CURRENT_JOB: Final = "In the task, current_job() has the job's id, attempt, queue, args and kwargs."
+_HEADERS: Final = "Pass the values as arguments, or carry them with a Middleware's capture() and wrap()."
+_JSON: Final = "Leave it out: arguments are always stored as JSON, which PostgreSQL compresses."
+_MANY: Final = "Use enqueue_many(task, rows), inside a Batch to run a task after the jobs."
+_NAME: Final = "Leave it out: a task is named by its import path."
+_NO_RESULT: Final = "Leave it out: a task that returns None stores no return value, and errors are always stored."
+_OUTCOME: Final = "Subclass Middleware: wrap() runs around a job, and on_outcome() receives its value or error."
+_PYDANTIC: Final = "Leave it out: pass model.model_dump(mode='json'), and validate it in the task."
+_QUEUE: Final = "Did you mean 'queue_name'?"
+_SIGNATURE: Final = f"Use .enqueue(*args, **kwargs). {_CHAIN}"
+_TRANSACTION: Final = "The job is part of the current transaction, so no worker sees it before the commit."
+_UNNEEDED: Final = "Leave it out: pgbus does not need it."
 
+# The options of Celery's task decorator.
 OPTIONS: Final = {
+    **dict.fromkeys(
+        ("acks_on_failure", "acks_on_failure_or_timeout", "acks_on_timeout", "retry_on_worker_lost"), _ACKS
+    ),
+    **dict.fromkeys(("after_return", "before_start", "on_failure", "on_retry", "on_success", "Request"), _OUTCOME),
+    **dict.fromkeys(("pydantic", "pydantic_context", "pydantic_dump_kwargs", "pydantic_strict"), _PYDANTIC),
+    **dict.fromkeys(("abstract", "lazy", "resultrepr_maxsize", "send_events", "shared", "trail", "typing"), _UNNEEDED),
     "acks_late": _ACKS,
     "autoretry_for": "Use retry_on, an exception class or a tuple of them. Without it, every exception is retried.",
-    "base": "Leave it out: put shared behaviour into PGBUS['MIDDLEWARE'] or a decorator below @task.",
-    "bind": "Use takes_context=True and name the first parameter `context`.",
+    "base": f"Leave it out, and put shared behaviour into PGBUS['MIDDLEWARE']. {_OUTCOME}",
+    "bind": "Remove `self` and call current_job(), or use takes_context=True and name the first parameter `context`.",
+    "compression": _JSON,
     "countdown": _RUN_AFTER,
     "default_retry_delay": _BACKOFF,
     "dont_autoretry_for": _NO_RETRY,
     "eta": _RUN_AFTER,
-    "ignore_result": "Leave it out: a task that returns None stores no return value.",
+    "exchange": _QUEUE,
+    "ignore_result": _NO_RESULT,
     "max_retries": _ATTEMPTS,
-    "name": "Leave it out: a task is named by its import path.",
-    "queue": "Did you mean 'queue_name'?",
+    "name": _NAME,
+    "queue": _QUEUE,
     "rate_limit": "Use the decorator @limits_rate(to=..., per=...), with `per` in seconds. It applies across all workers.",
     "reject_on_worker_lost": _ACKS,
     "retries": _ATTEMPTS,
@@ -90,40 +129,75 @@ OPTIONS: Final = {
     "retry_backoff_max": _BACKOFF,
     "retry_jitter": _BACKOFF,
     "retry_kwargs": _ATTEMPTS,
-    "routing_key": "Did you mean 'queue_name'?",
-    "serializer": "Leave it out: arguments are always stored as JSON.",
+    "routing_key": _QUEUE,
+    "serializer": _JSON,
     "soft_time_limit": _TIMEOUT,
+    "store_errors_even_if_ignored": _NO_RESULT,
     "throws": _NO_RETRY,
     "time_limit": _TIMEOUT,
     "track_started": "Leave it out: the status of a running job is always RUNNING.",
 }
 
+# The options of Celery's apply_async(), for using().
+JOB_OPTIONS: Final = {
+    **{name: OPTIONS[name] for name in ("compression", "exchange", "ignore_result", "max_retries", "queue")},
+    **{name: OPTIONS[name] for name in ("retries", "routing_key", "serializer", "soft_time_limit", "time_limit")},
+    **dict.fromkeys(("add_to_parent", "connection", "producer", "publisher", "retry", "retry_policy"), _UNNEEDED),
+    **dict.fromkeys(("argsrepr", "kwargsrepr"), "To hide arguments, declare the task with sensitive=(names)."),
+    **dict.fromkeys(("chain", "chord", "link", "link_error"), _CHAIN),
+    "args": _ARGUMENTS,
+    "countdown": "Use run_after=timedelta(seconds=...).",
+    "eta": "Use run_after, with a datetime.",
+    "headers": _HEADERS,
+    "kwargs": _ARGUMENTS,
+    "shadow": _NAME,
+    "task_id": "The database assigns the id: read result.id. To prevent duplicate jobs, use @ensures_uniqueness.",
+}
+
+# The attributes of Celery's Task.
 METHODS: Final = {
+    **{name: f"It is an option of Celery's decorator. {hint}" for name, hint in OPTIONS.items()},
+    **dict.fromkeys(("after_return", "before_start", "on_failure", "on_retry", "on_success"), _OUTCOME),
+    **dict.fromkeys(("apply", "run"), "Use .call(*args, **kwargs) to run the task in this process."),
+    **dict.fromkeys(("apply_async_on_commit", "delay_on_commit"), f"{_ENQUEUE} {_TRANSACTION}"),
+    **dict.fromkeys(("chunks", "map", "starmap"), _MANY),
+    **dict.fromkeys(("defer", "delay", "send"), _ENQUEUE),
+    **dict.fromkeys(("pop_request", "push_request"), "To run a job in a test, enqueue it and call run_enqueued()."),
+    **dict.fromkeys(("replace", "s", "si", "signature", "subtask"), _SIGNATURE),
     "AsyncResult": "Use .get_result(id). To wait for the job, use wait_for_result(id, timeout=...).",
-    "apply": "Use .call(*args, **kwargs) to run the task in this process.",
+    "MaxRetriesExceededError": "After its last attempt, a job fails with its own error. Compare current_job().attempt.",
+    "add_to_chord": "Enqueue the job inside `with current_batch():`.",
+    "aenqueue_many": "Use the function aenqueue_many(task, rows).",
     "apply_async": f"{_ENQUEUE} Options go before it: .using(run_after=..., queue_name=..., priority=...).enqueue(...).",
-    "defer": _ENQUEUE,
-    "delay": _ENQUEUE,
-    "delay_on_commit": f"{_ENQUEUE} The job is part of the current transaction, so no worker sees it before the commit.",
+    "enqueue_many": "Use the function enqueue_many(task, rows).",
+    "queue": _QUEUE,
+    "request": _CURRENT_JOB,
     "retry": "Raise an exception to be retried, Snooze(seconds) to run again without using an attempt, or GiveUp to stop.",
-    "s": _BATCH,
-    "send": _ENQUEUE,
-    "si": _BATCH,
+    "send_event": "Use publish(topic, payload).",
     "update_state": "Call report_progress(done, total) in the task, and read it with get_progress(result).",
 }
 
-_STATUS: Final = "Call .refresh(), then read .status or .is_finished."
+# The attributes of Celery's AsyncResult.
 RESULT_ATTRIBUTES: Final = {
-    "get": "Use wait_for_result(result, timeout=...).return_value.",
+    **dict.fromkeys(("children", "collect", "parent", "then"), _CHAIN),
+    **dict.fromkeys(("failed", "ready", "state", "successful"), "Call .refresh(), then read .status or .is_finished."),
+    **dict.fromkeys(("get", "wait"), "Use wait_for_result(result, timeout=...).return_value."),
+    **dict.fromkeys(("maybe_throw", "throw", "traceback"), "Use .errors, whose entries have a .traceback."),
+    "date_done": "Use .finished_at.",
+    "forget": "Leave it out: workers delete old results.",
     "info": "Use get_progress(result).",
-    "ready": _STATUS,
+    "name": "Use .task.module_path.",
+    "queue": "Use .task.queue_name.",
     "result": "Use .return_value.",
+    "retries": "Use .attempts, which counts the first attempt too.",
     "revoke": "Use cancel(result).",
-    "state": _STATUS,
-    "successful": _STATUS,
+    "task_id": "Use .id, which is a number in a string, not a UUID.",
+    "worker": "Use .worker_ids.",
 }
 
+# The keywords of enqueue() that were probably meant as options.
 _KEYWORDS: Final = {
+    **{name: JOB_OPTIONS[name] for name in ("headers", "link", "link_error", "task_id")},
     "args": _ARGUMENTS,
     "countdown": _RUN_AFTER,
     "delay": _RUN_AFTER,
@@ -142,3 +216,9 @@ _KEYWORDS: Final = {
 def for_keywords(names: Iterable[str]) -> str:
     """Return a hint, with a leading space, if one of these keywords of enqueue() was meant as an option."""
     return next((f" {_KEYWORDS[name]}" for name in names if name in _KEYWORDS), "")
+
+
+def unknown_job_option(name: str) -> str:
+    """Return the error message for a keyword that using() does not accept."""
+    options = "The options are priority, queue_name, run_after, backend, max_attempts, timeout and expires."
+    return f"using() has no option {short_repr(name)}. {JOB_OPTIONS.get(name, options)}"

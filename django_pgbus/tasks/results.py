@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import json
 import uuid
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final, TypeVar
@@ -65,6 +66,12 @@ def job_id_of(result_or_id: object) -> int | None:
         message = f"Expected a task result or its id, got {type(result_or_id).__name__}."
         if hasattr(result_or_id, "job_ids"):  # a ChainResult, which is defined in a higher layer
             message += " Use the chain's own cancel(), wait() or await_finished(), or pass one of its job_ids."
+        elif result_or_id is None:
+            message = "Expected a task result or its id, got None. If there may be no job, check for None first."
+        elif isinstance(result_or_id, uuid.UUID):
+            message += " A job id is a number: store result.id in a CharField or BigIntegerField, not in a UUIDField."
+        elif isinstance(result_or_id, Iterable) and not isinstance(result_or_id, bytes):
+            message += " Make one call for each job."
         raise TypeError(message)
     return parsed_id(result_or_id)
 

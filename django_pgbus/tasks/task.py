@@ -16,9 +16,12 @@ from dataclasses import MISSING, dataclass, fields, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Concatenate, Final, Literal, NoReturn, ParamSpec, Self, TypeVar, overload
 
+from asgiref.sync import sync_to_async
+from django.core.exceptions import SynchronousOnlyOperation
+
 from django_pgbus.jobs.document import JobOptions
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import calls, rules
+from django_pgbus.tasks import calls, patching, rules
 from django_pgbus.tasks.compat import (
     DEFAULT_TASK_BACKEND_ALIAS,
     DEFAULT_TASK_PRIORITY,
@@ -61,7 +64,7 @@ RULE_OPTIONS: Final = ("unique", "limit", "rate", "debounce")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class PgbusTask(AnyTask):
+class PgbusTask(AnyTask, patching.Patchable):
     """
     A Django task with options for retries, timeouts, transactions, masking, uniqueness and concurrency.
 
@@ -125,13 +128,49 @@ class PgbusTask(AnyTask):
         max_attempts: int | None = None,
         timeout: float | timedelta | None = None,
         expires: float | timedelta | None = None,
+        **unknown: NoReturn,
     ) -> PgbusTask:
         """Return a copy of the task whose jobs are stored with these options. None leaves an option unchanged."""
+        if unknown:
+            raise TypeError(calls.unknown_job_option(next(iter(unknown))))
         own = {"max_attempts": max_attempts, "timeout": timeout, "expires": expires}
         given = {"priority": priority, "queue_name": queue_name, "run_after": run_after, "backend": backend, **own}
         changes: dict[str, Any] = {name: value for name, value in given.items() if value is not None}
         overridden = tuple(name for name in own if name in changes or name in self.overridden)
         return replace(self, overridden=overridden, **changes)
+
+    def enqueue(self, /, *args: Any, **kwargs: Any) -> Any:
+        """Store a job in the caller's transaction, and return its result."""
+        if patching.patched and (replacement := patching.shared(self, "enqueue")) is not None:
+            return replacement(*args, **kwargs)
+        try:
+            return Task.enqueue(self, *args, **kwargs)
+        except SynchronousOnlyOperation as error:
+            calls.suggest_awaiting(error, "enqueue", f"{self.name}.aenqueue(...)")
+            raise
+
+    async def aenqueue(self, /, *args: Any, **kwargs: Any) -> Any:
+        """See enqueue()."""
+        if patching.patched:
+            if (replacement := patching.shared(self, "aenqueue")) is not None:
+                return await replacement(*args, **kwargs)
+            if (replacement := patching.replacement(self, "enqueue")) is not None:
+                return await sync_to_async(lambda: replacement(*args, **kwargs))()
+        return await Task.aenqueue(self, *args, **kwargs)
+
+    def call(self, /, *args: Any, **kwargs: Any) -> Any:
+        """Run the function in this process, without a job, and return its value."""
+        if patching.patched and (replacement := patching.shared(self, "call")) is not None:
+            return replacement(*args, **kwargs)
+        calls.require_context(self, args, kwargs)
+        return Task.call(self, *args, **kwargs)
+
+    async def acall(self, /, *args: Any, **kwargs: Any) -> Any:
+        """See call()."""
+        if patching.patched and (replacement := patching.shared(self, "acall")) is not None:
+            return await replacement(*args, **kwargs)
+        calls.require_context(self, args, kwargs)
+        return await Task.acall(self, *args, **kwargs)
 
     def __call__(self, *args: Any, **kwargs: Any) -> NoReturn:
         """Raise TypeError, as Django's tasks do, with a message that suggests `enqueue()` and `call()`."""
@@ -164,6 +203,11 @@ class PgbusTask(AnyTask):
     def __deepcopy__(self, memo: dict[int, Any]) -> PgbusTask:
         """Return the task itself, since it is immutable."""
         return self
+
+
+# A frozen dataclass may not define these two methods in its body.
+PgbusTask.__setattr__ = patching.set_method  # type: ignore[method-assign, assignment]
+PgbusTask.__delattr__ = patching.restore_method  # type: ignore[method-assign, assignment]
 
 
 if TYPE_CHECKING:  # Django's Task cannot be subscripted at run time.

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import functools
+import uuid
 
 import pytest
 from asgiref.sync import async_to_sync
+from django.core.exceptions import SynchronousOnlyOperation
 from django.db import ProgrammingError, transaction
 from django.template import Context, Template
 
-from django_pgbus import Batch, InvalidPayload, Snooze, enqueue_many, publish, subscribe, task
+from django_pgbus import Batch, InvalidPayload, Snooze, cancel, enqueue_many, publish, subscribe, task
 from django_pgbus.events.handlers import handlers
 from django_pgbus.models import Message
 from django_pgbus.tasks import calls
@@ -59,6 +61,11 @@ def consumed(value): ...
 
 @with_session
 def handler(session, event): ...
+
+
+@async_to_sync
+async def in_coroutine(call):
+    call()
 
 
 @pytest.mark.parametrize(
@@ -121,12 +128,40 @@ def test_a_decorator_may_supply_arguments_to_a_handler():
         (lambda: add.update_state(), AttributeError, "report_progress"),
         (lambda: add.AsyncResult("1"), AttributeError, "get_result"),
         (lambda: task(bind=True), TypeError, "takes_context"),
+        (lambda: task(compression="gzip"), TypeError, "JSON"),
+        (lambda: add.using(countdown=10), TypeError, "run_after=timedelta"),
+        (lambda: add.using(queue="mail"), TypeError, "'queue_name'"),
+        (lambda: add.using(task_id="a"), TypeError, "result.id"),
+        (lambda: add.using(colour="red"), TypeError, "max_attempts"),
+        (lambda: add.run(1), AttributeError, ".call("),
+        (lambda: add.si(1), AttributeError, "chain("),
+        (lambda: add.request, AttributeError, "current_job()"),
+        (lambda: add.max_retries, AttributeError, "max_attempts"),
+        (lambda: add.enqueue(1).task_id, AttributeError, ".id"),
+        (lambda: in_context.call(1), TypeError, "takes_context"),
+        (lambda: async_to_sync(in_context.acall)(value=1), TypeError, "takes_context"),
+        (lambda: cancel(None), TypeError, "check for None"),
+        (lambda: cancel(["1", "2"]), TypeError, "each job"),
+        (lambda: cancel(uuid.UUID(int=8)), TypeError, "UUIDField"),
+        (lambda: in_coroutine(lambda: add.enqueue(1)), SynchronousOnlyOperation, "add.aenqueue("),
+        (lambda: in_coroutine(lambda: enqueue_many(add, [([1], {})])), SynchronousOnlyOperation, "aenqueue_many("),
     ],
 )
 def test_the_error_names_the_remedy(mistake, error, remedy):
     with pytest.raises(error) as raised:
         mistake()
     assert remedy in str(raised.value)
+
+
+def test_a_name_with_a_hint_is_still_missing():
+    assert [name for name in calls.METHODS if hasattr(add, name)] == ["name"]
+    result = add.enqueue(1)
+    assert [name for name in calls.RESULT_ATTRIBUTES if getattr(result, name, "missing") != "missing"] == []
+
+
+def test_call_accepts_a_stand_in_for_the_context():
+    assert in_context.call(None, 1) is None
+    assert in_context.call(context=None, value=1) is None
 
 
 def test_templates_do_not_call_a_task():

@@ -1,0 +1,61 @@
+"""
+Let tests replace a task's methods, such as `enqueue`, although its options are immutable.
+
+A replacement is kept in the task's `__dict__`, where `unittest.mock` expects it. It also applies to the copies of the task
+that `using()` makes, so that they create no real job behind the test's back.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import FrozenInstanceError
+from types import MethodType
+from typing import Any, Final
+
+METHODS: Final = frozenset({"enqueue", "aenqueue", "call", "acall", "using", "get_result", "aget_result"})
+
+# The tasks that have a replaced method, by id(). It is empty outside tests.
+patched: Final[dict[int, Any]] = {}
+
+
+class Patchable:
+    """Gives a task, whose fields are slots, a `__dict__` that holds only its replaced methods."""
+
+
+def set_method(task: Any, name: str, value: Any) -> None:
+    """Replace a method of `task`. This is the task's `__setattr__`."""
+    if name not in METHODS:
+        raise FrozenInstanceError(
+            f"Cannot set {name!r}: a task is immutable. using() returns a copy with other options."
+        )
+    vars(task)[name] = value
+    patched[id(task)] = task
+    # pytest's monkeypatch undoes a patch by assigning the original bound method.
+    if isinstance(value, MethodType) and value.__self__ is task and value.__func__ is getattr(type(task), name):
+        restore_method(task, name)
+
+
+def restore_method(task: Any, name: str) -> None:
+    """Remove the replacement of a method. This is the task's `__delattr__`."""
+    if name not in vars(task):
+        raise FrozenInstanceError(f"Cannot delete {name!r}: a task is immutable.")
+    del vars(task)[name]
+    if not vars(task):
+        del patched[id(task)]
+
+
+def replacement(task: Any, name: str) -> Callable[..., Any] | None:
+    """Return what replaces this method on `task`, or else on another copy of the same task, or None."""
+    for one in (patched.get(id(task)), *patched.values()):
+        if one is not None and one.func is task.func and name in vars(one):
+            return vars(one)[name]  # type: ignore[no-any-return]
+    return None
+
+
+def shared(task: Any, name: str) -> Callable[..., Any] | None:
+    """
+    Return the replacement that the real method of `task` must call instead, or None.
+
+    If `task` has a replacement of its own, then a spy has called the real method, which must run.
+    """
+    return None if name in vars(task) else replacement(task, name)
