@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from django_pgbus.limits.rate.policy import Rate
     from django_pgbus.limits.rules import debounce, ensures_uniqueness, limits_concurrency, limits_rate
     from django_pgbus.limits.uniqueness.policy import Unique
-    from django_pgbus.middleware import Middleware
+    from django_pgbus.middleware import JobInfo, JobOutcome, Middleware
     from django_pgbus.progress.reporting import (
         JobProgress,
         aget_progress,
@@ -78,6 +78,7 @@ if TYPE_CHECKING:
         aresume_queue,
         await_for_result,
         cancel,
+        current_job,
         is_cancelled,
         pause_queue,
         resume_queue,
@@ -107,7 +108,9 @@ __all__ = [
     "InvalidTopic",
     "JobCancelled",
     "JobExpired",
+    "JobInfo",
     "JobNotUnique",
+    "JobOutcome",
     "JobProgress",
     "Limit",
     "Middleware",
@@ -139,6 +142,7 @@ __all__ = [
     "cancel",
     "consume",
     "current_batch",
+    "current_job",
     "current_slot",
     "debounce",
     "enqueue_many",
@@ -203,10 +207,13 @@ _MODULE_BY_NAME = {
     "JobCancelled": "exceptions",
     "acancel": "tasks.control",
     "cancel": "tasks.control",
+    "current_job": "tasks.control",
     "is_cancelled": "tasks.control",
     "Debounce": "limits.debounce.policy",
     "debounce": "limits.rules",
     "Limit": "limits.concurrency.policy",
+    "JobInfo": "middleware",
+    "JobOutcome": "middleware",
     "Middleware": "middleware",
     "Unique": "limits.uniqueness.policy",
     "ensures_uniqueness": "limits.rules",

@@ -8,9 +8,9 @@ from typing import Any
 
 from django.utils import timezone, translation
 
-from django_pgbus.tasks.middleware import Middleware, WrappedJob
+from django_pgbus.tasks.middleware import JobInfo, JobOutcome, Middleware, WrappedJob
 
-__all__ = ["LanguageMiddleware", "Middleware", "TimeZoneMiddleware", "WrappedJob"]
+__all__ = ["JobInfo", "JobOutcome", "LanguageMiddleware", "Middleware", "TimeZoneMiddleware", "WrappedJob"]
 
 
 class LanguageMiddleware(Middleware):
@@ -22,7 +22,7 @@ class LanguageMiddleware(Middleware):
         """Return the active language code, or None if translations are deactivated."""
         return translation.get_language()
 
-    def wrap(self, context: Any, job: WrappedJob) -> AbstractContextManager[Any]:
+    def wrap(self, context: Any, job: JobInfo) -> AbstractContextManager[Any]:
         """Activate the captured language. If none was captured, the job runs in `LANGUAGE_CODE`."""
         return nullcontext() if context is None else translation.override(context)
 
@@ -41,7 +41,7 @@ class TimeZoneMiddleware(Middleware):
             raise ValueError(f"The active time zone must be a ZoneInfo with a key or a fixed offset, got {zone!r}.")
         return {"offset": offset.total_seconds(), "name": zone.tzname(None) or ""}
 
-    def wrap(self, context: Any, job: WrappedJob) -> AbstractContextManager[Any]:
+    def wrap(self, context: Any, job: JobInfo) -> AbstractContextManager[Any]:
         """Activate the captured time zone. If none was captured, the job runs in `TIME_ZONE`."""
         if isinstance(context, dict):
             context = datetime.timezone(datetime.timedelta(seconds=context["offset"]), context["name"])

@@ -37,6 +37,7 @@ class RunnableHandler(Runnable):
 
     def enter(self, call: Call) -> None:
         """Set the current event, so that events published by the handler inherit its correlation id."""
+        super().enter(call)
         current.set(call.subject)
 
     def send_succeeded(self, call: Call, value: Any) -> None:

@@ -113,6 +113,7 @@ class Delivery:
     next_link: Any = field(
         default=None, repr=False
     )  # the `NewJob` that follows this job, in a chain or after restart()
+    info: Any = field(default=None, repr=False)  # the `JobInfo`, once middleware or current_job() has needed it
 
     @property
     def queue(self) -> str:
@@ -136,6 +137,8 @@ class Delivery:
 
 # The job whose task is running in this context, or None.
 current_job: Final[ContextVar[Delivery | None]] = ContextVar("pgbus_current_job", default=None)
+# The same for a handler's job. It is separate, because handlers cannot use workflows, progress or is_cancelled().
+handler_job: Final[ContextVar[Delivery | None]] = ContextVar("pgbus_handler_job", default=None)
 
 
 def token_arrays(deliveries: Sequence[Delivery]) -> dict[str, str]:

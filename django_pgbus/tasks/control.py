@@ -1,4 +1,4 @@
-"""Cancel a job, wait for its result, and pause a queue, from a project's code."""
+"""Read the running job, cancel a job, wait for its result, and pause a queue, from a project's code."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from django_pgbus.durations import as_seconds
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.operations import pause_queue as pause_queue
 from django_pgbus.jobs.operations import resume_queue as resume_queue
-from django_pgbus.queues.message import current_job
+from django_pgbus.queues import message
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
@@ -28,7 +28,22 @@ from django_pgbus.tasks.compat import (
     TaskResultDoesNotExist,
     task_backends,
 )
-from django_pgbus.tasks.execution import scope, threads
+from django_pgbus.tasks.execution import scope, threads, wrapping
+from django_pgbus.tasks.execution.runnable import Call, load
+from django_pgbus.tasks.middleware import JobInfo
+
+
+def current_job() -> JobInfo | None:
+    """Return the job that the caller runs in, without querying the database. Outside a job, return None."""
+    delivery = threads.calling_job() or message.handler_job.get()
+    if delivery is None:
+        return None
+    call = Call(delivery, None, 0.0)
+    if delivery.info is None:
+        # Decode the arguments again, so that jobs which never ask pay nothing.
+        load(delivery).open(call, "")
+    return wrapping.job_of(call)
+
 
 # --- Cancel a job, and let a running job find out that it was cancelled -------------------------------------
 
@@ -184,7 +199,7 @@ def _finished(result_or_id: AnyTaskResult | str | int, id: int | None) -> AnyTas
 
 def check_may_wait() -> None:
     """Raise if the caller is inside a job or a transaction, where waiting for another job could never end."""
-    if current_job.get() is not None or ((running := scope.current()) is not None and not running.closed):
+    if message.current_job.get() is not None or ((running := scope.current()) is not None and not running.closed):
         raise RuntimeError(
             "A job cannot wait for another job: waiting jobs could occupy all threads, and leave none for the jobs that "
             "they wait for. Enqueue the next step from the first job, or use a Batch with a callback."

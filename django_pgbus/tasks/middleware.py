@@ -8,12 +8,13 @@ therefore stays with the job through retries and redrives. `execution/wrapping.p
 from __future__ import annotations
 
 import contextlib
+import inspect
 import json
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
-from dataclasses import dataclass
+from dataclasses import InitVar, dataclass, field
 from functools import lru_cache
-from typing import Any, Final, Literal
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 from django.core.exceptions import ImproperlyConfigured
 from django.utils.module_loading import import_string
@@ -27,15 +28,54 @@ KEY: Final = "context"
 MAX_CONTEXT_BYTES: Final = 16_384  # for all middleware together, as JSON
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class WrappedJob:
-    """The job that a middleware wraps. `path` is the dotted path of its function, and `attempt` starts at 1."""
+@dataclass(frozen=True, kw_only=True)
+class JobInfo:
+    """
+    A running job, as `current_job()` returns it and middleware receives it.
+
+    `path` is the dotted path of its function, and `attempt` starts at 1. `args` and `kwargs` are the unmasked arguments,
+    without a task's context. A handler's one argument is its event or entry.
+    """
 
     id: int
     kind: Literal["task", "handler"]
     path: str
     queue: str
     attempt: int
+    if TYPE_CHECKING:
+        args: Sequence[Any] = ()
+        kwargs: Mapping[str, Any] = field(default_factory=dict)
+    else:  # They are not fields, so that repr() and asdict() omit them, and the job stays hashable.
+        args: InitVar[Sequence[Any]] = ()
+        kwargs: InitVar[Mapping[str, Any]] = ()
+
+    def __post_init__(self, *arguments: Any) -> None:
+        args, kwargs = arguments
+        vars(self).update(args=tuple(args), kwargs=dict(kwargs))
+
+
+WrappedJob = JobInfo  # its name in 0.2.0
+
+OutcomeState = Literal["succeeded", "failed", "expired", "cancelled", "retrying", "snoozed", "interrupted"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobOutcome:
+    """
+    How one run of a job has ended. `delay` is the seconds until a retrying or snoozed job is due again.
+
+    The repr omits the value and the error, which may quote sensitive arguments.
+    """
+
+    state: OutcomeState
+    return_value: Any = field(default=None, repr=False)
+    error: BaseException | None = field(default=None, repr=False)
+    delay: float | None = None
+
+    @property
+    def is_final(self) -> bool:
+        """Return whether the job has ended, and so does not run again."""
+        return self.state in {"succeeded", "failed", "expired", "cancelled"}
 
 
 class Middleware:
@@ -52,13 +92,16 @@ class Middleware:
         """Return the JSON value to store with the job that is being enqueued, or None to store nothing."""
         return None
 
-    def wrap(self, context: Any, job: WrappedJob) -> AbstractContextManager[Any]:
+    def wrap(self, context: Any, job: JobInfo) -> AbstractContextManager[Any]:
         """Return a context manager to run the job in. `context` is what `capture()` returned, or None."""
         return contextlib.nullcontext()
 
-    def awrap(self, context: Any, job: WrappedJob) -> AbstractAsyncContextManager[Any]:
+    def awrap(self, context: Any, job: JobInfo) -> AbstractAsyncContextManager[Any]:
         """Return an async context manager to run an async job in. By default, it enters `wrap()` in the event loop."""
         return _in_event_loop(self.wrap(context, job))
+
+    def on_outcome(self, context: Any, job: JobInfo, outcome: JobOutcome) -> None:
+        """Receive the outcome of a run, after all middleware has exited. It runs outside the event loop."""
 
 
 @contextlib.asynccontextmanager
@@ -93,6 +136,8 @@ def _load(path: str) -> Middleware:
         raise _invalid(path, f"cannot be imported ({type(error).__name__}: {error})") from error
     if not (isinstance(found, type) and issubclass(found, Middleware)):
         raise _invalid(path, "is not a subclass of django_pgbus.middleware.Middleware")
+    if inspect.iscoroutinefunction(found.on_outcome):
+        raise _invalid(path, "must define on_outcome() with `def`, not `async def`")
     try:
         return found()
     except Exception as error:

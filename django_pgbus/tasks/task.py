@@ -206,8 +206,8 @@ class PgbusTask(AnyTask, patching.Patchable):
 
 
 # A frozen dataclass may not define these two methods in its body.
-PgbusTask.__setattr__ = patching.set_method  # type: ignore[method-assign, assignment]
-PgbusTask.__delattr__ = patching.restore_method  # type: ignore[method-assign, assignment]
+PgbusTask.__setattr__ = patching.set_method  # type: ignore[method-assign]
+PgbusTask.__delattr__ = patching.restore_method  # type: ignore[method-assign]
 
 
 if TYPE_CHECKING:  # Django's Task cannot be subscripted at run time.

@@ -125,6 +125,8 @@ class JobRun:
 
         If the value cannot be stored or passed to that link, raise InvalidPayload and prevent a retry.
         """
+        if self.call.observers:
+            self.call.value = value
         try:
             text = "null" if value is None else self.runnable.encoded(value)
             if self.is_link:
@@ -208,13 +210,19 @@ class Executor:
         if (outcome := outcome_if_skipped(run.delivery)) is not None:
             return outcome
         threads.job_began(run.delivery)
+        attempt = self._run_observed if run.call.observers else self._run
         try:
             if not tracing.hooks:
-                return self._run(run)
+                return attempt(run)
             with tracing.running_delivery(run.delivery) as trace:
-                return record_for_tracing(trace, self._run(run))
+                return record_for_tracing(trace, attempt(run))
         finally:
             threads.job_ended(run.delivery)
+
+    def _run_observed(self, run: JobRun) -> Outcome:
+        outcome = self._run(run)
+        wrapping.send_outcome(run.call, outcome, self._watch, self._on_armed)
+        return outcome
 
     def _run(self, run: JobRun) -> Outcome:
         runnable, call = run.runnable, run.call
@@ -252,13 +260,19 @@ class Executor:
         if (outcome := outcome_if_skipped(run.delivery)) is not None:
             return outcome
         threads.job_began(run.delivery)
+        attempt = self._arun_observed if run.call.observers else self._arun
         try:
             if not tracing.hooks:
-                return await self._arun(run)
+                return await attempt(run)
             with tracing.running_delivery(run.delivery) as trace:
-                return record_for_tracing(trace, await self._arun(run))
+                return record_for_tracing(trace, await attempt(run))
         finally:
             threads.job_ended(run.delivery)
+
+    async def _arun_observed(self, run: JobRun) -> Outcome:
+        outcome = await self._arun(run)
+        await await_uncancelled(sync_to_async(wrapping.send_outcome)(run.call, outcome, self._watch, self._on_armed))
+        return outcome
 
     async def _arun(self, run: JobRun) -> Outcome:
         runnable, call = run.runnable, run.call
@@ -458,6 +472,8 @@ class Executor:
 
     def _failed(self, run: JobRun, error: BaseException) -> Outcome:
         """Return a retry or a dead letter for a failed attempt, even if handling the failure raises too."""
+        if run.call.observers:
+            run.call.error = error
         try:
             failure = describe(error, *_OWN_MODULES, scrub=run.call.scrub)
             # Django logs sys.exc_info(), both for a failed task and for a receiver that raises.

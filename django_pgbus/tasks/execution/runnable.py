@@ -28,7 +28,7 @@ from django_pgbus.exceptions import InvalidPayload, InvalidPayloadType
 from django_pgbus.jobs import constraints
 from django_pgbus.jobs.document import PLAIN_PREFIX, JobOptions, options_in
 from django_pgbus.postgres.values import first_missing, server_encoding
-from django_pgbus.queues.message import Delivery, current_job
+from django_pgbus.queues.message import Delivery, current_job, handler_job
 from django_pgbus.signals import asend_to_each, send_to_each
 from django_pgbus.tasks import payload, results
 from django_pgbus.tasks.compat import (
@@ -56,6 +56,7 @@ class Call:
     subject: the Event or Entry of a handler, or the TaskResult of a task, which `Runnable.subject_of` creates on demand.
     worker: the id of the worker, set once the arguments have been decoded.
     layers, entered_in: the middleware of a sync job with its context, and the seconds of the timeout spent entering it.
+    observers: the middleware that has `on_outcome()`, with its context. `value` and `error` are kept only for those.
 
     The repr omits the arguments, because error trackers send the repr of local variables.
     """
@@ -69,6 +70,9 @@ class Call:
     worker: str | None = None
     layers: Sequence[tuple[Any, Any]] = field(default=(), repr=False)
     entered_in: float = 0.0
+    observers: Sequence[tuple[Any, Any]] = field(default=(), repr=False)
+    value: Any = field(default=None, repr=False)
+    error: BaseException | None = field(default=None, repr=False)
 
     @property
     def scrub(self) -> Callable[[str], str] | None:
@@ -107,6 +111,7 @@ class Runnable:
 
     def enter(self, call: Call) -> None:
         """Set the context variables that the function can read."""
+        handler_job.set(call.delivery)
 
     def send_started(self, call: Call) -> None:
         """Send the signals for the start of the call."""

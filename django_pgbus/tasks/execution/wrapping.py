@@ -3,7 +3,8 @@ Run a job inside its middleware; see `tasks/middleware.py`.
 
 A sync job is wrapped by `run_inside`, outside the transaction of a transactional task. An async job has no transaction, so
 its function is replaced by one that enters the middleware first. Middleware may replace a job's exception by raising
-another, but cannot suppress it: the job would then succeed without a result.
+another, but cannot suppress it: the job would then succeed without a result. Whether a failed job is retried
+is decided after the middleware has exited, so `send_outcome` reports that separately.
 """
 
 from __future__ import annotations
@@ -20,13 +21,14 @@ from django.db import connections
 
 from django_pgbus.conf import database
 from django_pgbus.jobs.document import context_in
+from django_pgbus.jobs.outcomes import EXPIRED, Cancelled, DeadLettered, Rescheduled, Success
 from django_pgbus.postgres.cleanup import depth
 from django_pgbus.tasks.execution.failures import describe
-from django_pgbus.tasks.execution.outcomes import Committed
-from django_pgbus.tasks.execution.reporting import report_error
+from django_pgbus.tasks.execution.outcomes import Committed, Outcome
+from django_pgbus.tasks.execution.reporting import masked, report_error
 from django_pgbus.tasks.execution.runnable import Call, Runnable
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS, TimeoutWatch
-from django_pgbus.tasks.middleware import Middleware, WrappedJob, installed
+from django_pgbus.tasks.middleware import JobInfo, JobOutcome, Middleware, installed
 
 T = TypeVar("T")
 Layers = Sequence[tuple[Middleware, Any]]  # each middleware with its context, outermost first
@@ -36,21 +38,57 @@ def attach(call: Call, runnable: Runnable) -> None:
     """Prepare `call` to run inside the middleware. Raises if a middleware or the stored context cannot be loaded."""
     stored = context_in(call.delivery.payload)
     layers = [(one, stored.get(name)) for name, one in installed().items()]
+    call.observers = [layer for layer in layers if type(layer[0]).on_outcome is not Middleware.on_outcome]
     if runnable.is_async:
-        call.runnable = _wrapped_async(runnable, layers, _job_of(call))
+        call.runnable = _wrapped_async(runnable, layers, job_of(call))
     else:
         call.layers = layers
 
 
-def _job_of(call: Call) -> WrappedJob:
+def job_of(call: Call) -> JobInfo:
+    """Return the public description of a call whose arguments have been decoded. It is built once per run."""
     delivery = call.delivery
-    return WrappedJob(
+    job: JobInfo = delivery.info or JobInfo(
         id=delivery.id,
         kind="task" if delivery.topic is None else "handler",
         path=delivery.task,
         queue=delivery.queue,
         attempt=delivery.attempts,
+        args=call.args,
+        kwargs=call.kwargs,
     )
+    delivery.info = job
+    return job
+
+
+def send_outcome(call: Call, outcome: Outcome, watch: TimeoutWatch, on_armed: Callable[[], None]) -> None:
+    """Call `on_outcome()` of the middleware, innermost first. An error is logged, and does not change the outcome."""
+    assert call.runnable is not None
+    described = _described(call, outcome)
+    call.error = None  # Its traceback refers to the call.
+    with watch.awaiting(call.delivery, call.runnable.policy.timeout, on_armed):
+        for one, context in reversed(call.observers):
+            try:
+                one.on_outcome(context, job_of(call), described)
+            except BaseException as error:
+                report_error(f"middleware of {call.delivery.task}", masked(error, call.delivery))
+
+
+def _described(call: Call, outcome: Outcome) -> JobOutcome:
+    match outcome:
+        case Success() | Committed():
+            return JobOutcome(state="succeeded", return_value=call.value)
+        case Cancelled():
+            return JobOutcome(state="cancelled")
+        case Rescheduled() if call.delivery.discard:  # Storing the outcome discards the job instead.
+            return JobOutcome(state="cancelled", error=call.error)
+        case Rescheduled(reason="snoozed"):
+            return JobOutcome(state="snoozed", delay=outcome.delay)
+        case Rescheduled():
+            return JobOutcome(state="retrying", error=call.error, delay=outcome.delay)
+        case DeadLettered():
+            return JobOutcome(state="expired" if outcome.reason == EXPIRED else "failed", error=call.error)
+    return JobOutcome(state="interrupted")
 
 
 # --- sync jobs ------------------------------------------------------------------------------------
@@ -102,7 +140,7 @@ def _within(
 
 
 def _enter(call: Call, runnable: Runnable, entered: ExitStack) -> None:
-    job = _job_of(call)
+    job = job_of(call)
     outer = depth(connections[database()]) if runnable.policy.transactional else None
     for one, context in call.layers:
         manager = one.wrap(context, job)
@@ -133,7 +171,7 @@ def _not_a_manager(one: Middleware, method: str, found: object, decorator: str) 
 # --- async jobs -----------------------------------------------------------------------------------
 
 
-def _wrapped_async(runnable: Runnable, layers: Layers, job: WrappedJob) -> Runnable:
+def _wrapped_async(runnable: Runnable, layers: Layers, job: JobInfo) -> Runnable:
     """Return a copy of the task or handler (`runnable`) for one run, whose function runs inside the middleware."""
 
     async def func(*args: Any, **kwargs: Any) -> Any:
