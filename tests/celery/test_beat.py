@@ -29,6 +29,8 @@ from tests.processes import harness
 from tests.processes.harness import execute, until
 from tests.settings import CELERY_APPS, WORKER_APPS
 
+pytestmark = pytest.mark.filterwarnings("ignore:datetime.datetime.utcnow:DeprecationWarning")  # Celery 5.3 calls it.
+
 NOON = datetime(2127, 1, 1, 12, tzinfo=UTC)
 HOUR = timedelta(hours=1)
 HOURLY = {"task": "send-email", "schedule": HOUR}
