@@ -166,10 +166,10 @@ def without_expiry(document: str) -> str:
     return found.replaced(document, kept) if "expires" in found.options else document
 
 
-def with_max_attempts(document: str, max_attempts: int) -> str:
-    """Return a stored payload with its own limit on attempts."""
+def with_job_options(document: str, **options: float) -> str:
+    """Return a stored payload with these `JobOptions` added."""
     found = _find_options(document)
-    return found.replaced(document, {**found.options, "max_attempts": max_attempts})
+    return found.replaced(document, found.options | options)
 
 
 def with_delay(document: str, delay: timedelta) -> str:

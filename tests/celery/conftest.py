@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.celery.app import app
-from tests.processes.conftest import runworker  # noqa: F401
+from tests.processes.conftest import holding, runworker  # noqa: F401
 from tests.settings import CELERY_APPS, WORKER_APPS
 
 PGBUS = {"CELERY_APP": "tests.celery.app"}

@@ -1,47 +1,327 @@
-"""Run a Celery job through Celery's tracer."""
+"""
+Run a Celery job through Celery's own `Request` and tracer.
+
+The tracer reports each end that it sees to the result backend. For any other end, `hooks.on_end()` enqueues `report_ends`.
+"""
 
 from __future__ import annotations
 
-import socket
+import copy
+import logging
+import os
+import signal
+import time
+from contextlib import nullcontext
+from dataclasses import replace
+from datetime import UTC, datetime
+from types import SimpleNamespace
 from typing import Any, Final
 
+from asgiref.sync import async_to_sync
+from billiard.einfo import ExceptionInfo
+from celery import signals, states
 from celery.app import trace
+from celery.app.task import Context
+from celery.backends.base import DisabledBackend
+from celery.exceptions import NotRegistered, Reject, Retry, SoftTimeLimitExceeded, WorkerLostError
+from celery.worker import strategy
+from celery.worker.state import task_ready
+from django.db import DatabaseError, connections, transaction
+from kombu.utils.imports import symbol_by_name
 
-from django_pgbus.contrib.celery import FEATURE, payloads
+from django_pgbus.conf import database, get_settings
+from django_pgbus.contrib.celery import FEATURE, hooks, payloads, process, sending, sql
 from django_pgbus.contrib.celery.lookup import celery_app
-from django_pgbus.queues.message import current_job
-from django_pgbus.tasks.execution.runnable import Call, Runnable
-from django_pgbus.tasks.policy import Policy
+from django_pgbus.exceptions import JobCancelled, Snooze, TaskTimeout, WorkerLost
+from django_pgbus.jobs import operations
+from django_pgbus.jobs.document import JobOptions, with_job_options
+from django_pgbus.jobs.outcomes import EXPIRED, FoundJobRow, NewJob
+from django_pgbus.queues.message import Delivery, current_job
+from django_pgbus.tasks.execution import backoff
+from django_pgbus.tasks.execution.executor import START_RETRY_SECONDS
+from django_pgbus.tasks.execution.outcomes import RetryAs
+from django_pgbus.tasks.execution.reporting import report_error
+from django_pgbus.tasks.execution.runnable import Call, Runnable, RunnableTask
+from django_pgbus.tasks.lookup import import_task
+from django_pgbus.tasks.policy import Policy, policy_of
+from django_pgbus.tasks.results import history
+from django_pgbus.tasks.task import task
+
+TIMED_OUT: Final = f"{TaskTimeout.__module__}.TaskTimeout"
 
 
 class RunnableCeleryTask(Runnable):
-    """Runs the jobs of one Celery task."""
+    """Runs the jobs of one Celery name."""
 
     is_async = False
 
     def __init__(self, name: str) -> None:
-        self.app = celery_app()
-        self.task = self.app.tasks[name]
-        self.func = self.trace
-        self.policy = Policy(max_attempts=1)
+        trace._install_stack_protection()  # run_enqueued() needs it too, for a base class that calls super().__call__().
+        # Celery decides about retries. This limit is for crashes, and for names and messages that this worker cannot load.
+        self.policy = Policy(max_attempts=get_settings().MAX_ATTEMPTS, retry_on=(), aborts=True)
+
+    def for_options(self, options: JobOptions) -> Runnable:
+        """Return a copy whose limit leaves room for the job's Celery retries."""
+        own = copy.copy(self)
+        own.policy = replace(self.policy, max_attempts=self.policy.max_attempts + (options.max_attempts or 0))
+        return own
 
     def open(self, call: Call, worker: str) -> None:
-        """Decode the message."""
-        call.subject = payloads.decode(call.delivery.payload, self.app.conf.accept_content)
-        call.args, call.worker = [call.subject], worker
+        """Decode the message, and give the call a runnable with the message's time limits."""
+        run = Run(call)
+        request, own = run.request, copy.copy(self)
+        call.args, call.kwargs, call.worker, call.runnable, own.func = request.args, request.kwargs, worker, own, run
+        if run.hard or run.soft:
+            own.policy = replace(
+                self.policy,
+                timeout=run.hard,
+                soft_timeout=(run.soft, SoftTimeLimitExceeded) if run.soft else None,
+                retry_on=(TaskTimeout,) if run.repeats_timeouts else (),
+            )
 
     def enter(self, call: Call) -> None:
         """Set `current_job`."""
         current_job.set(call.delivery)
 
-    def trace(self, message: payloads.Message) -> None:
-        """Call the task, and raise its error if it fails."""
-        info = message.properties["delivery_info"] | {"priority": message.properties.get("priority")}
-        request: dict[str, Any] = message.headers | message.embed
-        request |= {"properties": message.properties, "delivery_info": info, "hostname": socket.gethostname()}
-        outcome = trace.trace_task(self.task, request["id"], message.args, message.kwargs, request, app=self.app)
-        if outcome.info and outcome.info.state == "FAILURE":
-            raise outcome.info.retval
+    def encoded(self, value: Any) -> str:
+        """Store no result, because the result backend has it."""
+        return "null"
 
 
-LOADERS: Final = {FEATURE: RunnableCeleryTask}
+class Run:
+    """One attempt of a Celery job."""
+
+    def __init__(self, call: Call) -> None:
+        self.call, self.delivery = call, call.delivery
+        self.requeue = False
+        self.retry: NewJob | None = None
+        self.replacements: list[tuple[NewJob, str]] = []
+        try:
+            self.request = _request(self.delivery, on_reject=self._on_reject)
+        except Exception as error:
+            _signal_unusable(self.delivery, error)
+            raise
+        task, (hard, soft) = self.request.task, self.request.time_limits
+        self.hard, self.soft = hard or task.time_limit or None, soft or task.soft_time_limit or None
+        self.repeats_timeouts = task.acks_late and not getattr(task, "acks_on_timeout", task.acks_on_failure_or_timeout)
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
+        """Run the task. Return its value, or raise the exception that gives the job the same outcome."""
+        request, delivery = self.request, self.delivery
+        delivery.at_most_once = not request.task.acks_late
+        try:
+            if not self._start():
+                return None
+            sending.intercept.set(self._take)
+            state, value = self._trace()
+        finally:
+            sending.intercept.set(None)
+            task_ready(request)
+        for job, task_id in self.replacements:
+            sending.store(job, task_id)
+        if self.retry is not None:
+            raise self._retried(self.retry, state, value)
+        if self.requeue:
+            raise Snooze(0)
+        if state == states.REJECTED and _stored_state(request) not in {None, states.FAILURE}:  # before Celery 5.7
+            request.task.backend.mark_as_failure(request.id, value, request=request._context)
+        if state in {states.FAILURE, states.REJECTED}:
+            delivery.reported = True
+            raise value
+        return value if state == states.SUCCESS else None
+
+    def _start(self) -> bool:
+        """Record the start. Raise if the task must not run, and return False if an interrupted run had succeeded."""
+        request, delivery = self.request, self.delivery
+        try:
+            [(marked, revoked)] = sql.START.tuples(
+                task_id=str(request.id), id=delivery.id, delivery=delivery.delivery, once=delivery.at_most_once
+            )
+            if revoked:
+                operations.cancel([delivery.id])
+        except DatabaseError as error:
+            report_error("start of a Celery task", error)
+            raise Snooze(START_RETRY_SECONDS) from None
+        if revoked:
+            delivery.discard = True
+            raise JobCancelled
+        # The supervisor retries a job whose process it has killed, because it does not know Celery's options.
+        was_killed = delivery.attempts > 1 and self.hard and _last_error(delivery)[0] == TIMED_OUT
+        if was_killed and not self.repeats_timeouts:
+            raise TaskTimeout("An earlier attempt exceeded the hard time limit.")
+        if marked or not delivery.at_most_once:
+            return True
+        if _stored_state(request) == states.SUCCESS:
+            return False
+        raise WorkerLost(
+            "The task was interrupted after it had started. It is not run again, because it lacks acks_late."
+        )
+
+    def _trace(self) -> tuple[str, Any]:
+        """Call the tracer and the request's hooks, as Celery's worker does. Return the state and the value or exception."""
+        request, task, began = self.request, self.request.task, time.monotonic()
+        if strategy.logger.isEnabledFor(logging.INFO):
+            shown = {"id": request.id, "name": request.name, "args": request.argsrepr, "kwargs": request.kwargsrepr}
+            strategy.logger.info(trace.LOG_RECEIVED, shown | {"eta": request.eta})
+        signals.task_received.send(sender=process.worker, request=request)
+        request.on_accepted(os.getpid(), began)
+        context = {**request.request_dict, **request.body[2], "is_eager": False}
+        try:
+            value, info, runtime, text = trace.trace_task(
+                task, request.id, request.args, request.kwargs, context, app=task.app, hostname=request.hostname
+            )
+        except Reject as error:  # from a hook such as on_success()
+            value, info, runtime = ExceptionInfo(), trace.TraceInfo(states.REJECTED, error), None
+        if self.soft and time.monotonic() - began >= self.soft:
+            request.on_timeout(soft=True, timeout=self.soft)
+        request.on_success((1, value, runtime) if info else (0, text, runtime))
+        return (info.state, info.retval) if info else (states.SUCCESS, value)
+
+    def _on_reject(self, logger: Any, errors: Any, requeue: bool) -> None:  # noqa: FBT001
+        self.requeue = requeue
+
+    def _take(self, job: NewJob, headers: dict[str, Any]) -> bool:
+        """Hold back the messages of retry() and replace(). Both then raise, which rolls back the task's open transaction."""
+        own = self.request.request_dict
+        is_same_id = headers["id"] == own["id"]
+        is_retry = is_same_id and job.task == own["task"] and (headers["retries"] or 0) > (own["retries"] or 0)
+        if is_retry and self.retry is None:
+            self.retry = job
+            return True
+        is_deeper = (headers.get("replaced_task_nesting") or 0) > (own.get("replaced_task_nesting") or 0)
+        if (is_same_id or is_deeper) and connections[database()].in_atomic_block:
+            self.replacements.append((job, str(headers["id"])))
+            return True
+        return False
+
+    def _retried(self, job: NewJob, state: str, value: Any) -> BaseException:
+        """Return the exception that makes `job` this job's next attempt."""
+        task, due = self.request.task, job.due
+        delay = (
+            max(0.0, (due - datetime.now(UTC) if isinstance(due, datetime) else due).total_seconds()) if due else 0.0
+        )
+        if task.name == "celery.chord_unlock" and not self.request.kwargs.get("max_retries"):
+            return Snooze(delay)  # It polls by retrying, which is no failure.
+        job.payload = with_job_options(job.payload, max_attempts=max(self.delivery.attempts, task.max_retries or 0) + 1)
+        if state == states.SUCCESS:
+            value = Retry("The task called retry() and then returned.")
+        return RetryAs(getattr(value, "exc", None) or value if state == states.RETRY else value, job, delay)
+
+
+def _request(job: Delivery | FoundJobRow, **callbacks: Any) -> Any:
+    """Decode a job's message, and return the `Request` of its task."""
+    app = celery_app()
+    task = app.tasks.get(job.task) or _register_native(app, job.task)
+    sent = payloads.decode(job.payload, app.conf.accept_content)
+    info = sent.properties["delivery_info"] | {"redelivered": job.delivery > (sent.headers.get("retries") or 0) + 1}
+    body = (sent.args, sent.kwargs, sent.embed)
+    message = SimpleNamespace(
+        headers=sent.headers, properties=sent.properties, delivery_info=info, body=body, payload=body
+    )
+    return symbol_by_name(task.Request)(
+        message, app=app, task=task, hostname=process.worker.hostname, decoded=True, **callbacks
+    )
+
+
+def _signal_unusable(job: Delivery, error: Exception) -> None:
+    message = SimpleNamespace(**payloads.envelope(job.payload))
+    if isinstance(error, NotRegistered):
+        signals.task_unknown.send(process.worker, message=message, exc=error, name=job.task, id=message.headers["id"])
+    else:
+        signals.task_rejected.send(process.worker, message=message, exc=error)
+
+
+def _register_native(app: Any, name: str) -> Any:
+    """Register a Celery task that calls the native task at the path `name`, with that task's timeout and retries."""
+    try:
+        native = import_task(name)
+    except ImportError as error:
+        raise NotRegistered(name) from error
+    policy, runnable = policy_of(native), RunnableTask(native)
+
+    def run(self: Any, /, *args: Any, **kwargs: Any) -> Any:
+        delivery = current_job.get()
+        assert delivery is not None
+        call = Call(delivery, runnable, time.monotonic(), args, kwargs, worker=self.request.hostname)
+        func = async_to_sync(native.func) if runnable.is_async else native.func
+        try:
+            with transaction.atomic(using=database()) if policy.transactional else nullcontext():
+                return func(*runnable.positional(call), **kwargs)
+        except Exception as error:
+            if (delay := backoff.snooze_seconds(error, delivery.delivery)) is not None:
+                raise self.retry(exc=error, countdown=delay, max_retries=self.request.retries + 1) from None
+            delay = backoff.delay(policy.backoff, error, runnable.subject_of(call), delivery.attempts, path=name)
+            if delay is None or not policy.retries(error):
+                raise
+            raise self.retry(exc=error, countdown=delay) from None
+
+    options = {"max_retries": policy.max_attempts - 1, "soft_time_limit": policy.timeout, "acks_late": True}
+    return app.task(run, name=name, bind=True, shared=False, lazy=False, **options)
+
+
+def _stored_state(request: Any) -> str | None:
+    """Return the task's state in the result backend, or None if it is not stored there."""
+    backend = request.task.backend
+    is_stored = backend.persistent and request.store_errors and not isinstance(backend, DisabledBackend)
+    return backend.get_task_meta(request.id, cache=False)["status"] if is_stored else None
+
+
+def _last_error(job: Delivery | FoundJobRow) -> tuple[str, str]:
+    """Return the class path and the last line of the job's latest error."""
+    errors = history(job.errors).errors
+    return (errors[-1].exception_class_path, errors[-1].traceback.strip().rpartition("\n")[2]) if errors else ("", "")
+
+
+@task
+def report_ends(ids: list[int], interrupted: list[int]) -> None:
+    """Tell the result backend, chords and errbacks about jobs that ended outside the tracer."""
+    for job in filter(None, map(operations.find, ids)):
+        try:
+            _report_end(job, terminated=job.id in interrupted)
+        except Exception:
+            if len(ids) == 1:
+                raise
+            hooks.report_later(job.queue, [job.id], interrupted)  # A retry would report the others twice.
+
+
+def _report_end(job: FoundJobRow, *, terminated: bool) -> None:
+    if job.state not in {"dead", "discarded"}:  # It has been redriven.
+        return
+    try:
+        request = _request(job)
+    except (
+        Exception
+    ) as error:  # The name is unknown or the body is refused. The headers and a JSON canvas are readable.
+        kept, backend = payloads.envelope(job.payload), celery_app().backend
+        info = {"delivery_info": kept["properties"]["delivery_info"], "reply_to": kept["properties"].get("reply_to")}
+        context = Context(kept["headers"] | info | ((isinstance(error, NotRegistered) and kept.get("embed")) or {}))
+        if job.state == "dead":
+            backend.mark_as_failure(context.id, error, request=context)
+        else:
+            backend.mark_as_revoked(context.id, "revoked", request=context)
+        return
+    task, (path, line) = request.task, _last_error(job)
+    if _stored_state(request) in {states.SUCCESS, states.FAILURE}:
+        return
+    if job.state == "discarded":
+        expired = job.note == EXPIRED
+        reason = "expired" if expired else "terminated" if terminated else "revoked"
+        request._announce_revoked(reason, terminated, signal.SIGTERM if terminated else None, expired)
+    elif path == TIMED_OUT:
+        request.on_timeout(soft=False, timeout=request.time_limits[0] or task.time_limit)
+    else:
+        try:
+            raise WorkerLostError(line)
+        except WorkerLostError as error:
+            if task.acks_late:  # It has no attempts left, but on_failure() would expect it to be requeued.
+                trace.TraceInfo(states.FAILURE, error).handle_error_state(task, request._context)
+            else:
+                request.on_failure(ExceptionInfo())
+
+
+def _load(name: str) -> Runnable:
+    return RunnableTask(report_ends) if name == hooks.REPORT_ENDS else RunnableCeleryTask(name)
+
+
+LOADERS: Final = {FEATURE: _load}
+on_process_stage = process.on_stage

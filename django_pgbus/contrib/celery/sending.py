@@ -8,10 +8,13 @@ from contextvars import ContextVar
 from datetime import datetime, timedelta
 from typing import Any, Final
 
+from celery.utils.time import maybe_make_aware
+
 from django_pgbus.conf import get_settings
 from django_pgbus.contrib.celery import FEATURE, payloads, sql
 from django_pgbus.jobs import create
 from django_pgbus.jobs.constraints import Constraints
+from django_pgbus.jobs.document import with_job_options
 from django_pgbus.jobs.outcomes import AdmissionResult, NewJob
 from django_pgbus.tasks.compat import TASK_MAX_PRIORITY
 from django_pgbus.tasks.policy import checked_queue
@@ -31,12 +34,19 @@ def new_job(queue: str, message: dict[str, Any]) -> NewJob:
     headers = message["headers"]
     return NewJob(
         task=headers["task"],
-        payload=payloads.encode(message),
+        payload=_expiring(payloads.encode(message), headers.get("expires")),
         queue=queue_name(queue),
         priority=min(max(int(message["properties"].get("priority") or 0), 0), TASK_MAX_PRIORITY),
         due=create.stored_due(datetime.fromisoformat(headers["eta"])) if headers.get("eta") else None,
         constraints=REQUIRED,
     )
+
+
+def _expiring(payload: str, expires: str | None) -> str:
+    """Return a payload whose job expires at this time. The options count from `due_at`, so a retry keeps the deadline."""
+    if not expires:
+        return payload
+    return with_job_options(payload, due_at=maybe_make_aware(datetime.fromisoformat(expires)).timestamp(), expires=1e-6)
 
 
 def send(queue: str, message: dict[str, Any]) -> None:

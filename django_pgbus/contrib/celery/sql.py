@@ -20,3 +20,44 @@ JOBS = Statement(
     LIMIT %(limit)s::int
     """
 )
+
+# With `once`, marks a claimed job as started unless an earlier run has. Returns whether it did, and whether it is revoked.
+START = Statement(
+    sql="""
+    WITH marked AS (
+        INSERT INTO pgbus_celery_ids AS ids (task_id, job_id, started, check_at)
+        SELECT %(task_id)s::text, id, delivery, statement_timestamp()
+        FROM pgbus_messages
+        WHERE %(once)s::boolean AND id = %(id)s::bigint AND delivery = %(delivery)s::int
+        ON CONFLICT (task_id, job_id) DO UPDATE SET started = excluded.started WHERE ids.started IS NULL
+        RETURNING job_id
+    )
+    SELECT EXISTS (SELECT FROM marked),
+           EXISTS (SELECT FROM pgbus_celery_ids WHERE task_id = %(task_id)s::text AND job_id = 0)
+    """,
+    locks=("celery_ids",),
+)
+
+# The mark of an interrupted run stays until its job is a dead letter.
+FORGET_START = Statement(
+    sql="""
+    UPDATE pgbus_celery_ids
+    SET started = NULL
+    WHERE task_id = %(task_id)s::text AND job_id = %(id)s::bigint AND (%(dead)s::boolean OR started = %(delivery)s::int)
+    """,
+    locks=("celery_ids",),
+)
+
+# Groups the Celery jobs among these ended jobs by queue.
+ENDED = Statement(
+    sql="""
+    SELECT queue, array_agg(id ORDER BY id)
+    FROM (
+        SELECT id, queue, task, constraints FROM pgbus_archive WHERE id = ANY (%(ids)s::bigint[])
+        UNION ALL
+        SELECT id, queue, task, constraints FROM pgbus_dead_letters WHERE id = ANY (%(ids)s::bigint[])
+    ) AS job
+    WHERE constraints::jsonb -> 0 @> '["celery"]' AND task <> %(report)s::text
+    GROUP BY queue
+    """
+)

@@ -1,0 +1,212 @@
+"""Tasks for the tests of the worker side."""
+
+import os
+import threading
+import time
+from pathlib import Path
+from time import sleep
+
+from celery import Task, signals
+from celery.exceptions import Ignore, Reject, SoftTimeLimitExceeded
+from celery.result import allow_join_result
+from celery.utils.log import get_task_logger
+from celery.worker.request import Request
+from django.db import connection, transaction
+
+from django_pgbus import task
+from tests.celery.app import app
+from tests.celery.tasks import add
+from tests.processes import tasks as native
+
+seen = []
+
+
+class RecordingRequest(Request):
+    def on_accepted(self, *args, **kwargs):
+        seen.append("request accepted")
+        super().on_accepted(*args, **kwargs)
+
+    def on_failure(self, *args, **kwargs):
+        seen.append("request failed")
+        super().on_failure(*args, **kwargs)
+
+
+class Recording(Task):
+    Request = RecordingRequest
+
+    def __call__(self, *args, **kwargs):
+        seen.append("call")
+        return super().__call__(*args, **kwargs)
+
+    def before_start(self, *args):
+        seen.append("before_start")
+
+    def on_success(self, *args):
+        seen.append("on_success")
+
+    def on_retry(self, *args):
+        seen.append("on_retry")
+
+    def on_failure(self, *args):
+        seen.append("on_failure")
+
+    def after_return(self, *args):
+        seen.append("after_return")
+
+
+@app.task(base=Recording, bind=True)
+def hooked(self, fail):
+    if not self.request.retries:
+        raise self.retry(countdown=0)
+    if fail:
+        raise ValueError("no")
+
+
+@app.task(bind=True, track_started=True)
+def describe(self):
+    names = "id", "root_id", "headers", "delivery_info", "hostname", "retries", "timelimit", "stamps", "is_eager"
+    return {name: getattr(self.request, name) for name in names} | {"state": self.AsyncResult(self.request.id).state}
+
+
+@app.task(bind=True, max_retries=None)
+def count_down(self, number, **options):
+    if number:
+        with transaction.atomic():
+            raise self.retry((number - 1,), exc=ValueError(number), **{"countdown": 0} | options)
+    return self.request.retries
+
+
+@app.task(autoretry_for=(KeyError,), retry_backoff=100, retry_jitter=False, max_retries=2)
+def always_fails():
+    raise KeyError("no")
+
+
+@app.task(bind=True)
+def retry_each(self, items):
+    seen.append(items)
+    for item in items if len(items) > 1 else ():
+        self.retry(([item],), countdown=0, throw=False)
+
+
+@app.task
+def ignores():
+    raise Ignore
+
+
+@app.task(bind=True, acks_late=True)
+def rejects(self, requeue):
+    if not self.request.delivery_info["redelivered"]:
+        raise Reject("no", requeue=requeue)
+    return "again"
+
+
+@app.task(bind=True)
+def replaced(self):
+    with transaction.atomic():
+        return self.replace(add.s(1, 2) | add.s(3))
+
+
+@app.task
+def total(numbers):
+    return sum(numbers)
+
+
+@app.task
+def errback(request, error, traceback):
+    seen.append(type(error).__name__)
+
+
+@app.task
+def record_error(request, error, traceback):
+    native.record("errback", type(error).__name__)
+
+
+@task(takes_context=True, max_attempts=2)
+def converted(context, x):
+    if context.attempt == 1:
+        raise ValueError("no")
+    return x * 2
+
+
+def _hold(name):
+    native.record(name, "began")
+    native.sleep(name, 0)
+    native.record(name, "ended")
+
+
+@app.task
+def holds(name):
+    _hold(name)
+
+
+@app.task(acks_late=True)
+def holds_late(name):
+    _hold(name)
+
+
+@app.task
+def survives_soft_limit():
+    try:
+        sleep(600)
+    except SoftTimeLimitExceeded:
+        return "caught"
+
+
+@app.task
+def swallows(name):
+    native.record(name, "began")
+    while True:
+        try:
+            time.sleep(600)
+        except Exception as error:
+            native.record(name, type(error).__name__)
+
+
+@app.task
+def blocks():
+    native.record("blocks", "began")
+    threading.Event().wait()
+
+
+@app.task
+def joins(allowed):
+    """Return whether get() is refused while another task is inside allow_join_result()."""
+    if allowed:
+        with allow_join_result():
+            return _hold("joins")
+    try:
+        app.AsyncResult("missing").get(timeout=0.1)
+    except RuntimeError:
+        return "refused"
+
+
+@app.task
+def session():
+    get_task_logger(__name__).info("a line of the task logger")
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT pg_backend_pid()")
+        return cursor.fetchone()[0]
+
+
+WORKER_SIGNALS = [
+    "celeryd_init",
+    "worker_init",
+    "after_setup_logger",
+    "after_setup_task_logger",
+    "celeryd_after_setup",
+    "worker_process_init",
+    "worker_ready",
+    "worker_shutting_down",
+    "worker_process_shutdown",
+    "worker_shutdown",
+]
+
+
+def _write_signal(signal, **kwargs):
+    with Path("signals").open("a") as file:
+        print(signal.name, file=file)
+
+
+if "PGBUS_TEST_WORKER" in os.environ:
+    for signal_name in WORKER_SIGNALS:
+        getattr(signals, signal_name).connect(_write_signal)

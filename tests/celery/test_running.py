@@ -1,0 +1,219 @@
+"""Running Celery tasks: the request, hooks, retries, the canvas, and ends that Celery's tracer does not see."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from celery import chord, group, signals
+from celery.exceptions import NotRegistered
+from kombu.exceptions import ContentDisallowed
+
+from django_pgbus import cancel
+from django_pgbus.jobs import create, operations
+from django_pgbus.jobs.document import options_in
+from django_pgbus.testing import run_enqueued
+from tests.celery import run_tasks as tasks
+from tests.celery.app import app
+from tests.celery.tasks import add
+from tests.processes.harness import count, execute, value
+
+pytestmark = pytest.mark.django_db
+
+
+@pytest.fixture(autouse=True)
+def seen():
+    tasks.seen.clear()
+    return tasks.seen
+
+
+@pytest.fixture
+def listen():
+    """Return a function that returns a list of the arguments with which a Celery signal is sent."""
+    connected = []
+
+    def connect(signal):
+        calls = []
+        connected.append((signal, signal.connect(lambda **named: calls.append(named), weak=False)))
+        return calls
+
+    yield connect
+    for signal, receiver in connected:
+        signal.disconnect(receiver)
+
+
+def run_all():
+    return run_enqueued(include_delayed=True, raise_failures=False)
+
+
+def job_of(result):
+    return operations.find(value("SELECT max(job_id) FROM pgbus_celery_ids WHERE task_id = %s", result.id))
+
+
+def test_the_request_is_complete():
+    signature = tasks.describe.s().set(headers={"tenant": "a"}, priority=3, time_limit=60, soft_time_limit=50)
+    signature.stamp(batch="b")
+    result = signature.delay()
+    run_enqueued()
+    request = result.get()
+    assert request.pop("headers")["tenant"] == "a"
+    assert request.pop("hostname").startswith("celery@")
+    assert request.pop("stamps")["batch"] in ("b", ["b"])
+    assert request == {
+        "id": result.id,
+        "root_id": result.id,
+        "delivery_info": {"exchange": "", "routing_key": "celery", "priority": 3, "redelivered": False},
+        "retries": 0,
+        "timelimit": [60, 50],
+        "is_eager": False,
+        "state": "STARTED",
+    }
+
+
+@pytest.mark.parametrize(
+    ("fail", "last", "state"),
+    [
+        (False, ["on_success", "after_return"], "succeeded"),
+        (True, ["on_failure", "after_return", "request failed"], "dead"),
+    ],
+)
+def test_hooks_and_signals(seen, listen, fail, last, state):
+    names = "received", "prerun", "postrun", "retry", "success", "failure"
+    sent = [listen(getattr(signals, f"task_{name}")) for name in names]
+    result = tasks.hooked.delay(fail)
+    run_all()
+    start = ["request accepted", "before_start", "call"]
+    assert seen == [*start, "on_retry", "request failed", *start, *last]
+    assert list(map(len, sent)) == [2, 2, 2, 1, not fail, fail]
+    assert job_of(result).state == state
+
+
+def test_a_retry_is_a_failed_attempt_of_the_same_job_even_inside_atomic():
+    result = tasks.count_down.delay(1, queue="other", priority=7, countdown=500)
+    before = job_of(result)
+    run_enqueued(raise_failures=False)
+    job = job_of(result)
+    assert (job.id, job.state, job.note, job.queue, job.attempts) == (before.id, "delayed", "retry", "other", 1)
+    assert json.loads(job.payload)["args"] == [0]
+    assert [error["exception"] for error in json.loads(job.errors)] == ["builtins.ValueError"]
+    assert 490 < value("SELECT extract(epoch FROM due_at - clock_timestamp()) FROM pgbus_delayed") <= 500
+    assert result.state == "RETRY"
+    run_all()
+    assert (result.get(), job_of(result).attempts, count("pgbus_archive")) == (1, 2, 1)
+
+
+def test_retries_are_not_limited_by_max_attempts():
+    result = tasks.count_down.delay(12)
+    run_all()
+    assert result.get() == 12
+
+
+def test_exhausted_retries_leave_a_dead_letter_that_can_be_redriven(seen):
+    result = tasks.always_fails.apply_async(link_error=tasks.errback.s())
+    run_all()
+    job = job_of(result)
+    assert (job.state, job.attempts, options_in(job.payload).max_attempts) == ("dead", 3, 3)
+    assert (result.state, seen) == ("FAILURE", ["KeyError"])
+    create.redrive([job.id])
+    run_all()
+    assert seen == ["KeyError", "KeyError"]
+
+
+def test_every_retry_without_throw_runs(seen):
+    tasks.retry_each.delay([1, 2, 3])
+    run_all()
+    assert sorted(seen) == [[1], [1, 2, 3], [2], [3]]
+
+
+def test_ignore_and_reject():
+    results = tasks.ignores.delay(), tasks.rejects.delay(requeue=True), tasks.rejects.delay(requeue=False)
+    run_all()
+    assert [(result.state, job_of(result).state) for result in results] == [
+        ("PENDING", "succeeded"),
+        ("SUCCESS", "succeeded"),
+        ("FAILURE", "dead"),
+    ]
+
+
+def test_the_canvas():
+    result = (add.s(1, 1) | group(add.s(1), add.s(2)) | tasks.total.s()).delay()
+    replaced = (tasks.replaced.s() | add.s(4)).delay()
+    run_all()
+    assert (result.get(), replaced.get()) == (7, 10)
+
+
+def test_a_chord_that_polls_has_no_failed_attempts():
+    header = group(add.s(1, 1), add.s(2, 2)).apply_async(countdown=5)
+    body = tasks.total.s()
+    result = body.freeze()
+    app.backend.fallback_chord_unlock(header, body, countdown=0, interval=10)
+    run_enqueued()
+    assert execute("SELECT reason, errors FROM pgbus_delayed WHERE task = 'celery.chord_unlock'") == [("snoozed", None)]
+    run_all()
+    assert result.get() == 6
+
+
+def test_an_unknown_name_waits_for_a_deploy_and_then_fails(seen, listen):
+    unknown = listen(signals.task_unknown)
+    late, never = app.send_task("late", ([1],)), app.send_task("never", link_error=tasks.errback.s())
+    run_enqueued(raise_failures=False)
+    assert [call["name"] for call in unknown] == ["late", "never"]
+    assert (late.state, job_of(late).state) == ("PENDING", "delayed")
+    app.task(tasks.total.run, name="late", shared=False)
+    try:
+        run_all()
+    finally:
+        app.tasks.unregister("late")
+    assert (late.get(), job_of(never).state, seen) == (1, "dead", ["NotRegistered"])
+    assert isinstance(never.result, NotRegistered)
+
+
+def test_a_converted_task_keeps_its_place_in_a_canvas_and_its_retries():
+    result = (app.signature("tests.celery.run_tasks.converted", (2,)) | add.s(1)).delay()
+    try:
+        run_all()
+    finally:
+        app.tasks.pop("tests.celery.run_tasks.converted", None)
+    assert result.get() == 5
+
+
+class Unpickled:
+    def __reduce__(self):
+        return _note_unpickling, ()
+
+
+def _note_unpickling():
+    tasks.seen.append("unpickled")
+
+
+def test_a_refused_content_type_is_never_deserialised(seen):
+    result = add.apply_async((Unpickled(), 1), serializer="pickle")
+    run_all()
+    assert (seen, job_of(result).state) == ([], "dead")
+    assert isinstance(result.result, ContentDisallowed)
+
+
+@pytest.mark.parametrize("how", ["cancel", "expire", "revoke"])
+def test_a_member_that_never_runs_is_revoked_and_fails_its_chord(listen, how):
+    revoked = listen(signals.task_revoked)
+    member = add.s(1, 1).set(**({"expires": 0.000001} if how == "expire" else {}))
+    own = member.freeze()
+    result = chord([member, add.s(2, 2)])(tasks.total.s())
+    job = job_of(own)
+    if how == "cancel":
+        cancel(str(job.id))
+    elif how == "revoke":  # before the job was committed, so only the row tells
+        execute("INSERT INTO pgbus_celery_ids (task_id, job_id, check_at) VALUES (%s, 0, now())", own.id)
+    run_all()
+    assert (own.state, result.state, operations.find(job.id).state) == ("REVOKED", "FAILURE", "discarded")
+    assert [(call["request"].id, call["expired"], call["terminated"]) for call in revoked] == [
+        (own.id, how == "expire", False)
+    ]
+
+
+def test_a_job_whose_success_was_stored_before_a_crash_is_not_failed():
+    result = add.delay(1, 1)
+    execute("UPDATE pgbus_celery_ids SET started = 0")
+    app.backend.mark_as_done(result.id, "first")
+    run_all()
+    assert (result.get(), job_of(result).state) == ("first", "succeeded")

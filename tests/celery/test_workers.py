@@ -1,0 +1,111 @@
+"""Celery tasks in real worker processes: time limits, crashes, shutdown and the worker's signals."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+
+import pytest
+from celery import chord
+from celery.exceptions import TimeLimitExceeded, WorkerLostError
+
+from django_pgbus import cancel
+from django_pgbus.jobs import create
+from django_pgbus.worker.supervisor.supervisor import SHUTDOWN_MARGIN_SECONDS
+from tests.celery import run_tasks as tasks
+from tests.celery.tasks import add
+from tests.celery.test_running import job_of
+from tests.processes.harness import DRAINING, alive, runs, until
+
+pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True)]
+
+
+def ended(result):
+    until(result.ready)
+    return result.result
+
+
+def test_limits_and_termination_interrupt_only_their_own_thread(celery_worker, holding):
+    worker = celery_worker("--threads=10")
+    with holding("joins"):
+        other = tasks.joins.delay(allowed=True)
+        soft = tasks.survives_soft_limit.apply_async(soft_time_limit=0.2)
+        hard = tasks.swallows.apply_async(
+            ("hard",), soft_time_limit=0.5, time_limit=1.5, link_error=tasks.record_error.s()
+        )
+        terminated = tasks.swallows.delay("terminated")
+        until(lambda: runs("terminated") and runs("joins"))
+        assert ended(tasks.joins.delay(allowed=False)) == "refused"
+        cancel(str(job_of(terminated).id), force=True)
+        assert ended(soft) == "caught"
+        assert isinstance(ended(hard), TimeLimitExceeded)
+        ended(terminated)
+    assert (terminated.state, runs("terminated"), job_of(hard).state) == ("REVOKED", 1, "dead")
+    assert (runs("hard"), runs("hard", "SoftTimeLimitExceeded")) == (2, 1)
+    until(lambda: runs("errback", "TimeLimitExceeded"))
+    assert (ended(other), other.state) == (None, "SUCCESS")
+    assert ended(chord(add.s(n, n) for n in range(30))(tasks.total.s())) == 870
+    assert worker.stop() == 0
+
+
+def test_a_process_with_a_stuck_task_lets_the_others_finish(celery_worker, holding):
+    worker = celery_worker("--threads=2", hard_margin=0.2, logs_drain=True)
+    with holding("other"):
+        other = tasks.holds.delay("other")
+        until(lambda: runs("other"))
+        stuck = tasks.blocks.apply_async(time_limit=0.5)
+        worker.until_logged(DRAINING)
+    assert isinstance(ended(stuck), TimeLimitExceeded)
+    assert (other.state, runs("other", "began"), runs("blocks")) == ("SUCCESS", 1, 1)
+
+
+@pytest.mark.parametrize("supervisor_too", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_only_tasks_with_acks_late_run_again_after_a_crash(celery_worker, holding, supervisor_too):
+    options = {"pgbus": {"VISIBILITY_TIMEOUT": 3} if supervisor_too else {}, "keeps_buffer": True}
+    worker = celery_worker("--threads=2", **options)
+    (child,) = worker.ready()
+    with holding("once", "late"):
+        once = tasks.holds.apply_async(("once",), link_error=tasks.record_error.s())
+        late = tasks.holds_late.delay("late")
+        until(lambda: runs("once") and runs("late"))
+        waiting = add.delay(1, 1)
+        if supervisor_too:
+            worker.send(signal.SIGKILL)
+        os.kill(child, signal.SIGKILL)
+        until(lambda: not alive(child))
+    if supervisor_too:
+        celery_worker(**options)
+    assert isinstance(ended(once), WorkerLostError)
+    assert (ended(waiting), ended(late), late.state) == (2, None, "SUCCESS")
+    assert (runs("once", "began"), runs("late", "began"), job_of(once).state) == (1, 2, "dead")
+    until(lambda: runs("errback", "WorkerLostError"))
+    create.redrive([job_of(once).id])
+    until(lambda: runs("once", "ended"))
+
+
+def test_a_worker_sends_its_signals_keeps_connections_and_waits_for_its_tasks(celery_worker, holding, tmp_path):
+    worker = celery_worker("--threads=1", "--grace=0", logs_drain=True)
+    assert ended(tasks.session.delay()) == ended(tasks.session.delay())
+    assert worker.log.count("a line of the task logger") == 2
+    with holding("long"):
+        result = tasks.holds.delay("long")
+        until(lambda: runs("long"))
+        worker.drain()
+    assert (worker.wait(), result.state) == (0, "SUCCESS")
+    assert (tmp_path / "signals").read_text().split() == tasks.WORKER_SIGNALS
+
+
+@pytest.mark.slow
+def test_the_supervisor_waits_for_a_task_until_the_second_signal(celery_worker, holding):
+    worker = celery_worker("--grace=0", logs_drain=True)
+    with holding("long"):
+        result = tasks.holds.delay("long")
+        until(lambda: runs("long"))
+        worker.drain()
+        with pytest.raises(subprocess.TimeoutExpired):
+            worker.process.wait(SHUTDOWN_MARGIN_SECONDS + 2)
+        worker.stop()
+    celery_worker()
+    assert isinstance(ended(result), WorkerLostError)
+    assert runs("long") == 1
