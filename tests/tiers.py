@@ -72,12 +72,17 @@ def mark_further_cases(items: list[pytest.Item]) -> None:
 
 
 def spread_long_tests(items: list[pytest.Item]) -> None:
-    """Spread the longest tests over the run. If they came last, one process would run them while the others idle."""
+    """
+    Spread the longest tests over the first half of the run, so that none is still running when the others have ended.
+
+    xdist gives each process a consecutive part of the list, and an idle process takes tests from the end of another's part.
+    pytest-django sorts the slow tests that commit to the back, so tests there can start at any time.
+    """
     long = [item for item in items if item.get_closest_marker("processes") and timeout_of(item) >= LONG_TIMEOUT_SECONDS]
     for item in long:
         items.remove(item)
     for number, item in enumerate(long):
-        items.insert(number * len(items) // len(long), item)
+        items.insert(number * len(items) // (2 * len(long)), item)
 
 
 def timeout_of(item: pytest.Item) -> float:
