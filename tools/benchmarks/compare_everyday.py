@@ -21,7 +21,7 @@ from pathlib import Path
 
 from tools.benchmarks.compare import copy_package
 from tools.benchmarks.everyday.installation import Installation, Trickle, running
-from tools.benchmarks.everyday.queues import BARE, KINDS, PGBUS
+from tools.benchmarks.everyday.queues import BARE, KINDS, PGBUS, TRANSPORT
 from tools.benchmarks.systems import ROOT
 
 WARM_UP_SECONDS = 2.0
@@ -36,13 +36,14 @@ def main() -> None:
     parser.add_argument("--rate", type=float, default=20, help="jobs a second")
     parser.add_argument("--seconds", type=float, default=8)
     parser.add_argument("--conn-max-age", type=int, default=0, help="Django's CONN_MAX_AGE")
-    parser.add_argument("--kind", choices=KINDS, default="task", help="the bare loop always runs a task")
+    parser.add_argument("--kind", choices=(*KINDS, "celery"), default="task", help="the bare loop always runs a task")
     parser.add_argument("--brief", action="store_true", help="omit the CPU time of each thread and session")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that the workers are stopped
     with tempfile.TemporaryDirectory(prefix="pgbus-bench-") as folder:
+        ours = TRANSPORT if options.kind == "celery" else replace(PGBUS, kind=options.kind)
         queues = [
-            replace(PGBUS, name=name, kind=options.kind, package=copy_package(name, Path(folder, str(number))))
+            replace(ours, name=name, package=copy_package(name, Path(folder, str(number))))
             for number, name in enumerate([options.old, *options.new])
         ]
         installations = [

@@ -1,4 +1,4 @@
-"""The goals P1 to P13 in words, in their order, and whether they are reached."""
+"""The goals P1 to P14 in words, in their order, and whether they are reached."""
 
 from __future__ import annotations
 
@@ -154,6 +154,16 @@ GOALS: Final = {
             "P13.many_keys": Part(0.8, "a concurrency limit of 1, 200 keys"),
             "P13.rate": Part(0.5, "a rate limit that is never reached"),
             "P13.transactional": Part(0.5, "transactional=True"),
+        },
+    ),
+    "P14": Wanted(
+        "A Celery task on the pgbus transport, relative to the same task on Redis",
+        "everyday",
+        {
+            "P14.drain": Part(1.5, "drain, with default settings"),
+            "P14.drain_kept": Part(1.5, "drain, with persistent connections"),
+            "P14.cpu": Part(1.0, "CPU per job at 20 a second, with default settings", at_most=True),
+            "P14.cpu_kept": Part(1.0, "the same with persistent connections", at_most=True),
         },
     ),
 }

@@ -35,5 +35,5 @@ make chancy 'chancy[cli]' 'psycopg[binary,pool]'
 make djtasksdb django-tasks-db 'django>=6.0' 'psycopg[binary]'
 make celery 'celery[redis]'
 make dbos dbos 'psycopg[binary]'
-make everyday 'django>=6.1' 'psycopg[binary,pool]' django-ox dj-queue django-tasks-db procrastinate 'celery[redis]'
+make everyday 'django>=6.1' 'psycopg[binary,pool]' django-ox dj-queue django-tasks-db procrastinate 'celery[redis]' cronsim
 exit $failed

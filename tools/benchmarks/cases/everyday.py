@@ -7,17 +7,21 @@ The parts, for `--parts` (all but `kinds` run by default):
     persistent   the same with CONN_MAX_AGE=600; these systems are named NAME_kept
     peers        adds the other peers to both, for half as long and only at 20 a second
     drain        jobs a second from a backlog of `--jobs`, with persistent connections
+    celery       one Celery task on Redis and on the pgbus transport, with and without persistent connections:
+                 20 a second, and a drain of the whole backlog
     kinds        20 a second for a task, an async task, an event, a limited job and a stream entry
 
-The bare LISTEN loop runs in every part. All workers stay up and the systems take turns, so only one has jobs at a time. A
-turn lasts `--seconds` at 20 jobs a second and half as long at 100. Figures are named SYSTEM_RATE_FIGURE.
+The bare LISTEN loop runs in every part but `celery`. All workers stay up and the systems take turns, so only one has jobs
+at a time. A turn lasts `--seconds` at 20 jobs a second and half as long at 100. Figures are named SYSTEM_RATE_FIGURE.
 """
 
 from __future__ import annotations
 
 import contextlib
+import math
 import subprocess
 import sys
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any, Final
@@ -25,11 +29,12 @@ from typing import Any, Final
 from tools.benchmarks import machine
 from tools.benchmarks.bench import Bench
 from tools.benchmarks.everyday.installation import POSTGRES, Installation, running
-from tools.benchmarks.everyday.queues import BARE, KINDS, PGBUS, Queue, installed_peers
+from tools.benchmarks.everyday.queues import BARE, KINDS, PGBUS, TRANSPORT, Queue, installed_peers
 from tools.benchmarks.figures import median_ratio, rounded
+from tools.benchmarks.goals import reached
 from tools.benchmarks.report import Report
 
-DEFAULT_PARTS: Final = ("default", "persistent", "peers", "drain")
+DEFAULT_PARTS: Final = ("default", "persistent", "peers", "drain", "celery")
 PARTS: Final = (*DEFAULT_PARTS, "kinds")
 SECONDS: Final = 4.0
 WARM_UP_SECONDS: Final = 1.0  # no shorter than the peers' poll intervals
@@ -45,7 +50,7 @@ class Entrant:
 
     installation: Installation
     turns: dict[int, float]  # seconds at each rate
-    drains: bool = False
+    drain_seconds: float = 0  # 0 for no drain, and infinity to drain the whole backlog
 
 
 def run(bench: Bench) -> Report:
@@ -72,10 +77,15 @@ def run(bench: Bench) -> Report:
         for entrant in entrants:
             entrant.installation.kill_worker()
         for figures in runs:
-            for one in (entrant.installation for entrant in entrants if entrant.drains):
-                if one.name not in failed:
+            for entrant in entrants:
+                one = entrant.installation
+                if entrant.drain_seconds and one.name not in failed:
                     with recording_failure(one, failed):
-                        figures[f"{one.name}_drain"] = rounded(one.drain(backlog, DRAIN_SECONDS), 0)
+                        figures[f"{one.name}_drain"] = rounded(one.drain(backlog, entrant.drain_seconds), 0)
+        checks: Counter[str] = Counter()
+        for entrant in entrants:
+            if entrant.drain_seconds == math.inf and entrant.installation.name not in failed:
+                checks.update(entrant.installation.faults())
     settings = {"parts": parts, "seconds": seconds, "backlog": backlog, "runs": bench.runs, **machine.describe()}
     settings |= {"others_used": bench.noise, "versions": versions, "postgres": POSTGRES}
     return Report(
@@ -83,6 +93,14 @@ def run(bench: Bench) -> Report:
         settings=settings | ({"failed": failed} if failed else {}),
         runs=runs,
         ratios=ratios(runs, peers),
+        goals=reached(
+            "everyday",
+            P14__drain=median_ratio(runs, "transport_drain", "redis_drain"),
+            P14__drain_kept=median_ratio(runs, "transport_kept_drain", "redis_kept_drain"),
+            P14__cpu=median_ratio(runs, f"transport_{SLOW}_cpu_ms", f"redis_{SLOW}_cpu_ms"),
+            P14__cpu_kept=median_ratio(runs, f"transport_kept_{SLOW}_cpu_ms", f"redis_kept_{SLOW}_cpu_ms"),
+        ),
+        checks=dict(checks),
     )
 
 
@@ -91,7 +109,8 @@ def choose(parts: tuple[str, ...], peers: list[Queue], seconds: float) -> Iterat
     full = {SLOW: seconds, FAST: seconds / 2}
     main = [PGBUS, *(peer for peer in peers if peer.name == "ox")]
     others = [peer for peer in peers if peer not in main and "peers" in parts]
-    default, persistent, drains = (part in parts for part in ("default", "persistent", "drain"))
+    default, persistent = "default" in parts, "persistent" in parts
+    drains = DRAIN_SECONDS if "drain" in parts else 0
 
     def kept(queue: Queue, turns: dict[int, float]) -> Entrant:
         return Entrant(Installation(f"{queue.name}_kept", queue, CONN_MAX_AGE), turns if persistent else {}, drains)
@@ -99,12 +118,20 @@ def choose(parts: tuple[str, ...], peers: list[Queue], seconds: float) -> Iterat
     if default:
         yield from (Entrant(Installation(queue.name, queue), full) for queue in reversed(main))
     bare_turns = full if default or persistent else {SLOW: seconds} if "kinds" in parts else {}
-    yield Entrant(Installation(BARE.name, BARE), bare_turns, drains)
+    if bare_turns or drains:
+        yield Entrant(Installation(BARE.name, BARE), bare_turns, drains)
     if persistent or drains:
         yield from (kept(queue, full) for queue in main)
         yield from (kept(queue, {SLOW: seconds / 2}) for queue in others)
     if default:
         yield from (Entrant(Installation(queue.name, queue), {SLOW: seconds / 2}) for queue in others)
+    if "celery" in parts:
+        redis = [replace(peer, name="redis") for peer in peers if peer.kind == "celery"]
+        # Both brokers get the same Python and the same Celery.
+        transport = replace(TRANSPORT, python=redis[0].python) if redis else TRANSPORT
+        for suffix, conn_max_age in (("", 0), ("_kept", CONN_MAX_AGE)):
+            for queue in (*redis, transport):
+                yield Entrant(Installation(queue.name + suffix, queue, conn_max_age), {SLOW: seconds}, math.inf)
     if "kinds" in parts:
         yield from (Entrant(Installation(kind, replace(PGBUS, kind=kind)), {SLOW: seconds}) for kind in KINDS)
 

@@ -84,13 +84,13 @@ class Installation:
         self._admin.execute(f"CREATE DATABASE {DATABASE}")
         self._database = enter(psycopg.connect(postgres.url(DATABASE), autocommit=True))
         self.servers = [machine.parent_of(self._admin.info.backend_pid)]
-        broker = ""
-        if self.queue.kind == "celery":
+        broker = self.queue.broker
+        if self.queue.kind == "celery" and not broker:
             keys = enter(enter(contextlib.closing(Redis())).fresh())
             broker = keys.url
             self.servers.append(int(keys.told("process_id")))
         self._settings = {
-            "apps": [self.queue.app] if self.queue.app else [],
+            "apps": self.queue.apps,
             "backend": self.queue.backend,
             "kind": self.queue.kind,
             "broker": broker,
@@ -164,6 +164,12 @@ class Installation:
         count, first, last = self._database.execute(progress).fetchall()[0]
         self.kill_worker()
         return float((count - 1) / (last - first))
+
+    def faults(self) -> dict[str, int]:
+        """Count the jobs that were sent and did not run, and the extra runs. A drain that was cut short leaves both."""
+        # The time of its send identifies a job. The subtractions that store and recover that time are exact.
+        jobs = int(self._value("SELECT count(DISTINCT at - waited) FROM everyday_row"))
+        return {"lost": self._sent - jobs, "doubled": self._rows() - jobs}
 
     def _run_one_job(self) -> None:
         self._request(times=[0])

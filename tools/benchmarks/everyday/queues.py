@@ -20,9 +20,10 @@ class Queue:
 
     name: str
     worker: str  # the arguments of `python -m`
-    app: str = ""
+    apps: tuple[str, ...] = ()
     backend: dict[str, Any] | None = None
     kind: str = "task"  # one of KINDS, or the name of a library that does not use django.tasks
+    broker: str = ""  # Celery's broker URL. Without one, Celery gets a Redis server of its own.
     distribution: str = ""
     python: str = sys.executable
     package: Path | None = None  # a folder whose django_pgbus is imported instead of this checkout's
@@ -30,9 +31,16 @@ class Queue:
 
 PGBUS: Final = Queue(
     name="pgbus",
-    app="django_pgbus",
+    apps=("django_pgbus",),
     backend={"BACKEND": "django_pgbus.PgbusBackend"},
     worker="django runworker --threads 10",
+)
+TRANSPORT: Final = Queue(
+    name="transport",
+    apps=("django_pgbus", "django_pgbus.contrib.celery"),
+    kind="celery",
+    broker="pgbus://",
+    worker=PGBUS.worker,
 )
 BARE: Final = Queue(
     name="bare",
@@ -43,28 +51,28 @@ PEERS: Final = (
     Queue(
         name="ox",
         distribution="django-ox",
-        app="django_ox",
+        apps=("django_ox",),
         backend={"BACKEND": "django_ox.backend.OxBackend"},
         worker="django ox_worker --concurrency 10",
     ),
     Queue(
         name="djqueue",
         distribution="dj-queue",
-        app="dj_queue",
+        apps=("dj_queue",),
         backend={"BACKEND": "dj_queue.backend.DjQueueBackend", "OPTIONS": {"workers": [{"threads": 10}]}},
         worker="django dj_queue",
     ),
     Queue(
         name="djtasksdb",
         distribution="django-tasks-db",
-        app="django_tasks_db",
+        apps=("django_tasks_db",),
         backend={"BACKEND": "django_tasks_db.DatabaseBackend"},
         worker="django db_worker --no-startup-delay",
     ),
     Queue(
         name="procrastinate",
         distribution="procrastinate",
-        app="procrastinate.contrib.django",
+        apps=("procrastinate.contrib.django",),
         kind="procrastinate",
         worker="django procrastinate worker --concurrency 10",
     ),

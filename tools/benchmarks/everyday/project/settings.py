@@ -25,6 +25,8 @@ INSTALLED_APPS = [
 DATABASES = {"default": EVERYDAY["database"]}
 if EVERYDAY["backend"]:
     TASKS = {"default": EVERYDAY["backend"]}
+if EVERYDAY["broker"] == "pgbus://":
+    PGBUS = {"CELERY_APP": "tools.benchmarks.everyday.project.jobs"}
 
 
 def _publish_thread_names() -> None:
