@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from django_pgbus.embedded import EmbeddedPostgresError, find_binaries
+from tests.settings import temporary_server_directory
 
 ROOT = Path(__file__).parents[2]
 SEED = os.environ.get("PGBUS_TEST_SEED", "1")
@@ -22,6 +23,7 @@ def dev(*arguments, code=0, **variables):
     # Without DATABASE_URL each tool starts its own server and leaves the suite's alone.
     dropped = ("PGBUS_TEST_", "PYTEST_", "DATABASE_URL", "DJANGO_SETTINGS_MODULE")
     environment = {name: value for name, value in os.environ.items() if not name.startswith(dropped)} | variables
+    environment["BENCH_FOLDER"] = str(temporary_server_directory())  # No test here needs the speed of a real disk.
     done = subprocess.run(
         [sys.executable, "dev.py", *arguments], cwd=ROOT, env=environment, capture_output=True, text=True
     )
@@ -78,6 +80,17 @@ def test_bench_everyday_measures_each_system_and_skips_missing_peers(postgres_pr
         assert min(result["median"][f"{system}_{name}"] for name in ("20_worker_ms", "100_server_ms")) > 0
     assert result["ratios"]["pgbus_20_cpu_vs_bare"] > 0
     assert {version.partition(":")[0] for version in result["settings"]["versions"].values()} == {"skipped"}
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(300)
+def test_bench_everyday_runs_each_celery_job_once_on_the_transport(postgres_programs):
+    options = ("--runs=1", "--seconds=0.3", "--jobs=100", "--parts=celery", "--json")
+    result = json.loads(dev("bench", "everyday", *options, BENCH_PEERS="").splitlines()[-1])
+    assert result["checks"] == {"lost": 0, "doubled": 0}
+    for system in ("transport", "transport_kept"):
+        assert min(result["median"][f"{system}_{name}"] for name in ("20_cpu_ms", "drain")) > 0
+    assert {goal["met"] for goal in result["goals"].values()} == {None}
 
 
 @pytest.mark.processes
