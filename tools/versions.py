@@ -1,7 +1,7 @@
 """
 Fail unless the tests will run on the given versions, so that CI cannot silently test something else.
 
-    python -m tools.versions PYTHON DJANGO POSTGRESQL     for example: 3.13 6.1+ 18
+    python -m tools.versions PYTHON DJANGO POSTGRESQL CELERY     for example: 3.13 6.1+ 18 5.7
 
 A trailing + also accepts newer versions.
 """
@@ -12,6 +12,7 @@ import platform
 import re
 import subprocess
 import sys
+from importlib.metadata import version as version_of
 
 import django
 
@@ -27,6 +28,7 @@ def matches(found: str, expected: str) -> bool:
 def main(expected: list[str]) -> int:
     postgres = subprocess.check_output([find_binaries() / "initdb", "--version"], text=True).split()[2]
     found = {"Python": platform.python_version(), "Django": django.get_version(), "PostgreSQL": postgres}
+    found["Celery"] = version_of("celery")
     print(", ".join(f"{name} {version}" for name, version in found.items()))
     wrong = [
         f"Expected {name} {wanted}, found {version}."

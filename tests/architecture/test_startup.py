@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+import json
+import subprocess
+import sys
 from fnmatch import fnmatchcase
 
+import django
+import pytest
+
 from django_pgbus.features import FEATURES
-from tools.benchmarks.startup import set_up
+from tools.benchmarks.startup import PROGRAM, set_up
 
 # Before you add a module here, try to import it where it is used. tools/benchmarks/startup.py measures the cost.
 ALLOWED = (
@@ -25,3 +31,24 @@ def test_setup_imports_only_the_listed_modules():
     ours = [name.removeprefix("django_pgbus.") for name in modules if name.startswith("django_pgbus.")]
     assert "admin" in ours
     assert [name for name in ours if not any(fnmatchcase(name, pattern) for pattern in ALLOWED)] == []
+
+
+IMPORT_EVERYTHING = """
+import importlib, pkgutil, django_pgbus
+from django.core import checks
+
+checks.run_checks()
+for module in pkgutil.walk_packages(django_pgbus.__path__, "django_pgbus."):
+    if not module.name.startswith("django_pgbus.contrib."):
+        importlib.import_module(module.name)
+print(json.dumps(list(sys.modules)))
+"""
+
+
+@pytest.mark.extended
+def test_nothing_imports_celery_without_its_app():
+    apps = [*(["django_tasks"] if django.VERSION < (6,) else []), "django_pgbus"]
+    output = subprocess.check_output([sys.executable, "-c", PROGRAM + IMPORT_EVERYTHING, *apps], text=True)
+    modules = json.loads(output.splitlines()[-1])
+    assert "django_pgbus.worker.process" in modules
+    assert [name for name in modules if name.startswith(("celery", "kombu"))] == []
