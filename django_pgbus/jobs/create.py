@@ -233,9 +233,8 @@ def result_of(job: NewJob, outcome: AdmissionResult, source: Source) -> ResultOr
 
 
 def dropped(job: NewJob, error: Exception) -> AnyTaskResult:
-    """Return the FAILED result of a job from `new_jobs()` that was not stored."""
-    assert job.call is not None
-    return results.dropped(job.call.task, job.call.arguments, job.backend, error)
+    """Return the FAILED result of a job that was not stored."""
+    return results.dropped(*_task_and_arguments(job), job.backend, error)
 
 
 def announce(jobs: Sequence[tuple[NewJob, AdmissionResult]]) -> None:
@@ -253,10 +252,15 @@ def announce(jobs: Sequence[tuple[NewJob, AdmissionResult]]) -> None:
 def _fresh_result(job: NewJob, outcome: Enqueued) -> AnyTaskResult:
     """Return a stored job's result. It is built once, so the signal's receivers and the caller get the same object."""
     if job.result is None:
-        task = job.call.task if job.call else results.stored_task(job, DEFAULT_TASK_BACKEND_ALIAS)
-        arguments = job.call.arguments if job.call else Payload(job.payload, *decode_leniently(job.payload))
+        task, arguments = _task_and_arguments(job)
         job.result = results.fresh(task, outcome, arguments, job.backend)
     return job.result
+
+
+def _task_and_arguments(job: NewJob) -> tuple[AnyTask, Payload]:
+    if job.call:
+        return job.call.task, job.call.arguments
+    return results.stored_task(job, DEFAULT_TASK_BACKEND_ALIAS), Payload(job.payload, *decode_leniently(job.payload))
 
 
 # --- rules that were deployed after a job was described -------------------------------------------

@@ -35,7 +35,8 @@ class JobFilter:
     since, until: when the job entered its state; `since` is inclusive and `until` exclusive. For a delayed job this is
         its last failure, or else the time it was enqueued.
     text: the job's id, or part of its task path, topic, event id, keys, arguments or error messages. Ignores case.
-        `name=value` and `"name": value` match the whole name and the whole value.
+        `name=value` and `"name": value` match the whole name and the whole value. An external id, such as a Celery id,
+        matches only its own jobs.
     name: part of the task path or topic. Ignores case and, unlike `text`, reads no payloads.
     error_group: the id of an error group.
     """

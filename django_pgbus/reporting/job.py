@@ -25,7 +25,7 @@ from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.document import options_in
 from django_pgbus.progress import reporting
 from django_pgbus.progress.reporting import JobProgress
-from django_pgbus.reporting import job_status
+from django_pgbus.reporting import external, job_status
 from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot
 from django_pgbus.reporting.keys import masked_jobs
 from django_pgbus.reporting.masking import (
@@ -138,6 +138,12 @@ class JobView(Contents):
     def max_attempts(self) -> int | None:
         """Return the job's own attempt limit or that of its code, or None if neither is known."""
         return (self.code.kind == "task" and options_in(self.job.payload).max_attempts) or self.code.max_attempts
+
+    @cached_property
+    def external_id(self) -> str | None:
+        """Return the id that the job has in the library that sent it, if any."""
+        sent = external.describe(self.job.payload)
+        return sent and sent.id
 
     @property
     def parent(self) -> int | None:

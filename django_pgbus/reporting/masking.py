@@ -21,7 +21,7 @@ from django_pgbus.events import running
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.jobs.document import options_in
-from django_pgbus.reporting import sql
+from django_pgbus.reporting import external, sql
 from django_pgbus.reporting.filters import aware
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.tasks import masking
@@ -121,6 +121,8 @@ def masked_payload(code: Code, payload: str) -> MaskedPayload | None:
         if code.kind == "task":
             task = with_options(code.found, options_in(payload))
             args, kwargs = masked(task, *decode(payload, typed=False))
+            if (sent := external.describe(payload)) and sent.shown:
+                args, kwargs = [], sent.shown
             secrets = secrets_of(task, *decode_leniently(payload)) if policy_of(task).sensitive else []
             return MaskedPayload({"args": args, "kwargs": kwargs}, secrets)
         if code.kind == "handler":

@@ -20,7 +20,7 @@ from django_pgbus.jobs.stats import DEAD, DELAYED, DONE, MAX_JOB_ID, MESSAGES, P
 from django_pgbus.postgres.timeouts import CANCELED, time_limited
 from django_pgbus.postgres.values import first_missing
 from django_pgbus.queues import stats as queue_stats
-from django_pgbus.reporting import errors, sql
+from django_pgbus.reporting import errors, external, sql
 from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.search_text import Matcher
 
@@ -50,7 +50,8 @@ class Scan:
         self.before = before
         self.scanned = 0
         self.covered_to: datetime | None = None
-        self.matcher = Matcher(filter.text) if filter.text else None
+        self._named = external.find_jobs(filter.text)  # If the text is an external id, only its jobs match.
+        self.matcher = Matcher(filter.text) if filter.text and not self._named else None
         self.states = list(filter.states or STATES)
         if filter.worker is not None:  # Jobs that wait have no worker.
             self.states = [state for state in self.states if state not in ("ready", DELAYED, PARKED)]
@@ -99,6 +100,8 @@ class Scan:
 
     def _step(self, wanted: int) -> list[int]:
         """Cover the next range of ids, or the part of it that holds `wanted` matches."""
+        if self._named:
+            return self._named_jobs(wanted)
         among = self._indexed_ids()
         started, reach = monotonic(), self._reach
         ids = self._restrictions(among, reach)
@@ -127,6 +130,15 @@ class Scan:
         affordable = int(window.number * STEP_SECONDS / max(monotonic() - started, 1e-6))
         self._reach = min(max(affordable, reach // 4, MIN_STEP_ROWS), reach * 8, MAX_STEP_ROWS)
         return found
+
+    def _named_jobs(self, wanted: int) -> list[int]:
+        """Cover the jobs of the external id, or as many of them as hold `wanted` matches."""
+        ids, anywhere = [id for id in self._named if id < self.before], self._restrictions({}, 0)
+        found = [row.id for id in ids for row in self._in_error_group(self._candidates(id, id + 1, 1, anywhere))]
+        self.scanned += len(ids)
+        self.complete = len(found) <= wanted
+        self.before = 0 if self.complete else found[wanted - 1]
+        return found[:wanted]
 
     def _in_error_group(self, rows: list[Any]) -> list[Any]:
         """Return the rows that belong to the filter's error group, or all rows if it names none."""

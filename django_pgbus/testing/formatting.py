@@ -30,8 +30,8 @@ def listed(heading: str, lines: Sequence[str], empty: str, notes: Sequence[str] 
 
 
 def path_of(task: AnyTask | str) -> str:
-    """Return the dotted path of a task that is given as itself or as its path."""
-    return task.module_path if isinstance(task, Task) else task
+    """Return the dotted path of a task that is given as itself or as its path. A Celery task has a name instead."""
+    return task.module_path if isinstance(task, Task) else getattr(task, "name", task)
 
 
 def described(task: AnyTask | str, **filters: Any) -> str:

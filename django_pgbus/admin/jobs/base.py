@@ -93,12 +93,20 @@ class BaseJobAdmin(JobListAdmin):
         found = super().get_fieldsets(request, obj)
         if obj is not None and is_event_copy(obj):
             return self.event_fieldsets(found, obj)
+        if obj is not None and obj.view.external_id:
+            (name, task), *others = found
+            found = [(name, {**task, "fields": (*task["fields"], "external_id")}), *others]
         if obj is not None and obj.batch_id is not None:
             (name, task), *others = found
             parent = ("child_of",) if obj.parent_id else ()
             found = [(name, {**task, "fields": (*task["fields"], *parent, "member_of")}), *others]
         fields = tuple(map(_rule_field, obj.view.keys.rules)) if obj is not None else ()
         return [*found, (_("Constraints"), {"fields": fields})] if fields else found
+
+    @admin.display(description=_("external ID"))
+    def external_id(self, obj: Any) -> str:
+        """Return the id that the job has in the library that sent it."""
+        return formatting.printable(obj.view.external_id)
 
     @admin.display(description=_("parent job"))
     def child_of(self, obj: Any) -> SafeString | str:

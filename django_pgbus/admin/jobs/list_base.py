@@ -31,7 +31,7 @@ from django_pgbus.jobs import operations
 from django_pgbus.progress import reporting as progress
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
-from django_pgbus.reporting import job_status, keys
+from django_pgbus.reporting import external, job_status, keys
 from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot, Text
 from django_pgbus.reporting.masking import Codes, listed_contents
 from django_pgbus.tasks.results import parsed_id
@@ -88,12 +88,14 @@ class JobListAdmin(EventCopiesAdmin):
     def get_search_results(
         self, request: HttpRequest, queryset: QuerySet[Any], search_term: str
     ) -> tuple[QuerySet[Any], bool]:
-        """Search by job id, by event id, or for a substring of the task path or topic."""
+        """Search by job id, external id or event id, or for a substring of the task path or topic."""
         term = search_term.strip()
         if not term:
             return queryset, False
         if (pk := parsed_id(term)) is not None:
             return queryset.filter(pk=pk), False
+        if ids := external.find_jobs(term):
+            return queryset.filter(pk__in=ids), False
         if (event := parse_event_id(term)) is not None:
             return filter_by_event(queryset, event), False
         return queryset.filter(Q(task__icontains=term) | Q(topic__icontains=term)), False

@@ -11,6 +11,8 @@ from __future__ import annotations
 
 import base64
 import json
+from contextlib import suppress
+from types import SimpleNamespace
 from typing import Any, Final, NamedTuple
 
 from kombu import compression, serialization
@@ -18,9 +20,10 @@ from kombu.utils import json as typed_json
 from kombu.utils.encoding import str_to_bytes
 
 from django_pgbus.exceptions import InvalidPayload
-from django_pgbus.tasks.payload import encode_value
+from django_pgbus.tasks import payload as arguments
 
 JSON: Final = "application/json"
+SHARED_TYPES: Final = ("datetime", "date", "time", "decimal", "uuid")  # pgbus stores these of kombu's types itself
 
 
 class Message(NamedTuple):
@@ -33,15 +36,32 @@ class Message(NamedTuple):
     properties: dict[str, Any]
 
 
+def as_protocol_2(message: dict[str, Any]) -> dict[str, Any]:
+    """Return a message that this process has just serialised in protocol 2. Raises InvalidPayload if it is not a task."""
+    if "task" in message["headers"] and "id" in message["headers"]:
+        return message
+    from celery.worker.strategy import hybrid_to_proto2
+
+    kind, method = message["content-type"], message["headers"].get("compression")
+    old = serialization.loads(_body(message), kind, message["content-encoding"], accept={kind})
+    if not (isinstance(old, dict) and "task" in old and "id" in old):
+        raise InvalidPayload("The pgbus broker carries only Celery tasks, but this message has no task name and id.")
+    body, headers, *_ = hybrid_to_proto2(SimpleNamespace(headers=message["headers"]), old)
+    body = serialization.dumps(body, serialization.registry.type_to_name[kind])[2]
+    headers["group_index"] = old.get("group_index")
+    return message | {"body": compression.compress(body, method)[0] if method else body, "headers": headers}
+
+
 def encode(message: dict[str, Any]) -> str:
-    """Return the payload for a message that kombu publishes. Raises InvalidPayload if it cannot be stored."""
+    """Return the payload for a message in protocol 2. Raises InvalidPayload if it cannot be stored."""
     kept = json.loads(typed_json.dumps({key: value for key, value in message.items() if key != "body"}))
+    for name in {"argsrepr", "kwargsrepr"} & kept["headers"].keys():
+        if isinstance(text := kept["headers"][name], str):  # Celery's reprs keep characters that PostgreSQL refuses.
+            kept["headers"][name] = text.encode(errors="backslashreplace").decode().replace("\0", r"\x00")
     if message["content-type"] == JSON:
-        args, kwargs, embed = json.loads(_decompressed(message["body"], message["headers"]))
-        try:
-            return _stored(args, kwargs, kept | {"embed": embed})
-        except InvalidPayload:
-            pass  # The body has a value such as NaN, or fits only when it is compressed.
+        with suppress(ValueError, TypeError):  # The body has a value such as NaN, or fits only when it is compressed.
+            args, kwargs, embed = json.loads(_body(message), object_hook=_shared_type)
+            return _stored(args, kwargs, kept | {"embed": json.loads(typed_json.dumps(embed))})
     return _stored([], {}, kept | {"body": base64.b64encode(str_to_bytes(message["body"])).decode()})
 
 
@@ -52,20 +72,26 @@ def envelope(payload: str) -> dict[str, Any]:
 
 def decode(payload: str, accept: Any) -> Message:
     """Return the stored message. Raises kombu's ContentDisallowed if `accept`, Celery's `accept_content`, forbids it."""
-    stored = typed_json.loads(payload)
-    kept, accept = stored["celery"], serialization.prepare_accept_content(accept)
+    kept = envelope(payload)
     if "body" in kept:
-        body = _decompressed(base64.b64decode(kept["body"]), kept["headers"])
-        args, kwargs, embed = serialization.loads(body, kept["content-type"], kept["content-encoding"], accept=accept)
-    else:
-        serialization.loads("0", JSON, "utf-8", accept=accept)  # Let kombu decide whether JSON is accepted.
-        args, kwargs, embed = stored["args"], stored["kwargs"], kept["embed"]
-    return Message(args, kwargs, embed or {}, kept["headers"], kept["properties"])
+        body = _body(kept | {"body": base64.b64decode(kept["body"])})
+    else:  # The project may have registered its own decoder for JSON.
+        body = typed_json.dumps([*arguments.decode(payload), kept["embed"]])
+    accept = serialization.prepare_accept_content(accept)
+    args, kwargs, embed = serialization.loads(body, kept["content-type"], kept["content-encoding"], accept=accept)
+    options = [kept["headers"], kept["properties"]]
+    return Message(args, kwargs, embed or {}, *(typed_json.loads(json.dumps(options)) if "__type__" in payload else options))
 
 
 def _stored(args: Any, kwargs: Any, kept: dict[str, Any]) -> str:
-    return encode_value({"args": args, "kwargs": kwargs, "celery": kept}, "message", "The Celery message takes")
+    member = arguments.encode_value(kept, "message", "The Celery message takes")
+    return f'{arguments.encode(args, kwargs)[:-1]},"celery":{member}}}'
 
 
-def _decompressed(body: Any, headers: dict[str, Any]) -> Any:
-    return compression.decompress(body, headers["compression"]) if headers.get("compression") else body
+def _shared_type(found: dict[str, Any]) -> Any:
+    return typed_json.object_hook(found) if found.get("__type__") in SHARED_TYPES else found
+
+
+def _body(message: dict[str, Any]) -> Any:
+    method = message["headers"].get("compression")
+    return compression.decompress(message["body"], method) if method else message["body"]

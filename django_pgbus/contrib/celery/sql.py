@@ -61,3 +61,36 @@ ENDED = Statement(
     GROUP BY queue
     """
 )
+
+# Deletes the rows that are due for a check and no longer needed, and postpones the check of the others. A job's row is
+# needed while the job is stored, and a revocation while a job of its id has yet to end.
+PURGE = Statement(
+    sql="""
+    WITH due AS MATERIALIZED (
+        SELECT checked.ctid, EXISTS (
+            SELECT 1
+            FROM pgbus_celery_ids AS job
+            WHERE job.task_id = checked.task_id AND checked.job_id IN (0, job.job_id) AND coalesce(
+                (SELECT true FROM pgbus_archive WHERE id = checked.job_id),
+                (SELECT true FROM pgbus_dead_letters WHERE id = checked.job_id),
+                (SELECT true FROM pgbus_messages WHERE id = job.job_id),
+                (SELECT true FROM pgbus_delayed WHERE id = job.job_id),
+                (SELECT true FROM pgbus_blocked_executions WHERE id = job.job_id)
+            )
+        ) AS is_needed
+        FROM pgbus_celery_ids AS checked
+        WHERE checked.check_at <= statement_timestamp()
+        ORDER BY checked.check_at
+        LIMIT %(limit)s::int
+        FOR UPDATE OF checked SKIP LOCKED
+    ), postponed AS (
+        UPDATE pgbus_celery_ids
+        SET check_at = statement_timestamp() + interval '1 day'
+        WHERE ctid = ANY (ARRAY(SELECT ctid FROM due WHERE is_needed))
+    ), deleted AS (
+        DELETE FROM pgbus_celery_ids WHERE ctid = ANY (ARRAY(SELECT ctid FROM due WHERE NOT is_needed))
+    )
+    SELECT count(*) AS checked FROM due
+    """,
+    locks=("celery_ids",),
+)

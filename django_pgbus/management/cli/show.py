@@ -32,7 +32,7 @@ KEY_FIELDS: dict[str, type[Bound]] = {"unique_key": BoundKey, "concurrency_key":
 
 
 def _declare(parser: ArgumentParser) -> None:
-    parser.add_argument("id", metavar="ID", help="The id of the job.")
+    parser.add_argument("id", metavar="ID", help="The id of the job, or its Celery id.")
     parser.add_argument("--all-errors", action="store_true", help="Print every traceback, not only the latest.")
     parser.add_argument(
         "--step", type=int, metavar="N", help="List a workflow's steps from number N, with the whole value of step N."
@@ -51,6 +51,7 @@ def _run(terminal: Terminal, options: Options) -> None:
     job, keys, steps, reported = view.job, view.keys, view.steps, view.progress
     document = {
         **summary(job, view.snapshot),
+        "external_id": view.external_id,
         "importable": view.code.importable,
         "max_attempts": view.max_attempts,
         "started_at": None if job.state == "ready" else job.started_at,
@@ -91,6 +92,7 @@ def _render(terminal: Terminal, job: Document, *, all_errors: bool, start: int |
     awaited = [f"step {step['number']}, {step['name']}: {_detail(step)}" for step in job["awaited_steps"]]
     facts = {
         "Arguments": as_json(job["arguments"]),
+        "External id": job["external_id"],
         "Result": "" if job["result"] is None else as_json(job["result"]),
         "Waiting in": "; ".join(awaited),
         "Blocked by job": ", ".join(map(str, job["blocked_by"])),

@@ -24,7 +24,7 @@ def _storable(text: str) -> str:
 
 Text = Annotated[str, AfterValidator(_storable), Field(max_length=MAX_INPUT_CHARACTERS)]
 Limit = Annotated[int, Field(ge=1, le=MAX_ROWS, description="The maximum number of results.")]
-Id = Annotated[int | str, Field(description="The job id, as shown in logs, task results and the admin: 42 or '42'.")]
+Id = Annotated[int | str, Field(description="The job id, as in logs and the admin (42 or '42'), or a Celery id.")]
 Before = Annotated[int | str | None, Field(description="To get the next page, pass `next` from the previous response.")]
 IncludePayload = Annotated[
     bool,

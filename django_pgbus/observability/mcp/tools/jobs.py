@@ -20,7 +20,7 @@ from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.observability.mcp.payloads import REDACTED
 from django_pgbus.progress import reporting as progress
-from django_pgbus.reporting import job_status
+from django_pgbus.reporting import external, job_status
 from django_pgbus.reporting.job import JobView, ShownStep, read_job
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import AttemptInfo
@@ -167,13 +167,14 @@ class JobInfo(JobFields):
     uniqueness, concurrency and rate keys and `limit` are those that the job was enqueued with.
 
     `steps` lists up to 50 of a workflow's `step_count` steps, by default the last ones. `waiting_in` is the step that
-    the job is suspended in. `parent` is the workflow that gathers this job.
+    the job is suspended in. `parent` is the workflow that gathers this job. `external_id` is a Celery task's id.
 
     `discard_reason` is null unless `state` is `discarded`. `cancel_requested` is true while a cancelled job has not
     stopped yet.
     """
 
     code: str
+    external_id: str | None
     max_attempts: int | None
     delivery: int
     in_line_since: datetime | None
@@ -288,6 +289,7 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False, 
     return JobInfo(
         **_common_fields(job, view.snapshot),
         code=f"{KINDS[view.code.kind]}; {'cannot' if view.code.found is None else 'can'} be imported here",
+        external_id=view.external_id and formatting.name(view.external_id),
         max_attempts=view.max_attempts,
         delivery=job.delivery,
         in_line_since=formatting.utc(job.since) if job.place == "line" else None,
@@ -322,7 +324,7 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False, 
 
 def found(given: Any, step: int | None = None) -> JobView:
     """Return the view of the job with this id. Raise `Refused` if there is no such job."""
-    if (view := read_job(inputs.known_id(given), step)) is None:
+    if (view := read_job(next(iter(external.find_jobs(given)), None) or inputs.known_id(given), step)) is None:
         raise Refused(
             "There is no job with this id. Either it was never committed, or it has finished and was deleted "
             "(ARCHIVE_RETENTION, DEAD_LETTER_RETENTION)."

@@ -1,0 +1,16 @@
+"""Periodic cleanup of the table of Celery ids."""
+
+from typing import Final
+
+from django_pgbus.contrib.celery import sql
+from django_pgbus.queues.sweeps import Sweep
+
+MAX_ROWS: Final = 5_000  # the most rows that one call of `purge()` checks
+
+
+def purge() -> int:
+    """Delete the ids of deleted jobs and old revocations, and return the number checked. Locks: celery_ids (skipping)."""
+    return int(sql.PURGE.row(limit=MAX_ROWS).checked)
+
+
+SWEEPS: Final = (Sweep("purge Celery ids", 300, purge, MAX_ROWS),)
