@@ -67,7 +67,7 @@ def encode(message: dict[str, Any]) -> str:
 
 def envelope(payload: str) -> dict[str, Any]:
     """Return the "celery" member as plain JSON. This runs none of the project's code."""
-    return dict(json.loads(payload)["celery"])
+    return dict(json.loads(payload).get("celery", {}))
 
 
 def decode(payload: str, accept: Any) -> Message:
@@ -80,7 +80,9 @@ def decode(payload: str, accept: Any) -> Message:
     accept = serialization.prepare_accept_content(accept)
     args, kwargs, embed = serialization.loads(body, kept["content-type"], kept["content-encoding"], accept=accept)
     options = [kept["headers"], kept["properties"]]
-    return Message(args, kwargs, embed or {}, *(typed_json.loads(json.dumps(options)) if "__type__" in payload else options))
+    return Message(
+        args, kwargs, embed or {}, *(typed_json.loads(json.dumps(options)) if "__type__" in payload else options)
+    )
 
 
 def _stored(args: Any, kwargs: Any, kept: dict[str, Any]) -> str:

@@ -2,24 +2,35 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 from collections.abc import Callable
-from contextvars import ContextVar
+from concurrent.futures import ThreadPoolExecutor
+from contextvars import ContextVar, copy_context
 from datetime import datetime, timedelta
 from typing import Any, Final
 
+from celery import current_app, signals
+from celery.utils.saferepr import saferepr
 from celery.utils.time import maybe_make_aware
+from django.db import connections
 
 from django_pgbus.conf import get_settings
 from django_pgbus.contrib.celery import FEATURE, payloads, sql
+from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.jobs import create
 from django_pgbus.jobs.constraints import Constraints
-from django_pgbus.jobs.document import with_job_options
+from django_pgbus.jobs.document import Document, options_in, with_job_options
 from django_pgbus.jobs.outcomes import AdmissionResult, NewJob
-from django_pgbus.tasks.compat import TASK_MAX_PRIORITY
+from django_pgbus.postgres.keys import key_problem
+from django_pgbus.queues.message import current_job
+from django_pgbus.tasks import middleware, tracing
 from django_pgbus.tasks.policy import checked_queue
 
 REQUIRED: Final = Constraints(requires=frozenset({FEATURE}))
+SENT: Final = create.ENQUEUE._replace(signal="never")  # Celery sends its own signals.
+MAX_NAME_CHARACTERS: Final = 255  # of a task name or id, as in Celery's result backends
+_default_reprs: Final[ContextVar[tuple[str, str] | None]] = ContextVar("pgbus_celery_reprs", default=None)
 # A function that is offered each job and its Celery headers before the job is stored. It returns True to take the job.
 intercept: Final[ContextVar[Callable[[NewJob, dict[str, Any]], bool] | None]] = ContextVar("pgbus_celery", default=None)
 
@@ -29,15 +40,15 @@ def queue_name(name: str) -> str:
     return checked_queue(re.sub(r"[*,;:!%]|^[@ ]| $", lambda found: f"%{ord(found[0]):02X}", name))
 
 
-def new_job(queue: str, message: dict[str, Any]) -> NewJob:
+def new_job(queue: str, message: dict[str, Any], priority: int, around: Document) -> NewJob:
     """Describe the job of a message for a Celery queue. Runs no SQL."""
     headers = message["headers"]
     return NewJob(
         task=headers["task"],
-        payload=_expiring(payloads.encode(message), headers.get("expires")),
+        payload=_expiring(around.around(payloads.encode(message)), headers.get("expires")),
         queue=queue_name(queue),
-        priority=min(max(int(message["properties"].get("priority") or 0), 0), TASK_MAX_PRIORITY),
-        due=create.stored_due(datetime.fromisoformat(headers["eta"])) if headers.get("eta") else None,
+        priority=priority,
+        due=create.stored_due(maybe_make_aware(datetime.fromisoformat(headers["eta"]))) if headers.get("eta") else None,
         constraints=REQUIRED,
     )
 
@@ -49,15 +60,55 @@ def _expiring(payload: str, expires: str | None) -> str:
     return with_job_options(payload, due_at=maybe_make_aware(datetime.fromisoformat(expires)).timestamp(), expires=1e-6)
 
 
-def send(queue: str, message: dict[str, Any]) -> None:
+def send(queue: str, message: dict[str, Any], priority: int) -> None:
     """Store a message as a job in the caller's transaction."""
-    job, headers = new_job(queue, message), message["headers"]
-    if (take := intercept.get()) is None or not take(job, headers):
-        store(job, str(headers["id"]))
+    headers = message["headers"]
+    for name in ("task", "id"):
+        if key_problem(text := str(headers[name])) or len(text) > MAX_NAME_CHARACTERS:
+            raise InvalidPayload(
+                f"A Celery message's {name!r} must have 1 to {MAX_NAME_CHARACTERS} storable characters, got {text[:50]!r}."
+            )
+    options = {"sensitive": ["*"]} if _hides_arguments(headers) else {}
+    context = middleware.capture() if get_settings().MIDDLEWARE else ""
+    about = tracing.Sending(operation="send", destination=queue_name(queue), task=headers["task"])
+    with tracing.sending(about):
+        job = new_job(queue, message, priority, Document(options=options, context=context, trace=about.headers))
+        if (take := intercept.get()) is None or not take(job, headers):
+            blocking(store, job, str(headers["id"]))
+        about.id = str(job.id or "")
 
 
-def store(job: NewJob, task_id: str, source: create.Source = create.ENQUEUE) -> AdmissionResult:
+def store(job: NewJob, task_id: str, source: create.Source = SENT) -> AdmissionResult:
     """Create a job from `new_job()` under its Celery id, and set `job.id`."""
     keep = timedelta(seconds=get_settings().ARCHIVE_RETENTION, hours=1)
     [(job.id,)] = sql.REGISTER.tuples(task_id=task_id, keep=keep)
     return create.create([job], source)[0]
+
+
+def blocking(function: Callable[..., Any], *args: Any) -> Any:
+    """Call a function that runs SQL. Django forbids that in a coroutine, so there it gets its own thread and connection."""
+    if asyncio._get_running_loop() is None:
+        return function(*args)
+    with ThreadPoolExecutor(1) as thread:
+        called = thread.submit(copy_context().run, function, *args)
+        thread.submit(connections.close_all)
+    return called.result()
+
+
+@signals.before_task_publish.connect  # type: ignore[untyped-decorator]
+def _note_default_reprs(body: Any, **kwargs: Any) -> None:
+    """Repeat Celery's reprs while the arguments are still objects. Nothing else tells whether the caller has set them."""
+    if isinstance(body, tuple):
+        amqp, levels = current_app.amqp, current_app.conf.get("task_repr_maxlevels", 3)
+        _default_reprs.set(
+            (saferepr(body[0], amqp.argsrepr_maxsize, levels), saferepr(body[1], amqp.kwargsrepr_maxsize, levels))
+        )
+
+
+def _hides_arguments(headers: dict[str, Any]) -> bool:
+    """Return whether the caller has set `argsrepr` or `kwargsrepr`. Celery drops them on a retry, so restore them."""
+    if headers.get("retries") and (running := current_job.get()) and options_in(running.payload).sensitive:
+        earlier = payloads.envelope(running.payload).get("headers", {})
+        headers.update(argsrepr=earlier.get("argsrepr"), kwargsrepr=earlier.get("kwargsrepr"))
+        return True
+    return (headers.get("argsrepr"), headers.get("kwargsrepr")) not in (_default_reprs.get(), (None, None))

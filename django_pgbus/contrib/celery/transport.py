@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
+from celery import current_app, signals
+from kombu.common import Broadcast, maybe_declare
 from kombu.transport import virtual
 
-from django_pgbus.contrib.celery import control, sending
+from django_pgbus.contrib.celery import control, payloads, sending
+from django_pgbus.exceptions import InvalidQueue
+from django_pgbus.tasks.compat import TASK_MAX_PRIORITY
 
 
 class Channel(virtual.Channel):  # type: ignore[misc]
@@ -24,8 +28,34 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         if exchange.endswith(".pidbox"):
             control.handle(self, message)
             return
-        for queue in self._lookup(exchange, routing_key):
-            sending.send(queue, message)
+        if exchange == current_app.conf.event_exchange:
+            return  # Nothing can listen to Celery's monitoring events.
+        message = payloads.as_protocol_2(message)
+        priority = max(int(message["properties"].get("priority") or 0), 0)
+        # Higher priorities run first, as on RabbitMQ. These options exist only for Redis, where lower ones do.
+        is_reversed = {"priority_steps", "queue_order_strategy"} & self.connection.client.transport_options.keys()
+        for queue in self._queues(exchange, routing_key):
+            sending.send(queue, message, min(priority, TASK_MAX_PRIORITY) * (-1 if is_reversed else 1))
+
+    def _queues(self, exchange: str, routing_key: str) -> list[str]:
+        """Return the queues that a message is routed to. Bind the app's queues first, as Celery's workers would have."""
+        for queue in list(current_app.amqp.queues.values()) if exchange else ():
+            if not isinstance(queue, Broadcast):
+                maybe_declare(queue, self)
+        queues = sorted(filter(None, self._lookup(exchange, routing_key)))
+        if not queues or any(queue.startswith("bcast.") for queue in queues):
+            raise InvalidQueue(
+                f"No queue is bound to the exchange {exchange!r} with the routing key {routing_key!r}. Add one to "
+                "task_queues. The pgbus broker does not support Broadcast queues."
+            )
+        return queues
+
+    def typeof(self, exchange: str, default: str = "direct") -> Any:
+        """Return the router of an exchange."""
+        try:
+            return super().typeof(exchange, default)
+        except KeyError as error:
+            raise InvalidQueue(f"The exchange {exchange!r} must be direct, topic or fanout, got {error}.") from None
 
     def _get(self, queue: str, timeout: float | None = None) -> dict[str, Any]:
         if not self.replies.get(queue):
@@ -41,3 +71,12 @@ class Transport(virtual.Transport):  # type: ignore[misc]
 
     Channel = Channel
     driver_type = driver_name = "pgbus"
+
+
+@signals.worker_init.connect  # type: ignore[untyped-decorator]
+def _refuse_celery_worker(sender: Any, **kwargs: Any) -> None:
+    """Stop `celery worker`, which would never receive a task. Celery would only log any other exception."""
+    from celery.worker import WorkController
+
+    if isinstance(sender, WorkController) and isinstance(sender.app.connection_for_read().transport, Transport):
+        raise SystemExit("`celery worker` cannot read from the pgbus broker. Run `python manage.py runworker` instead.")

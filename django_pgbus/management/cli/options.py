@@ -18,8 +18,7 @@ from django_pgbus.jobs.stats import MAX_JOB_ID, STATES
 from django_pgbus.management.cli import console
 from django_pgbus.management.cli.base import Options, UsageError
 from django_pgbus.management.cli.console import Terminal
-from django_pgbus.reporting import external
-from django_pgbus.reporting import errors
+from django_pgbus.reporting import errors, external
 from django_pgbus.reporting.filters import aware
 from django_pgbus.reporting.search import JobFilter, parse_time
 from django_pgbus.reprs import short_repr
@@ -146,7 +145,9 @@ def limit(options: Options) -> int:
 
 def job_id(value: Any) -> int:
     """Return a job id. It may start with "#", as in the admin. An external id stands for its newest job."""
-    return next(iter(external.find_jobs(value)), None) or integer(str(value).removeprefix("#"), "A job id", 1, MAX_JOB_ID)
+    return next(iter(external.find_jobs(value)), None) or integer(
+        str(value).removeprefix("#"), "A job id", 1, MAX_JOB_ID
+    )
 
 
 def future(options: Options, name: str) -> datetime | timedelta | None:
