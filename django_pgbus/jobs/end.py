@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 
 from django_pgbus import signals
 from django_pgbus.exceptions import TaskTimeout
-from django_pgbus.jobs import document, hooks
+from django_pgbus.jobs import constraints, document, hooks
 from django_pgbus.jobs.outcomes import (
     Cancelled,
     DeadLettered,
@@ -230,8 +230,12 @@ def _store(
 
 def _uses_feature(outcome: StoredOutcome) -> bool:
     run = outcome.delivery
-    if run.constraints is not None or run.batch is not None or run.next_link is not None or run.has_compensations:
+    if run.batch is not None or run.next_link is not None or run.has_compensations:
         return True
+    if run.constraints is not None:
+        # A job that only requires a feature of its worker has nothing to release when it succeeds.
+        bound = constraints.readable(run.constraints)
+        return type(outcome) is not Success or not bound.requires or bool(bound.rules) or bound.idempotent
     if type(outcome) is Rescheduled and outcome.replacement is not None:
         return True
     return type(outcome) is not Success and (getattr(outcome, "wait", None) is not None or is_expired_parent(outcome))

@@ -484,6 +484,7 @@ REPLACE_DELAYED = Statement(
         priority = %(priority)s::smallint
     WHERE id = %(id)s::bigint
     """,
+    locks=("delayed",),
 )
 
 # Dead-letters jobs. A job that has expired or has a discard request is archived as discarded instead.

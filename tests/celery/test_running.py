@@ -119,6 +119,13 @@ def test_exhausted_retries_leave_a_dead_letter_that_can_be_redriven(seen):
     assert seen == ["KeyError", "KeyError"]
 
 
+def test_hidden_arguments_are_masked_in_the_stored_error():
+    result = tasks.count_down.apply_async((987654321,), {"max_retries": 0}, argsrepr="hidden")
+    run_all()
+    [error] = json.loads(job_of(result).errors)
+    assert (error["exception"], "987654321" in error["traceback"]) == ("builtins.ValueError", False)
+
+
 def test_every_retry_without_throw_runs(seen):
     tasks.retry_each.delay([1, 2, 3])
     run_all()
@@ -213,7 +220,7 @@ def test_a_member_that_never_runs_is_revoked_and_fails_its_chord(listen, how):
 
 def test_a_job_whose_success_was_stored_before_a_crash_is_not_failed():
     result = add.delay(1, 1)
-    execute("UPDATE pgbus_celery_ids SET started = 0")
+    execute("UPDATE pgbus_celery_ids SET started = 1")
     app.backend.mark_as_done(result.id, "first")
     run_all()
     assert (result.get(), job_of(result).state) == ("first", "succeeded")

@@ -49,6 +49,7 @@ def test_limits_and_termination_interrupt_only_their_own_thread(celery_worker, h
     assert worker.stop() == 0
 
 
+@pytest.mark.slow
 def test_a_process_with_a_stuck_task_lets_the_others_finish(celery_worker, holding):
     worker = celery_worker("--threads=2", hard_margin=0.2, logs_drain=True)
     with holding("other"):

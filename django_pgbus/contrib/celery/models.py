@@ -11,7 +11,7 @@ class CeleryId(models.Model):
     pk = models.CompositePrimaryKey("task_id", "job_id")
     task_id = models.TextField()
     job_id = models.BigIntegerField()  # A row with 0 says that the id is revoked, even if it has no job yet.
-    started = models.IntegerField(null=True)  # the number of the delivery that last started the task
+    started = models.IntegerField(null=True)  # the delivery that last started the task, negated once its end is stored
     check_at = models.DateTimeField()  # when the sweep next checks whether the row is still needed
 
     class Meta:

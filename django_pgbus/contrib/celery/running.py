@@ -43,6 +43,7 @@ from django_pgbus.tasks.execution.outcomes import RetryAs
 from django_pgbus.tasks.execution.reporting import report_error
 from django_pgbus.tasks.execution.runnable import Call, Runnable, RunnableTask
 from django_pgbus.tasks.lookup import import_task
+from django_pgbus.tasks.masking import without
 from django_pgbus.tasks.policy import Policy, policy_of
 from django_pgbus.tasks.results import history
 from django_pgbus.tasks.task import task
@@ -63,7 +64,8 @@ class RunnableCeleryTask(Runnable):
     def for_options(self, options: JobOptions) -> Runnable:
         """Return a copy whose limit leaves room for the job's Celery retries."""
         own = copy.copy(self)
-        own.policy = replace(self.policy, max_attempts=self.policy.max_attempts + (options.max_attempts or 0))
+        limit = self.policy.max_attempts + (options.max_attempts or 0)
+        own.policy = replace(self.policy, max_attempts=limit, sensitive=options.sensitive)
         return own
 
     def open(self, call: Call, worker: str) -> None:
@@ -86,6 +88,10 @@ class RunnableCeleryTask(Runnable):
     def encoded(self, value: Any) -> str:
         """Store no result, because the result backend has it."""
         return "null"
+
+    def scrubbed(self, text: str, call: Call) -> str:
+        """Mask all arguments, which the caller has hidden with `argsrepr` or `kwargsrepr`."""
+        return without(text, [*call.args, *call.kwargs.values()])
 
 
 class Run:
@@ -134,10 +140,9 @@ class Run:
         """Record the start. Raise if the task must not run, and return False if an interrupted run had succeeded."""
         request, delivery = self.request, self.delivery
         try:
-            [(marked, revoked)] = sql.START.tuples(
-                task_id=str(request.id), id=delivery.id, delivery=delivery.delivery, once=delivery.at_most_once
-            )
-            if revoked:
+            statement = sql.START if delivery.at_most_once else sql.IS_REVOKED
+            rows = statement.tuples(task_id=str(request.id), id=str(delivery.id), delivery=str(delivery.delivery))
+            if revoked := rows == [(True,)]:
                 operations.cancel([delivery.id])
         except DatabaseError as error:
             report_error("start of a Celery task", error)
@@ -149,7 +154,7 @@ class Run:
         was_killed = delivery.attempts > 1 and self.hard and _last_error(delivery)[0] == TIMED_OUT
         if was_killed and not self.repeats_timeouts:
             raise TaskTimeout("An earlier attempt exceeded the hard time limit.")
-        if marked or not delivery.at_most_once:
+        if rows:
             return True
         if _stored_state(request) == states.SUCCESS:
             return False

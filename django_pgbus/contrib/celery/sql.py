@@ -21,19 +21,17 @@ JOBS = Statement(
     """
 )
 
-# With `once`, marks a claimed job as started unless an earlier run has. Returns whether it did, and whether it is revoked.
+_REVOKED = "EXISTS (SELECT FROM pgbus_celery_ids WHERE task_id = %(task_id)s::text AND job_id = 0)"
+IS_REVOKED = Statement(sql=f"SELECT {_REVOKED}")
+
+# Returns no row if an earlier run has started and was interrupted, or if a later run has already ended.
 START = Statement(
-    sql="""
-    WITH marked AS (
-        INSERT INTO pgbus_celery_ids AS ids (task_id, job_id, started, check_at)
-        SELECT %(task_id)s::text, id, delivery, statement_timestamp()
-        FROM pgbus_messages
-        WHERE %(once)s::boolean AND id = %(id)s::bigint AND delivery = %(delivery)s::int
-        ON CONFLICT (task_id, job_id) DO UPDATE SET started = excluded.started WHERE ids.started IS NULL
-        RETURNING job_id
-    )
-    SELECT EXISTS (SELECT FROM marked),
-           EXISTS (SELECT FROM pgbus_celery_ids WHERE task_id = %(task_id)s::text AND job_id = 0)
+    sql=f"""
+    UPDATE pgbus_celery_ids
+    SET started = %(delivery)s::int
+    WHERE task_id = %(task_id)s::text AND job_id = %(id)s::bigint
+      AND coalesce(started, 0) BETWEEN 1 - %(delivery)s::int AND 0
+    RETURNING {_REVOKED}
     """,
     locks=("celery_ids",),
 )
@@ -41,9 +39,10 @@ START = Statement(
 # The mark of an interrupted run stays until its job is a dead letter.
 FORGET_START = Statement(
     sql="""
-    UPDATE pgbus_celery_ids
-    SET started = NULL
-    WHERE task_id = %(task_id)s::text AND job_id = %(id)s::bigint AND (%(dead)s::boolean OR started = %(delivery)s::int)
+    INSERT INTO pgbus_celery_ids AS ids (task_id, job_id, started, check_at)
+    VALUES (%(task_id)s::text, %(id)s::bigint, -(%(delivery)s::int), statement_timestamp())
+    ON CONFLICT (task_id, job_id) DO UPDATE SET started = excluded.started
+    WHERE %(dead)s::boolean OR ids.started = %(delivery)s::int
     """,
     locks=("celery_ids",),
 )
