@@ -20,6 +20,8 @@ System checks. docs/generate.py takes the titles in the reference from this list
     E017  invalid broker settings
     E018  a broker's transport cannot be loaded
     E019  a relay sends a stream back to itself
+    E020  the Celery app cannot be loaded
+    E021  Celery's result backend is rpc://
     E040  workers cannot fire an entry of Celery's `beat_schedule`
     E041  CELERY_BEAT is combined with another beat scheduler
     W001  Channels overrides `runworker`
@@ -42,6 +44,10 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W018  broker credentials are sent without TLS
     W019  a relay uses a broker that is not configured
     W020  a broker's TLS or credentials file cannot be read
+    W021  the Celery app uses another broker
+    W022  a Celery setting has no effect
+    W023  an option of a Celery task or queue cannot be honoured
+    W024  a Celery bootstep or signal receiver does not run
     W040  CELERY_BEAT is set while django-celery-beat is installed
     I001  pgbus overrides the `runworker` command of Channels
 """

@@ -271,12 +271,20 @@ def link_constraints(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, An
     return rules.bind(task, args, kwargs).changed(lambda rule: rule.without_rejection())
 
 
-def bind_late(delivery: Delivery, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
-    """Store the rules of a claimed link that requires UNBOUND_RULES. They apply from its next claim. Locks: messages."""
+def bind_late(delivery: Delivery, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
+    """
+    Store the rules of a claimed job that requires UNBOUND_RULES, and return whether it has any.
+
+    They apply from its next claim. Locks: messages.
+    """
     bound = link_constraints(
         with_options(find_task(delivery.task), document.options_in(delivery.payload)), args, kwargs
     )
-    sql.SET_CONSTRAINTS.count(id=delivery.id, delivery=delivery.delivery, constraints=bound.text())
+    if bound.rules:
+        requires = constraints.read(delivery.constraints).requires - {requirements.UNBOUND_RULES}
+        text = replace(bound, requires=requires).text()
+        sql.SET_CONSTRAINTS.count(id=delivery.id, delivery=delivery.delivery, constraints=text)
+    return bool(bound.rules)
 
 
 def _rules_now(letter: StoredJobRow, task: AnyTask | None) -> Constraints:

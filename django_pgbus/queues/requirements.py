@@ -16,7 +16,7 @@ from __future__ import annotations
 from typing import Final
 from uuid import UUID
 
-# A link whose task could not be imported when it was enqueued. The worker that claims it must first bind the task's rules.
+# A job whose task could not be imported when it was enqueued. The worker that claims it must first bind the task's rules.
 UNBOUND_RULES: Final = "unbound-rules"
 # Add a name here when a release stores jobs that earlier releases must not run. Never remove one.
 SUPPORTED: frozenset[str] = frozenset({UNBOUND_RULES})

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import math
 import os
 import threading
 from dataclasses import dataclass
 from typing import Any, Final
 
 from celery.app.utils import find_app
+from celery.utils.time import rate
 from django.core.exceptions import ImproperlyConfigured
 
 from django_pgbus.conf import get_settings
+from django_pgbus.limits.rate.policy import Rate
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS
 from django_pgbus.tasks.task import PgbusTask
 
@@ -66,4 +69,19 @@ def find_task(name: str) -> CeleryTask | None:
         queue_name="celery",
         backend=DEFAULT_TASK_BACKEND_ALIAS,
         run_after=None,
+        rate=rate_of(task),
     )
+
+
+def rate_of(task: Any) -> Rate | None:
+    """Return a Celery task's `rate_limit` as a rule. Raises ValueError if it is invalid."""
+    limit = task.rate_limit
+    try:
+        if not limit or task.app.conf.worker_disable_rate_limits or not (per_second := rate(limit)):
+            return None
+        to = math.ceil(float(str(limit).partition("/")[0]))  # "0.5/s" becomes 1 in 2 seconds.
+        if not (rule := Rate(to=to, per=round(to / per_second, 6))).problem():
+            return rule
+    except (ArithmeticError, KeyError, TypeError, ValueError):
+        pass
+    raise ValueError(f"rate_limit must be like '10/s', '100/m' or '5/h', with at most 1,000,000, got {limit!r}.")

@@ -17,7 +17,10 @@ class CeleryId(models.Model):
     class Meta:
         db_table = "pgbus_celery_ids"
         default_permissions = ()
-        indexes = [models.Index(fields=["check_at"], name="pgbus_celery_ids_check")]
+        indexes = [
+            models.Index(fields=["check_at"], name="pgbus_celery_ids_check"),
+            models.Index(fields=["check_at"], name="pgbus_celery_ids_revoked", condition=models.Q(job_id=0)),
+        ]
 
     def __str__(self) -> str:
         return f"{self.task_id}: #{self.job_id}"

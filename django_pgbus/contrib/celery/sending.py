@@ -7,23 +7,28 @@ import re
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import ContextVar, copy_context
+from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import cache
 from typing import Any, Final
 
 from celery import current_app, signals
+from celery.app.utils import find_app
 from celery.utils.saferepr import saferepr
 from celery.utils.time import maybe_make_aware
 from django.db import connections
 
 from django_pgbus.conf import get_settings
-from django_pgbus.contrib.celery import FEATURE, payloads, sql
+from django_pgbus.contrib.celery import FEATURE, payloads, sql, waiting
+from django_pgbus.contrib.celery.lookup import rate_of
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.jobs import create
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.document import Document, options_in, with_job_options
 from django_pgbus.jobs.outcomes import AdmissionResult, NewJob
-from django_pgbus.postgres.keys import key_problem
+from django_pgbus.postgres.keys import key_problem, shown, stored
 from django_pgbus.queues.message import current_job
+from django_pgbus.queues.requirements import UNBOUND_RULES
 from django_pgbus.tasks import middleware, tracing
 from django_pgbus.tasks.policy import checked_queue
 
@@ -31,6 +36,7 @@ REQUIRED: Final = Constraints(requires=frozenset({FEATURE}))
 SENT: Final = create.ENQUEUE._replace(signal="never")  # Celery sends its own signals.
 MAX_NAME_CHARACTERS: Final = 255  # of a task name or id, as in Celery's result backends
 _default_reprs: Final[ContextVar[tuple[str, str] | None]] = ContextVar("pgbus_celery_reprs", default=None)
+_find_app: Final = cache(find_app)
 # A function that is offered each job and its Celery headers before the job is stored. It returns True to take the job.
 intercept: Final[ContextVar[Callable[[NewJob, dict[str, Any]], bool] | None]] = ContextVar("pgbus_celery", default=None)
 
@@ -49,8 +55,18 @@ def new_job(queue: str, message: dict[str, Any], priority: int, around: Document
         queue=queue_name(queue),
         priority=priority,
         due=create.stored_due(maybe_make_aware(datetime.fromisoformat(headers["eta"]))) if headers.get("eta") else None,
-        constraints=REQUIRED,
+        constraints=_constraints(headers["task"]),
     )
+
+
+def _constraints(name: str) -> Constraints:
+    """Return a job's rate limit. If this process has not imported the task, the worker binds the task's rules."""
+    app = (path := get_settings().CELERY_APP) and _find_app(path)
+    task = app.tasks.get(name) if app and app.finalized else None
+    if task is None or task.__module__.startswith("django_pgbus."):  # Or it is a worker's wrapper of a native task.
+        return Constraints(requires=REQUIRED.requires | {UNBOUND_RULES})
+    rate = rate_of(task)
+    return replace(REQUIRED, rules=(rate.bind(stored(name), shown(name)),)) if rate else REQUIRED
 
 
 def _expiring(payload: str, expires: str | None) -> str:
@@ -75,6 +91,7 @@ def send(queue: str, message: dict[str, Any], priority: int) -> None:
         job = new_job(queue, message, priority, Document(options=options, context=context, trace=about.headers))
         if (take := intercept.get()) is None or not take(job, headers):
             blocking(store, job, str(headers["id"]))
+            waiting.remember(str(headers["id"]))
         about.id = str(job.id or "")
 
 

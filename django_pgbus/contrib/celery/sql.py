@@ -93,3 +93,48 @@ PURGE = Statement(
     """,
     locks=("celery_ids",),
 )
+
+# Marks ids as revoked, with the row whose job id is 0.
+REVOKE = Statement(
+    sql="""
+    INSERT INTO pgbus_celery_ids (task_id, job_id, check_at)
+    SELECT task_id, 0, statement_timestamp() + %(keep)s::interval FROM unnest(%(task_ids)s::text[]) AS task_id
+    ON CONFLICT (task_id, job_id) DO UPDATE SET check_at = excluded.check_at
+    """,
+    locks=("celery_ids",),
+)
+
+REVOKED = Statement(
+    sql="SELECT task_id FROM pgbus_celery_ids WHERE job_id = 0 ORDER BY check_at DESC LIMIT %(limit)s::int"
+)
+
+# The unfinished jobs of Celery messages. PostgreSQL applies a statement's further conditions to each table.
+_COLUMNS = "id, queue, priority, task, payload, constraints, enqueued_at"
+_UNFINISHED = f"""(
+    SELECT {_COLUMNS}, leased_until, worker, claimed_at, NULL::timestamptz AS due_at FROM pgbus_messages
+    UNION ALL SELECT {_COLUMNS}, NULL, NULL, NULL, due_at FROM pgbus_delayed
+    UNION ALL SELECT {_COLUMNS}, NULL, NULL, NULL, due_at FROM pgbus_blocked_executions
+) AS job WHERE constraints::jsonb -> 0 @> '["celery"]' AND task <> %(report)s::text"""
+
+UNFINISHED = Statement(
+    sql=f"""
+    SELECT id, queue, priority, task, payload::text, due_at, claimed_at,
+           CASE WHEN leased_until IS NOT NULL THEN worker END AS worker
+    FROM {_UNFINISHED} AND id = ANY (%(ids)s::bigint[])
+    ORDER BY due_at, id
+    LIMIT %(limit)s::int
+    """
+)
+
+WAITING = Statement(
+    sql=f"""
+    SELECT id FROM {_UNFINISHED} AND queue = %(queue)s::text AND leased_until IS NULL
+       AND id > %(after)s::bigint AND enqueued_at <= %(seen_at)s::timestamptz
+    ORDER BY id
+    LIMIT %(limit)s::int
+    """
+)
+
+PARKED_FOR_LATER = Statement(
+    sql="SELECT id FROM pgbus_blocked_executions WHERE due_at IS NOT NULL ORDER BY queue, due_at LIMIT %(limit)s::int"
+)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Any
+import threading
+from typing import Any, Final
 
 from celery import current_app, signals
+from kombu import serialization
 from kombu.common import Broadcast, maybe_declare
 from kombu.transport import virtual
 
@@ -12,21 +14,20 @@ from django_pgbus.contrib.celery import control, payloads, sending
 from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.tasks.compat import TASK_MAX_PRIORITY
 
+# The replies to this thread's latest control command. Celery publishes it on one channel and reads them from another.
+_local: Final = threading.local()
+
 
 class Channel(virtual.Channel):  # type: ignore[misc]
     """Stores task messages as jobs, and answers control commands from the database."""
 
     body_encoding = None  # Bodies stay as the serializer wrote them.
 
-    def __init__(self, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
-        self.replies: dict[str, list[dict[str, Any]]] = {}  # the answers to control commands, by reply queue
-
     def basic_publish(self, message: dict[str, Any], exchange: str, routing_key: str, **kwargs: Any) -> None:
         """Store a task message, or carry out a control command."""
         self._inplace_augment_message(message, exchange, routing_key)
         if exchange.endswith(".pidbox"):
-            control.handle(self, message)
+            self._command(message)
             return
         if exchange == current_app.conf.event_exchange:
             return  # Nothing can listen to Celery's monitoring events.
@@ -57,13 +58,31 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         except KeyError as error:
             raise InvalidQueue(f"The exchange {exchange!r} must be direct, topic or fanout, got {error}.") from None
 
-    def _get(self, queue: str, timeout: float | None = None) -> dict[str, Any]:
-        if not self.replies.get(queue):
-            raise virtual.Empty
-        return self.replies[queue].pop(0)
+    def _command(self, message: dict[str, Any]) -> None:
+        command = serialization.loads(message["body"], message["content-type"], message["content-encoding"], force=True)
+        replies = sending.blocking(control.replies, command["method"], command["arguments"], command["destination"])
+        serializer = serialization.registry.type_to_name[message["content-type"]]
+        _local.replies = [
+            self.prepare_message(body, 0, kind, encoding, properties={"delivery_tag": self._next_delivery_tag()})
+            for kind, encoding, body in (serialization.dumps(reply, serializer) for reply in replies)
+        ]
 
-    def _purge(self, queue: str) -> int:
-        return len(self.replies.pop(queue, ()))
+    def _get(self, queue: str, timeout: float | None = None) -> Any:
+        if not (queue.endswith(".pidbox") and getattr(_local, "replies", None)):
+            raise virtual.Empty
+        return _local.replies.pop(0)
+
+    def after_reply_message_received(self, queue: str) -> None:
+        """Keep the reply queue, because deleting a queue purges it."""
+
+    def queue_declare(self, queue: Any = None, *, passive: bool = False, **kwargs: Any) -> Any:
+        """Count the jobs only for a passive declaration, because sending a task also declares its queue."""
+        declared = super().queue_declare(queue, passive, **kwargs)
+        count = sending.blocking(control.size, sending.queue_name(queue)) if passive else 0
+        return declared._replace(message_count=count)
+
+    def _purge(self, queue: str) -> Any:
+        return sending.blocking(control.purge, sending.queue_name(queue))
 
 
 class Transport(virtual.Transport):  # type: ignore[misc]
@@ -71,6 +90,10 @@ class Transport(virtual.Transport):  # type: ignore[misc]
 
     Channel = Channel
     driver_type = driver_name = "pgbus"
+
+    def drain_events(self, connection: Any, timeout: float | None = None) -> None:
+        """Deliver the next reply. Do not wait for one, because all exist as soon as the command has been published."""
+        super().drain_events(connection, timeout=0)
 
 
 @signals.worker_init.connect  # type: ignore[untyped-decorator]

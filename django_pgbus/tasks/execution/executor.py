@@ -192,8 +192,10 @@ class Executor:
                 raise delivery.not_picked_up
             runnable.open(call, self._worker)
             # read() raises if a stored key or limit is unreadable. It was not enforced then, so the job must not run.
-            if delivery.constraints is not None and UNBOUND_RULES in constraints.read(delivery.constraints).requires:
-                create.bind_late(delivery, call.args, call.kwargs)
+            unbound = (
+                delivery.constraints is not None and UNBOUND_RULES in constraints.read(delivery.constraints).requires
+            )
+            if unbound and create.bind_late(delivery, call.args, call.kwargs):
                 return snoozed(type(self), call, 0.0)
             if runnable.has_middleware:
                 wrapping.attach(call, runnable)

@@ -24,7 +24,10 @@ class Migration(OnlineMigration):
             options={
                 "db_table": "pgbus_celery_ids",
                 "default_permissions": (),
-                "indexes": [models.Index(fields=["check_at"], name="pgbus_celery_ids_check")],
+                "indexes": [
+                    models.Index(fields=["check_at"], name="pgbus_celery_ids_check"),
+                    models.Index(fields=["check_at"], name="pgbus_celery_ids_revoked", condition=models.Q(job_id=0)),
+                ],
             },
         ),
     ]
