@@ -93,6 +93,8 @@ def test_an_entry_fires_after_its_task_is_converted(db, entries):
     entries({"one": {**HOURLY, "task": converted.module_path, "args": [5]}})
     [job] = fire_schedules(NOON)
     assert (job.task.func, job.args) == (converted.func, [5])
+    run_enqueued()
+    assert slots_seen.pop() == (5, NOON)
 
 
 def test_a_pause_survives_a_deploy_that_changes_the_options(db, entries):
@@ -274,7 +276,7 @@ def test_beat_with_its_file(start):
     assert_beat_survives_a_lost_connection(start("celery", "-A", BEAT_APP, "beat"))
 
 
-@pytest.mark.extended  # not `processes`, which CI leaves out where django-celery-beat is installed
+@pytest.mark.processes
 def test_beat_with_django_celery_beat(start):
     pytest.importorskip("django_celery_beat")
     apps = ["django_celery_beat"]
