@@ -24,6 +24,7 @@ from django_pgbus.schedules.beat import declaring
 from django_pgbus.schedules.definition import Definition
 
 BACKEND: Final = "Celery beat"
+SOURCE: Final = create.SCHEDULE._replace(signal="never")  # Celery sends its own signals.
 _entries: Final[dict[str, Any]] = {}  # Celery's entry for each declared schedule
 
 
@@ -60,7 +61,7 @@ def enqueue_slot(definition: Definition, slot: datetime) -> create.ResultOrError
 
     def store_job(job: NewJob, headers: dict[str, Any]) -> bool:
         job = replace(job, payload=Document(slot=slot.isoformat()).around(job.payload))
-        results.append(create.result_of(job, sending.store(job, str(headers["id"]), create.SCHEDULE), create.SCHEDULE))
+        results.append(create.result_of(job, sending.store(job, str(headers["id"]), SOURCE), SOURCE))
         return True
 
     args = [_evaluated(value) for value in entry.args or ()]
