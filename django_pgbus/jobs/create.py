@@ -40,7 +40,7 @@ from django_pgbus.jobs.outcomes import (
     notify_ready,
 )
 from django_pgbus.jobs.sql import FIND
-from django_pgbus.postgres import atomically
+from django_pgbus.postgres import Statement, atomically
 from django_pgbus.postgres.values import from_microseconds, json_texts, microseconds_of_binary, texts
 from django_pgbus.queues import requirements, sql, wake
 from django_pgbus.queues.message import Delivery, Level
@@ -124,15 +124,14 @@ def insert(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
     """Insert jobs for `create()`, or for a hook that it has called. Jobs without rules take the cheapest statement."""
     first = jobs[0]
     created: list[AdmissionResult] = []
+    is_single = len(jobs) == 1 and first.due is None and first.batch is None
     if first.id is not None or first.constraints is not constraints.NO_CONSTRAINTS:
+        if is_single and first.id is not None and first.enqueued_at is None and not first.constraints.rules:
+            return [_insert_single(sql.SEND_WITH_ID, first, id=first.id, constraints=first.constraints.text())]
         for _, same_due in groupby(jobs, key=lambda job: job.due):
             created += hooks.admit(list(same_due))[0]
-    elif len(jobs) == 1 and first.due is None and first.batch is None:
-        [(id, position, at)] = sql.SEND.tuples(
-            queue=first.queue, priority=first.priority, task=first.task, backend=first.backend, payload=first.payload
-        )
-        wake.after_commit({Level(first.queue, first.priority): position})
-        return [Enqueued(id, from_microseconds(microseconds_of_binary(at)))]
+    elif is_single:
+        return [_insert_single(sql.SEND, first)]
     else:
         with transaction.atomic(using=database()) if len(jobs) > MAX_ROWS_PER_INSERT else nullcontext():
             for start in range(0, len(jobs), MAX_ROWS_PER_INSERT):
@@ -142,6 +141,14 @@ def insert(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
         if members := [job for job in stored if job.batch is not None]:
             hooks.members_added(members)
     return created
+
+
+def _insert_single(statement: Statement, job: NewJob, **more: Any) -> Enqueued:
+    [(id, position, at)] = statement.tuples(
+        queue=job.queue, priority=job.priority, task=job.task, backend=job.backend, payload=job.payload, **more
+    )
+    wake.after_commit({Level(job.queue, job.priority): position})
+    return Enqueued(id, from_microseconds(microseconds_of_binary(at)))
 
 
 def _insert_plain(jobs: Sequence[NewJob]) -> list[Enqueued]:

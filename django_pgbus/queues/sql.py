@@ -37,6 +37,16 @@ SEND = Statement(
     """
 )
 
+# The same for a job that already has its id, and whose constraints need nothing at enqueue.
+SEND_WITH_ID = Statement(
+    sql="""
+    INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, constraints)
+    VALUES (%(id)s::bigint, %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text,
+            %(payload)s::json, %(constraints)s::json)
+    RETURNING id, position, timestamptz_send(enqueued_at) AS enqueued_at
+    """
+)
+
 # Inserts one ready job per payload. The sequence assigns ids in row order, so the ids ascend in the order of the
 # payloads.
 SEND_MANY = Statement(

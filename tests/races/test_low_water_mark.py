@@ -226,7 +226,7 @@ def test_every_insert_into_the_queue_takes_its_transaction_id_before_its_positio
         "WHERE adrelid = 'pgbus_messages'::regclass AND attname = 'position'"
     )[0][0]
     assert default.index("pg_current_xact_id()") < default.index("pgbus_position")
-    for name in ("SEND", "SEND_MANY", "SEND_LATER", "MOVE_DUE", "REDRIVE"):
+    for name in ("SEND", "SEND_WITH_ID", "SEND_MANY", "SEND_LATER", "MOVE_DUE", "REDRIVE"):
         text = getattr(sql, name).sql
         (columns,) = [part.split(")")[0] for part in text.split("INSERT INTO pgbus_messages (")[1:]]
         assert "position" not in columns, name
