@@ -6,7 +6,7 @@ import pytest
 from celery import Celery, bootsteps, signals
 from celery.app.defaults import DEFAULTS
 from django.core.checks import run_checks
-from kombu import Queue
+from kombu import Exchange, Queue
 from kombu.common import Broadcast
 
 from django_pgbus.contrib.celery import checks
@@ -112,7 +112,10 @@ def test_a_task_option_is_reported_once_for_all_tasks(project, options):
     assert ids() == ["W023"]
 
 
-@pytest.mark.parametrize("queue", [Broadcast("all"), Queue("short", queue_arguments={"x-message-ttl": 1})])
+@pytest.mark.parametrize(
+    "queue",
+    [Broadcast("all"), Queue("a", Exchange("a", "headers")), Queue("short", queue_arguments={"x-message-ttl": 1})],
+)
 def test_a_queue_option_is_reported(project, queue):
     project(CELERY_TASK_QUEUES=[queue])
     assert ids() == ["W023"]
@@ -133,3 +136,12 @@ def test_bootsteps_and_unsent_signals_are_reported(project):
     finally:
         for signal in (signals.heartbeat_sent, signals.worker_ready):
             signal.disconnect(receiver)
+
+
+def test_a_router_must_allow_the_table_of_ids(settings):
+    class OnlyTheCore:
+        def allow_migrate(self, db, app_label, **hints):
+            return app_label == "pgbus"
+
+    settings.DATABASE_ROUTERS = [OnlyTheCore()]
+    assert ids() == ["E009"]

@@ -5,14 +5,16 @@ from __future__ import annotations
 import pytest
 from celery import Celery
 
+from django_pgbus import task
 from django_pgbus.contrib.celery import sending
 from django_pgbus.contrib.celery.lookup import rate_of
 from django_pgbus.jobs import constraints
 from django_pgbus.limits.rate.policy import BoundRate, Rate
 from django_pgbus.models import Archived, BlockedExecution, Message
-from django_pgbus.testing import run_enqueued
+from django_pgbus.testing import fire_schedules, run_enqueued
 from tests.celery import control_tasks, tasks
 from tests.celery.app import app
+from tests.celery.test_beat import NOON, entries  # noqa: F401
 from tests.processes.harness import until
 
 
@@ -62,6 +64,28 @@ def test_an_unknown_task_without_a_limit_is_claimed_once():
     result = app.send_task(tasks.add.name, [1, 2])
     run_enqueued()
     assert (result.get(), Archived.objects.get().delivery) == (3, 1)
+
+
+@pytest.mark.django_db
+def test_a_beat_entry_has_the_limit(entries):  # noqa: F811
+    entries({"limited": {"task": control_tasks.hourly.name, "schedule": 3600, "args": [1]}})
+    fire_schedules(at=NOON)
+    assert BlockedExecution.objects.get().waits_for == "rate"
+
+
+@task(rate=Rate(to=1, per=7200))
+def converted():
+    pass
+
+
+@pytest.mark.django_db
+def test_a_converted_task_gets_its_rules_from_the_worker():
+    # The first run registers a Celery task under this name, which must not hide the rules from the second send.
+    for _ in range(2):
+        app.send_task(converted.module_path)
+        run_enqueued(include_delayed=True)
+    stored = [constraints.read(job.constraints) for job in Archived.objects.filter(outcome="succeeded")]
+    assert [(one.get(BoundRate).declared, one.requires) for one in stored] == [(converted.rate, {"celery"})] * 2
 
 
 @pytest.mark.processes

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 from celery import chain, chord, group
+from celery.backends.base import DisabledBackend
 from celery.exceptions import TimeoutError as NotReady
 from django.db import connection, transaction
 from django.db.transaction import TransactionManagementError
@@ -62,3 +63,12 @@ def test_results_that_need_no_wait_are_returned():
     assert result.get() == 6
     assert tasks.add.apply((1, 2)).get() == 3
     assert tasks.add.apply_async((1, 2), ignore_result=True).get() is None
+
+
+@pytest.mark.django_db
+def test_without_a_result_backend_celery_explains_that(monkeypatch, django_capture_on_commit_callbacks):
+    monkeypatch.setattr(app._local, "backend", DisabledBackend(app), raising=False)
+    with pytest.raises(NotImplementedError, match="result backend"):
+        app.send_task("send-email").get(timeout=1)
+    with django_capture_on_commit_callbacks(execute=True):
+        assert app.control.revoke("unsent", reply=True)

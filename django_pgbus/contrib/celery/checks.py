@@ -11,9 +11,12 @@ from celery import signals
 from celery.app.defaults import DEFAULTS
 from django.conf import settings
 from django.core.checks import CheckMessage, Error, Warning
+from django.db import router
+from kombu.common import Broadcast
 
-from django_pgbus.conf import get_settings
+from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery.lookup import celery_app, rate_of
+from django_pgbus.contrib.celery.models import CeleryId
 from django_pgbus.contrib.celery.schedules import check_beat
 from django_pgbus.reprs import first_few
 
@@ -65,6 +68,12 @@ def check_celery() -> Iterator[CheckMessage]:
             hint="Install django-celery-results and set CELERY_RESULT_BACKEND = 'django-db', or remove the setting.",
             id="pgbus.E021",
         )
+    if not router.allow_migrate_model(database(), CeleryId):
+        yield Error(
+            f"The routers do not allow the table of the app 'pgbus_celery' to be created on {database()!r}.",
+            hint="Add 'django_pgbus.routers.PgbusRouter' as the first entry in DATABASE_ROUTERS.",
+            id="pgbus.E009",
+        )
     yield from _settings(app.conf)
     yield from _tasks(app)
     yield from _extensions(app)
@@ -89,8 +98,10 @@ def _tasks(app: Any) -> Iterator[CheckMessage]:
         except ValueError as error:
             problems.setdefault(str(error).rstrip("."), []).append(name)
     for name, queue in sorted(app.amqp.queues.items()):
-        if queue.exchange and queue.exchange.type == "fanout":
-            problems.setdefault("A broadcast queue is not supported", []).append(queue.alias or name)
+        if isinstance(queue, Broadcast) or (queue.exchange and queue.exchange.type == "headers"):
+            problems.setdefault("Sending to a Broadcast queue or headers exchange fails", []).append(
+                queue.alias or name
+            )
         for argument in sorted({*(queue.queue_arguments or ())} - {"x-max-priority", "x-queue-type"}):
             problems.setdefault(f"The queue argument {argument} has no effect", []).append(name)
     for problem, names in problems.items():
