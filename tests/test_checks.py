@@ -367,7 +367,12 @@ def test_a_server_that_is_too_old_is_reported(monkeypatch):
 def test_the_table_of_checks_is_complete():
     used = re.findall(
         r'id="pgbus\.([EWI]\d{3})"',
-        "".join(map(inspect.getsource, (checks, task_checks, *features.modules("checks")))),
+        "".join(
+            map(
+                inspect.getsource,
+                (checks, task_checks, *features.modules("checks"), *features.collect("checks", "CHECKS")),
+            )
+        ),
     )
     listed = re.findall(r"\b([EWI]\d{3})\b", checks.__doc__)
     assert sorted(set(used)) == sorted(listed)
