@@ -130,7 +130,7 @@ def _tasks_api() -> Iterator[CheckMessage]:
             )
     if not settings.is_overridden("TASKS"):  # type: ignore[misc]
         yield Warning(
-            "TASKS is not set, so tasks run immediately, inside the request that enqueues them.",
+            "TASKS is not set, so @task functions run immediately, inside the request that enqueues them.",
             hint='Set TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}.',
             id="pgbus.W004",
         )

@@ -384,3 +384,9 @@ def test_the_sweep_keeps_only_what_is_needed():
         *(("finished", False), ("ready", False), ("delayed", False)),
         *(("delayed", True), ("recent", True)),
     }
+
+
+def test_a_connection_logs_no_warning_about_a_missing_host(celery_app, caplog):
+    with celery_app.connection_for_write() as broker:
+        broker.info()
+    assert caplog.records == []

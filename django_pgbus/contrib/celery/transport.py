@@ -90,6 +90,7 @@ class Transport(virtual.Transport):  # type: ignore[misc]
 
     Channel = Channel
     driver_type = driver_name = "pgbus"
+    default_connection_params: dict[str, Any] = {}  # With a default host, kombu warns that the URL lacks one.
 
     def drain_events(self, connection: Any, timeout: float | None = None) -> None:
         """Deliver the next reply. Do not wait for one, because all exist as soon as the command has been published."""
