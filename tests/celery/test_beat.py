@@ -43,6 +43,13 @@ def converted(value):
     slots_seen.append((value, current_slot()))
 
 
+@tasks.app.task(bind=True)
+def retried(self):
+    slots_seen.append((self.request.retries, current_slot()))
+    if not self.request.retries:
+        raise self.retry(countdown=0)
+
+
 @pytest.fixture
 def entries(settings, monkeypatch, celery_app, celery_conf):
     """Return a function that replaces `beat_schedule`, as a deploy would."""
@@ -95,6 +102,13 @@ def test_an_entry_fires_after_its_task_is_converted(db, entries):
     assert (job.task.func, job.args) == (converted.func, [5])
     run_enqueued()
     assert slots_seen.pop() == (5, NOON)
+
+
+def test_a_retry_keeps_the_slot(db, entries):
+    entries({"one": {**HOURLY, "task": retried.name}})
+    fire_schedules(NOON)
+    run_enqueued(include_delayed=True, raise_failures=False)
+    assert slots_seen.pop() == (1, NOON)
 
 
 def test_a_pause_survives_a_deploy_that_changes_the_options(db, entries):

@@ -34,7 +34,7 @@ from django_pgbus.contrib.celery import FEATURE, hooks, payloads, process, sendi
 from django_pgbus.contrib.celery.lookup import celery_app
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskTimeout, WorkerLost
 from django_pgbus.jobs import operations
-from django_pgbus.jobs.document import JobOptions, with_job_options
+from django_pgbus.jobs.document import Document, JobOptions, slot_in, with_job_options
 from django_pgbus.jobs.outcomes import EXPIRED, FoundJobRow, NewJob
 from django_pgbus.queues.message import Delivery, current_job
 from django_pgbus.tasks.execution import backoff
@@ -208,6 +208,8 @@ class Run:
         if task.name == "celery.chord_unlock" and not self.request.kwargs.get("max_retries"):
             return Snooze(delay)  # It polls by retrying, which is no failure.
         job.payload = with_job_options(job.payload, max_attempts=max(self.delivery.attempts, task.max_retries or 0) + 1)
+        if slot := slot_in(self.delivery.payload):
+            job.payload = Document(slot=slot.isoformat()).around(job.payload)
         if state == states.SUCCESS:
             value = Retry("The task called retry() and then returned.")
         return RetryAs(getattr(value, "exc", None) or value if state == states.RETRY else value, job, delay)
