@@ -3,6 +3,7 @@
 import os
 import threading
 import time
+from contextlib import nullcontext
 from pathlib import Path
 from time import sleep
 
@@ -145,9 +146,10 @@ def holds_late(name):
 
 
 @app.task
-def survives_soft_limit():
+def survives_soft_limit(in_sql=False):
     try:
-        sleep(600)
+        with transaction.atomic() if in_sql == "atomic" else nullcontext():
+            connection.cursor().execute("SELECT pg_sleep(600)") if in_sql else sleep(600)
     except SoftTimeLimitExceeded:
         return "caught"
 

@@ -30,7 +30,7 @@ def test_limits_and_termination_interrupt_only_their_own_thread(celery_worker, h
     worker = celery_worker("--threads=10")
     with holding("joins"):
         other = tasks.joins.delay(allowed=True)
-        soft = tasks.survives_soft_limit.apply_async(soft_time_limit=0.2)
+        soft = [tasks.survives_soft_limit.apply_async((how,), soft_time_limit=0.5) for how in (False, True, "atomic")]
         hard = tasks.swallows.apply_async(
             ("hard",), soft_time_limit=0.5, time_limit=1.5, link_error=tasks.record_error.s()
         )
@@ -38,7 +38,7 @@ def test_limits_and_termination_interrupt_only_their_own_thread(celery_worker, h
         until(lambda: runs("terminated") and runs("joins"))
         assert ended(tasks.joins.delay(allowed=False)) == "refused"
         cancel(str(job_of(terminated).id), force=True)
-        assert ended(soft) == "caught"
+        assert list(map(ended, soft)) == ["caught"] * 3
         assert isinstance(ended(hard), TimeLimitExceeded)
         ended(terminated)
     assert (terminated.state, runs("terminated"), job_of(hard).state) == ("REVOKED", 1, "dead")
