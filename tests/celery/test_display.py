@@ -33,6 +33,7 @@ def test_the_tools_accept_a_celery_id():
     tasks.echo.delay()
     shown = pgbus("show", id)
     assert (shown["id"], shown["task"], shown["external_id"]) == (job, "send-email", id)
+    assert shown["max_attempts"] == tasks.echo.max_retries + 1
     assert shown["arguments"] == {"args": [str(UUID(int=1))], "kwargs": {"to": "ada"}}
     assert [one["id"] for one in pgbus("jobs", "--search", id)["jobs"]] == [job]
     assert (pgbus_job(id).id, pgbus_job(job).external_id, pgbus_why(id).id) == (job, id, job)
@@ -57,6 +58,7 @@ def test_the_admin_finds_and_shows_a_job(admin_client, model, options):
     tasks.echo.apply_async(["unrelated"], **options)
     listed = admin_client.get(reverse(f"{name}_changelist"), {"q": id}).text
     assert ("wanted" in listed, "unrelated" in listed) == (True, False)
+    assert "This is an event ID" not in listed
     page = admin_client.get(reverse(f"{name}_change", args=[job])).text
     assert all(text in page for text in (id, "send-email", "wanted"))
 

@@ -71,6 +71,32 @@ def test_a_worker_runs_the_tasks_of_an_escaped_queue(celery_worker, celery_app):
     assert Message.objects.filter(queue="build%253Adefault").count() == 1
 
 
+def test_connecting_logs_no_warning(celery_app, caplog):
+    with celery_app.connection_for_write() as broker:
+        broker.info()
+    assert not caplog.records
+
+
+WITHOUT_THE_APP = """
+import sys, django
+from django.conf import settings
+settings.INSTALLED_APPS = [app for app in settings.INSTALLED_APPS if "celery" not in app]
+django.setup()
+from django.core import checks
+checks.run_checks()
+import django_pgbus.management.commands.pgbus, django_pgbus.worker.process
+from django_pgbus.tasks.lookup import task_at
+assert task_at("send-email") is None
+assert not {"celery", "kombu"} & sys.modules.keys()
+"""
+
+
+@pytest.mark.processes
+def test_celery_is_not_imported_without_the_app():
+    variables = {"DJANGO_SETTINGS_MODULE": "tests.settings", "PGBUS_EMBEDDED": "0"}
+    subprocess.run([sys.executable, "-c", WITHOUT_THE_APP], cwd=ROOT, env=os.environ | variables, check=True)
+
+
 # --- messages -----------------------------------------------------------------------------------------
 
 

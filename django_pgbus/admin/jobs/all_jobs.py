@@ -39,7 +39,7 @@ from django_pgbus.postgres.keys import stored
 from django_pgbus.progress import reporting as progress
 from django_pgbus.queues.models import BlockedExecution
 from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import job_status, keys
+from django_pgbus.reporting import external, job_status, keys
 from django_pgbus.reporting.job_status import SystemSnapshot, Text
 from django_pgbus.reporting.masking import listed_contents
 from django_pgbus.reporting.search import Found, JobFilter, find
@@ -190,7 +190,7 @@ class AllJobsAdmin(SelectionAdmin):
         ids = {*page.key.jobs}
         if (pk := parsed_id(text)) is not None:
             ids.add(pk)
-        if (event := parse_event_id(text)) is not None:
+        if (event := parse_event_id(text)) is not None and not external.find_jobs(text):
             ids.update(copy.id for copy in event_stats.copies(event, PER_PAGE))
             if url := self.link(request, Subscription, q=event):
                 page.notes.append({"text": _("This is an event ID. View the status of the event."), "url": url})

@@ -69,6 +69,7 @@ def find_task(name: str) -> CeleryTask | None:
         queue_name="celery",
         backend=DEFAULT_TASK_BACKEND_ALIAS,
         run_after=None,
+        max_attempts=task.max_retries + 1 if isinstance(task.max_retries, int) else None,
         rate=rate_of(task),
     )
 
