@@ -5,6 +5,7 @@ from django_pgbus.migrations._base import OnlineMigration
 
 class Migration(OnlineMigration):
     initial = True
+    dependencies = [("pgbus", "__first__")]
 
     operations = [
         migrations.CreateModel(
