@@ -167,7 +167,8 @@ class Run:
         request, task, began = self.request, self.request.task, time.monotonic()
         if strategy.logger.isEnabledFor(logging.INFO):
             shown = {"id": request.id, "name": request.name, "args": request.argsrepr, "kwargs": request.kwargsrepr}
-            strategy.logger.info(trace.LOG_RECEIVED, shown | {"eta": request.eta})
+            shown["eta"] = request.eta
+            strategy.logger.info(trace.LOG_RECEIVED, shown, extra={"data": shown})
         signals.task_received.send(sender=process.worker, request=request)
         request.on_accepted(os.getpid(), began)
         context = {**request.request_dict, **request.body[2], "is_eager": False}
