@@ -34,7 +34,7 @@ TAKES: Final = {
     "streams": Takes(200, 90),
     "schedules": Takes(5, 140, runs=SOME),
     "rates": Takes(5, 75, runs=SOME),
-    "options": Takes(5, 45, runs=SOME),
+    "options": Takes(5, 65, runs=SOME),
     "workflows": Takes(45, 25, runs=SOME),
     "batch": Takes(5, 15, runs=SOME),
     "events": Takes(5, 40, runs=SOME),
