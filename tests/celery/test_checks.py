@@ -88,6 +88,7 @@ def test_a_typical_project_gets_only_the_warnings_that_need_an_option(project):
         {"CELERY_BROKER_FROM_A_LATER_RELEASE": 1},
         {"CELERY_WORKER_CONSUMER": "shop.Consumer"},
         {"CELERY_WORKER_POOL": "gevent"},
+        {"CELERY_TASK_PROTOCOL": 1},
         {"CELERY_TASK_SEND_SENT_EVENT": True},
         {"namespace": None, "CELERYD_CONCURRENCY": 8},
     ],

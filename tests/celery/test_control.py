@@ -178,29 +178,25 @@ def test_queues_tasks_and_revoked_ids_are_listed():
     assert inspect.revoked() == {"celery@all": ["gone"], "celery@some": ["gone"]}
 
 
-def test_waiting_jobs_are_listed_under_one_worker_of_their_queue():
+def test_claimed_jobs_are_listed_under_their_worker():
     worker("a", "mail: 1")
     holder = worker("b")
-    worker("c")
     eta = timezone.now() + timedelta(hours=1)
     running = [tasks.add.delay(n, n).id for n in range(holder.capacity)]
     claimed = tasks.echo.delay(eta, to="ada")
     Message.objects.update(worker=holder.id, claimed_at=timezone.now(), leased_until=eta)
-    ready, later = tasks.add.delay(1, 2), tasks.add.apply_async((3, 4), eta=eta)
-    limited = control_tasks.hourly.apply_async((1,), countdown=7200)
+    ready = tasks.add.delay(1, 2)
     inspect = app.control.inspect()
-    scheduled = inspect.scheduled()
-    assert [job["request"]["id"] for job in scheduled["celery@b"]] == [later.id, limited.id]
-    assert (scheduled["celery@b"][0]["eta"], scheduled["celery@a"], scheduled["celery@c"]) == (eta.isoformat(), [], [])
+    assert inspect.active()["celery@a"] == inspect.reserved()["celery@a"] == []
     [job] = inspect.reserved()["celery@b"]
     assert (job["name"], job["args"], job["kwargs"], job["time_start"]) == ("send-email", [eta], {"to": "ada"}, None)
     assert [(job["id"], job["args"]) for job in inspect.active(safe=True)["celery@b"]] == [
         (running[0], "(0, 0)"),
         (running[1], "(1, 1)"),
     ]
-    found = inspect.query_task(claimed.id, ready.id, later.id, "unknown")["celery@b"]
+    found = inspect.query_task(claimed.id, ready.id, running[0], "unknown")["celery@b"]
     states = {id: state for id, (state, _) in found.items()}
-    assert states == {claimed.id: "reserved", ready.id: "ready", later.id: "scheduled"}
+    assert states == {claimed.id: "reserved", running[0]: "active"}
 
 
 @pytest.mark.parametrize(
@@ -211,6 +207,7 @@ def test_waiting_jobs_are_listed_under_one_worker_of_their_queue():
         lambda: app.control.cancel_consumer("celery"),
         lambda: app.control.shutdown(),
         lambda: app.control.inspect().conf(),
+        lambda: app.control.inspect().scheduled(),
         lambda: app.control.broadcast("custom"),
     ],
 )

@@ -100,10 +100,9 @@ def test_celery_is_not_imported_without_the_app():
 # --- messages -----------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("protocol", [1, 2])
 @pytest.mark.parametrize("options", [{}, {"compression": "zlib"}, {"serializer": "pickle", "compression": "bzip2"}])
-def test_protocols_serializers_and_compression(celery_conf, protocol, options):
-    celery_conf(task_protocol=protocol, accept_content=["json", "pickle"])
+def test_serializers_and_compression(celery_conf, options):
+    celery_conf(accept_content=["json", "pickle"])
     result = record.apply_async([1], {"a": "é"}, headers={"tenant": "x"}, link=tasks.echo.si(2), app_id="7", **options)
     args, kwargs, request = received()
     assert (args, kwargs, request.id) == ([1], {"a": "é"}, result.id)
@@ -156,6 +155,12 @@ def test_bad_input_is_refused_before_any_sql(options, error, django_assert_num_q
     celery_conf()
     with django_assert_num_queries(0), pytest.raises(error):
         record.apply_async(**options)
+
+
+def test_protocol_1_is_refused(celery_conf):
+    celery_conf(task_protocol=1)
+    with pytest.raises(InvalidPayload):
+        record.delay()
 
 
 def test_only_tasks_become_jobs(celery_app, celery_conf):
@@ -410,9 +415,3 @@ def test_the_sweep_keeps_only_what_is_needed():
         *(("finished", False), ("ready", False), ("delayed", False)),
         *(("delayed", True), ("recent", True)),
     }
-
-
-def test_a_connection_logs_no_warning_about_a_missing_host(celery_app, caplog):
-    with celery_app.connection_for_write() as broker:
-        broker.info()
-    assert caplog.records == []

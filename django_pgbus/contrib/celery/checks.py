@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import weakref
+from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any, Final
 
@@ -28,6 +29,7 @@ SETTINGS: Final = {
     "worker_max_tasks_per_child": "Use `runworker --max-jobs`.",
     "worker_max_memory_per_child": "Use `runworker --max-memory`. Celery's value is in kilobytes, so add the suffix K.",
     "worker_soft_shutdown_timeout": "Use `runworker --grace`.",
+    "task_protocol": "Remove the setting. Sending fails with any protocol but 2.",
     "worker_direct": "Give each worker a queue of its own with `runworker --queues`.",
     "worker_send_task_events|task_send_sent_event": "Flower gets no events. Use the admin and the metrics.",
     "worker_(disable_rate_limits|deduplicate_successful_tasks|hijack_root_logger|(task_)?log_.*|state_db)": None,
@@ -89,21 +91,19 @@ def _settings(conf: Any) -> Iterator[CheckMessage]:
 
 
 def _tasks(app: Any) -> Iterator[CheckMessage]:
-    problems: dict[str, list[str]] = {}
+    problems: dict[str, list[str]] = defaultdict(list)
     for name, task in sorted(app.tasks.items()):
         if task.Strategy != "celery.worker.strategy:default":
-            problems.setdefault("A custom Strategy is not used", []).append(name)
+            problems["A custom Strategy is not used"].append(name)
         try:
             rate_of(task)
         except ValueError as error:
-            problems.setdefault(str(error).rstrip("."), []).append(name)
+            problems[str(error).rstrip(".")].append(name)
     for name, queue in sorted(app.amqp.queues.items()):
         if isinstance(queue, Broadcast) or (queue.exchange and queue.exchange.type == "headers"):
-            problems.setdefault("Sending to a Broadcast queue or headers exchange fails", []).append(
-                queue.alias or name
-            )
+            problems["Sending to a Broadcast queue or headers exchange fails"].append(queue.alias or name)
         for argument in sorted({*(queue.queue_arguments or ())} - {"x-max-priority", "x-queue-type"}):
-            problems.setdefault(f"The queue argument {argument} has no effect", []).append(name)
+            problems[f"The queue argument {argument} has no effect"].append(name)
     for problem, names in problems.items():
         yield Warning(f"{problem} (in {first_few(names)}).", hint="Correct or remove the option.", id="pgbus.W023")
 

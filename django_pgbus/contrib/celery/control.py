@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import timedelta
 from functools import partial
 from types import SimpleNamespace
 from typing import Any, Final
 from urllib.parse import unquote
+from uuid import UUID
 
 from celery.backends.base import DisabledBackend
 from celery.utils.functional import maybe_list
@@ -18,27 +18,16 @@ from kombu import Queue
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import FEATURE, payloads, sql
-from django_pgbus.contrib.celery.hooks import REPORT_ENDS
-from django_pgbus.contrib.celery.lookup import celery_app
+from django_pgbus.contrib.celery.lookup import celery_app, node_name
 from django_pgbus.contrib.celery.sending import MAX_NAME_CHARACTERS, queue_name
 from django_pgbus.jobs import operations
 from django_pgbus.postgres import atomically
-from django_pgbus.queues import stats
-from django_pgbus.reporting.workers import NO_JOBS, running_jobs
+from django_pgbus.reporting.workers import NO_JOBS, WorkerJobs, running_jobs
 from django_pgbus.worker.config import parse_queues
 from django_pgbus.worker.stats import Health, WorkerStats, workers
 
 MAX_IDS: Final = 100_000  # in one command
 MAX_LISTED: Final = 1_000  # the jobs or revoked ids in the replies to one command
-# What replaces the commands that are not supported, by a pattern of their names.
-INSTEAD: Final = {
-    "revoke_by_stamped_headers": "Pass the task ids to revoke().",
-    "rate_limit|time_limit": "Set the limit on the task or in task_annotations, and restart the workers.",
-    "(add|cancel)_consumer": "Use `runworker --queues`, or `manage.py pgbus pause` and `resume`.",
-    "pool_(grow|shrink)|autoscale": "Use `runworker --threads` and `--processes`, or start more workers.",
-    "shutdown|pool_restart": "Send SIGTERM to `runworker`, and let your process manager restart it.",
-    ".*": "Use the admin, `manage.py pgbus status` or the metrics to observe workers.",
-}
 
 
 def replies(method: str, arguments: dict[str, Any], destination: list[str] | None) -> list[dict[str, Any]]:
@@ -49,41 +38,37 @@ def replies(method: str, arguments: dict[str, Any], destination: list[str] | Non
     nodes: dict[str, list[WorkerStats]] = defaultdict(list)
     for worker in workers():
         if worker.health is not Health.SILENT and FEATURE in worker.features:
-            name = re.sub(r":\d+$", "", worker.name)
-            nodes[name if "@" in name else f"celery@{name}"].append(worker)
-    answers = _inspect(method, arguments, nodes)
-    return [{name: answer} for name, answer in answers.items() if not destination or name in destination]
+            nodes[node_name(worker.name)].append(worker)
+    answer = _answer(method, arguments)
+    return [{name: answer(processes)} for name, processes in nodes.items() if not destination or name in destination]
 
 
-def _inspect(method: str, arguments: dict[str, Any], nodes: dict[str, list[WorkerStats]]) -> dict[str, Any]:
+def _answer(method: str, arguments: dict[str, Any]) -> Callable[[list[WorkerStats]], Any]:
+    """Return the function that answers an `inspect` command for the processes of one node."""
     match method:
         case "ping":
-            return {name: {"ok": "pong"} for name in nodes}
+            return lambda node: {"ok": "pong"}
         case "stats":
-            return {name: _stats(processes) for name, processes in nodes.items()}
+            return _stats
         case "active_queues":
-            return {name: _queues(processes) for name, processes in nodes.items()}
+            return _queues
         case "revoked":
-            return dict.fromkeys(nodes, tuple(row.task_id for row in sql.REVOKED.rows(limit=MAX_LISTED)))
+            revoked = [row.task_id for row in sql.REVOKED.rows(limit=MAX_LISTED)]
+            return lambda node: revoked
         case "registered":
             from celery.worker.control import registered
 
-            return dict.fromkeys(nodes, registered(SimpleNamespace(app=celery_app()), **arguments))
+            return lambda node: registered(SimpleNamespace(app=celery_app()), **arguments)
+        case "active" | "reserved":
+            held = running_jobs(MAX_LISTED)
+            return lambda node: [job for state, job in _jobs(node, held, arguments.get("safe")) if state == method]
         case "query_task":
-            ids = [row.job_id for row in sql.JOBS.rows(task_ids=_ids(arguments.get("ids")), limit=MAX_IDS)]
-            jobs = list(_jobs(ids, nodes))
-            return {n: {one["id"]: [state, one] for state, one, _ in jobs if one["hostname"] == n} for n in nodes}
-        case "active" | "reserved" | "scheduled":
-            ids = stats.ids_by_due_time(0, MAX_LISTED) if method == "scheduled" else stats.running_ids()
-            ids += [row.id for row in sql.PARKED_FOR_LATER.rows(limit=MAX_LISTED)] if method == "scheduled" else []
-            found: dict[str, list[Any]] = {name: [] for name in nodes}
-            for state, one, job in _jobs(ids, nodes, safe=arguments.get("safe")):
-                if state == method:
-                    timed = job.due_at and {"eta": job.due_at.isoformat(), "priority": job.priority, "request": one}
-                    found[one["hostname"]].append(timed or one)
-            return found
-    instead = next(text for pattern, text in INSTEAD.items() if re.fullmatch(pattern, method))
-    raise NotImplementedError(f"The pgbus broker does not support the control command {method!r}. {instead}")
+            held, ids = running_jobs(MAX_LISTED), set(_ids(arguments.get("ids")))
+            return lambda node: {job["id"]: [state, job] for state, job in _jobs(node, held) if job["id"] in ids}
+    raise NotImplementedError(
+        f"The pgbus broker does not support the control command {method!r}. Use the admin or `manage.py pgbus` to see "
+        "waiting jobs and to pause queues, and the options and signals of `runworker` to change or stop a worker."
+    )
 
 
 def _ids(given: Any) -> list[str]:
@@ -107,32 +92,28 @@ def _queues(processes: list[WorkerStats]) -> list[dict[str, Any]]:
     return [queue.as_dict(recurse=True) for queue in served]
 
 
-def _jobs(ids: list[int], nodes: dict[str, list[WorkerStats]], *, safe: Any = False) -> Iterator[tuple[str, Any, Any]]:
-    """Yield the state, Celery's description and the row of each job. A waiting job is under one node of its queue."""
-    processes = [(name, process) for name, found in nodes.items() for process in found]
-    # Starts are not recorded at once, so a process is taken to run the jobs that it has held longest, one per thread.
-    held = running_jobs(MAX_LISTED)
-    active = {job.id for _, one in processes for job in held.get(one.id, NO_JOBS).jobs[: one.capacity]}
-    for job in sql.UNFINISHED.rows(ids=ids, report=REPORT_ENDS, limit=MAX_LISTED):
-        name, process = next(
-            (one for one in processes if (one[1].id == job.worker if job.worker else one[1].serves(job.queue))),
-            ("", None),
-        )
-        if process is None:
-            continue
-        kept, is_active = payloads.envelope(job.payload), job.id in active and job.worker is not None
-        headers, properties = kept["headers"], kept["properties"]
-        shown = (headers.get("argsrepr"), headers.get("kwargsrepr"))
-        args, kwargs = shown if safe or "body" in kept else payloads.decode(job.payload, ["json"])[:2]
-        description = {"id": headers["id"], "name": job.task, "type": job.task, "args": args, "kwargs": kwargs} | {
-            "hostname": name,
-            "acknowledged": is_active,
-            "time_start": job.claimed_at.timestamp() if is_active else None,
-            "worker_pid": process.pid if is_active else None,
-            "delivery_info": properties["delivery_info"] | {"priority": properties.get("priority")},
-        }
-        waiting = "reserved" if job.worker else "scheduled" if job.due_at else "ready"
-        yield "active" if is_active else waiting, description, job
+def _jobs(processes: list[WorkerStats], held: dict[UUID, WorkerJobs], safe: Any = None) -> Iterator[tuple[str, Any]]:
+    """Yield the state and Celery's description of each Celery job that these processes have claimed."""
+    for process in processes:
+        jobs = held.get(process.id, NO_JOBS).jobs
+        stored = dict(sql.PAYLOADS.tuples(ids=[job.id for job in jobs])) if jobs else {}
+        for index, job in enumerate(jobs):
+            if job.id not in stored:
+                continue
+            # Starts are not recorded at once, so a process is taken to run the jobs that it has held longest.
+            is_active = index < process.capacity
+            kept = payloads.envelope(stored[job.id])
+            headers, properties = kept["headers"], kept["properties"]
+            shown = (headers.get("argsrepr"), headers.get("kwargsrepr"))
+            args, kwargs = shown if safe or "body" in kept else payloads.decode(stored[job.id], ["json"])[:2]
+            description = {"id": headers["id"], "name": job.task, "type": job.task, "args": args, "kwargs": kwargs} | {
+                "hostname": node_name(process.name),
+                "acknowledged": is_active,
+                "time_start": job.claimed_at.timestamp() if is_active and job.claimed_at else None,
+                "worker_pid": process.pid if is_active else None,
+                "delivery_info": properties["delivery_info"] | {"priority": properties.get("priority")},
+            }
+            yield "active" if is_active else "reserved", description
 
 
 def revoke(ids: list[str], *, terminate: bool) -> int:
@@ -160,7 +141,7 @@ def _mark_revoked(ids: set[str]) -> None:
 def purge(queue: str) -> int:
     """Cancel the waiting Celery jobs of a pgbus queue, and return their number. Other jobs stay."""
     seen_at, after, purged = operations.queue_contents(queue).seen_at, 0, 0
-    waiting = partial(sql.WAITING.rows, queue=queue, seen_at=seen_at, report=REPORT_ENDS, limit=MAX_LISTED)
+    waiting = partial(sql.WAITING.rows, queue=queue, seen_at=seen_at, limit=MAX_LISTED)
     while ids := [row.id for row in waiting(after=after)]:
         purged, after = purged + len(operations.cancel(ids).settled), ids[-1]
     return purged

@@ -7,12 +7,11 @@ import json
 from collections.abc import Sequence
 from typing import Final
 
-from django_pgbus.contrib.celery import FEATURE, payloads, sending, sql
+from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS, payloads, sending, sql
 from django_pgbus.jobs import constraints, create
 from django_pgbus.jobs.outcomes import EndedJob, NewJob
 from django_pgbus.tasks.compat import TASK_MAX_PRIORITY
 
-REPORT_ENDS: Final = "django_pgbus.contrib.celery.running.report_ends"
 MAX_IDS_PER_REPORT: Final = 500
 
 
@@ -32,7 +31,7 @@ def on_end(jobs: Sequence[EndedJob]) -> None:
                 sql.FORGET_START.count(task_id=task_id, id=job.id, delivery=run.delivery, dead=job.state == "dead")
         if job.state in {"dead", "discarded"} and not (run and run.reported):
             unreported.append(job.id)
-    for queue, ids in sql.ENDED.tuples(ids=unreported, report=REPORT_ENDS) if unreported else ():
+    for queue, ids in sql.ENDED.tuples(ids=unreported) if unreported else ():
         for start in range(0, len(ids), MAX_IDS_PER_REPORT):
             report_later(queue, ids[start : start + MAX_IDS_PER_REPORT], interrupted)
 

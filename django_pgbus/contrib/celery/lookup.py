@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import os
+import re
 import threading
 from dataclasses import dataclass
 from typing import Any, Final
@@ -41,6 +42,12 @@ def celery_app() -> Any:
             finally:
                 os.environ["CELERY_SKIP_CHECKS"] = skipped
         return _apps[path]
+
+
+def node_name(process: str) -> str:
+    """Return Celery's name for a worker process: "web:0" and "web:1" are both "celery@web"."""
+    name = re.sub(r":\d+$", "", process)
+    return name if "@" in name else f"celery@{name}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -12,22 +12,19 @@ from __future__ import annotations
 import base64
 import json
 from contextlib import suppress
-from types import SimpleNamespace
 from typing import Any, Final, NamedTuple
 
 from kombu import compression, serialization
 from kombu.utils import json as typed_json
 from kombu.utils.encoding import str_to_bytes
 
-from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.tasks import payload as arguments
 
-JSON: Final = "application/json"
 SHARED_TYPES: Final = ("datetime", "date", "time", "decimal", "uuid")  # pgbus stores these of kombu's types itself
 
 
 class Message(NamedTuple):
-    """A decoded task message in Celery's protocol 2."""
+    """A decoded task message."""
 
     args: Any
     kwargs: dict[str, Any]
@@ -36,29 +33,13 @@ class Message(NamedTuple):
     properties: dict[str, Any]
 
 
-def as_protocol_2(message: dict[str, Any]) -> dict[str, Any]:
-    """Return a message that this process has just serialised in protocol 2. Raises InvalidPayload if it is not a task."""
-    if "task" in message["headers"] and "id" in message["headers"]:
-        return message
-    from celery.worker.strategy import hybrid_to_proto2
-
-    kind, method = message["content-type"], message["headers"].get("compression")
-    old = serialization.loads(_body(message), kind, message["content-encoding"], accept={kind})
-    if not (isinstance(old, dict) and "task" in old and "id" in old):
-        raise InvalidPayload("The pgbus broker carries only Celery tasks, but this message has no task name and id.")
-    body, headers, *_ = hybrid_to_proto2(SimpleNamespace(headers=message["headers"]), old)
-    body = serialization.dumps(body, serialization.registry.type_to_name[kind])[2]
-    headers["group_index"] = old.get("group_index")
-    return message | {"body": compression.compress(body, method)[0] if method else body, "headers": headers}
-
-
 def encode(message: dict[str, Any]) -> str:
-    """Return the payload for a message in protocol 2. Raises InvalidPayload if it cannot be stored."""
+    """Return the payload for a task message. Raises InvalidPayload if it cannot be stored."""
     kept = json.loads(typed_json.dumps({key: value for key, value in message.items() if key != "body"}))
     for name in {"argsrepr", "kwargsrepr"} & kept["headers"].keys():
         if isinstance(text := kept["headers"][name], str):  # Celery's reprs keep characters that PostgreSQL refuses.
             kept["headers"][name] = text.encode(errors="backslashreplace").decode().replace("\0", r"\x00")
-    if message["content-type"] == JSON:
+    if message["content-type"] == "application/json":
         with suppress(ValueError, TypeError):  # The body has a value such as NaN, or fits only when it is compressed.
             args, kwargs, embed = json.loads(_body(message), object_hook=_shared_type)
             return _stored(args, kwargs, kept | {"embed": json.loads(typed_json.dumps(embed))})

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import logging
 import os
-import re
 import socket
 import sys
 import time
 from contextvars import ContextVar
-from types import SimpleNamespace
-from typing import Final
+from typing import Any, Final
 
 from celery import _state, result, signals
 from celery.app import trace
@@ -18,14 +16,20 @@ from celery.fixups.django import DjangoWorkerFixup
 
 from django_pgbus.conf import get_settings
 from django_pgbus.contrib.celery import sending
-from django_pgbus.contrib.celery.lookup import celery_app
+from django_pgbus.contrib.celery.lookup import celery_app, node_name
 
 SLEEP_SLICE_SECONDS: Final = 0.1
-# The sender of the worker signals. It stands for Celery's worker and consumer objects.
-worker: Final = type("Worker", (SimpleNamespace,), {"__hash__": object.__hash__})(
-    hostname=f"celery@{socket.gethostname()}"
-)
 _sleep: Final = time.sleep
+
+
+class Worker:
+    """The sender of the worker signals. It stands for Celery's worker and consumer objects."""
+
+    app: Any = None
+    hostname = node_name(socket.gethostname())
+
+
+worker: Final = Worker()
 
 
 def on_stage(stage: str, name: str) -> None:
@@ -33,8 +37,7 @@ def on_stage(stage: str, name: str) -> None:
     if not get_settings().CELERY_APP:
         return
     if stage == "starting":
-        name = re.sub(r":\d+$", "", name)
-        worker.hostname = name if "@" in name else f"celery@{name}"
+        worker.hostname = node_name(name)
         _start()
     elif stage == "running":
         signals.worker_ready.send(worker)

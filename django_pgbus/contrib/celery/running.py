@@ -30,7 +30,7 @@ from django.db import DatabaseError, connections, transaction
 from kombu.utils.imports import symbol_by_name
 
 from django_pgbus.conf import database, get_settings
-from django_pgbus.contrib.celery import FEATURE, hooks, payloads, process, sending, sql
+from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS, hooks, payloads, process, sending, sql
 from django_pgbus.contrib.celery.lookup import celery_app
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskTimeout, WorkerLost
 from django_pgbus.jobs import operations
@@ -70,16 +70,13 @@ class RunnableCeleryTask(Runnable):
 
     def open(self, call: Call, worker: str) -> None:
         """Decode the message, and give the call a runnable with the message's time limits."""
-        run = Run(call)
-        request, own = run.request, copy.copy(self)
-        call.args, call.kwargs, call.worker, call.runnable, own.func = request.args, request.kwargs, worker, own, run
+        run, own = Run(call.delivery), copy.copy(self)
+        call.args, call.kwargs, call.worker, call.runnable = run.request.args, run.request.kwargs, worker, own
+        own.func = run
         if run.hard or run.soft:
-            own.policy = replace(
-                self.policy,
-                timeout=run.hard,
-                soft_timeout=(run.soft, SoftTimeLimitExceeded) if run.soft else None,
-                retry_on=(TaskTimeout,) if run.repeats_timeouts else (),
-            )
+            soft = run.soft and (run.soft, SoftTimeLimitExceeded)
+            retry_on = (TaskTimeout,) if run.repeats_timeouts else ()
+            own.policy = replace(self.policy, timeout=run.hard, soft_timeout=soft, retry_on=retry_on)
 
     def enter(self, call: Call) -> None:
         """Set `current_job`."""
@@ -97,15 +94,20 @@ class RunnableCeleryTask(Runnable):
 class Run:
     """One attempt of a Celery job."""
 
-    def __init__(self, call: Call) -> None:
-        self.call, self.delivery = call, call.delivery
+    def __init__(self, delivery: Delivery) -> None:
+        self.delivery = delivery
         self.requeue = False
         self.retry: NewJob | None = None
         self.replacements: list[tuple[NewJob, str]] = []
         try:
-            self.request = _request(self.delivery, on_reject=self._on_reject)
+            self.request = _request(delivery, on_reject=self._on_reject)
         except Exception as error:
-            _signal_unusable(self.delivery, error)
+            message = SimpleNamespace(**payloads.envelope(delivery.payload))
+            if isinstance(error, NotRegistered):
+                named = {"name": delivery.task, "id": message.headers["id"]}
+                signals.task_unknown.send(process.worker, message=message, exc=error, **named)
+            else:
+                signals.task_rejected.send(process.worker, message=message, exc=error)
             raise
         task, (hard, soft) = self.request.task, self.request.time_limits
         self.hard, self.soft = hard or task.time_limit or None, soft or task.soft_time_limit or None
@@ -202,10 +204,9 @@ class Run:
 
     def _retried(self, job: NewJob, state: str, value: Any) -> BaseException:
         """Return the exception that makes `job` this job's next attempt."""
-        task, due = self.request.task, job.due
-        delay = (
-            max(0.0, (due - datetime.now(UTC) if isinstance(due, datetime) else due).total_seconds()) if due else 0.0
-        )
+        task = self.request.task
+        wait = job.due - datetime.now(UTC) if isinstance(job.due, datetime) else job.due
+        delay = max(0.0, wait.total_seconds()) if wait else 0.0
         if task.name == "celery.chord_unlock" and not self.request.kwargs.get("max_retries"):
             return Snooze(delay)  # It polls by retrying, which is no failure.
         job.payload = with_job_options(job.payload, max_attempts=max(self.delivery.attempts, task.max_retries or 0) + 1)
@@ -229,14 +230,6 @@ def _request(job: Delivery | FoundJobRow, **callbacks: Any) -> Any:
     return symbol_by_name(task.Request)(
         message, app=app, task=task, hostname=process.worker.hostname, decoded=True, **callbacks
     )
-
-
-def _signal_unusable(job: Delivery, error: Exception) -> None:
-    message = SimpleNamespace(**payloads.envelope(job.payload))
-    if isinstance(error, NotRegistered):
-        signals.task_unknown.send(process.worker, message=message, exc=error, name=job.task, id=message.headers["id"])
-    else:
-        signals.task_rejected.send(process.worker, message=message, exc=error)
 
 
 def _register_native(app: Any, name: str) -> Any:
@@ -297,9 +290,8 @@ def _report_end(job: FoundJobRow, *, terminated: bool) -> None:
         return
     try:
         request = _request(job)
-    except (
-        Exception
-    ) as error:  # The name is unknown or the body is refused. The headers and a JSON canvas are readable.
+    except Exception as error:
+        # The name is unknown or the body is refused. The headers and a JSON canvas are readable.
         kept, backend = payloads.envelope(job.payload), celery_app().backend
         info = {"delivery_info": kept["properties"]["delivery_info"], "reply_to": kept["properties"].get("reply_to")}
         context = Context(kept["headers"] | info | ((isinstance(error, NotRegistered) and kept.get("embed")) or {}))
@@ -328,7 +320,7 @@ def _report_end(job: FoundJobRow, *, terminated: bool) -> None:
 
 
 def _load(name: str) -> Runnable:
-    return RunnableTask(report_ends) if name == hooks.REPORT_ENDS else RunnableCeleryTask(name)
+    return RunnableTask(report_ends) if name == REPORT_ENDS else RunnableCeleryTask(name)
 
 
 LOADERS: Final = {FEATURE: _load}

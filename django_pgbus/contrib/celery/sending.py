@@ -24,7 +24,7 @@ from django_pgbus.contrib.celery.lookup import rate_of
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.jobs import create
 from django_pgbus.jobs.constraints import Constraints
-from django_pgbus.jobs.document import Document, options_in, with_job_options
+from django_pgbus.jobs.document import Document, options_in
 from django_pgbus.jobs.outcomes import AdmissionResult, NewJob
 from django_pgbus.postgres.keys import key_problem, shown, stored
 from django_pgbus.queues.message import current_job
@@ -46,19 +46,6 @@ def queue_name(name: str) -> str:
     return checked_queue(re.sub(r"[*,;:!%]|^[@ ]| $", lambda found: f"%{ord(found[0]):02X}", name))
 
 
-def new_job(queue: str, message: dict[str, Any], priority: int, around: Document) -> NewJob:
-    """Describe the job of a message for a Celery queue. Runs no SQL."""
-    headers = message["headers"]
-    return NewJob(
-        task=headers["task"],
-        payload=_expiring(around.around(payloads.encode(message)), headers.get("expires")),
-        queue=queue_name(queue),
-        priority=priority,
-        due=create.stored_due(maybe_make_aware(datetime.fromisoformat(headers["eta"]))) if headers.get("eta") else None,
-        constraints=_constraints(headers["task"]),
-    )
-
-
 def _constraints(name: str) -> Constraints:
     """Return a job's rate limit. If this process has not imported the task, the worker binds the task's rules."""
     app = (path := get_settings().CELERY_APP) and _find_app(path)
@@ -69,34 +56,40 @@ def _constraints(name: str) -> Constraints:
     return replace(REQUIRED, rules=(rate.bind(stored(name), shown(name)),)) if rate else REQUIRED
 
 
-def _expiring(payload: str, expires: str | None) -> str:
-    """Return a payload whose job expires at this time. The options count from `due_at`, so a retry keeps the deadline."""
-    if not expires:
-        return payload
-    return with_job_options(payload, due_at=maybe_make_aware(datetime.fromisoformat(expires)).timestamp(), expires=1e-6)
-
-
 def send(queue: str, message: dict[str, Any], priority: int) -> None:
-    """Store a message as a job in the caller's transaction."""
+    """Store a message for a Celery queue as a job, in the caller's transaction."""
     headers = message["headers"]
+    if not {"task", "id"} <= headers.keys():
+        raise InvalidPayload("The pgbus broker carries only Celery tasks with task_protocol = 2, got another message.")
     for name in ("task", "id"):
         if key_problem(text := str(headers[name])) or len(text) > MAX_NAME_CHARACTERS:
             raise InvalidPayload(
                 f"A Celery message's {name!r} must have 1 to {MAX_NAME_CHARACTERS} storable characters, got {text[:50]!r}."
             )
-    options = {"sensitive": ["*"]} if _hides_arguments(headers) else {}
+    task, queue, eta, expires = headers["task"], queue_name(queue), _time(headers, "eta"), _time(headers, "expires")
+    options: dict[str, Any] = {"sensitive": ["*"]} if _hides_arguments(headers) else {}
+    if expires:  # The job's `expires` counts from `due_at`, so a retry keeps the deadline.
+        options |= {"due_at": expires.timestamp(), "expires": 1e-6}
     context = middleware.capture() if get_settings().MIDDLEWARE else ""
-    about = tracing.Sending(operation="send", destination=queue_name(queue), task=headers["task"])
+    about = tracing.Sending(operation="send", destination=queue, task=task)
     with tracing.sending(about):
-        job = new_job(queue, message, priority, Document(options=options, context=context, trace=about.headers))
+        payload = Document(options=options, context=context, trace=about.headers).around(payloads.encode(message))
+        due = eta and create.stored_due(eta)
+        job = NewJob(
+            task=task, payload=payload, queue=queue, priority=priority, due=due, constraints=_constraints(task)
+        )
         if (take := intercept.get()) is None or not take(job, headers):
             blocking(store, job, str(headers["id"]))
             waiting.remember(str(headers["id"]))
         about.id = str(job.id or "")
 
 
+def _time(headers: dict[str, Any], name: str) -> datetime | None:
+    return maybe_make_aware(datetime.fromisoformat(headers[name])) if headers.get(name) else None
+
+
 def store(job: NewJob, task_id: str, source: create.Source = SENT) -> AdmissionResult:
-    """Create a job from `new_job()` under its Celery id, and set `job.id`."""
+    """Create a job under its Celery id, and set `job.id`."""
     keep = timedelta(seconds=get_settings().ARCHIVE_RETENTION, hours=1)
     [(job.id,)] = sql.REGISTER.tuples(task_id=task_id, keep=keep)
     return create.create([job], source)[0]

@@ -1,6 +1,9 @@
 """The SQL of the table of Celery ids."""
 
+from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS
 from django_pgbus.postgres.statement import Statement
+
+_HAS_MESSAGE = f"""constraints::jsonb -> 0 @> '["{FEATURE}"]' AND task <> '{REPORT_ENDS}'"""
 
 # Allocates the id of a job that is about to be created. If the job is not created, the sweep deletes the row.
 REGISTER = Statement(
@@ -49,14 +52,14 @@ FORGET_START = Statement(
 
 # Groups the Celery jobs among these ended jobs by queue.
 ENDED = Statement(
-    sql="""
+    sql=f"""
     SELECT queue, array_agg(id ORDER BY id)
     FROM (
         SELECT id, queue, task, constraints FROM pgbus_archive WHERE id = ANY (%(ids)s::bigint[])
         UNION ALL
         SELECT id, queue, task, constraints FROM pgbus_dead_letters WHERE id = ANY (%(ids)s::bigint[])
     ) AS job
-    WHERE constraints::jsonb -> 0 @> '["celery"]' AND task <> %(report)s::text
+    WHERE {_HAS_MESSAGE}
     GROUP BY queue
     """
 )
@@ -108,33 +111,20 @@ REVOKED = Statement(
     sql="SELECT task_id FROM pgbus_celery_ids WHERE job_id = 0 ORDER BY check_at DESC LIMIT %(limit)s::int"
 )
 
-# The unfinished jobs of Celery messages. PostgreSQL applies a statement's further conditions to each table.
-_COLUMNS = "id, queue, priority, task, payload, constraints, enqueued_at"
-_UNFINISHED = f"""(
-    SELECT {_COLUMNS}, leased_until, worker, claimed_at, NULL::timestamptz AS due_at FROM pgbus_messages
-    UNION ALL SELECT {_COLUMNS}, NULL, NULL, NULL, due_at FROM pgbus_delayed
-    UNION ALL SELECT {_COLUMNS}, NULL, NULL, NULL, due_at FROM pgbus_blocked_executions
-) AS job WHERE constraints::jsonb -> 0 @> '["celery"]' AND task <> %(report)s::text"""
-
-UNFINISHED = Statement(
-    sql=f"""
-    SELECT id, queue, priority, task, payload::text, due_at, claimed_at,
-           CASE WHEN leased_until IS NOT NULL THEN worker END AS worker
-    FROM {_UNFINISHED} AND id = ANY (%(ids)s::bigint[])
-    ORDER BY due_at, id
-    LIMIT %(limit)s::int
-    """
-)
-
 WAITING = Statement(
     sql=f"""
-    SELECT id FROM {_UNFINISHED} AND queue = %(queue)s::text AND leased_until IS NULL
-       AND id > %(after)s::bigint AND enqueued_at <= %(seen_at)s::timestamptz
+    SELECT id
+    FROM (
+        SELECT id, queue, task, constraints, enqueued_at FROM pgbus_messages WHERE leased_until IS NULL
+        UNION ALL SELECT id, queue, task, constraints, enqueued_at FROM pgbus_delayed
+        UNION ALL SELECT id, queue, task, constraints, enqueued_at FROM pgbus_blocked_executions
+    ) AS job
+    WHERE {_HAS_MESSAGE} AND queue = %(queue)s::text AND id > %(after)s::bigint AND enqueued_at <= %(seen_at)s::timestamptz
     ORDER BY id
     LIMIT %(limit)s::int
     """
 )
 
-PARKED_FOR_LATER = Statement(
-    sql="SELECT id FROM pgbus_blocked_executions WHERE due_at IS NOT NULL ORDER BY queue, due_at LIMIT %(limit)s::int"
+PAYLOADS = Statement(
+    sql=f"SELECT id, payload::text FROM pgbus_messages WHERE id = ANY (%(ids)s::bigint[]) AND {_HAS_MESSAGE}"
 )

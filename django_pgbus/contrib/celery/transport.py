@@ -10,7 +10,7 @@ from kombu import serialization
 from kombu.common import Broadcast, maybe_declare
 from kombu.transport import virtual
 
-from django_pgbus.contrib.celery import control, payloads, sending
+from django_pgbus.contrib.celery import control, sending
 from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.tasks.compat import TASK_MAX_PRIORITY
 
@@ -31,7 +31,6 @@ class Channel(virtual.Channel):  # type: ignore[misc]
             return
         if exchange == current_app.conf.event_exchange:
             return  # Nothing can listen to Celery's monitoring events.
-        message = payloads.as_protocol_2(message)
         priority = max(int(message["properties"].get("priority") or 0), 0)
         # Higher priorities run first, as on RabbitMQ. These options exist only for Redis, where lower ones do.
         is_reversed = {"priority_steps", "queue_order_strategy"} & self.connection.client.transport_options.keys()
