@@ -83,7 +83,7 @@ def check_project(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
     """Check the project's settings, routers and declarations, without connecting to a database."""
     if any(problems(getattr(settings, "PGBUS", None) or {})):
         return []  # E001 reports the invalid settings.
-    found = [*_tasks_api(), *_channels(), *_time_zones(), *_aliases()]
+    found = [*_channels(), *_time_zones(), *_aliases()]
     if not any(message.id == "pgbus.E004" for message in found):
         found += [
             *_engine(database()),
@@ -93,7 +93,7 @@ def check_project(app_configs: Any = None, **kwargs: Any) -> list[CheckMessage]:
             *_declarations(),
             *_middleware(),
         ]
-    return found
+    return [*_tasks_api(), *found]  # The other checks have imported the project's tasks by now.
 
 
 @register(Tags.database)
@@ -114,26 +114,42 @@ def check_database(
 
 def _tasks_api() -> Iterator[CheckMessage]:
     """Check that Django's Task API or its backport is installed, and that TASKS is set."""
-    if django.VERSION < (6, 0):
-        if find_spec("django_tasks") is None:
-            yield Error(
-                f"Django {django.get_version()} has no Task API, and its backport is not installed.",
-                hint='Install it with `pip install "django-pgbus[tasks]"` and add "django_tasks" to INSTALLED_APPS.',
-                id="pgbus.E007",
-            )
-            return
-        if not apps.is_installed("django_tasks"):
-            yield Warning(
-                "The django-tasks backport is not in INSTALLED_APPS, so its checks and log lines are missing.",
-                hint='Add "django_tasks" to INSTALLED_APPS.',
-                id="pgbus.W005",
-            )
-    if not settings.is_overridden("TASKS"):  # type: ignore[misc]
+    if django.VERSION < (6, 0) and find_spec("django_tasks") is None:
+        yield Error(
+            f"Django {django.get_version()} has no Task API, and its backport is not installed.",
+            hint='Install it with `pip install "django-pgbus[tasks]"` and add "django_tasks" to INSTALLED_APPS.',
+            id="pgbus.E007",
+        )
+        return
+    # An installed feature brings its own kind of task, so the project may not use the Task API at all.
+    has_setting = settings.is_overridden("TASKS")  # type: ignore[misc]
+    if not has_setting and features.installed() and not _declares_tasks():
+        return
+    if django.VERSION < (6, 0) and not apps.is_installed("django_tasks"):
+        yield Warning(
+            "The django-tasks backport is not in INSTALLED_APPS, so its checks and log lines are missing.",
+            hint='Add "django_tasks" to INSTALLED_APPS.',
+            id="pgbus.W005",
+        )
+    if not has_setting:
         yield Warning(
             "TASKS is not set, so @task functions run immediately, inside the request that enqueues them.",
             hint='Set TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}.',
             id="pgbus.W004",
         )
+
+
+def _declares_tasks() -> bool:
+    """Return whether an app's `tasks` module, or another imported module outside pgbus, has a @task function."""
+    from django_pgbus.tasks.compat import Task
+    from django_pgbus.tasks.lookup import autodiscover
+
+    autodiscover(["tasks"], send_signal=False)
+    values = [
+        value for module in list(sys.modules.values()) for value in list(getattr(module, "__dict__", {}).values())
+    ]
+    # isinstance() would evaluate lazy objects.
+    return any(issubclass(type(value), Task) and not value.module_path.startswith("django_pgbus.") for value in values)
 
 
 def _declarations() -> Iterator[CheckMessage]:

@@ -132,7 +132,7 @@ class OnlineMigration(migrations.Migration):
     def _refuse_unsafe_rollback(self, connection: Any, *, lock: bool) -> None:
         """Raise CommandError if a guard finds rows. The first migration of a rollback checks for all of them."""
         plan = self.rollback_plan or [self]
-        if plan[-1].initial:
+        if plan[-1].initial and plan[-1].app_label == "pgbus":
             return  # `migrate pgbus zero` removes the app with all its data.
         # The later migrations take their locks when their turn comes. They are checked first, while nothing is locked.
         checked = [*plan[1:], self] if self is plan[0] else [self]

@@ -1,5 +1,6 @@
 """Tasks for the tests of the worker side."""
 
+import ctypes
 import os
 import threading
 import time
@@ -168,6 +169,24 @@ def swallows(name):
 def blocks():
     native.record("blocks", "began")
     threading.Event().wait()
+
+
+@app.task(time_limit=0.5)
+def holds_the_gil():
+    native.record("gil", "began")
+    ctypes.PyDLL(None).sleep(600)
+
+
+@app.task(bind=True, time_limit=0.5, acks_late=True, acks_on_timeout=False)
+def times_out_once(self):
+    if not self.request.delivery_info["redelivered"]:
+        time.sleep(600)
+    return "again"
+
+
+@app.task(bind=True, retry_on_worker_lost=True, max_retries=1)
+def retried_if_lost(self):
+    seen.append(self.request.retries)
 
 
 @app.task

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import os
+import subprocess
+import sys
+
 import pytest
 from celery import Celery, bootsteps, signals
 from celery.app.defaults import DEFAULTS
@@ -10,6 +14,7 @@ from kombu import Exchange, Queue
 from kombu.common import Broadcast
 
 from django_pgbus.contrib.celery import checks
+from tests.processes.harness import ROOT
 
 
 @pytest.fixture
@@ -146,3 +151,34 @@ def test_a_router_must_allow_the_table_of_ids(settings):
 
     settings.DATABASE_ROUTERS = [OnlyTheCore()]
     assert ids() == ["E009"]
+
+
+THREE_SETTINGS = """
+import django
+from celery import Celery
+from django.conf import settings
+from django.core.checks import run_checks
+
+settings.configure(
+    DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "unused"}},
+    INSTALLED_APPS=["django_pgbus", "django_pgbus.contrib.celery"],
+    CELERY_BROKER_URL="pgbus://",
+    PGBUS={"CELERY_APP": "__main__"},
+)
+app = Celery()
+app.config_from_object("django.conf:settings", namespace="CELERY")
+django.setup()
+assert run_checks() == [], run_checks()
+
+@__import__("django_pgbus").task
+def converted():
+    pass
+
+assert {message.id for message in run_checks()} - {"pgbus.W005"} == {"pgbus.W004"}
+"""
+
+
+@pytest.mark.processes
+def test_the_tasks_setting_is_needed_only_with_a_native_task():
+    variables = {name: text for name, text in os.environ.items() if name != "DJANGO_SETTINGS_MODULE"}
+    subprocess.run([sys.executable, "-c", THREE_SETTINGS], cwd=ROOT, env=variables, check=True)

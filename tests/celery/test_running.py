@@ -7,11 +7,15 @@ import json
 import pytest
 from celery import chord, group, signals
 from celery.exceptions import NotRegistered
+from django.core.exceptions import ImproperlyConfigured
+from django.core.management import CommandError, call_command
+from django.db import transaction
 from kombu.exceptions import ContentDisallowed
 
 from django_pgbus import cancel
 from django_pgbus.jobs import create, operations
 from django_pgbus.jobs.document import options_in
+from django_pgbus.middleware import Middleware
 from django_pgbus.testing import run_enqueued
 from tests.celery import run_tasks as tasks
 from tests.celery.app import app
@@ -224,3 +228,41 @@ def test_a_job_whose_success_was_stored_before_a_crash_is_not_failed():
     app.backend.mark_as_done(result.id, "first")
     run_all()
     assert (result.get(), job_of(result).state) == ("first", "succeeded")
+
+
+@pytest.mark.skipif(not hasattr(add, "retry_on_worker_lost"), reason="added in Celery 5.7")
+@pytest.mark.parametrize(("retries", "runs", "state"), [(0, [1], "SUCCESS"), (1, [], "FAILURE")])
+def test_retry_on_worker_lost_applies_up_to_max_retries(seen, retries, runs, state):
+    result = tasks.retried_if_lost.apply_async(retries=retries)
+    execute("UPDATE pgbus_celery_ids SET started = 1")
+    run_all()
+    assert (seen, result.state) == (runs, state)
+
+
+class Atomic(Middleware):
+    def wrap(self, context, job):
+        return transaction.atomic()
+
+
+def test_middleware_must_not_open_a_transaction_around_a_task(seen, settings):
+    settings.PGBUS = {**settings.PGBUS, "MIDDLEWARE": [f"{__name__}.Atomic"]}
+    result = tasks.hooked.delay(fail=True)
+    with pytest.raises(ImproperlyConfigured):
+        run_enqueued()
+    run_all()
+    assert ("call" in seen, job_of(result).state, result.state) == (False, "dead", "FAILURE")
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("state", ["ready", "dead"])
+def test_the_migration_is_not_reversed_while_a_job_can_still_run(state):
+    result = tasks.always_fails.delay()
+    if state == "dead":
+        run_all()
+    execute("SET CONSTRAINTS ALL IMMEDIATE")
+    with pytest.raises(CommandError):
+        call_command("migrate", "pgbus_celery", "zero", verbosity=0, skip_checks=True)
+    (operations.discard_dead if state == "dead" else operations.cancel)([job_of(result).id])
+    run_all()
+    call_command("migrate", "pgbus_celery", "zero", verbosity=0, skip_checks=True)
+    assert value("SELECT to_regclass('pgbus_celery_ids')") is None

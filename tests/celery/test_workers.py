@@ -11,7 +11,7 @@ from celery import chord
 from celery.exceptions import TimeLimitExceeded, WorkerLostError
 
 from django_pgbus import cancel
-from django_pgbus.jobs import create
+from django_pgbus.jobs import create, operations
 from django_pgbus.worker.supervisor.supervisor import SHUTDOWN_MARGIN_SECONDS
 from tests.celery import run_tasks as tasks
 from tests.celery.tasks import add
@@ -59,6 +59,24 @@ def test_a_process_with_a_stuck_task_lets_the_others_finish(celery_worker, holdi
         worker.until_logged(DRAINING)
     assert isinstance(ended(stuck), TimeLimitExceeded)
     assert (other.state, runs("other", "began"), runs("blocks")) == ("SUCCESS", 1, 1)
+
+
+def test_the_hard_limit_ends_a_task_that_holds_the_gil(celery_worker):
+    (child,) = celery_worker(hard_margin=0.2).ready()
+    result = tasks.holds_the_gil.apply_async(link_error=tasks.record_error.s())
+    until(lambda: not alive(child) and job_of(result).state != "running")
+    operations.run_now([job_of(result).id])
+    assert isinstance(ended(result), TimeLimitExceeded)
+    until(lambda: runs("errback", "TimeLimitExceeded"))
+    assert (runs("gil"), job_of(result).state) == (1, "dead")
+
+
+def test_a_task_that_is_not_acknowledged_on_timeout_runs_again(celery_worker):
+    celery_worker()
+    result = tasks.times_out_once.delay()
+    until(lambda: job_of(result).errors)
+    operations.run_now([job_of(result).id])
+    assert ended(result) == "again"
 
 
 @pytest.mark.parametrize("supervisor_too", [False, pytest.param(True, marks=pytest.mark.slow)])

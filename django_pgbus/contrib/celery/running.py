@@ -55,6 +55,7 @@ class RunnableCeleryTask(Runnable):
     """Runs the jobs of one Celery name."""
 
     is_async = False
+    needs_autocommit = True  # A rollback would undo the start mark, the stored failure and the errbacks.
 
     def __init__(self, name: str) -> None:
         trace._install_stack_protection()  # run_enqueued() needs it too, for a base class that calls super().__call__().

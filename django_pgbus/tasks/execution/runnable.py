@@ -88,6 +88,7 @@ class Runnable:
     is_async: bool
     policy: Policy
     has_middleware = False
+    needs_autocommit = False  # the function stores records of its run, which no rollback may undo
 
     def for_topic(self, topic: str) -> Runnable:
         """Return the runnable for this topic. A stream handler may have different options in each consumer group."""

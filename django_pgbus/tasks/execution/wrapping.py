@@ -141,7 +141,7 @@ def _within(
 
 def _enter(call: Call, runnable: Runnable, entered: ExitStack) -> None:
     job = job_of(call)
-    outer = depth(connections[database()]) if runnable.policy.transactional else None
+    outer = depth(connections[database()]) if runnable.policy.transactional or runnable.needs_autocommit else None
     for one, context in call.layers:
         manager = one.wrap(context, job)
         if not isinstance(manager, AbstractContextManager):
@@ -149,11 +149,10 @@ def _enter(call: Call, runnable: Runnable, entered: ExitStack) -> None:
         manager.__enter__()
         entered.push(partial(_exit, manager))
         if outer is not None and depth(connections[database()]) > outer:
-            # A middleware has opened a transaction. The task's atomic() would be only a savepoint in it, so the worker
-            # would report a commit that can still fail.
+            # A middleware has opened a transaction, so the worker would rely on writes that can still be rolled back.
             raise ImproperlyConfigured(
-                f"{type(one).__qualname__}.wrap() opened a transaction around the transactional job {job.path}, which "
-                f"must commit its own. Do not use atomic() on the database {database()!r} there."
+                f"{type(one).__qualname__}.wrap() opened a transaction around the job {job.path}, which must commit its "
+                f"own writes. Do not use atomic() on the database {database()!r} there."
             )
 
 

@@ -1,11 +1,21 @@
 from django.db import migrations, models
 
-from django_pgbus.migrations._base import OnlineMigration
+from django_pgbus.migrations._base import FINISH_JOBS, JOBS, OnlineMigration, RollbackGuard
 
 
 class Migration(OnlineMigration):
     initial = True
     dependencies = [("pgbus", "__first__")]
+
+    rollback_guards = [
+        RollbackGuard(
+            JOBS,
+            """constraints::jsonb -> 0 @> '["celery"]'""",
+            "jobs or dead letters of Celery tasks",
+            FINISH_JOBS,
+            lock="pgbus_celery_ids",
+        )
+    ]
 
     operations = [
         migrations.CreateModel(
