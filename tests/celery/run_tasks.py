@@ -4,10 +4,11 @@ import ctypes
 import os
 import threading
 import time
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from pathlib import Path
 from time import sleep
 
+import psycopg
 from celery import Task, signals
 from celery.exceptions import Ignore, Reject, SoftTimeLimitExceeded
 from celery.result import allow_join_result
@@ -15,7 +16,8 @@ from celery.utils.log import get_task_logger
 from celery.worker.request import Request
 from django.db import connection, transaction
 
-from django_pgbus import task
+from django_pgbus import current_job, limits_concurrency, task
+from django_pgbus.exceptions import Snooze
 from tests.celery.app import app
 from tests.celery.tasks import add
 from tests.processes import tasks as native
@@ -128,6 +130,48 @@ def converted(context, x):
     if context.attempt == 1:
         raise ValueError("no")
     return x * 2
+
+
+@task(max_attempts=2, sensitive=("password",))
+def converted_login(password):
+    seen.append(current_job().attempt)
+    if len(seen) < 3:
+        raise Snooze(1)
+    raise ValueError(password)
+
+
+@limits_concurrency(to=1, key=lambda: "one")
+@task
+def converted_with_limit():
+    pass
+
+
+@app.task(bind=True, max_retries=float("inf"))
+def retries_forever(self):
+    if not self.request.retries:
+        raise self.retry(countdown=0)
+
+
+@app.task
+def fails_once():
+    seen.append("run")
+    return 1 / (len(seen) - 1)
+
+
+@app.task
+def loses_connection():
+    with suppress(psycopg.OperationalError):
+        connection.connection.execute("SELECT pg_terminate_backend(pg_backend_pid())")
+    time.sleep(0.2)
+    return 1
+
+
+@app.task
+def sleeps_as_a_method():
+    class Clock:
+        sleep = time.sleep
+
+    Clock().sleep(0)
 
 
 def _hold(name):

@@ -9,11 +9,11 @@ from celery import chord, group, signals
 from celery.exceptions import NotRegistered
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import CommandError, call_command
-from django.db import transaction
+from django.db import OperationalError, transaction
 from kombu.exceptions import ContentDisallowed
 
-from django_pgbus import cancel
-from django_pgbus.jobs import create, operations
+from django_pgbus import cancel, current_job
+from django_pgbus.jobs import constraints, create, operations
 from django_pgbus.jobs.document import options_in
 from django_pgbus.middleware import Middleware
 from django_pgbus.testing import run_enqueued
@@ -186,6 +186,78 @@ def test_a_converted_task_keeps_its_place_in_a_canvas_and_its_retries():
     finally:
         app.tasks.pop("tests.celery.run_tasks.converted", None)
     assert result.get() == 5
+
+
+def test_a_converted_task_hides_its_secrets_and_snoozes_without_using_attempts(seen, caplog):
+    caplog.set_level("INFO")
+    result = app.send_task(tasks.converted_login.module_path, ["hunter2"])
+    run_all()
+    assert (seen, result.state) == ([1, 1, 1, 2], "FAILURE")
+    assert "hunter2" not in f"{caplog.text} {job_of(result).errors} {result.result!r} {result.traceback}"
+
+
+def test_a_job_that_was_sent_before_the_conversion_gets_the_new_rules():
+    name = tasks.converted_with_limit.module_path
+    result = add.delay(1, 1)
+    execute("UPDATE pgbus_messages SET task = %s, payload = replace(payload::text, '[1,1]', '[]')::json", name)
+    run_all()
+    assert result.state == "SUCCESS"
+    assert [rule.option for rule in constraints.read(job_of(result).constraints).rules] == ["limit"]
+
+
+def test_max_retries_may_be_infinite():
+    result = tasks.retries_forever.delay()
+    run_all()
+    assert result.state == "SUCCESS"
+
+
+@pytest.mark.parametrize("in_chain", [False, True])
+def test_a_redriven_member_is_not_counted_twice_in_its_chord(in_chain):
+    failing = tasks.fails_once.s().set(task_id="failing")
+    result = chord([failing | add.s(0) if in_chain else failing, add.s(1, 1).set(countdown=60)])(tasks.total.s())
+    run_enqueued(raise_failures=False)
+    create.redrive([job_of(app.AsyncResult("failing")).id])
+    run_enqueued()
+    run_all()
+    assert result.state == "SUCCESS"
+
+
+@pytest.mark.django_db(transaction=True)
+def test_a_result_is_stored_although_the_connection_dropped_during_the_task():
+    result = (tasks.loses_connection.s() | add.s(1)).delay()
+    run_all()
+    assert (result.state, result.result) == ("SUCCESS", 2)
+
+
+@pytest.mark.filterwarnings("ignore:Exception raised outside body")
+def test_a_failure_that_the_tracer_could_not_store_is_reported_later(seen, monkeypatch):
+    result = add.apply_async((1, None), link_error=tasks.errback.s())
+
+    def down(*args, **kwargs):
+        if current_job().path == add.name:
+            raise OperationalError("the server is down")
+        return store(*args, **kwargs)
+
+    store = app.backend.store_result
+    monkeypatch.setattr(app.backend, "store_result", down)
+    run_all()
+    assert (result.state, seen) == ("FAILURE", ["WorkerLostError"])
+
+
+def test_a_report_survives_a_purge():
+    result = add.delay(1, 1)
+    result.revoke()
+    list(operations.purge_queue("celery", operations.queue_contents("celery").seen_at))
+    run_all()
+    assert result.state == "REVOKED"
+
+
+def test_a_task_with_acks_late_runs_again_whatever_max_attempts_says(settings):
+    settings.PGBUS = {**settings.PGBUS, "MAX_ATTEMPTS": 1}
+    result = tasks.rejects.delay(requeue=False)
+    execute("UPDATE pgbus_messages SET attempts = 1, delivery = 1")
+    run_all()
+    assert result.result == "again"
 
 
 class Unpickled:

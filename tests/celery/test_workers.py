@@ -45,6 +45,7 @@ def test_limits_and_termination_interrupt_only_their_own_thread(celery_worker, h
     assert (runs("hard"), runs("hard", "SoftTimeLimitExceeded")) == (2, 1)
     until(lambda: runs("errback", "TimeLimitExceeded"))
     assert (ended(other), other.state) == (None, "SUCCESS")
+    assert ended(tasks.sleeps_as_a_method.delay()) is None
     assert ended(chord(add.s(n, n) for n in range(30))(tasks.total.s())) == 870
     assert worker.stop() == 0
 

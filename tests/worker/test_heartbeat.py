@@ -106,6 +106,16 @@ def test_a_job_unconfirmed_for_a_whole_lease_is_treated_as_superseded(hearts):
     assert not one.heart.alive
 
 
+def test_a_job_that_no_other_worker_would_run_outlasts_an_outage(hearts):
+    put(1)
+    one = hearts()
+    [job] = claim()
+    one.held.add([job])
+    job.confirmed_at, job.at_most_once = time.monotonic() - LEASE - 1, True
+    one.heart.on_error(OperationalError("gone"))
+    assert not job.superseded
+
+
 def test_a_single_run_that_is_never_renewed_is_treated_as_superseded_too(hearts, monkeypatch):
     """The beat itself goes well; somebody keeps this one row locked."""
     put()

@@ -81,6 +81,7 @@ def _set_up_logging() -> None:
         own.propagate = False  # Otherwise the new root handler would repeat each line.
 
 
+@staticmethod  # type: ignore[misc]  # Like the built-in, it must not become a method in `class C: sleep = time.sleep`.
 def _interruptible_sleep(seconds: float, /) -> None:
     """Sleep in slices inside a Celery task, because a time limit cannot interrupt a thread in a C call."""
     if sending.intercept.get() is not None:

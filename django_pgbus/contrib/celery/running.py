@@ -11,13 +11,12 @@ import logging
 import os
 import signal
 import time
-from contextlib import nullcontext
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import cache, wraps
 from types import SimpleNamespace
 from typing import Any, Final
 
-from asgiref.sync import async_to_sync
 from billiard.einfo import ExceptionInfo
 from celery import signals, states
 from celery.app import trace
@@ -26,29 +25,29 @@ from celery.backends.base import DisabledBackend
 from celery.exceptions import NotRegistered, Reject, Retry, SoftTimeLimitExceeded, WorkerLostError
 from celery.worker import strategy
 from celery.worker.state import task_ready
-from django.db import DatabaseError, connections, transaction
+from django.db import DatabaseError, connections
 from kombu.utils.imports import symbol_by_name
 
 from django_pgbus.conf import database, get_settings
-from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS, hooks, payloads, process, sending, sql
+from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS, converted, hooks, payloads, process, sending, sql
 from django_pgbus.contrib.celery.lookup import celery_app
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskTimeout, WorkerLost
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.document import Document, JobOptions, slot_in, with_job_options
 from django_pgbus.jobs.outcomes import EXPIRED, FoundJobRow, NewJob
 from django_pgbus.queues.message import Delivery, current_job
-from django_pgbus.tasks.execution import backoff
 from django_pgbus.tasks.execution.executor import START_RETRY_SECONDS
 from django_pgbus.tasks.execution.outcomes import RetryAs
 from django_pgbus.tasks.execution.reporting import report_error
 from django_pgbus.tasks.execution.runnable import Call, Runnable, RunnableTask
-from django_pgbus.tasks.lookup import import_task
 from django_pgbus.tasks.masking import without
-from django_pgbus.tasks.policy import Policy, policy_of
+from django_pgbus.tasks.policy import Policy
 from django_pgbus.tasks.results import history
 from django_pgbus.tasks.task import task
 
 TIMED_OUT: Final = f"{TaskTimeout.__module__}.TaskTimeout"
+MIN_ATTEMPTS: Final = 5  # A low MAX_ATTEMPTS is meant for native tasks, and must not switch off `acks_late`.
+TRUST_CONNECTION_SECONDS: Final = 0.1  # A shorter task is spared the statement that tests its connection.
 
 
 class RunnableCeleryTask(Runnable):
@@ -60,7 +59,7 @@ class RunnableCeleryTask(Runnable):
     def __init__(self, name: str) -> None:
         trace._install_stack_protection()  # run_enqueued() needs it too, for a base class that calls super().__call__().
         # Celery decides about retries. This limit is for crashes, and for names and messages that this worker cannot load.
-        self.policy = Policy(max_attempts=get_settings().MAX_ATTEMPTS, retry_on=(), aborts=True)
+        self.policy = Policy(max_attempts=max(get_settings().MAX_ATTEMPTS, MIN_ATTEMPTS), retry_on=(), aborts=True)
 
     def for_options(self, options: JobOptions) -> Runnable:
         """Return a copy whose limit leaves room for the job's Celery retries."""
@@ -74,6 +73,8 @@ class RunnableCeleryTask(Runnable):
         run, own = Run(call.delivery), copy.copy(self)
         call.args, call.kwargs, call.worker, call.runnable = run.request.args, run.request.kwargs, worker, own
         own.func = run
+        if isinstance(run.request.task, converted.ConvertedTask):
+            run.request.task.require_rules(call)
         if run.hard or run.soft:
             soft = run.soft and (run.soft, SoftTimeLimitExceeded)
             retry_on = (TaskTimeout,) if run.repeats_timeouts else ()
@@ -134,8 +135,8 @@ class Run:
             raise Snooze(0)
         if state == states.REJECTED and _stored_state(request) not in {None, states.FAILURE}:  # before Celery 5.7
             request.task.backend.mark_as_failure(request.id, value, request=request._context)
-        if state in {states.FAILURE, states.REJECTED}:
-            delivery.reported = True
+        if state in {states.FAILURE, states.REJECTED, states.PENDING}:
+            delivery.reported = state != states.PENDING
             raise value
         return value if state == states.SUCCESS else None
 
@@ -158,12 +159,21 @@ class Run:
         if was_killed and not self.repeats_timeouts:
             raise TaskTimeout("An earlier attempt exceeded the hard time limit.")
         if rows:
+            self._leave_chord_if_counted()
             return True
         if _stored_state(request) == states.SUCCESS:
             return False
         raise WorkerLost(
             "The task was interrupted after it had started. It is not run again, because it lacks acks_late."
         )
+
+    def _leave_chord_if_counted(self) -> None:
+        """Keep a redriven job from counting twice. Its failure has counted it, and the later links of its chain."""
+        embed = self.request.body[2]
+        members = [one for one in (embed, *(link["options"] for link in embed.get("chain") or ())) if one.get("chord")]
+        if members and self.delivery.errors and _stored_state(self.request) == states.FAILURE:
+            for member in members:
+                member["chord"] = None
 
     def _trace(self) -> tuple[str, Any]:
         """Call the tracer and the request's hooks, as Celery's worker does. Return the state and the value or exception."""
@@ -176,11 +186,11 @@ class Run:
         request.on_accepted(os.getpid(), began)
         context = {**request.request_dict, **request.body[2], "is_eager": False}
         try:
-            value, info, runtime, text = trace.trace_task(
-                task, request.id, request.args, request.kwargs, context, app=task.app, hostname=request.hostname
-            )
+            value, info, runtime, text = _tracer(task)(request.id, request.args, request.kwargs, context)
         except Reject as error:  # from a hook such as on_success()
             value, info, runtime = ExceptionInfo(), trace.TraceInfo(states.REJECTED, error), None
+        except Exception as error:  # The tracer could not store the end, so `report_ends` has to.
+            return states.PENDING, error
         if self.soft and time.monotonic() - began >= self.soft:
             request.on_timeout(soft=True, timeout=self.soft)
         request.on_success((1, value, runtime) if info else (0, text, runtime))
@@ -210,7 +220,8 @@ class Run:
         delay = max(0.0, wait.total_seconds()) if wait else 0.0
         if task.name == "celery.chord_unlock" and not self.request.kwargs.get("max_retries"):
             return Snooze(delay)  # It polls by retrying, which is no failure.
-        job.payload = with_job_options(job.payload, max_attempts=max(self.delivery.attempts, task.max_retries or 0) + 1)
+        retries = task.max_retries if isinstance(task.max_retries, int) else 0  # None and infinity set no limit.
+        job.payload = with_job_options(job.payload, max_attempts=max(self.delivery.attempts, retries) + 1)
         if slot := slot_in(self.delivery.payload):
             job.payload = Document(slot=slot.isoformat()).around(job.payload)
         if state == states.SUCCESS:
@@ -218,11 +229,31 @@ class Run:
         return RetryAs(getattr(value, "exc", None) or value if state == states.RETRY else value, job, delay)
 
 
+@cache
+def _tracer(task: Any) -> Any:
+    """Build a task's tracer. It reconnects after the task's function, because it has yet to store and send."""
+    function = task.run
+
+    @wraps(function)
+    def run(*args: Any, **kwargs: Any) -> Any:
+        began = time.monotonic()
+        try:
+            return function(*args, **kwargs)
+        finally:
+            if time.monotonic() - began > TRUST_CONNECTION_SECONDS:
+                sending.close_broken_connections()
+
+    task.run = run
+    return trace.build_tracer(task.name, task, app=task.app, hostname=process.worker.hostname)
+
+
 def _request(job: Delivery | FoundJobRow, **callbacks: Any) -> Any:
     """Decode a job's message, and return the `Request` of its task."""
     app = celery_app()
-    task = app.tasks.get(job.task) or _register_native(app, job.task)
+    task = app.tasks.get(job.task) or converted.register(app, job.task)
     sent = payloads.decode(job.payload, app.conf.accept_content)
+    if isinstance(task, converted.ConvertedTask) and task.runnable.policy.sensitive:
+        sent.headers.update(argsrepr="(...)", kwargsrepr="{...}")  # Celery logs them.
     info = sent.properties["delivery_info"] | {"redelivered": job.delivery > (sent.headers.get("retries") or 0) + 1}
     body = (sent.args, sent.kwargs, sent.embed)
     message = SimpleNamespace(
@@ -231,34 +262,6 @@ def _request(job: Delivery | FoundJobRow, **callbacks: Any) -> Any:
     return symbol_by_name(task.Request)(
         message, app=app, task=task, hostname=process.worker.hostname, decoded=True, **callbacks
     )
-
-
-def _register_native(app: Any, name: str) -> Any:
-    """Register a Celery task that calls the native task at the path `name`, with that task's timeout and retries."""
-    try:
-        native = import_task(name)
-    except ImportError as error:
-        raise NotRegistered(name) from error
-    policy, runnable = policy_of(native), RunnableTask(native)
-
-    def run(self: Any, /, *args: Any, **kwargs: Any) -> Any:
-        delivery = current_job.get()
-        assert delivery is not None
-        call = Call(delivery, runnable, time.monotonic(), args, kwargs, worker=self.request.hostname)
-        func = async_to_sync(native.func) if runnable.is_async else native.func
-        try:
-            with transaction.atomic(using=database()) if policy.transactional else nullcontext():
-                return func(*runnable.positional(call), **kwargs)
-        except Exception as error:
-            if (delay := backoff.snooze_seconds(error, delivery.delivery)) is not None:
-                raise self.retry(exc=error, countdown=delay, max_retries=self.request.retries + 1) from None
-            delay = backoff.delay(policy.backoff, error, runnable.subject_of(call), delivery.attempts, path=name)
-            if delay is None or not policy.retries(error):
-                raise
-            raise self.retry(exc=error, countdown=delay) from None
-
-    options = {"max_retries": policy.max_attempts - 1, "soft_time_limit": policy.timeout, "acks_late": True}
-    return app.task(run, name=name, bind=True, shared=False, lazy=False, **options)
 
 
 def _stored_state(request: Any) -> str | None:

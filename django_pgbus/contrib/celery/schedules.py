@@ -10,7 +10,6 @@ from typing import Any, Final
 from celery import beat, signals
 from django.apps import apps
 from django.core.checks import CheckMessage, Error, Warning
-from django.db import connections
 
 from django_pgbus.conf import get_settings
 from django_pgbus.contrib.celery import sending
@@ -113,11 +112,5 @@ def start_beat() -> None:
     if get_settings().CELERY_BEAT:
         # Celery logs and ignores any other exception of a signal receiver.
         raise SystemExit("PGBUS['CELERY_BEAT'] is set, so beat would send every job a second time. Remove one of them.")
-    signals.before_task_publish.connect(_close_broken_connections)
-
-
-def _close_broken_connections(**kwargs: Any) -> None:
-    """Let beat reconnect before it sends. It has no request cycle, and does not repeat a send that failed."""
-    for connection in connections.all(initialized_only=True):
-        if connection.connection is not None and not connection.in_atomic_block and not connection.is_usable():
-            connection.close()
+    # Beat has no request cycle, and does not repeat a send that failed.
+    signals.before_task_publish.connect(sending.close_broken_connections)

@@ -105,6 +105,13 @@ def blocking(function: Callable[..., Any], *args: Any) -> Any:
     return called.result()
 
 
+def close_broken_connections(**kwargs: Any) -> None:
+    """Close this thread's connections that no longer work, so that the next statement reconnects."""
+    for connection in connections.all(initialized_only=True):
+        if connection.connection is not None and not connection.in_atomic_block and not connection.is_usable():
+            connection.close()
+
+
 @signals.before_task_publish.connect  # type: ignore[untyped-decorator]
 def _note_default_reprs(body: Any, **kwargs: Any) -> None:
     """Repeat Celery's reprs while the arguments are still objects. Nothing else tells whether the caller has set them."""

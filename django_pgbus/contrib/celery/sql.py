@@ -50,16 +50,19 @@ FORGET_START = Statement(
     locks=("celery_ids",),
 )
 
-# Groups the Celery jobs among these ended jobs by queue.
+# Groups the Celery jobs among these ended jobs by queue. A discarded report stands for the jobs that it has not reported.
 ENDED = Statement(
     sql=f"""
     SELECT queue, array_agg(id ORDER BY id)
     FROM (
-        SELECT id, queue, task, constraints FROM pgbus_archive WHERE id = ANY (%(ids)s::bigint[])
+        SELECT id, queue FROM pgbus_archive WHERE id = ANY (%(ids)s::bigint[]) AND {_HAS_MESSAGE}
         UNION ALL
-        SELECT id, queue, task, constraints FROM pgbus_dead_letters WHERE id = ANY (%(ids)s::bigint[])
+        SELECT id, queue FROM pgbus_dead_letters WHERE id = ANY (%(ids)s::bigint[]) AND {_HAS_MESSAGE}
+        UNION ALL
+        SELECT json_array_elements_text(payload -> 'args' -> 0)::bigint, queue
+        FROM pgbus_archive
+        WHERE id = ANY (%(ids)s::bigint[]) AND task = '{REPORT_ENDS}'
     ) AS job
-    WHERE {_HAS_MESSAGE}
     GROUP BY queue
     """
 )

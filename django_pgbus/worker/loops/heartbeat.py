@@ -190,6 +190,8 @@ class HeartbeatLoop(ConnectedLoop):
         lease = self._plan.lease
         cutoff = time.monotonic() - lease
         for delivery in self._held.all():
+            if delivery.at_most_once:
+                continue  # No other worker would run it, so let it go on unless a heartbeat finds it requeued.
             if heartbeat.last_confirmed(delivery.confirmed_at, lease) < cutoff and not delivery.superseded:
                 delivery.superseded = True
                 self._on_superseded(delivery)
