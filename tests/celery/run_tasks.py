@@ -9,7 +9,7 @@ from pathlib import Path
 from time import sleep
 
 import psycopg
-from celery import Task, signals
+from celery import Task, group, signals
 from celery.exceptions import Ignore, Reject, SoftTimeLimitExceeded
 from celery.result import allow_join_result
 from celery.utils.log import get_task_logger
@@ -275,3 +275,24 @@ def _write_signal(signal, **kwargs):
 if "PGBUS_TEST_WORKER" in os.environ:
     for signal_name in WORKER_SIGNALS:
         getattr(signals, signal_name).connect(_write_signal)
+
+
+@app.task(bind=True)
+def fails_then_retries(self):
+    seen.append("run")
+    if len(seen) == 1:
+        raise ValueError("no")
+    if len(seen) == 2:
+        raise self.retry(countdown=120)
+    return 1
+
+
+@app.task(bind=True)
+def replaced_by_group(self):
+    add.apply_async((0, 0), task_id="unrelated")
+    return self.replace(group(add.s(1, 2), add.s(3, 4)))
+
+
+@task
+def batch_done(batch):
+    seen.append((batch["succeeded"], batch["failed"]))

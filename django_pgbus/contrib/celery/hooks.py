@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import contextlib
-import json
 from collections.abc import Sequence
+from itertools import groupby
 from typing import Final
 
 from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS, payloads, sending, sql
 from django_pgbus.jobs import constraints, create
+from django_pgbus.jobs.document import Document
 from django_pgbus.jobs.outcomes import EndedJob, NewJob
 from django_pgbus.tasks.compat import TASK_MAX_PRIORITY
 
-MAX_IDS_PER_REPORT: Final = 500
+MAX_COPIES: Final = 100  # the most payloads that are in memory at once
 
 
 def on_end(jobs: Sequence[EndedJob]) -> None:
@@ -31,15 +32,15 @@ def on_end(jobs: Sequence[EndedJob]) -> None:
                 sql.FORGET_START.count(task_id=task_id, id=job.id, delivery=run.delivery, dead=job.state == "dead")
         if job.state in {"dead", "discarded"} and not (run and run.reported):
             unreported.append(job.id)
-    for queue, ids in sql.ENDED.tuples(ids=unreported) if unreported else ():
-        for start in range(0, len(ids), MAX_IDS_PER_REPORT):
-            report_later(queue, ids[start : start + MAX_IDS_PER_REPORT], interrupted)
+    for start in range(0, len(unreported), MAX_COPIES):
+        rows = sql.ENDED.tuples(ids=unreported[start : start + MAX_COPIES], interrupted=interrupted)
+        for queue, found in groupby(rows, key=lambda row: row[0]):
+            create.create([_report(queue, args) for _, args in found], create.PLACEHOLDER)
 
 
-def report_later(queue: str, ids: list[int], interrupted: list[int]) -> None:
-    """Enqueue `report_ends`. It runs errbacks and may have to unpickle messages, which only a worker of the queue may do."""
-    payload = json.dumps({"args": [ids, interrupted], "kwargs": {}}, separators=(",", ":"))
-    job = NewJob(
+def _report(queue: str, args: str) -> NewJob:
+    """Describe a `report_ends` job. It runs errbacks and may have to unpickle, which only a worker of the queue may do."""
+    payload = Document(options={"sensitive": ["*"]}).around(f'{{"args":{args},"kwargs":{{}}}}')
+    return NewJob(
         task=REPORT_ENDS, payload=payload, queue=queue, priority=TASK_MAX_PRIORITY, constraints=sending.REQUIRED
     )
-    create.create([job], create.PLACEHOLDER)

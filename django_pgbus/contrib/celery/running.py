@@ -7,10 +7,12 @@ The tracer reports each end that it sees to the result backend. For any other en
 from __future__ import annotations
 
 import copy
+import json
 import logging
 import os
 import signal
 import time
+from contextvars import ContextVar
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import cache, wraps
@@ -25,11 +27,12 @@ from celery.backends.base import DisabledBackend
 from celery.exceptions import NotRegistered, Reject, Retry, SoftTimeLimitExceeded, WorkerLostError
 from celery.worker import strategy
 from celery.worker.state import task_ready
-from django.db import DatabaseError, connections
+from django.db import DatabaseError, connections, router, transaction
+from django.db.models import F
 from kombu.utils.imports import symbol_by_name
 
 from django_pgbus.conf import database, get_settings
-from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS, converted, hooks, payloads, process, sending, sql
+from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS, converted, payloads, process, sending, sql
 from django_pgbus.contrib.celery.lookup import celery_app
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskTimeout, WorkerLost
 from django_pgbus.jobs import operations
@@ -48,6 +51,7 @@ from django_pgbus.tasks.task import task
 TIMED_OUT: Final = f"{TaskTimeout.__module__}.TaskTimeout"
 MIN_ATTEMPTS: Final = 5  # A low MAX_ATTEMPTS is meant for native tasks, and must not switch off `acks_late`.
 TRUST_CONNECTION_SECONDS: Final = 0.1  # A shorter task is spared the statement that tests its connection.
+_in_function: Final = ContextVar("pgbus_celery_in_function", default=False)
 
 
 class RunnableCeleryTask(Runnable):
@@ -159,7 +163,7 @@ class Run:
         if was_killed and not self.repeats_timeouts:
             raise TaskTimeout("An earlier attempt exceeded the hard time limit.")
         if rows:
-            self._leave_chord_if_counted()
+            self._rejoin_chord()
             return True
         if _stored_state(request) == states.SUCCESS:
             return False
@@ -167,13 +171,23 @@ class Run:
             "The task was interrupted after it had started. It is not run again, because it lacks acks_late."
         )
 
-    def _leave_chord_if_counted(self) -> None:
+    def _rejoin_chord(self) -> None:
         """Keep a redriven job from counting twice. Its failure has counted it, and the later links of its chain."""
-        embed = self.request.body[2]
-        members = [one for one in (embed, *(link["options"] for link in embed.get("chain") or ())) if one.get("chord")]
-        if members and self.delivery.errors and _stored_state(self.request) == states.FAILURE:
-            for member in members:
-                member["chord"] = None
+        request, embed, backend = self.request, self.request.body[2], self.request.task.backend
+        links = embed.get("chain") or []
+        bodies = [link["kwargs"]["body"] for link in links if link.get("subtask_type") == "chord"]
+        members = [(embed, request.id, request.group)] if embed.get("chord") else []
+        options = (link["options"] for link in (*links, *bodies) if link)
+        members += [(one, one.get("task_id"), one.get("group_id")) for one in options if one.get("chord")]
+        if not (members and self.delivery.errors and _stored_state(request) == states.FAILURE):
+            return
+        error, is_opaque = _last_error(self.delivery)[0], "body" in payloads.envelope(self.delivery.payload)
+        if error.endswith((".ContentDisallowed", ".DecodeError")) or (is_opaque and error.endswith(".NotRegistered")):
+            return  # `report_ends` could not read the canvas, so nothing was counted.
+        for member, id, group in members:
+            is_counted = backend.get_task_meta(id, cache=False)["status"] == states.FAILURE
+            if is_counted and not _uncount(backend, group, {id, request.id}):
+                member["chord"] = None  # The chord has failed, or will, with the failure that the backend has kept.
 
     def _trace(self) -> tuple[str, Any]:
         """Call the tracer and the request's hooks, as Celery's worker does. Return the state and the value or exception."""
@@ -208,6 +222,8 @@ class Run:
             self.retry = job
             return True
         is_deeper = (headers.get("replaced_task_nesting") or 0) > (own.get("replaced_task_nesting") or 0)
+        if is_same_id or is_deeper or not _in_function.get():  # a replacement, or what follows in the canvas
+            job.batch = self.delivery.batch
         if (is_same_id or is_deeper) and connections[database()].in_atomic_block:
             self.replacements.append((job, str(headers["id"])))
             return True
@@ -229,6 +245,23 @@ class Run:
         return RetryAs(getattr(value, "exc", None) or value if state == states.RETRY else value, job, delay)
 
 
+def _uncount(backend: Any, group: str, ids: set[str]) -> bool:
+    """
+    Make a chord of django-celery-results wait for a failed member again. Return False if there is no such chord.
+
+    That backend keeps only a count, and drops the chord if any member is running when the count reaches 0.
+    """
+    if not hasattr(backend, "TaskModel"):
+        return False
+    from django_celery_results.models import ChordCounter
+
+    with transaction.atomic(using=router.db_for_write(ChordCounter)):
+        is_open = bool(ChordCounter.objects.filter(group_id=group).update(count=F("count") + 1))
+        for id in ids if is_open else ():
+            backend.forget(id)
+    return is_open
+
+
 @cache
 def _tracer(task: Any) -> Any:
     """Build a task's tracer. It reconnects after the task's function, because it has yet to store and send."""
@@ -236,10 +269,11 @@ def _tracer(task: Any) -> Any:
 
     @wraps(function)
     def run(*args: Any, **kwargs: Any) -> Any:
-        began = time.monotonic()
+        began, token = time.monotonic(), _in_function.set(True)
         try:
             return function(*args, **kwargs)
         finally:
+            _in_function.reset(token)
             if time.monotonic() - began > TRUST_CONNECTION_SECONDS:
                 sending.close_broken_connections()
 
@@ -278,18 +312,9 @@ def _last_error(job: Delivery | FoundJobRow) -> tuple[str, str]:
 
 
 @task
-def report_ends(ids: list[int], interrupted: list[int]) -> None:
-    """Tell the result backend, chords and errbacks about jobs that ended outside the tracer."""
-    for job in filter(None, map(operations.find, ids)):
-        try:
-            _report_end(job, terminated=job.id in interrupted)
-        except Exception:
-            if len(ids) == 1:
-                raise
-            hooks.report_later(job.queue, [job.id], interrupted)  # A retry would report the others twice.
-
-
-def _report_end(job: FoundJobRow, *, terminated: bool) -> None:
+def report_ends(id: int, terminated: bool, copied: str) -> None:  # noqa: FBT001
+    """Tell the result backend, chords and errbacks about a job that ended outside the tracer. See `sql.ENDED`."""
+    job: Any = operations.find(id) or SimpleNamespace(id=id, **json.loads(copied))
     if job.state not in {"dead", "discarded"}:  # It has been redriven.
         return
     try:

@@ -6,6 +6,7 @@ import asyncio
 import re
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 from contextvars import ContextVar, copy_context
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -16,9 +17,10 @@ from celery import current_app, signals
 from celery.app.utils import find_app
 from celery.utils.saferepr import saferepr
 from celery.utils.time import maybe_make_aware
-from django.db import connections
+from django.db import connections, transaction
 
-from django_pgbus.conf import get_settings
+from django_pgbus.batches import finish
+from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import FEATURE, payloads, sql, waiting
 from django_pgbus.contrib.celery.lookup import rate_of
 from django_pgbus.exceptions import InvalidPayload
@@ -92,7 +94,10 @@ def store(job: NewJob, task_id: str, source: create.Source = SENT) -> AdmissionR
     """Create a job under its Celery id, and set `job.id`."""
     keep = timedelta(seconds=get_settings().ARCHIVE_RETENTION, hours=1)
     [(job.id,)] = sql.REGISTER.tuples(task_id=task_id, keep=keep)
-    return create.create([job], source)[0]
+    with transaction.atomic(using=database()) if job.batch else nullcontext():
+        if job.batch and not finish.reopen(job.batch):  # The member that sends it has lost its lease.
+            job.batch = None
+        return create.create([job], source)[0]
 
 
 def blocking(function: Callable[..., Any], *args: Any) -> Any:

@@ -50,20 +50,23 @@ FORGET_START = Statement(
     locks=("celery_ids",),
 )
 
-# Groups the Celery jobs among these ended jobs by queue. A discarded report stands for the jobs that it has not reported.
+# Returns the queue and the `report_ends` arguments of each Celery job among these ended jobs. The arguments include a
+# copy of the job, which retention may delete first. For a discarded report, it returns the report's own arguments.
 ENDED = Statement(
     sql=f"""
-    SELECT queue, array_agg(id ORDER BY id)
+    SELECT queue, CASE WHEN task = '{REPORT_ENDS}' THEN payload -> 'args' ELSE json_build_array(
+        id, id = ANY (%(interrupted)s::bigint[]), json_build_object(
+            'task', task, 'state', state, 'note', note, 'delivery', delivery,
+            'payload', payload::text, 'errors', errors::text
+        )::text
+    ) END::text
     FROM (
-        SELECT id, queue FROM pgbus_archive WHERE id = ANY (%(ids)s::bigint[]) AND {_HAS_MESSAGE}
+        SELECT id, queue, task, constraints, delivery, payload, errors, 'discarded' AS state, note FROM pgbus_archive
         UNION ALL
-        SELECT id, queue FROM pgbus_dead_letters WHERE id = ANY (%(ids)s::bigint[]) AND {_HAS_MESSAGE}
-        UNION ALL
-        SELECT json_array_elements_text(payload -> 'args' -> 0)::bigint, queue
-        FROM pgbus_archive
-        WHERE id = ANY (%(ids)s::bigint[]) AND task = '{REPORT_ENDS}'
+        SELECT id, queue, task, constraints, delivery, payload, errors, 'dead', '' FROM pgbus_dead_letters
     ) AS job
-    GROUP BY queue
+    WHERE id = ANY (%(ids)s::bigint[]) AND ({_HAS_MESSAGE} OR task = '{REPORT_ENDS}' AND state = 'discarded')
+    ORDER BY queue, id
     """
 )
 
