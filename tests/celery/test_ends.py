@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 from celery import chord
+from django.core.management import call_command
 
 from django_pgbus import Batch
 from django_pgbus.jobs import create, operations
@@ -13,7 +14,7 @@ from tests.celery import run_tasks as tasks
 from tests.celery.app import app
 from tests.celery.tasks import add
 from tests.celery.test_running import job_of, run_all, seen  # noqa: F401
-from tests.processes.harness import execute
+from tests.processes.harness import execute, value
 
 pytestmark = pytest.mark.django_db
 
@@ -77,3 +78,11 @@ def test_a_batch_waits_for_the_jobs_that_continue_its_members(canvas, counts):
         canvas().delay()
     run_all()
     assert tasks.seen == [counts]
+
+
+def test_a_report_hides_its_copy_of_the_job(capsys):
+    add.apply_async(("hunter2", ""), argsrepr="(hidden)").revoke()
+    call_command("pgbus", "show", str(value("SELECT id FROM pgbus_messages")))
+    shown = capsys.readouterr().out
+    assert "report_ends" in shown
+    assert "hunter2" not in shown
