@@ -60,6 +60,12 @@ def test_revoking_no_job_leaves_the_others(nothing):
     assert waiting() == 1
 
 
+@pytest.mark.parametrize("signal", [None, "SIGKILL", "TERM", 9])
+def test_terminate_accepts_the_signals_that_end_a_task(signal):
+    tasks.add.delay(1, 1).revoke(terminate=True, signal=signal)
+    assert Archived.objects.get().outcome == "discarded"
+
+
 def test_a_group_is_revoked():
     result = group(tasks.add.s(n, n) for n in range(3)).delay()
     result.revoke(wait=True)
@@ -206,6 +212,7 @@ def test_claimed_jobs_are_listed_under_their_worker():
         lambda: app.control.rate_limit("send-email", "1/s"),
         lambda: app.control.cancel_consumer("celery"),
         lambda: app.control.shutdown(),
+        lambda: app.control.revoke("id", terminate=True, signal="SIGUSR1"),
         lambda: app.control.inspect().conf(),
         lambda: app.control.inspect().scheduled(),
         lambda: app.control.broadcast("custom"),

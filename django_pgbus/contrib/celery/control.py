@@ -6,12 +6,14 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from datetime import timedelta
 from functools import partial
+from signal import SIGKILL, SIGTERM
 from types import SimpleNamespace
 from typing import Any, Final
 from urllib.parse import unquote
 from uuid import UUID
 
 from celery.backends.base import DisabledBackend
+from celery.platforms import signals
 from celery.utils.functional import maybe_list
 from django.db import transaction
 from kombu import Queue
@@ -33,7 +35,13 @@ MAX_LISTED: Final = 1_000  # the jobs or revoked ids in the replies to one comma
 def replies(method: str, arguments: dict[str, Any], destination: list[str] | None) -> list[dict[str, Any]]:
     """Carry out a command, and return the reply of each node. A node is the worker processes that share a name."""
     if method in {"revoke", "terminate"}:
-        count = revoke(_ids(arguments.get("task_id")), terminate=arguments.get("terminate", method == "terminate"))
+        terminate, signal = arguments.get("terminate", method == "terminate"), arguments.get("signal") or SIGTERM
+        if terminate and signals.signum(signal) not in {SIGTERM, SIGKILL}:
+            raise NotImplementedError(
+                f"Tasks run in threads, so signal must be SIGTERM or SIGKILL, got {signal!r}. Omit it, and clean up in a "
+                "`finally` block."
+            )
+        count = revoke(_ids(arguments.get("task_id")), terminate=terminate)
         return [{"pgbus": {"ok": f"{count} tasks flagged as revoked"}}]
     nodes: dict[str, list[WorkerStats]] = defaultdict(list)
     for worker in workers():

@@ -168,7 +168,8 @@ class Run:
         if _stored_state(request) == states.SUCCESS:
             return False
         raise WorkerLost(
-            "The task was interrupted after it had started. It is not run again, because it lacks acks_late."
+            "The task had started, but its worker was lost. It lacks acks_late, so it is not run again. It may have "
+            "finished, so check its effects before you retry it."
         )
 
     def _rejoin_chord(self) -> None:
