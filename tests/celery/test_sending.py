@@ -209,10 +209,10 @@ def test_routes_and_the_default_queue(celery_conf):
 
 def test_exchanges_route_to_every_bound_queue(celery_conf):
     feeds = Exchange("feeds", "topic")
-    celery_conf(task_queues=[Queue("celery"), Queue("all", feeds, "feed.#"), Queue("new", feeds, "*.new")])
+    celery_conf(task_queues=[Queue("celery"), Queue("all", feeds, "feed.#"), Queue("news", feeds, "*.new")])
     record.apply_async(exchange="feeds", routing_key="feed.new")
     record.apply_async(exchange="feeds", routing_key="feed.old")
-    assert queues() == ["all", "new", "all"]
+    assert queues() == ["all", "news", "all"]
     with pytest.raises(InvalidQueue):
         record.apply_async(exchange="feeds", routing_key="other")
 
