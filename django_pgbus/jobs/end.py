@@ -230,7 +230,7 @@ def _store(
 
 def _uses_feature(outcome: StoredOutcome) -> bool:
     run = outcome.delivery
-    if run.batch is not None or run.next_link is not None or run.has_compensations:
+    if run.batch is not None or run.next_link is not None or run.has_compensations or run.reports_success:
         return True
     if run.constraints is not None:
         # A job that only requires a feature of its worker has nothing to release when it succeeds.

@@ -107,6 +107,7 @@ class Delivery:
     draining: bool = False  # the process is stopping, so a workflow is to be requeued before its next step
     at_most_once: bool = False  # the job is running and would not be run again, so a stopping process waits for it
     reported: bool = False  # the run has reported its own end to another system, so `on_end` hooks need not
+    reports_success: bool = False  # an `on_end` hook has to report this run's success to another system
     workflow: Any = field(default=None, repr=False)  # the `WorkflowRun`, once the job has called a workflow function
     halt: BaseException | None = field(default=None, repr=False)  # why a workflow function has ended this run
     has_compensations: bool = False  # this run has reached a call of on_cancel()

@@ -140,6 +140,11 @@ def converted_login(password):
     raise ValueError(password)
 
 
+@task(max_attempts=1, timeout=60)
+def converted_blocks():
+    threading.Event().wait()
+
+
 @limits_concurrency(to=1, key=lambda: "one")
 @task
 def converted_with_limit():

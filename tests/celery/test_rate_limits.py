@@ -79,12 +79,11 @@ def converted():
 
 
 @pytest.mark.django_db
-def test_a_converted_task_gets_its_rules_from_the_worker():
-    # The first run registers a Celery task under this name, which must not hide the rules from the second send.
+def test_a_converted_task_gets_its_rules():
     for _ in range(2):
         app.send_task(converted.module_path)
         run_enqueued(include_delayed=True)
-    stored = [constraints.read(job.constraints) for job in Archived.objects.filter(outcome="succeeded")]
+    stored = [constraints.read(job.constraints) for job in Archived.objects.filter(task=converted.module_path)]
     assert [(one.get(BoundRate).declared, one.requires) for one in stored] == [(converted.rate, {"celery"})] * 2
 
 

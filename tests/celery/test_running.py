@@ -181,10 +181,7 @@ def test_an_unknown_name_waits_for_a_deploy_and_then_fails(seen, listen):
 
 def test_a_converted_task_keeps_its_place_in_a_canvas_and_its_retries():
     result = (app.signature("tests.celery.run_tasks.converted", (2,)) | add.s(1)).delay()
-    try:
-        run_all()
-    finally:
-        app.tasks.pop("tests.celery.run_tasks.converted", None)
+    run_all()
     assert result.get() == 5
 
 

@@ -1,72 +1,91 @@
-"""Run the Celery messages for a task that has been converted to `@task`."""
+"""Run a Celery message for a task that has been converted to `@task` as a native job, and replay its end for Celery."""
 
 from __future__ import annotations
 
-import time
-from contextlib import nullcontext
+import copy
+import re
 from dataclasses import replace
 from typing import Any
 
-from asgiref.sync import async_to_sync
 from celery import Task
-from celery.exceptions import Ignore, NotRegistered
-from django.db import transaction
+from celery.backends.base import DisabledBackend
 
-from django_pgbus.conf import database
-from django_pgbus.exceptions import Snooze
-from django_pgbus.jobs import constraints, create
-from django_pgbus.queues.message import current_job
+from django_pgbus.contrib.celery import payloads, sql
+from django_pgbus.contrib.celery.lookup import celery_app
+from django_pgbus.exceptions import WorkflowError
+from django_pgbus.jobs import constraints, create, document, operations
+from django_pgbus.jobs.outcomes import FoundJobRow
 from django_pgbus.queues.requirements import UNBOUND_RULES
-from django_pgbus.tasks.execution import backoff, timeouts
-from django_pgbus.tasks.execution.failures import describe
 from django_pgbus.tasks.execution.runnable import Call, RunnableTask
 from django_pgbus.tasks.lookup import import_task
+from django_pgbus.tasks.payload import decode_result
+from django_pgbus.tasks.results import history
 
 
-class ConvertedTask(Task):  # type: ignore[misc]
-    """A Celery task that calls a native task, with that task's options."""
+class RunnableConvertedTask(RunnableTask):
+    """Runs a native task for a Celery message."""
 
-    acks_late = True
-
-    def __init__(self, runnable: RunnableTask, name: str) -> None:
-        self.runnable, self.name, self.max_retries = runnable, name, runnable.policy.max_attempts - 1
-        if timeout := runnable.policy.timeout:
-            self.soft_time_limit, self.time_limit = timeout, timeout + timeouts.HARD_MARGIN_SECONDS
-
-    def require_rules(self, call: Call) -> None:
-        """Have the executor bind the task's rules, if the job was sent before the task declared them."""
-        stored = constraints.read(call.delivery.constraints)
-        declared = create.link_constraints(self.runnable.task, call.args, call.kwargs)
+    def open(self, call: Call, worker: str) -> None:
+        """Decode the message, and add what `enqueue()` would have stored with the job."""
+        job, app = call.delivery, celery_app()
+        sent = payloads.decode(job.payload, app.conf.accept_content)
+        is_first = worker and call.worker is None  # The arguments are also decoded for masking, and after a rollback.
+        call.args, call.kwargs, call.worker = sent.args, sent.kwargs, worker
+        if not is_first:
+            return
+        if sql.IS_REVOKED.tuples(task_id=str(sent.headers["id"])) == [(True,)]:
+            operations.cancel([job.id])
+            job.discard = True
+            return
+        is_ignored = sent.headers.get("ignore_result") or app.conf.task_ignore_result
+        job.reports_success = any(sent.embed.values()) or not (is_ignored or isinstance(app.backend, DisabledBackend))
+        if limits := [limit for limit in (*(sent.headers.get("timelimit") or ()), self.policy.timeout) if limit]:
+            call.runnable = copy.copy(self)
+            call.runnable.policy = replace(self.policy, timeout=min(limits))
+        is_redriven = len(history(job.errors).errors) >= job.attempts  # A redrive removes the deadline.
+        if not is_redriven and document.options_in(job.payload).expires is None:
+            options = document.to_store(self.task, payloads.time_in(sent.headers, "eta"))
+            job.payload = document.with_job_options(job.payload, **options)
+        stored, declared = constraints.read(job.constraints), create.link_constraints(self.task, call.args, call.kwargs)
         if {rule.option for rule in declared.rules} - {rule.option for rule in stored.rules}:
-            call.delivery.constraints = replace(stored, requires=stored.requires | {UNBOUND_RULES}).text()
+            job.constraints = replace(stored, requires=stored.requires | {UNBOUND_RULES}).text()
+
+
+class Replay(Task):  # type: ignore[misc]
+    """Stands in for a converted task in Celery's tracer, and returns or raises what its job has stored."""
+
+    def __init__(self, job: FoundJobRow) -> None:
+        self.name, self.job = job.task, job
 
     def run(self, /, *args: Any, **kwargs: Any) -> Any:
-        """Call the function, and turn its exception into a snooze, a Celery retry or a failure."""
-        delivery, runnable, policy = current_job.get(), self.runnable, self.runnable.policy
-        assert delivery is not None
-        call = Call(delivery, runnable, time.monotonic(), args, kwargs, worker=self.request.hostname)
-        func = async_to_sync(runnable.func) if runnable.is_async else runnable.func
-        try:
-            with transaction.atomic(using=database()) if policy.transactional else nullcontext():
-                return func(*runnable.positional(call), **kwargs)
-        except Exception as error:
-            if (delay := backoff.snooze_seconds(error, delivery.delivery)) is not None:
-                delivery.halt = Snooze(delay)
-                raise Ignore from None
-            delay = backoff.delay(
-                policy.backoff, error, runnable.subject_of(call), delivery.attempts, path=self.name, scrub=call.scrub
-            )
-            is_retried = delay is not None and policy.retries(error)
-            shown = describe(error, scrub=call.scrub).exc_info
-        # Raise outside the `except` block, so that the unmasked error does not become the context.
-        raise self.retry(exc=shown, countdown=delay) if is_retried else shown
+        """Return the job's result, or raise its last error, in which secrets are already masked."""
+        if self.job.state == "succeeded":
+            value, request = decode_result(self.job.result), self.request
+            is_passed_on = request.chain or request.chord or request.callbacks
+            if is_passed_on and isinstance(value, dict) and value.keys() == {"restarted_as"}:
+                raise WorkflowError(
+                    "restart() was called in a Celery canvas, whose tasks must return their own results."
+                )
+            return value
+        for error in history(self.job.errors).errors[-1:]:
+            module, _, name = error.exception_class_path.rpartition(".")
+            text = "".join(re.findall(rf"^(?:\S+\.)?{re.escape(name)}: (.*)", error.traceback, re.MULTILINE)[-1:])
+            raise self.backend.exception_to_python({"exc_module": module, "exc_type": name, "exc_message": [text]})
+        raise RuntimeError(f"Job {self.job.id} became a dead letter without an error: {self.job.note}")
 
 
-def register(app: Any, name: str) -> Any:
-    """Register and return a Celery task for the native task at the path `name`."""
+def runnable_of(name: str) -> RunnableConvertedTask | None:
+    """Return the runnable of the native task at this path, unless there is none or Celery has a task of this name."""
     try:
-        runnable = RunnableTask(import_task(name))
-    except ImportError as error:
-        raise NotRegistered(name) from error
-    # Celery stores a task's app and request stack on its class, so each task needs its own.
-    return app.register_task(type(ConvertedTask.__name__, (ConvertedTask,), {"__module__": __name__})(runnable, name))
+        return None if name in celery_app().tasks else RunnableConvertedTask(import_task(name))
+    except ImportError:
+        return None
+
+
+def replay_of(job: FoundJobRow) -> Replay | None:
+    """Return the stand-in for a converted task's job, or None. Only such a job is reported when it has succeeded."""
+    if job.state != "succeeded" and runnable_of(job.task) is None:
+        return None
+    if Replay._app is not celery_app():
+        Replay.bind(celery_app())
+    return Replay(job)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 from collections.abc import Sequence
 from itertools import groupby
 from typing import Final
@@ -18,10 +19,14 @@ MAX_COPIES: Final = 100  # the most payloads that are in memory at once
 
 def on_end(jobs: Sequence[EndedJob]) -> None:
     """Let a retry or a redrive start the task again, and have a worker report the ends that the tracer has not seen."""
-    unreported = []
+    unreported, batches = [], {}
     interrupted = [job.id for job in jobs if job.outcome and job.outcome.delivery.cancel_seen]
     for job in jobs:
         run = job.outcome and job.outcome.delivery
+        if job.state == "succeeded" and run and run.reports_success:
+            unreported.append(job.id)
+            if job.batch and any(payloads.envelope(run.payload).get("embed", {"opaque": True}).values()):
+                batches[job.id] = job.batch  # The report keeps the batch open until it has continued the canvas.
         if job.state == "succeeded" or not job.constrained or job.event is not None:
             continue
         if run and FEATURE not in constraints.readable(run.constraints).requires:
@@ -35,12 +40,17 @@ def on_end(jobs: Sequence[EndedJob]) -> None:
     for start in range(0, len(unreported), MAX_COPIES):
         rows = sql.ENDED.tuples(ids=unreported[start : start + MAX_COPIES], interrupted=interrupted)
         for queue, found in groupby(rows, key=lambda row: row[0]):
-            create.create([_report(queue, args) for _, args in found], create.PLACEHOLDER)
+            create.create([_report(queue, args, batches) for _, args in found], create.PLACEHOLDER)
 
 
-def _report(queue: str, args: str) -> NewJob:
+def _report(queue: str, args: str, batches: dict[int, int]) -> NewJob:
     """Describe a `report_ends` job. It runs errbacks and may have to unpickle, which only a worker of the queue may do."""
     payload = Document(options={"sensitive": ["*"]}).around(f'{{"args":{args},"kwargs":{{}}}}')
     return NewJob(
-        task=REPORT_ENDS, payload=payload, queue=queue, priority=TASK_MAX_PRIORITY, constraints=sending.REQUIRED
+        batch=batches.get(json.loads(args)[0]) if batches else None,
+        task=REPORT_ENDS,
+        payload=payload,
+        queue=queue,
+        priority=TASK_MAX_PRIORITY,
+        constraints=sending.REQUIRED,
     )

@@ -66,8 +66,10 @@ class CeleryTask(PgbusTask):
 
 
 def find_task(name: str) -> CeleryTask | None:
-    """Return the Celery task with this name, or None."""
-    if not get_settings().CELERY_APP or (task := celery_app().tasks.get(name)) is None:
+    """Return the Celery task with this name, or else at this dotted path, or None."""
+    tasks = celery_app().tasks if get_settings().CELERY_APP else {}
+    at_path = (task for task in list(tasks.values()) if f"{task.__module__}.{type(task).__name__}" == name)
+    if (task := tasks.get(name) or next(at_path, None)) is None:
         return None
     return CeleryTask(
         celery_name=name,

@@ -12,8 +12,10 @@ from __future__ import annotations
 import base64
 import json
 from contextlib import suppress
+from datetime import datetime
 from typing import Any, Final, NamedTuple
 
+from celery.utils.time import maybe_make_aware
 from kombu import compression, serialization
 from kombu.utils import json as typed_json
 from kombu.utils.encoding import str_to_bytes
@@ -21,6 +23,7 @@ from kombu.utils.encoding import str_to_bytes
 from django_pgbus.tasks import payload as arguments
 
 SHARED_TYPES: Final = ("datetime", "date", "time", "decimal", "uuid")  # pgbus stores these of kombu's types itself
+HIDDEN_REPRS: Final = {"argsrepr": "(...)", "kwargsrepr": "{...}"}
 
 
 class Message(NamedTuple):
@@ -64,6 +67,11 @@ def decode(payload: str, accept: Any) -> Message:
     return Message(
         args, kwargs, embed or {}, *(typed_json.loads(json.dumps(options)) if "__type__" in payload else options)
     )
+
+
+def time_in(headers: dict[str, Any], name: str) -> datetime | None:
+    """Return the time in a header such as "eta", or None."""
+    return maybe_make_aware(datetime.fromisoformat(headers[name])) if headers.get(name) else None
 
 
 def _stored(args: Any, kwargs: Any, kept: dict[str, Any]) -> str:

@@ -77,8 +77,6 @@ class RunnableCeleryTask(Runnable):
         run, own = Run(call.delivery), copy.copy(self)
         call.args, call.kwargs, call.worker, call.runnable = run.request.args, run.request.kwargs, worker, own
         own.func = run
-        if isinstance(run.request.task, converted.ConvertedTask):
-            run.request.task.require_rules(call)
         if run.hard or run.soft:
             soft = run.soft and (run.soft, SoftTimeLimitExceeded)
             retry_on = (TaskTimeout,) if run.repeats_timeouts else ()
@@ -163,7 +161,7 @@ class Run:
         if was_killed and not self.repeats_timeouts:
             raise TaskTimeout("An earlier attempt exceeded the hard time limit.")
         if rows:
-            self._rejoin_chord()
+            _rejoin_chord(request, delivery)
             return True
         if _stored_state(request) == states.SUCCESS:
             return False
@@ -171,24 +169,6 @@ class Run:
             "The task had started, but its worker was lost. It lacks acks_late, so it is not run again. It may have "
             "finished, so check its effects before you retry it."
         )
-
-    def _rejoin_chord(self) -> None:
-        """Keep a redriven job from counting twice. Its failure has counted it, and the later links of its chain."""
-        request, embed, backend = self.request, self.request.body[2], self.request.task.backend
-        links = embed.get("chain") or []
-        bodies = [link["kwargs"]["body"] for link in links if link.get("subtask_type") == "chord"]
-        members = [(embed, request.id, request.group)] if embed.get("chord") else []
-        options = (link["options"] for link in (*links, *bodies) if link)
-        members += [(one, one.get("task_id"), one.get("group_id")) for one in options if one.get("chord")]
-        if not (members and self.delivery.errors and _stored_state(request) == states.FAILURE):
-            return
-        error, is_opaque = _last_error(self.delivery)[0], "body" in payloads.envelope(self.delivery.payload)
-        if error.endswith((".ContentDisallowed", ".DecodeError")) or (is_opaque and error.endswith(".NotRegistered")):
-            return  # `report_ends` could not read the canvas, so nothing was counted.
-        for member, id, group in members:
-            is_counted = backend.get_task_meta(id, cache=False)["status"] == states.FAILURE
-            if is_counted and not _uncount(backend, group, {id, request.id}):
-                member["chord"] = None  # The chord has failed, or will, with the failure that the backend has kept.
 
     def _trace(self) -> tuple[str, Any]:
         """Call the tracer and the request's hooks, as Celery's worker does. Return the state and the value or exception."""
@@ -282,13 +262,13 @@ def _tracer(task: Any) -> Any:
     return trace.build_tracer(task.name, task, app=task.app, hostname=process.worker.hostname)
 
 
-def _request(job: Delivery | FoundJobRow, **callbacks: Any) -> Any:
+def _request(job: Delivery | FoundJobRow, replay: Any = None, **callbacks: Any) -> Any:
     """Decode a job's message, and return the `Request` of its task."""
     app = celery_app()
-    task = app.tasks.get(job.task) or converted.register(app, job.task)
+    task = replay or app.tasks[job.task]
     sent = payloads.decode(job.payload, app.conf.accept_content)
-    if isinstance(task, converted.ConvertedTask) and task.runnable.policy.sensitive:
-        sent.headers.update(argsrepr="(...)", kwargsrepr="{...}")  # Celery logs them.
+    if replay:  # Celery logs and stores the arguments, which may be sensitive.
+        sent = sent._replace(args=(), kwargs={}, headers=sent.headers | payloads.HIDDEN_REPRS)
     info = sent.properties["delivery_info"] | {"redelivered": job.delivery > (sent.headers.get("retries") or 0) + 1}
     body = (sent.args, sent.kwargs, sent.embed)
     message = SimpleNamespace(
@@ -297,6 +277,25 @@ def _request(job: Delivery | FoundJobRow, **callbacks: Any) -> Any:
     return symbol_by_name(task.Request)(
         message, app=app, task=task, hostname=process.worker.hostname, decoded=True, **callbacks
     )
+
+
+def _rejoin_chord(request: Any, job: Delivery | FoundJobRow) -> None:
+    """Keep a redriven job from counting twice. Its failure has counted it, and the later links of its chain."""
+    embed, backend = request.body[2], request.task.backend
+    links = embed.get("chain") or []
+    bodies = [link["kwargs"]["body"] for link in links if link.get("subtask_type") == "chord"]
+    members = [(embed, request.id, request.group)] if embed.get("chord") else []
+    options = (link["options"] for link in (*links, *bodies) if link)
+    members += [(one, one.get("task_id"), one.get("group_id")) for one in options if one.get("chord")]
+    if not (members and job.errors and _stored_state(request) == states.FAILURE):
+        return
+    error, is_opaque = _last_error(job)[0], "body" in payloads.envelope(job.payload)
+    if error.endswith((".ContentDisallowed", ".DecodeError")) or (is_opaque and error.endswith(".NotRegistered")):
+        return  # `report_ends` could not read the canvas, so nothing was counted.
+    for member, id, group in members:
+        is_counted = backend.get_task_meta(id, cache=False)["status"] == states.FAILURE
+        if is_counted and not _uncount(backend, group, {id, request.id}):
+            member["chord"] = None  # The chord has failed, or will, with the failure that the backend has kept.
 
 
 def _stored_state(request: Any) -> str | None:
@@ -316,11 +315,15 @@ def _last_error(job: Delivery | FoundJobRow) -> tuple[str, str]:
 def report_ends(id: int, terminated: bool, copied: str) -> None:  # noqa: FBT001
     """Tell the result backend, chords and errbacks about a job that ended outside the tracer. See `sql.ENDED`."""
     job: Any = operations.find(id) or SimpleNamespace(id=id, **json.loads(copied))
-    if job.state not in {"dead", "discarded"}:  # It has been redriven.
+    if job.state not in {"dead", "discarded", "succeeded"}:  # It has been redriven.
+        return
+    if job.state == "succeeded" and json.loads(copied)["state"] != job.state:  # The redriven run reports itself.
         return
     try:
-        request = _request(job)
+        request = _request(job, converted.replay_of(job))
     except Exception as error:
+        if job.state == "succeeded":
+            raise
         # The name is unknown or the body is refused. The headers and a JSON canvas are readable.
         kept, backend = payloads.envelope(job.payload), celery_app().backend
         info = {"delivery_info": kept["properties"]["delivery_info"], "reply_to": kept["properties"].get("reply_to")}
@@ -331,6 +334,9 @@ def report_ends(id: int, terminated: bool, copied: str) -> None:  # noqa: FBT001
             backend.mark_as_revoked(context.id, "revoked", request=context)
         return
     task, (path, line) = request.task, _last_error(job)
+    if isinstance(task, converted.Replay) and job.state != "discarded":
+        _replay(request, job)
+        return
     if _stored_state(request) in {states.SUCCESS, states.FAILURE}:
         return
     if job.state == "discarded":
@@ -349,8 +355,32 @@ def report_ends(id: int, terminated: bool, copied: str) -> None:  # noqa: FBT001
                 request.on_failure(ExceptionInfo())
 
 
+def _replay(request: Any, job: FoundJobRow) -> None:
+    """Have the tracer store the end of a converted task's job, and continue its canvas."""
+    report, state = current_job.get(), states.SUCCESS if job.state == "succeeded" else states.FAILURE
+    may_repeat = state == states.FAILURE or (
+        report and report.delivery > 1
+    )  # after a redrive, or an interrupted report
+    if may_repeat and _stored_state(request) == state:
+        return
+    if job.state == "succeeded":
+        _rejoin_chord(request, job)
+    tracer = trace.build_tracer(job.task, request.task, app=request.app, hostname=request.hostname)
+
+    def join_batch(sent: NewJob, headers: dict[str, Any]) -> bool:
+        sent.batch = report.batch if report else None
+        return False
+
+    sending.intercept.set(join_batch)
+    try:
+        with transaction.atomic(using=database()):
+            tracer(request.id, (), {}, {**request.request_dict, **request.body[2], "is_eager": False})
+    finally:
+        sending.intercept.set(None)
+
+
 def _load(name: str) -> Runnable:
-    return RunnableTask(report_ends) if name == REPORT_ENDS else RunnableCeleryTask(name)
+    return RunnableTask(report_ends) if name == REPORT_ENDS else converted.runnable_of(name) or RunnableCeleryTask(name)
 
 
 LOADERS: Final = {FEATURE: _load}

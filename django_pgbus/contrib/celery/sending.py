@@ -4,19 +4,21 @@ from __future__ import annotations
 
 import asyncio
 import re
+import sys
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
 from contextvars import ContextVar, copy_context
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import timedelta
 from functools import cache
 from typing import Any, Final
 
-from celery import current_app, signals
+from celery import current_app, current_task, signals
+from celery.app.task import Context
 from celery.app.utils import find_app
+from celery.backends.base import DisabledBackend
 from celery.utils.saferepr import saferepr
-from celery.utils.time import maybe_make_aware
 from django.db import connections, transaction
 
 from django_pgbus.batches import finish
@@ -27,12 +29,14 @@ from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.jobs import create
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.document import Document, options_in
-from django_pgbus.jobs.outcomes import AdmissionResult, NewJob
+from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, NewJob
 from django_pgbus.postgres.keys import key_problem, shown, stored
 from django_pgbus.queues.message import current_job
 from django_pgbus.queues.requirements import UNBOUND_RULES
-from django_pgbus.tasks import middleware, tracing
+from django_pgbus.tasks import middleware, rules, tracing
+from django_pgbus.tasks.payload import decode
 from django_pgbus.tasks.policy import checked_queue
+from django_pgbus.tasks.task import PgbusTask
 
 REQUIRED: Final = Constraints(requires=frozenset({FEATURE}))
 SENT: Final = create.ENQUEUE._replace(signal="never")  # Celery sends its own signals.
@@ -52,7 +56,7 @@ def _constraints(name: str) -> Constraints:
     """Return a job's rate limit. If this process has not imported the task, the worker binds the task's rules."""
     app = (path := get_settings().CELERY_APP) and _find_app(path)
     task = app.tasks.get(name) if app and app.finalized else None
-    if task is None or task.__module__.startswith("django_pgbus."):  # Or it is a worker's wrapper of a native task.
+    if task is None:
         return Constraints(requires=REQUIRED.requires | {UNBOUND_RULES})
     rate = rate_of(task)
     return replace(REQUIRED, rules=(rate.bind(stored(name), shown(name)),)) if rate else REQUIRED
@@ -68,8 +72,11 @@ def send(queue: str, message: dict[str, Any], priority: int) -> None:
             raise InvalidPayload(
                 f"A Celery message's {name!r} must have 1 to {MAX_NAME_CHARACTERS} storable characters, got {text[:50]!r}."
             )
-    task, queue, eta, expires = headers["task"], queue_name(queue), _time(headers, "eta"), _time(headers, "expires")
+    task, queue = headers["task"], queue_name(queue)
+    eta, expires = payloads.time_in(headers, "eta"), payloads.time_in(headers, "expires")
     options: dict[str, Any] = {"sensitive": ["*"]} if _hides_arguments(headers) else {}
+    if (native := _native_task(task)) and native.sensitive:
+        headers.update(payloads.HIDDEN_REPRS)
     if expires:  # The job's `expires` counts from `due_at`, so a retry keeps the deadline.
         options |= {"due_at": expires.timestamp(), "expires": 1e-6}
     context = middleware.capture() if get_settings().MIDDLEWARE else ""
@@ -80,14 +87,47 @@ def send(queue: str, message: dict[str, Any], priority: int) -> None:
         job = NewJob(
             task=task, payload=payload, queue=queue, priority=priority, due=due, constraints=_constraints(task)
         )
+        if native and native.rules and UNBOUND_RULES in job.constraints.requires:
+            job.constraints = _native_constraints(native, job, headers)
         if (take := intercept.get()) is None or not take(job, headers):
-            blocking(store, job, str(headers["id"]))
+            blocking(_store_or_refuse, job, str(headers["id"]))
             waiting.remember(str(headers["id"]))
         about.id = str(job.id or "")
 
 
-def _time(headers: dict[str, Any], name: str) -> datetime | None:
-    return maybe_make_aware(datetime.fromisoformat(headers[name])) if headers.get(name) else None
+def _native_task(name: str) -> Any:
+    """Return the converted task at this path, if this process has imported it."""
+    module, _, attribute = name.rpartition(".")
+    found = getattr(sys.modules.get(module), attribute, None)
+    return found if issubclass(type(found), PgbusTask) else None  # isinstance() would evaluate Celery's proxy.
+
+
+def _native_constraints(native: Any, job: NewJob, headers: dict[str, Any]) -> Constraints:
+    """Return a converted task's rules. In a canvas they only make the job wait, as in a native chain."""
+    kept = payloads.envelope(job.payload)
+    if "body" in kept:  # Only a worker may decode the arguments.
+        return job.constraints
+    parent = current_task.request if current_task else Context()
+    follows = (
+        parent.chain
+        or parent.chord
+        or parent.callbacks
+        or parent.errbacks
+        or parent.get("task") == "celery.chord_unlock"
+    )
+    in_canvas = follows or any(kept["embed"].values()) or headers.get("group") or headers.get("replaced_task_nesting")
+    bind = create.link_constraints if in_canvas else rules.bind
+    return replace(bind(native, *decode(job.payload)), requires=REQUIRED.requires)
+
+
+def _store_or_refuse(job: NewJob, task_id: str) -> None:
+    """Store a job. If a converted task's rule refuses it, raise the rule's error or mark the dropped id as revoked."""
+    if not isinstance(outcome := store(job, task_id), Enqueued) and job.result is None:  # or it went with its batch
+        if outcome.raises:
+            raise outcome.error(job.task)
+        outcome.report(job.task)
+        if not isinstance(backend := current_app.backend, DisabledBackend) and backend.get_state(task_id) == "PENDING":
+            backend.mark_as_revoked(task_id, str(outcome.error(job.task)))
 
 
 def store(job: NewJob, task_id: str, source: create.Source = SENT) -> AdmissionResult:

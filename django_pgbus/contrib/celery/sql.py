@@ -57,13 +57,14 @@ ENDED = Statement(
     SELECT queue, CASE WHEN task = '{REPORT_ENDS}' THEN payload -> 'args' ELSE json_build_array(
         id, id = ANY (%(interrupted)s::bigint[]), json_build_object(
             'task', task, 'state', state, 'note', note, 'delivery', delivery,
-            'payload', payload::text, 'errors', errors::text
+            'payload', payload::text, 'errors', errors::text, 'result', result
         )::text
     ) END::text
     FROM (
-        SELECT id, queue, task, constraints, delivery, payload, errors, 'discarded' AS state, note FROM pgbus_archive
+        SELECT id, queue, task, constraints, delivery, payload, errors, outcome AS state, note, result::text
+        FROM pgbus_archive
         UNION ALL
-        SELECT id, queue, task, constraints, delivery, payload, errors, 'dead', '' FROM pgbus_dead_letters
+        SELECT id, queue, task, constraints, delivery, payload, errors, 'dead', '', NULL FROM pgbus_dead_letters
     ) AS job
     WHERE id = ANY (%(ids)s::bigint[]) AND ({_HAS_MESSAGE} OR task = '{REPORT_ENDS}' AND state = 'discarded')
     ORDER BY queue, id

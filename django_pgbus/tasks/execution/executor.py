@@ -27,7 +27,7 @@ from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTimeout, WorkerLost
 from django_pgbus.jobs import constraints, create, end, hooks
-from django_pgbus.jobs.document import NO_OPTIONS, PLAIN_PREFIX, for_error_entry, has_chain, options_in
+from django_pgbus.jobs.document import PLAIN_PREFIX, for_error_entry, has_chain, options_in
 from django_pgbus.jobs.outcomes import Cancelled, DeadLettered, Success
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
@@ -173,7 +173,6 @@ class Executor:
 
     def prepare(self, delivery: Delivery) -> JobRun | Outcome:
         """Load the job's function and decode its arguments. Return a `JobRun`, or the outcome if the job cannot run."""
-        options = NO_OPTIONS if delivery.payload.startswith(PLAIN_PREFIX) else options_in(delivery.payload)
         try:
             runnable = load(delivery)
         except BaseException as error:
@@ -201,7 +200,7 @@ class Executor:
                 wrapping.attach(call, runnable)
         except BaseException as error:
             return self._failed_before_call(run, error)
-        if options is not NO_OPTIONS and outcomes.expires_within(call, 0.0):
+        if not delivery.payload.startswith(PLAIN_PREFIX) and outcomes.expires_within(call, 0.0):
             return outcomes.expire(type(self), call)
         delivery.started_at = call.began
         delivery.started = True

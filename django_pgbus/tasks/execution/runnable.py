@@ -41,7 +41,7 @@ from django_pgbus.tasks.compat import (
     task_started,
 )
 from django_pgbus.tasks.listeners import has_effect, only_django_listens
-from django_pgbus.tasks.lookup import import_task
+from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import secrets_of, without
 from django_pgbus.tasks.policy import Policy, SensitiveSteps, policy_of
 from django_pgbus.tasks.scrubbing import Scrubber
@@ -297,7 +297,7 @@ _loaded: Final[dict[str, dict[str, Runnable]]] = defaultdict(dict)
 
 
 # For each kind of job, the function that turns a dotted path into a `Runnable`. See `load_path()` for the other kinds.
-loaders: Final[dict[str, Loader]] = {"task": lambda path: RunnableTask(import_task(path))}
+loaders: Final[dict[str, Loader]] = {"task": lambda path: RunnableTask(find_task(path))}
 
 
 def kind_of(topic: str | None) -> str:

@@ -1,0 +1,146 @@
+"""Celery messages for tasks that have been converted to `@task`, and native jobs whose conversion was undone."""
+
+from __future__ import annotations
+
+import pytest
+from celery import chord
+from django.db import transaction
+
+from django_pgbus import Batch, current_job, ensures_uniqueness, task
+from django_pgbus.exceptions import JobNotUnique, TaskTimeout
+from django_pgbus.jobs import create, operations
+from django_pgbus.models import Archived
+from tests.celery import run_tasks as tasks
+from tests.celery.app import app
+from tests.celery.tasks import add
+from tests.celery.test_running import job_of, run_all, seen  # noqa: F401
+from tests.celery.test_workers import ended
+from tests.processes.harness import execute
+
+pytestmark = pytest.mark.django_db
+
+
+@task(transactional=True)
+def pay():
+    id = int(current_job().id)
+    transaction.on_commit(lambda: tasks.seen.append(operations.find(id).state))
+    return 1
+
+
+@task(max_attempts=1)
+def invert(x):
+    return 1 / x
+
+
+@task(expires=60, max_attempts=1)
+def perishable():
+    tasks.seen.append("ran")
+    if len(tasks.seen) == 1:
+        raise ValueError
+
+
+@ensures_uniqueness(on_conflict="reject")
+@task
+def unique():
+    tasks.seen.append("ran")
+
+
+@ensures_uniqueness(on_conflict="discard")
+@task
+def droppable():
+    tasks.seen.append("ran")
+
+
+def signature(native, *args):
+    return app.signature(getattr(native, "module_path", native.name), args, immutable=True)
+
+
+@pytest.mark.django_db(transaction=True)
+def test_a_transactional_job_ends_in_the_transaction_of_its_writes():
+    result = (signature(pay) | add.s(1)).delay()
+    run_all()
+    assert (tasks.seen, result.result) == (["succeeded"], 2)
+
+
+def test_results_reach_a_chord_and_errors_an_errback():
+    total = chord([signature(invert, 1), signature(invert, 2)])(tasks.total.s())
+    failed = signature(invert, 0).apply_async(link_error=tasks.errback.s())
+    run_all()
+    assert (total.result, type(failed.result), tasks.seen) == (1.5, ZeroDivisionError, ["ZeroDivisionError"])
+
+
+@task
+def finished(*args, **kwargs):
+    tasks.seen.append("finished")
+
+
+def test_a_batch_waits_for_the_rest_of_the_chain():
+    with Batch(on_success=finished):
+        (signature(invert, 1) | signature(unique).set(countdown=60)).delay()
+    run_all()
+    assert tasks.seen == ["ran", "finished"]
+
+
+def test_a_success_that_nothing_reads_is_not_reported():
+    app.send_task(invert.module_path, [1], ignore_result=True)
+    run_all()
+    assert [job.task for job in Archived.objects.all()] == [invert.module_path]
+
+
+def test_a_revoked_link_does_not_run():
+    result = (add.s(1, 1) | signature(unique)).delay()
+    result.revoke()
+    run_all()
+    assert (tasks.seen, job_of(result).state) == ([], "discarded")
+
+
+def test_the_job_expires():
+    result = signature(perishable).delay()
+    execute("UPDATE pgbus_messages SET enqueued_at = enqueued_at - interval '1 hour'")
+    run_all()
+    assert (tasks.seen, result.state) == ([], "REVOKED")
+
+
+def test_a_redriven_job_does_not_expire_and_replaces_its_failure():
+    result = signature(perishable).delay()
+    run_all()
+    create.redrive([job_of(result).id])
+    execute("UPDATE pgbus_messages SET enqueued_at = enqueued_at - interval '1 hour'")
+    run_all()
+    assert result.state == "SUCCESS"
+
+
+def test_a_duplicate_is_refused_or_dropped():
+    signature(unique).delay()
+    with pytest.raises(JobNotUnique):
+        signature(unique).delay()
+    results = [signature(droppable).delay() for _ in range(2)]
+    run_all()
+    assert (tasks.seen, [result.state for result in results]) == (["ran", "ran"], ["SUCCESS", "REVOKED"])
+
+
+def test_a_duplicate_in_a_canvas_waits():
+    signature(unique).delay()
+    result = (signature(unique) | signature(unique)).delay()
+    run_all()
+    assert (len(tasks.seen), result.state) == (3, "SUCCESS")
+
+
+@pytest.mark.processes
+@pytest.mark.django_db(transaction=True)
+def test_a_worker_reports_limited_jobs_and_enforces_the_hard_limit(celery_worker):
+    celery_worker("--threads=2", hard_margin=0.2, logs_drain=True)
+    assert ended(chord(signature(tasks.converted_with_limit) for _ in range(6))(signature(add, 1, 1))) == 2
+    assert isinstance(ended(signature(tasks.converted_blocks).apply_async(time_limit=0.2)), TaskTimeout)
+
+
+@app.task(name="custom-name", bind=True)
+def renamed(self, x):
+    return x
+
+
+@pytest.mark.parametrize(("path", "expected"), [(tasks.total.name, 3), (f"{__name__}.renamed", [1, 2])])
+def test_a_native_job_runs_after_its_conversion_is_undone(path, expected):
+    invert.enqueue([1, 2])
+    execute("UPDATE pgbus_messages SET task = %s", path)
+    assert [result.return_value for result in run_all()] == [expected]
