@@ -181,7 +181,8 @@ class Run:
         request.on_accepted(os.getpid(), began)
         context = {**request.request_dict, **request.body[2], "is_eager": False}
         try:
-            value, info, runtime, text = _tracer(task)(request.id, request.args, request.kwargs, context)
+            tracer = _tracer(task, trace.logger.getEffectiveLevel())  # A tracer keeps the level that it was built with.
+            value, info, runtime, text = tracer(request.id, request.args, request.kwargs, context)
         except Reject as error:  # from a hook such as on_success()
             value, info, runtime = ExceptionInfo(), trace.TraceInfo(states.REJECTED, error), None
         except Exception as error:  # The tracer could not store the end, so `report_ends` has to.
@@ -244,7 +245,7 @@ def _uncount(backend: Any, group: str, ids: set[str]) -> bool:
 
 
 @cache
-def _tracer(task: Any) -> Any:
+def _tracer(task: Any, log_level: int) -> Any:
     """Build a task's tracer. It reconnects after the task's function, because it has yet to store and send."""
     function = task.run
 
