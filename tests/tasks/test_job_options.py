@@ -168,7 +168,7 @@ def test_using_validates_its_options(options):
         plain.using(**options)
 
 
-@fails_if(without_code("options is not NO_OPTIONS and outcomes.expires_within(call, 0.0)", "False"))
+@fails_if(without_code("not delivery.payload.startswith(PLAIN_PREFIX) and outcomes.expires_within(call, 0.0)", "False"))
 def test_an_expired_job_does_not_run_and_frees_its_key_and_slot():
     result = guarded.enqueue("")
     age(61)
