@@ -16,8 +16,13 @@ from tests.celery.test_running import listen, run_all, seen  # noqa: F401
 pytestmark = pytest.mark.django_db
 
 
+@add.app.task
+def logged(x, y):
+    """Only one test runs this, because Celery reads the log level when a task first runs."""
+
+
 def test_log_records_carry_their_data_for_custom_handlers(caplog):
-    result = add.apply_async((1, 2), argsrepr="(hidden)")
+    result = logged.apply_async((1, 2), argsrepr="(hidden)")
     with caplog.at_level(logging.INFO, "celery"):
         run_enqueued()
     records = [record for record in caplog.records if record.name.startswith("celery.")]

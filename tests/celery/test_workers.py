@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
+import time
 
 import pytest
 from celery import chord
@@ -13,10 +14,14 @@ from celery.exceptions import TimeLimitExceeded, WorkerLostError
 from django_pgbus import cancel
 from django_pgbus.jobs import create, operations
 from django_pgbus.worker.supervisor.supervisor import SHUTDOWN_MARGIN_SECONDS
+from tests.celery import control_tasks
 from tests.celery import run_tasks as tasks
+from tests.celery.conftest import PGBUS
 from tests.celery.tasks import add
 from tests.celery.test_running import job_of
-from tests.processes.harness import DRAINING, alive, runs, until
+from tests.processes.conftest import runworker_there, server  # noqa: F401
+from tests.processes.harness import DRAINING, alive, runs, until, value
+from tests.settings import CELERY_APPS, WORKER_APPS
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True)]
 
@@ -78,6 +83,20 @@ def test_a_task_that_is_not_acknowledged_on_timeout_runs_again(celery_worker):
     until(lambda: job_of(result).errors)
     operations.run_now([job_of(result).id])
     assert ended(result) == "again"
+
+
+@pytest.mark.slow
+def test_a_task_survives_a_database_restart_that_outlasts_its_lease(server, runworker_there, tmp_path):  # noqa: F811
+    apps = {"INSTALLED_APPS": [*WORKER_APPS, *CELERY_APPS]}
+    runworker_there(pgbus=PGBUS | {"VISIBILITY_TIMEOUT": 3}, settings=apps)
+    result = control_tasks.hold.delay(str(file := tmp_path / "running"))
+    until(file.exists)
+    server.stop()
+    time.sleep(5)  # the length of the outage
+    server.start()
+    until(lambda: value("SELECT bool_or(leased_until > now()) FROM pgbus_messages"))
+    file.unlink()
+    assert ended(result) == "done"
 
 
 @pytest.mark.parametrize("supervisor_too", [False, pytest.param(True, marks=pytest.mark.slow)])
