@@ -43,6 +43,12 @@ if TYPE_CHECKING:
     )
     from django_pgbus.limits.concurrency.policy import Limit
     from django_pgbus.limits.debounce.policy import Debounce
+    from django_pgbus.limits.overrides.operations import (
+        aset_concurrency_limit,
+        aset_rate_limit,
+        set_concurrency_limit,
+        set_rate_limit,
+    )
     from django_pgbus.limits.rate.policy import Rate
     from django_pgbus.limits.rules import debounce, ensures_uniqueness, limits_concurrency, limits_rate
     from django_pgbus.limits.uniqueness.policy import Unique
@@ -137,6 +143,8 @@ __all__ = [
     "aresume_schedule",
     "arun_schedule",
     "aschedule",
+    "aset_concurrency_limit",
+    "aset_rate_limit",
     "aunschedule",
     "await_for_result",
     "cancel",
@@ -163,6 +171,8 @@ __all__ = [
     "resume_schedule",
     "run_schedule",
     "schedule",
+    "set_concurrency_limit",
+    "set_rate_limit",
     "subscribe",
     "task",
     "unschedule",
@@ -220,6 +230,10 @@ _MODULE_BY_NAME = {
     "limits_concurrency": "limits.rules",
     "limits_rate": "limits.rules",
     "Rate": "limits.rate.policy",
+    "aset_concurrency_limit": "limits.overrides.operations",
+    "aset_rate_limit": "limits.overrides.operations",
+    "set_concurrency_limit": "limits.overrides.operations",
+    "set_rate_limit": "limits.overrides.operations",
     "InvalidPayload": "exceptions",
     "InvalidQueue": "exceptions",
     "PgbusBackend": "tasks.backend",

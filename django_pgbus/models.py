@@ -6,6 +6,7 @@ from django_pgbus.brokers.models import InboxState, ReceivedMessage
 from django_pgbus.events.models import EventCount, ProcessedEvent, Subscription
 from django_pgbus.insights.models import RunCount
 from django_pgbus.limits.concurrency.models import Semaphore, Slot
+from django_pgbus.limits.overrides.models import LimitOverride
 from django_pgbus.limits.rate.models import RateLimit
 from django_pgbus.limits.uniqueness.models import UniquenessKey
 from django_pgbus.progress.models import StoredProgress
@@ -47,6 +48,7 @@ __all__ = [
     "InboxState",
     "KeyLease",
     "Level",
+    "LimitOverride",
     "Message",
     "ProcessedEvent",
     "QueueState",

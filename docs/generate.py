@@ -736,6 +736,12 @@ COLUMNS = {
         "skips": "The most recent skipped slots.",
         "error": "The traceback, while the schedule cannot be fired.",
     },
+    "pgbus_limit_overrides": {
+        "kind": "`semaphore` for a concurrency key, or `rate`.",
+        "name": "The original key, if `key` is a hash.",
+        "value": "The limit. 0 pauses the key.",
+        "period": "`per` of a rate limit, in seconds.",
+    },
     "pgbus_rate_limits": {
         "name": "The original key, if `key` is a hash.",
         "starts": "`to` of the limit that was last applied.",

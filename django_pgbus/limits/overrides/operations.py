@@ -1,0 +1,76 @@
+"""Set and remove the overrides of concurrency and rate limits."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+from asgiref.sync import sync_to_async
+
+from django_pgbus.exceptions import InvalidKey
+from django_pgbus.jobs import parked
+from django_pgbus.limits.concurrency.policy import MAX_LIMIT, BoundLimit
+from django_pgbus.limits.overrides import sql
+from django_pgbus.limits.rate.policy import MAX_TO, BoundRate, Rate
+from django_pgbus.postgres.keys import key_problem, shown, stored
+from django_pgbus.reprs import short_repr
+
+
+def set_concurrency_limit(key: str, to: int | None) -> None:
+    """
+    Replace the declared limit of one concurrency key, in the caller's transaction. Running jobs are not interrupted.
+
+    `to=0` pauses the key, and `to=None` restores the declared limit. Raise InvalidKey or ValueError for invalid arguments.
+
+    Locks: limit_overrides.
+    """
+    _validate(key, to, MAX_LIMIT)
+    _store(BoundLimit.waits_for, key, to, None)
+
+
+def set_rate_limit(key: str, to: int | None, *, per: float | timedelta | None = None) -> None:
+    """
+    Replace the declared limit of one rate key with `to` starts in each period `per`, in the caller's transaction.
+
+    `to=0` pauses the key, and `to=None` restores the declared limit. Neither needs `per`. Raise InvalidKey or ValueError for
+    invalid arguments.
+
+    Locks: limit_overrides.
+    """
+    _validate(key, to, MAX_TO)
+    if to and per is None:
+        raise ValueError("per is required: give the period in seconds or as a timedelta, as in per=60.")
+    rate = None if per is None else Rate(to=to or 1, per=per)
+    if rate and (problem := rate.problem()):
+        raise ValueError(f"{problem}.")
+    _store(BoundRate.waits_for, key, to, rate.seconds if rate and to else None)
+
+
+async def aset_concurrency_limit(key: str, to: int | None) -> None:
+    """Asynchronous version of `set_concurrency_limit()`."""
+    await sync_to_async(set_concurrency_limit)(key, to)
+
+
+async def aset_rate_limit(key: str, to: int | None, *, per: float | timedelta | None = None) -> None:
+    """Asynchronous version of `set_rate_limit()`."""
+    await sync_to_async(set_rate_limit)(key, to, per=per)
+
+
+def _validate(key: object, to: object, most: int) -> None:
+    if problem := key_problem(key):
+        raise InvalidKey(
+            f"The key {problem}. Pass the string that the task's key function returns, or the task's path."
+        )
+    if to is not None and (isinstance(to, bool) or not isinstance(to, int) or not 0 <= to <= most):
+        raise ValueError(
+            f"to must be an integer from 1 to {most:,}, 0 to pause the key, or None to restore the declared limit, "
+            f"got {short_repr(to)}."
+        )
+
+
+def _store(kind: str, key: str, to: int | None, period: float | None) -> None:
+    if to is None:
+        sql.REMOVE.tuples(kind=kind, key=stored(key))
+    else:
+        sql.SET.tuples(kind=kind, key=stored(key), name=shown(key), value=to, period=period)
+    if to != 0:
+        parked.promote_after_commit([(kind, stored(key))])

@@ -1,0 +1,45 @@
+"""The SQL statements that change overrides, and the fragments with which other statements read them."""
+
+from django_pgbus.postgres import Statement
+
+
+def override(kind: str, key: str, value: str = "value") -> str:
+    """Return a subquery for `value` in the override of the key that the expression `key` names. It is NULL without one."""
+    return f"(SELECT {value} FROM pgbus_limit_overrides AS override WHERE override.kind = '{kind}' AND override.key = {key})"
+
+
+def slots_allowed(key: str, declared: str, highest: str) -> str:
+    """Return the number of slots that a key may have, as `BoundLimit.allowed()` does."""
+    return f"coalesce({override('semaphore', key, f'least(value, {highest})')}, {declared})"
+
+
+# The notification is part of the transaction, so that workers get it even if the caller dies just after its commit.
+_NOTIFY = "pg_notify('pgbus', json_build_array('limit', %(kind)s::text, %(key)s::text)::text)"
+
+# The name is copied from the key's row, where an enqueue has masked the secrets in it.
+SET = Statement(
+    sql=f"""
+    INSERT INTO pgbus_limit_overrides AS override (kind, key, name, value, period)
+    SELECT %(kind)s::text, %(key)s::text, coalesce(max(known.name), %(name)s::text), %(value)s::int, %(period)s::float8
+    FROM (
+        SELECT name FROM pgbus_semaphores WHERE key = %(key)s::text
+        UNION ALL
+        SELECT name FROM pgbus_rate_limits WHERE key = %(key)s::text
+        UNION ALL
+        SELECT name FROM pgbus_limit_overrides WHERE kind = %(kind)s::text AND key = %(key)s::text
+    ) AS known
+    WHERE known.name NOT IN ('', %(name)s::text)
+    ON CONFLICT (kind, key) DO UPDATE
+    SET name = coalesce(nullif(excluded.name, ''), override.name),
+        value = excluded.value,
+        period = excluded.period,
+        changed_at = excluded.changed_at
+    RETURNING {_NOTIFY}
+    """,
+    locks=("limit_overrides",),
+)
+
+REMOVE = Statement(
+    sql=f"DELETE FROM pgbus_limit_overrides WHERE kind = %(kind)s::text AND key = %(key)s::text RETURNING {_NOTIFY}",
+    locks=("limit_overrides",),
+)
