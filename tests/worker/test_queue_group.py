@@ -41,7 +41,7 @@ class Clock:
 
 class Delivery:
     task = "nowhere.at_all"
-    topic = None
+    topic = constraints = None
 
 
 @pytest.fixture

@@ -144,7 +144,8 @@ def test_the_number_of_statements_does_not_depend_on_the_number_of_children():
 
 
 def test_every_option_of_using_separates_the_children():
-    assert set(inspect.signature(echo.using).parameters) <= set(gathering.USING_OPTIONS)
+    parameters = inspect.signature(echo.using).parameters.values()
+    assert {one.name for one in parameters if one.kind is not one.VAR_KEYWORD} <= set(gathering.USING_OPTIONS)
     job = start([echo, echo.using(priority=5), echo])
     assert [operations.find(id).priority for id in children_of(job)] == [0, 5, 0]
 
