@@ -22,6 +22,7 @@ System checks. docs/generate.py takes the titles in the reference from this list
     E019  a relay sends a stream back to itself
     E020  the Celery app cannot be loaded
     E021  Celery's result backend is rpc://
+    E030  ordered and unordered tasks share a concurrency key
     E040  workers cannot fire an entry of Celery's `beat_schedule`
     E041  CELERY_BEAT is combined with another beat scheduler
     W001  Channels overrides `runworker`

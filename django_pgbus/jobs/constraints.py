@@ -55,6 +55,7 @@ class Bound:
     texts: ClassVar[Texts]
     waits_for: ClassVar[str]  # the `waits_for` value of a job that this rule has parked
     is_exclusive: ClassVar[bool] = False  # whether the key is one that only one job or batch can hold
+    requires: ClassVar[frozenset[str]] = frozenset()  # the features that a worker needs to enforce the rule
 
     key: str
     name: str
@@ -125,8 +126,8 @@ class Constraints:
         }
         if self.idempotent:
             members["idempotent"] = True
-        if self.requires:
-            return json.dumps([sorted(self.requires), members])
+        if requires := self.requires.union(*(rule.requires for rule in self.rules)):
+            return json.dumps([sorted(requires), members])
         return json.dumps(members) if members else None
 
 

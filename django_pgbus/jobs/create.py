@@ -99,8 +99,8 @@ def create(jobs: Sequence[NewJob], source: Source) -> list[AdmissionResult]:
     """
     Store jobs in the caller's transaction, and return what became of each. Their rules accept or refuse them one by one.
 
-    Either each job has an id, or all share their task, queue, priority, backend and due time. If another open
-    transaction has taken one of their keys, this waits for that transaction.
+    Either each job has an id or is ordered, or all share their task, queue, priority, backend and due time. If another
+    open transaction has taken one of their keys, this waits for that transaction.
 
     Locks: delayed (for merged calls), semaphores (under `discard` and `raise`).
     """
@@ -325,7 +325,7 @@ def redrive(ids: Iterable[int], *, bulk: bool | None = None) -> Redriven:
     A bulk redrive skips the children of a workflow that has ended or moved on. By default, every call is one unless `ids`
     is a list, tuple or set of one id. A queryset therefore is, however many rows it has.
 
-    Locks: dead_letters, semaphores (under `discard` and `raise`).
+    Locks: dead_letters, semaphores (under `discard` and `raise`), semaphore_slots.
     """
     wanted = sorted(set(ids))
     if bulk is None:

@@ -139,12 +139,14 @@ def cancel_queued(ids: Iterable[int]) -> list[int]:
 
 
 def discard_dead(ids: Iterable[int]) -> list[int]:
-    """Archive dead letters as discarded, and return the ids of those that existed. Locks: dead_letters."""
+    """Archive dead letters as discarded, and return the ids of those that existed. Locks: dead_letters, semaphore_slots."""
     wanted = sorted(set(ids))
 
     def transition() -> list[int]:
         rows = sql.DISCARD_DEAD.rows(ids=wanted)
-        # A dead letter has already released what it held, and its batch has counted it.
+        if halting := [EndedJob(row.id, "discarded", constrained=True) for row in rows if row.holds_slot]:
+            hooks.before_cancel_parked(halting)
+        # A dead letter has already released everything else, and its batch has counted it.
         end(
             EndedJob(row.id, "discarded", is_parent=row.is_parent, has_compensations=row.has_compensations)
             for row in rows

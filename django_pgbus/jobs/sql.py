@@ -6,6 +6,7 @@ from django_pgbus.queues.fragments import (
     HAS_COMPENSATIONS,
     JOB,
     SERVER_IDENTITY,
+    is_ordered,
     job,
     lease_expired,
     same_claim,
@@ -71,8 +72,8 @@ PROMOTE = Statement(
         WHERE blocked.id = ANY (%(ids)s::bigint[])
         RETURNING {job("blocked")}, blocked.suspect, blocked.key, array_position(%(ids)s::bigint[], blocked.id) AS nth
     ), slot AS (
-        INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration)
-        SELECT id, key, (%(ordinals)s::int[])[nth], (%(durations)s::float8[])[nth]
+        INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration, ordered)
+        SELECT id, key, (%(ordinals)s::int[])[nth], (%(durations)s::float8[])[nth], {is_ordered("constraints")} IS TRUE
         FROM gone
         WHERE (%(ordinals)s::int[])[nth] IS NOT NULL
         ON CONFLICT DO NOTHING -- above READ COMMITTED, a conflict then raises a serialization failure (40001)

@@ -49,13 +49,16 @@ def admit(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
     statement, however many there are. With several statements, two callers could take the same keys in opposite order
     and deadlock.
 
-    Locks: semaphores (under `discard` and `raise`; otherwise skipping, and only outside a transaction).
+    Locks: semaphores (under `discard` and `raise`; otherwise skipping, and only outside a transaction),
+    semaphore_slots (for a redrive).
     """
     candidates = [Candidate(job) for job in jobs]
     if len(candidates) == 1 and (enqueued := _admit_single(candidates[0])):
         return [enqueued]
     admission = Admission(candidates)
     outcomes = admission.decide()
+    # A dead letter that has halted its key still has the slot. Its id now puts it first among the parked jobs.
+    slots.free([one.outcome.id for one in candidates if one.was_ordered_letter and isinstance(one.outcome, Enqueued)])
     parked.promote_after_commit(admission.awaited)
     return outcomes
 
@@ -70,6 +73,11 @@ class Candidate:
         self.rate = job.constraints.get(BoundRate)
         self.ordinal: int | None = None  # number of the slot reserved for the job
         self.outcome: AdmissionResult | None = None
+
+    @property
+    def was_ordered_letter(self) -> bool:
+        """Return whether this is the redrive of an ordered job."""
+        return self.job.enqueued_at is not None and self.limit is not None and self.limit.ordered
 
     @property
     def needs_slot(self) -> BoundLimit | None:
@@ -284,7 +292,13 @@ def _take_free_slot(statement: Statement, limit: BoundLimit, **params: Any) -> A
     """Run a statement that gives a job a free slot, and return the job's row, or None. Call this outside a transaction."""
     try:
         return statement.row(
-            **params, key=limit.key, name=limit.name, to=limit.to, duration=limit.duration, lock_timeout=LOCK_TIMEOUT
+            **params,
+            key=limit.key,
+            name=limit.name,
+            to=limit.to,
+            duration=limit.duration,
+            ordered=limit.ordered,
+            lock_timeout=LOCK_TIMEOUT,
         )
     except OperationalError as error:
         if is_conflict(error):

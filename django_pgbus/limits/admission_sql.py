@@ -167,8 +167,8 @@ SEND_PARKED = Statement(sql=f"{_PARK_NEW} RETURNING {_PARKED_ROW}")
 SEND_WITH_SLOT = Statement(
     sql=f"""
     WITH {_free_slot(f"NOT EXISTS (SELECT FROM {_DUE_JOBS_OF_KEY})")}, slot AS (
-        INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration)
-        SELECT nextval('pgbus_task_id'), %(key)s::text, ordinal, %(duration)s::float8
+        INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration, ordered)
+        SELECT nextval('pgbus_task_id'), %(key)s::text, ordinal, %(duration)s::float8, %(ordered)s::boolean
         FROM free
         ON CONFLICT DO NOTHING
         RETURNING message_id
@@ -201,8 +201,8 @@ PROMOTE_NEW = Statement(
           AND EXISTS (SELECT FROM free)
         FOR UPDATE OF blocked SKIP LOCKED
     ), slot AS (
-        INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration)
-        SELECT id, %(key)s::text, (SELECT ordinal FROM free), %(duration)s::float8
+        INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration, ordered)
+        SELECT id, %(key)s::text, (SELECT ordinal FROM free), %(duration)s::float8, %(ordered)s::boolean
         FROM mine
         ON CONFLICT DO NOTHING
         RETURNING message_id

@@ -48,6 +48,37 @@ def check_limits() -> Iterator[CheckMessage]:
             )
 
 
+def check_order() -> Iterator[CheckMessage]:
+    """Yield an error for each key that ordered and unordered tasks share: a constant, or text of the same pattern."""
+    by_key: dict[str, dict[bool, list[str]]] = {}
+    for path, limit in sorted(limits.items()):
+        if (key := _constant_key(path, limit) or _key_pattern(limit)) is not None:
+            by_key.setdefault(key, {}).setdefault(limit.ordered, []).append(path)
+    for key, paths in by_key.items():
+        if len(paths) > 1:
+            yield Error(
+                f"The concurrency key {key!r} is shared by ordered tasks ({first_few(paths[True])}) and unordered "
+                f"tasks ({first_few(paths[False])}), whose jobs can overtake the ordered ones.",
+                hint="Declare all of these tasks with ordered=True, or give them different keys.",
+                id="pgbus.E030",
+            )
+
+
+def _key_pattern(limit: Limit) -> str | None:
+    """Return "account-{}" for a key function that only formats its arguments, as in f"account-{id}". Otherwise None."""
+    if not isinstance(limit.key, FunctionType):
+        return None
+    parts = []
+    for step in dis.get_instructions(limit.key):
+        if step.opname == "LOAD_CONST" and isinstance(step.argval, str):
+            parts.append(step.argval)
+        elif step.opname.startswith("FORMAT_"):
+            parts.append("{}")
+        elif not step.opname.startswith(("RESUME", "LOAD_FAST", "BUILD_STRING", "RETURN_VALUE")):
+            return None
+    return "".join(parts) if set(parts) - {"{}"} else None
+
+
 def check_rates() -> Iterator[CheckMessage]:
     """Yield a warning for each rate key that tasks share with different limits. Only constant keys can be checked."""
     by_key: dict[str, dict[tuple[int, float, int], str]] = {}  # the first task that declares each limit
@@ -84,4 +115,4 @@ def _constant_key(path: str, limit: Limit | Rate) -> str | None:
     return key if isinstance(key, str) else None
 
 
-CHECKS: Final = (check_limits, check_rates)
+CHECKS: Final = (check_limits, check_order, check_rates)

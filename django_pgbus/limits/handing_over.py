@@ -53,7 +53,8 @@ def limit_to_hand_over(run: Delivery) -> BoundLimit | None:
     if run.constraints is None or run.next_link is not None or run.has_compensations:
         return None
     bound = constraints.readable(run.constraints)
-    return bound.get(BoundLimit) if len(bound.rules) == 1 and not bound.requires else None
+    limit = bound.get(BoundLimit)
+    return limit if limit and len(bound.rules) == 1 and bound.requires <= limit.requires else None
 
 
 def complete(outcomes: Sequence[Success], now: float, offer: Offer) -> Completed:

@@ -25,6 +25,7 @@ def on_end(jobs: Sequence[EndedJob]) -> None:
     Release the slots and uniqueness keys of jobs, and give them to waiting jobs after the commit.
 
     A job that will run again keeps its `until_executed` key. Unless it has snoozed, it also keeps its slot, without a lease.
+    An ordered job keeps its slot even then, and as a dead letter that halts its key.
     """
     if not (jobs := [job for job in jobs if job.constrained and job.event is None]):
         return
@@ -44,9 +45,11 @@ def on_end(jobs: Sequence[EndedJob]) -> None:
 
 
 def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:
-    """Park the snoozed jobs that have a concurrency limit, to wait for a new slot once they are due."""
+    """Park the snoozed jobs that have an unordered concurrency limit, to wait for a new slot once they are due."""
     limited = [
-        (one, limit) for one in outcomes if (limit := constraints.readable(one.delivery.constraints).get(BoundLimit))
+        (one, limit)
+        for one in outcomes
+        if (limit := constraints.readable(one.delivery.constraints).get(BoundLimit)) and not limit.ordered
     ]
 
     def transition() -> list[EndedJob]:

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from datetime import timedelta
 from typing import Any, Final, TypeVar
 
-from django_pgbus.limits.concurrency.policy import DEFAULT_DURATION, BoundLimit, Limit
+from django_pgbus.limits.concurrency.policy import DEFAULT_DURATION, BoundLimit, Limit, OnDeadLetter
 from django_pgbus.limits.concurrency.policy import OnConflict as LimitOnConflict
 from django_pgbus.limits.debounce.policy import Debounce
 from django_pgbus.limits.rate.policy import BoundRate, Rate
@@ -52,17 +52,23 @@ def limits_concurrency(
     key: Key | None = None,
     duration: float | timedelta = DEFAULT_DURATION,
     on_conflict: LimitOnConflict = "block",
+    ordered: bool = False,
+    on_dead_letter: OnDeadLetter = "continue",
 ) -> Callable[[T], T]:
     """
     Allow at most `to` jobs with the same key to run at the same time, across all workers.
 
     `key` is a function that takes the task's arguments and returns a string. Without it, all jobs of the task share one
-    limit. See `Limit` for `duration` and `on_conflict`.
+    limit. See `Limit` for `duration`, `on_conflict`, `ordered` and `on_dead_letter`.
 
     A task can have only one limit. Invalid options raise InvalidTask when the task is declared.
     """
     _reject_positional(bare, "limits_concurrency(to=...)")
-    return decorator_for(Limit(to=to, key=key, duration=duration, on_conflict=on_conflict))
+    return decorator_for(
+        Limit(
+            to=to, key=key, duration=duration, on_conflict=on_conflict, ordered=ordered, on_dead_letter=on_dead_letter
+        )
+    )
 
 
 def debounce(

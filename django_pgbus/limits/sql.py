@@ -17,7 +17,7 @@ Starting the job changes the lease, so either the slot is kept or the worker not
 
 from django_pgbus.jobs.sql import FIRST_PARKED_JOBS
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import JOB, job, lease_expired, queue_paused, same_claim
+from django_pgbus.queues.fragments import JOB, is_ordered, job, lease_expired, queue_paused, same_claim
 from django_pgbus.queues.sql import ARCHIVE_SUCCEEDED, DELETE_SUCCEEDED
 
 # --- Finding the next job for a slot or a uniqueness key ------------------------------------------------------
@@ -69,9 +69,17 @@ PARKED_BEFORE = Statement(
 
 # Lock the waiting jobs that are next to get a slot of each concurrency key, and read the slot numbers in use. Run this
 # after locking the semaphores, so that the statement's snapshot includes every slot that was assigned before the lock.
+# `overtakes` is true for an ordered job behind another job, which may have been skipped because it is locked or paused.
 CANDIDATES = Statement(
     sql=f"""
-    SELECT wanted.key, held.ordinals, best.id, best.priority, best.task, best.constraints::text AS constraints
+    SELECT wanted.key, held.ordinals, best.id, best.priority, best.task, best.constraints::text AS constraints,
+           CASE WHEN {is_ordered("best.constraints")} THEN best.id <> (
+               SELECT id
+               FROM pgbus_blocked_executions
+               WHERE waits_for = 'semaphore' AND key = wanted.key AND due_at IS NULL
+               ORDER BY due_at, priority DESC, id
+               LIMIT 1
+           ) END AS overtakes
     FROM unnest(%(keys)s::text[], %(limits)s::int[]) AS wanted (key, most)
     CROSS JOIN LATERAL (
         SELECT coalesce(array_agg(slot.ordinal), '{{}}') AS ordinals
@@ -150,7 +158,7 @@ POINT_TO_SEMAPHORE = Statement(
 # changed limit is left to a promotion. The first parked jobs must all have the task and constraints of the finished job,
 # so the same limit and no other rule applies to them. That is checked before any is locked, because a concurrent promotion
 # would overtake a job that was locked and then left. Up to ten more are read than needed, as other workers may be taking
-# the first ones.
+# the first ones. An ordered key reads only its first job, and frees the slot if that job is locked or paused.
 #
 # `here` has a row if the chosen jobs are leased to the worker: they belong to its levels, where no other job is ready.
 #
@@ -159,7 +167,7 @@ POINT_TO_SEMAPHORE = Statement(
 HAND_OVER = Statement(
     sql=f"""
     WITH done AS ({DELETE_SUCCEEDED}), archived AS ({ARCHIVE_SUCCEEDED}), mine AS (
-        SELECT slot.message_id, slot.key
+        SELECT slot.message_id, slot.key, slot.ordered
         FROM pgbus_semaphore_slots AS slot
         WHERE slot.message_id = ANY (ARRAY(SELECT id FROM done))
         ORDER BY slot.message_id
@@ -168,7 +176,8 @@ HAND_OVER = Statement(
         SELECT own.ids[row_number() OVER (PARTITION BY own.nth)] AS holder, best.*,
                (%(durations)s::float8[])[own.nth] AS duration
         FROM (
-            SELECT key, array_agg(message_id) AS ids, array_position(%(keys)s::text[], key) AS nth,
+            SELECT key, array_agg(message_id) AS ids, bool_or(ordered) AS ordered,
+                   array_position(%(keys)s::text[], key) AS nth,
                    (%(limits)s::int[])[array_position(%(keys)s::text[], key)] AS most
             FROM mine
             GROUP BY key
@@ -182,7 +191,7 @@ HAND_OVER = Statement(
                 WHERE blocked.waits_for = 'semaphore'
                   AND blocked.key = own.key
                   AND blocked.due_at IS NULL
-                  AND NOT {queue_paused("blocked.queue")}
+                  AND (own.ordered OR NOT {queue_paused("blocked.queue")})
                 ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
                 LIMIT least(own.most, cardinality(own.ids) + 10)
             ) AS head
@@ -195,6 +204,7 @@ HAND_OVER = Statement(
             SELECT blocked.id, blocked.queue, blocked.priority, blocked.suspect
             FROM pgbus_blocked_executions AS blocked
             WHERE blocked.id = ANY (front.ids)
+              AND NOT (own.ordered AND {queue_paused("blocked.queue")})
             ORDER BY blocked.priority DESC, blocked.id
             LIMIT cardinality(own.ids)
             FOR UPDATE OF blocked SKIP LOCKED
@@ -478,7 +488,7 @@ STOP_LEASES = Statement(
 )
 
 # Delete the concurrency slots of jobs that have ended or have left their queue to wait. This does not need a lock on the
-# concurrency key's row.
+# concurrency key's row. Here and below, a trigger keeps the slot of an ordered job that has not ended, and clears its lease.
 FREE = Statement(
     sql="""
     WITH mine AS (

@@ -66,6 +66,11 @@ def queue_paused(queue: str) -> str:
     return f"EXISTS (SELECT 1 FROM pgbus_queue_states AS state WHERE state.queue = {queue} AND {PAUSED})"
 
 
+def is_ordered(constraints: str) -> str:
+    """Return the condition that a job with these constraints is ordered. It reads text, so it accepts damaged values."""
+    return f"""({constraints}::text ~ '^[[][[][^]]*"ordered"')"""
+
+
 def errors_with(error: str) -> str:
     """Return the error history of `message` with the JSON object `error` appended. The last ten errors are kept."""
     appended = f"coalesce(message.errors, '[]'::jsonb) || jsonb_build_array({error})"

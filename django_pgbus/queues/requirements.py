@@ -20,8 +20,10 @@ from uuid import UUID
 UNBOUND_RULES: Final = "unbound-rules"
 # No job lists this feature. A trigger requires it for the jobs of paused concurrency and rate keys (migration 0030).
 OVERRIDES: Final = "overrides"
+# A job whose concurrency key keeps a strict order.
+ORDERED: Final = "ordered"
 # Add a name here when a release stores jobs that earlier releases must not run. Never remove one.
-SUPPORTED: frozenset[str] = frozenset({UNBOUND_RULES, OVERRIDES})
+SUPPORTED: frozenset[str] = frozenset({ORDERED, UNBOUND_RULES, OVERRIDES})
 WAITS_FOR: Final = "feature"
 # The trigger lets this worker id claim any job. The test helpers use it, because they have no row in `pgbus_workers`.
 UNREGISTERED_WORKER: Final = UUID(int=0)

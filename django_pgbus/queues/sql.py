@@ -940,6 +940,7 @@ DISCARD_DEAD = Statement(
               EXISTS (
                   SELECT FROM pgbus_steps AS step WHERE step.job_id = pgbus_archive.id AND step.batch_id IS NOT NULL
               ) AS is_parent,
+              EXISTS (SELECT FROM pgbus_semaphore_slots WHERE message_id = pgbus_archive.id) AS holds_slot,
               {HAS_COMPENSATIONS}
     """,
     locks=("dead_letters",),
@@ -1185,6 +1186,7 @@ PURGE_DEAD_LETTERS = Statement(
         FROM pgbus_dead_letters AS letter
         WHERE died_at < statement_timestamp() - %(age)s::interval
           AND NOT EXISTS (SELECT FROM pgbus_compensations WHERE job_id = letter.id AND NOT is_dead OFFSET 0)
+          AND NOT EXISTS (SELECT FROM pgbus_semaphore_slots WHERE message_id = letter.id OFFSET 0) -- halts its key
         ORDER BY died_at
         LIMIT %(limit)s::int
         FOR UPDATE OF letter SKIP LOCKED

@@ -69,6 +69,11 @@ class Rule:
         return False
 
     @property
+    def keeps_order(self) -> bool:
+        """Return whether jobs run in the order of their ids, so that a job must get its id when it is stored."""
+        return False
+
+    @property
     def locks_at_enqueue(self) -> bool:
         """Return whether an enqueue locks the key until the caller's transaction ends."""
         return self.merges_calls
@@ -144,6 +149,11 @@ def _missing_key(rule: Rule, task: AnyTask) -> str | None:
 def rules_of(task: AnyTask | None) -> Sequence[Rule]:
     """Return the rules that a task declares. A plain Django task has none."""
     return getattr(task, "rules", ())
+
+
+def keeps_order(task: AnyTask) -> bool:
+    """Return whether the task's jobs run in the order of their ids."""
+    return any(rule.keeps_order for rule in rules_of(task))
 
 
 def merging_rule(task: AnyTask | None) -> Rule | None:

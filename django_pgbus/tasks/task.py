@@ -110,7 +110,8 @@ class PgbusTask(AnyTask, patching.Patchable):
                     f"{self.func.__name__}() declares {option} twice: in task() and by a decorator below it."
                 )
             object.__setattr__(self, option, rule)
-            if rule is not None:
+        for option in RULE_OPTIONS:  # A second pass, because a rule may conflict with a later one.
+            if (rule := getattr(self, option)) is not None:
                 rules.declare(self, option, rule)
 
     @property

@@ -120,6 +120,8 @@ def _problem(task: AnyTask, *, is_first: bool) -> str | None:
     for rule in rules.rules_of(task):
         if rule.may_reject and not is_first:
             return f"{rule.phrase}, so it could be rejected when the previous link ends"
+        if rule.keeps_order and not is_first:
+            return f"{rule.phrase}, so it would overtake the jobs that are enqueued while the previous links run"
     return None
 
 

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 from typing import Final, NamedTuple
 
 from django_pgbus.exceptions import WorkflowError
+from django_pgbus.jobs.constraints import Constraints, readable
+from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.requirements import ORDERED
 from django_pgbus.workflows import children_sql, mailbox
 
 SUCCEEDED: Final = "succeeded"
@@ -98,18 +101,27 @@ def abandoned(ids: Sequence[int]) -> dict[int, int]:
     return found
 
 
-def refuse_keys_of_ancestors(job: int, tasks: Mapping[str, str], *, including_job: bool) -> None:
+def refuse_keys_of_ancestors(run: Delivery, jobs: Sequence[tuple[str, Constraints]], *, including_job: bool) -> None:
     """
-    Raise WorkflowError if a workflow or batch that waits for `job` holds one of these uniqueness keys.
+    Raise WorkflowError if a workflow or batch that waits for `run` holds a uniqueness key or ordered key of a new job.
 
-    tasks: the task of each new job, by the key that it needs.
-    including_job: whether `job` will wait for the new jobs too.
+    jobs: the task and the constraints of each new job.
+    including_job: whether `run` will wait for the new jobs too.
     """
-    held = {holder: key for key, holder in children_sql.KEY_HOLDERS.tuples(keys=list(tasks))} if tasks else {}
-    for id in chain([job] if including_job else [], _ancestors(job)) if held else ():
+    is_ordered = ORDERED in readable(run.constraints).requires
+    tasks = {
+        (rule.waits_for, rule.key): task
+        for task, bound in jobs
+        for rule in bound.rules
+        if rule.is_exclusive or is_ordered or ORDERED in rule.requires
+    }
+    rows = children_sql.KEY_HOLDERS.tuples(keys=[key for _, key in tasks]) if tasks else []
+    held = {holder: (kind, key) for kind, key, holder in rows if (kind, key) in tasks}
+    for id in chain([run.id] if including_job else [], _ancestors(run.id)) if held else ():
         if id in held:
+            kind = "uniqueness" if held[id][0] == "key" else "ordered"
             raise WorkflowError(
-                f"A child job of {tasks[held[id]]} needs the uniqueness key that job or batch {id} holds while it waits "
+                f"A child job of {tasks[held[id]]} needs the {kind} key that job or batch {id} holds while it waits "
                 "for that child, so the child could never run. Use a different key for the child."
             )
 

@@ -194,10 +194,15 @@ PARENTS = Statement(
 # The holder is a job or a batch. A `while_executing` key is free while its holder waits for children.
 KEY_HOLDERS = Statement(
     sql="""
-    SELECT key, message_id
+    SELECT 'key' AS waits_for, key, message_id
     FROM pgbus_uniqueness_keys
     WHERE key = ANY (%(keys)s::text[])
       AND strategy <> 'while_executing'
+    UNION ALL
+    SELECT 'semaphore', key, message_id
+    FROM pgbus_semaphore_slots
+    WHERE key = ANY (%(keys)s::text[])
+      AND ordered
     """
 )
 

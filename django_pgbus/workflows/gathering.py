@@ -146,9 +146,8 @@ def _start(run: WorkflowRun, name: str, calls: Iterable[CallLike], due: float | 
     with _halting_on_database_errors(run):
         if not checked:
             return run.write(name, value="[]")
-        rules_of_calls = ((rules.bind(one.task, one.payload.args, one.payload.kwargs), one.path) for one in checked)
-        tasks = {bound.exclusive.key: path for bound, path in rules_of_calls if bound.exclusive}
-        children.refuse_keys_of_ancestors(run.delivery.id, tasks, including_job=True)
+        jobs = [(one.path, rules.bind(one.task, one.payload.args, one.payload.kwargs)) for one in checked]
+        children.refuse_keys_of_ancestors(run.delivery, jobs, including_job=True)
         step = retrying(lambda: _enqueue(run, name, checked, due))
     _wait_for_batch(run, step)
 
@@ -189,10 +188,14 @@ def _enqueue(run: WorkflowRun, name: str, calls: Sequence[Call], due: float | da
     """Store the children, their batch and the step in one transaction, and return the step."""
     by_task: dict[tuple[Any, ...], list[int]] = {}  # Jobs with the same task and options share their statements.
     scrub = scrubber_of(run.delivery)
+    last_ordered: tuple[Any, ...] = ()
     for index, call in enumerate(calls):
         sensitive = receiving_secrets(call.task, call.payload.args, call.payload.kwargs, scrub) if scrub else ()
         options = (getattr(call.task, option, None) for option in USING_OPTIONS)
-        by_task.setdefault((sensitive, call.path, *options), []).append(index)
+        group = (sensitive, call.path, *options)
+        if rules.keeps_order(call.task):  # It may only join the group of the ordered call before it.
+            group = last_ordered = last_ordered if last_ordered[:-1] == group else (*group, index)
+        by_task.setdefault(group, []).append(index)
     ids = [0] * len(calls)
     # Above READ COMMITTED, a heartbeat during this transaction would make the last lock fail.
     with finish.read_committed():

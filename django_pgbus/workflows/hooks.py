@@ -13,10 +13,9 @@ from django_pgbus.workflows import advancing, children, compensations, mailbox, 
 
 
 def check_members(batch: int, jobs: Sequence[NewJob]) -> None:
-    """Refuse the jobs that a child adds to its own batch if they need the uniqueness key of an ancestor."""
+    """Refuse the jobs that a child adds to its own batch if they need a key of an ancestor."""
     if (running := scope.running_job()) is not None and running.batch == batch:
-        tasks = {rule.key: job.task for job in jobs if (rule := job.constraints.exclusive)}
-        children.refuse_keys_of_ancestors(running.id, tasks, including_job=False)
+        children.refuse_keys_of_ancestors(running, [(job.task, job.constraints) for job in jobs], including_job=False)
 
 
 def abandoned(ids: Sequence[int]) -> dict[int, int]:

@@ -40,7 +40,7 @@ class JobToEnqueue(NamedTuple):
     payload: Payload
     document: Document
     group: Hashable  # Jobs of one group can be inserted by one statement.
-    takes_locks: bool  # whether the enqueue can wait for a uniqueness key, a concurrency key or a debounce key
+    takes_locks: bool  # whether the enqueue of its group can wait for a uniqueness, concurrency or debounce key
     has_secrets: bool
 
 
@@ -115,9 +115,11 @@ class Examiner:
         if overrides := job.using(self._now):
             task = task.using(**overrides)
         payload = prepare_call(task, job.args, job.kwargs)
-        group = (job.task, task.queue_name, task.priority, task.run_after)
+        # Ordered jobs of all tasks form one group, so that they get their ids in the order of the messages.
+        is_ordered = rules.keeps_order(task)
+        group = "ordered" if is_ordered else (job.task, task.queue_name, task.priority, task.run_after)
         document = self._document(job.context, message)
-        return JobToEnqueue(task, payload, document, group, self._takes_locks[job.task], has_secrets)
+        return JobToEnqueue(task, payload, document, group, is_ordered or self._takes_locks[job.task], has_secrets)
 
     def _event(self, event: envelope.EventMessage, message: Incoming) -> EventToPublish:
         if not any(topics.matches(pattern, event.topic) for pattern in self._inbox.topics):

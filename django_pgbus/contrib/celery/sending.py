@@ -34,6 +34,7 @@ from django_pgbus.postgres.keys import key_problem, shown, stored
 from django_pgbus.queues.message import current_job
 from django_pgbus.queues.requirements import UNBOUND_RULES
 from django_pgbus.tasks import middleware, rules, tracing
+from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.payload import decode
 from django_pgbus.tasks.policy import checked_queue
 from django_pgbus.tasks.task import PgbusTask
@@ -79,6 +80,8 @@ def send(queue: str, message: dict[str, Any], priority: int) -> None:
         headers.update(payloads.HIDDEN_REPRS)
     if expires:  # The job's `expires` counts from `due_at`, so a retry keeps the deadline.
         options |= {"due_at": expires.timestamp(), "expires": 1e-6}
+    if native and rules.keeps_order(native) and (eta or priority) and not headers.get("retries"):
+        raise InvalidTask(f"{task} is ordered, so it must be sent without countdown, eta and priority.")
     context = middleware.capture() if get_settings().MIDDLEWARE else ""
     about = tracing.Sending(operation="send", destination=queue, task=task)
     with tracing.sending(about):

@@ -42,6 +42,8 @@ class Slot(models.Model):
     duration = models.FloatField(_("lease duration in seconds"))
     leased_until = models.DateTimeField(_("leased until"), null=True)
     taken_at = models.DateTimeField(_("held since"), db_default=ClockTimestamp())
+    # Whether the job is ordered. A trigger then keeps the row until the job has ended; see `OrderedLimit`.
+    ordered = models.BooleanField(db_default=False, editable=False)
 
     class Meta:
         db_table = "pgbus_semaphore_slots"

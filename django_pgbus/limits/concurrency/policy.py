@@ -4,18 +4,22 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from datetime import timedelta
-from typing import Any, Final, Literal, Self, get_args
+from typing import Any, ClassVar, Final, Literal, Self, get_args
 
+from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
-from django.utils.translation import ngettext
 
 from django_pgbus.durations import as_seconds
 from django_pgbus.jobs.constraints import Bound, Formats, Texts
-from django_pgbus.tasks.rules import Key, Rule, choice_problem, count_problem
+from django_pgbus.queues.requirements import ORDERED
+from django_pgbus.tasks.compat import AnyTask
+from django_pgbus.tasks.rules import Key, Rule, choice_problem, count_problem, merging_rule
 
 OnConflict = Literal["block", "discard", "raise"]
+OnDeadLetter = Literal["continue", "halt"]
 
 ON_CONFLICT: Final[tuple[str, ...]] = get_args(OnConflict)
+ON_DEAD_LETTER: Final[tuple[str, ...]] = get_args(OnDeadLetter)
 DEFAULT_DURATION: Final = timedelta(minutes=15)
 MAX_LIMIT: Final = 10_000  # largest allowed `to`; a higher limit would behave like no limit
 
@@ -31,6 +35,9 @@ class Limit(Rule):
         effective minimum is `VISIBILITY_TIMEOUT` plus one heartbeat interval.
     on_conflict: what happens to a new job when no slot is free. "block" parks the job until a slot is free, "discard"
         drops the job, and "raise" makes `enqueue()` raise ConcurrencyLimitExceeded.
+    ordered: whether the jobs of a key run strictly in the order in which they were enqueued. This requires `to=1`.
+    on_dead_letter: what follows when an ordered job becomes a dead letter. "continue" starts the next job, and "halt"
+        stops the key until the dead letter is redriven or discarded.
     """
 
     option = "limit"
@@ -41,6 +48,8 @@ class Limit(Rule):
     key: Key | None = None
     duration: float | timedelta = DEFAULT_DURATION
     on_conflict: OnConflict = "block"
+    ordered: bool = False
+    on_dead_letter: OnDeadLetter = "continue"
 
     @property
     def seconds(self) -> float:
@@ -53,16 +62,48 @@ class Limit(Rule):
             return f"duration must be a number of seconds or a timedelta, got {self.duration!r}"
         if not 0 < seconds < 1e9:
             return f"duration must be greater than 0 and less than 1,000,000,000 seconds, got {self.duration!r}"
-        return count_problem("to", self.to, MAX_LIMIT) or choice_problem("on_conflict", self.on_conflict, ON_CONFLICT)
+        return (
+            count_problem("to", self.to, MAX_LIMIT)
+            or choice_problem("on_conflict", self.on_conflict, ON_CONFLICT)
+            or choice_problem("on_dead_letter", self.on_dead_letter, ON_DEAD_LETTER)
+            or self._order_problem()
+        )
+
+    def _order_problem(self) -> str | None:
+        if self.ordered not in (True, False):
+            return f"ordered must be True or False, got {self.ordered!r}"
+        if not self.ordered:
+            return 'on_dead_letter="halt" requires ordered=True' if self.on_dead_letter == "halt" else None
+        if self.to != 1:
+            return f"ordered=True requires to=1, got to={self.to}"
+        return f'ordered=True requires on_conflict="block", got {self.on_conflict!r}' if self.may_reject else None
+
+    def conflict(self, task: AnyTask) -> str | None:
+        """Return which of the task's other options would let a job overtake an earlier one, or None."""
+        if not self.ordered:
+            return None
+        if task.priority:
+            found, remedy = f"priority={task.priority}", "Use a separate queue for urgent tasks"
+        elif task.run_after is not None:
+            found, remedy = "run_after", "Delay a plain task that enqueues this one"
+        elif rule := merging_rule(task):
+            found, remedy = rule.decorator, "Debounce a plain task that enqueues this one"
+        elif getattr(getattr(task, "unique", None), "strategy", None) == "while_executing":
+            found, remedy = 'strategy="while_executing"', "Ordered jobs of one key already run one at a time"
+        else:
+            return None
+        return f"has ordered=True and cannot be combined with {found}, which would change the order. {remedy}"
 
     def bind(self, key: str, name: str) -> BoundLimit:
         """Return the rule as it is stored with a job."""
+        if self.ordered:
+            return OrderedLimit(key=key, name=name, duration=self.seconds, on_dead_letter=self.on_dead_letter)
         return BoundLimit(key=key, name=name, to=self.to, duration=self.seconds, on_conflict=self.on_conflict)
 
     @property
     def phrase(self) -> str:
         """Return the words that follow a task's path in a message."""
-        return f"has a limit with on_conflict={self.on_conflict!r}"
+        return "is ordered" if self.ordered else f"has a limit with on_conflict={self.on_conflict!r}"
 
     @property
     def may_reject(self) -> bool:
@@ -71,6 +112,11 @@ class Limit(Rule):
 
     locks_at_enqueue = may_reject  # Only an enqueue that needs a slot at once locks the key.
 
+    @property
+    def keeps_order(self) -> bool:
+        """Return whether jobs run in the order of their ids."""
+        return self.ordered
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BoundLimit(Bound):
@@ -78,6 +124,7 @@ class BoundLimit(Bound):
 
     option = "limit"
     waits_for = "semaphore"
+    ordered: ClassVar[bool] = False
     texts = Texts(
         title=_("concurrency key"),
         state=_("waiting for a slot"),
@@ -93,11 +140,13 @@ class BoundLimit(Bound):
     on_conflict: str
 
     @classmethod
-    def parse(cls, key: str, name: str, terms: dict[str, Any]) -> Self | None:
+    def parse(cls, key: str, name: str, terms: dict[str, Any]) -> BoundLimit | None:
         """Return the stored rule, or None if it is invalid."""
         match terms:
             case {"to": int(to), "duration": int() | float() as duration, "on_conflict": str(on_conflict)}:
                 if 1 <= to < 2**31 and 0 < duration < 1e9 and on_conflict in ON_CONFLICT:
+                    if (mode := terms.get("on_dead_letter")) in ON_DEAD_LETTER:
+                        return OrderedLimit(key=key, name=name, duration=float(duration), on_dead_letter=str(mode))
                     return cls(key=key, name=name, to=to, duration=float(duration), on_conflict=on_conflict)
         return None
 
@@ -118,3 +167,30 @@ class BoundLimit(Bound):
     def without_rejection(self) -> Self:
         """Make the job wait for a slot."""
         return replace(self, on_conflict="block")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OrderedLimit(BoundLimit):
+    """
+    The concurrency key of an ordered job.
+
+    The job gets the slot only if no parked job precedes it, not even a locked or paused one. It then keeps the slot until
+    it has ended: the trigger `pgbus_keep_ordered_slot` skips every earlier deletion, whichever release runs it.
+    """
+
+    ordered = True
+    requires = frozenset({ORDERED})
+
+    to: int = 1
+    on_conflict: str = "block"
+    on_dead_letter: str
+
+    def describe(self, formats: Formats) -> str:
+        """Return the terms in the user's language."""
+        if self.on_dead_letter == "halt":
+            return gettext("jobs with this key run one at a time, in order; a dead letter halts the key")
+        return gettext("jobs with this key run one at a time, in order")
+
+    def redeclared(self, rule: Limit | None) -> Self:
+        """Apply only the task's current `duration`. During a deploy, this process may not know of the order yet."""
+        return replace(self, duration=rule.seconds) if rule else self

@@ -183,7 +183,7 @@ def _promote_locked(locked: dict[str, int], promotable: Mapping[str, PromotableK
                 chosen.append(_Assignment(candidate.id, constraints=_without_limit(candidate.constraints)))
                 continue
             declared[key] = limit.to
-            if slots_in_use >= limit.to:
+            if slots_in_use >= limit.to or candidate.overtakes:
                 break  # This job is next in order. Later jobs must not overtake it, even if their limit is higher.
             chosen.append(_Assignment(candidate.id, ordinal=next(free), duration=limit.duration))
             slots_in_use += 1
