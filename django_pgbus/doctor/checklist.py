@@ -33,6 +33,7 @@ CHECKS: Final[dict[str, Check]] = {
     "heartbeats": workload.heartbeats,
     "queues": workload.queues,
     "features": workload.required_features,
+    "overrides": workload.overrides,
     "dead letters": workload.dead_letters,
     "tasks": workload.tasks,
     **dict(features.collect("doctor", "CHECKS")),

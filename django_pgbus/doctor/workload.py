@@ -10,6 +10,7 @@ import django_pgbus
 from django_pgbus.doctor import sql
 from django_pgbus.doctor.findings import Finding, Findings, Grade, first_line
 from django_pgbus.jobs import parked
+from django_pgbus.limits.overrides import sql as overrides_sql
 from django_pgbus.queues import requirements
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.reprs import first_few
@@ -138,6 +139,24 @@ def required_features() -> Findings:
             "Upgrade django-pgbus on every worker of this queue. The jobs wait without using attempts.",
             queue,
         )
+
+
+def overrides() -> Findings:
+    """Check that every running worker applies the limits that were set at run time."""
+    if not overrides_sql.ANY.row().found:
+        yield Finding(Grade.OK, "overrides", "no limit is set at run time")
+        return
+    running = [worker for worker in worker_stats.workers() if worker.takes_jobs]
+    if older := [worker.name for worker in running if requirements.OVERRIDES not in worker.features]:
+        yield Finding(
+            Grade.WARN,
+            "overrides",
+            f"older workers ignore the limits that are set at run time, except pauses: {first_few(older, 5)}",
+            "Upgrade django-pgbus on every worker. Until then, these workers apply the declared limits.",
+            older[0],
+        )
+    else:
+        yield Finding(Grade.OK, "overrides", "all workers apply the limits that are set at run time")
 
 
 def dead_letters() -> Findings:

@@ -48,7 +48,8 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
     """
     Acquire the slots, uniqueness keys and rate tokens that newly claimed jobs need.
 
-    A job that needs both a slot and a key gets both or neither. If its slot is gone, the job is parked. If its key is
+    A job that needs both a slot and a key gets both or neither. If its slot is gone or its concurrency key is paused, the
+    job is parked without a slot. If it has expired by then, it is marked as `too_late` instead. If its uniqueness key is
     held, the job is parked or discarded, depending on `on_conflict`. A workflow that has stored a step is always parked.
     Neither case counts as an attempt. A rate-limited job also takes a token, unless it was claimed with
     one. Without a token it is parked, and keeps its slot.
@@ -84,7 +85,7 @@ def _start_with_slot(deliveries: Sequence[Delivery]) -> list[Delivery]:
     """
     Start the slot leases of jobs that need nothing else, in one statement, and return the jobs that may run.
 
-    A job is left out if it has lost its lease or its slot, or if another transaction has locked either.
+    A job is left out if it has lost its lease or its slot, if either is locked, or if its key is paused.
     """
     # In the caller's transaction, the slots would stay locked while other jobs' rows are locked, against the lock order.
     if not deliveries or not in_autocommit():
@@ -105,7 +106,8 @@ def _acquire_slot_and_key(
     picked = PickedUp(lost=[delivery for delivery in deliveries if delivery not in locked])
     leased = {delivery: needs[delivery] for delivery in deliveries if delivery in locked}
     tokens = pacing.TokenRequests({d: needed.rate for d, needed in leased.items() if needed.rate})
-    has_slot = slots.start_leases(sorted(d.id for d, needed in leased.items() if needed.limit))
+    is_paused = slots.start_leases(sorted(d.id for d, needed in leased.items() if needed.limit))
+    has_slot = {id for id, paused in is_paused.items() if not paused}
     wanted = {d: key for d, (limit, key, _) in leased.items() if key and (not limit or d.id in has_slot)}
     has_key = keys.take(wanted)
     waits_for_key = {d.id: key.key for d, key in wanted.items() if d.id not in has_key}
@@ -116,13 +118,18 @@ def _acquire_slot_and_key(
             dropped = "" if key.on_conflict == "reject" else "Another job held its key."
             parks.append(ParkRequest(delivery, key, limit, dropped=dropped))
         elif limit and delivery.id not in has_slot:
-            parks.append(ParkRequest(delivery, limit, limit))
-            semaphores.add(limit.key)
+            if (deadline := pacing.deadline_of(delivery)) is not None and deadline <= delivery.claimed_at / 1e6:
+                delivery.too_late = True  # It needs no slot to be archived as expired.
+                picked.taken.append(delivery)
+            else:
+                parks.append(ParkRequest(delivery, limit, limit, deadline=deadline))
+                semaphores.add(limit.key)
         else:
             picked.taken.append(delivery)
     refused = tokens.take(picked.taken)
     parks += [ParkRequest(d, rate, needs[d].limit, deadline=pacing.deadline_of(d)) for d, rate in refused.items()]
     gone = parked.park(parks)
+    semaphores.update(slots.free(sorted(gone.keys() & is_paused.keys() - has_slot)))
     for request in parks:
         is_dropped = request.dropped and gone[request.delivery.id].discarded
         (picked.dropped if is_dropped else picked.parked).append(request.delivery)

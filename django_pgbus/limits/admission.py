@@ -160,13 +160,15 @@ class Admission:
         admitted = []
         for candidate in self._candidates:
             key, limit = candidate.key, candidate.needs_slot
-            if limit is not None and not free.get(limit.key):
-                candidate.outcome = LimitReached(**_refused_by(limit), to=limit.to)
+            if limit is not None and free[limit.key].limit == 0:
+                limit = None  # A paused key parks every job, because a pause must not lose work.
+            if limit is not None and not free[limit.key].ordinals:
+                candidate.outcome = LimitReached(**_refused_by(limit), to=free[limit.key].limit)
             elif key is not None and key.key in holders:
                 candidate.outcome = KeyConflict(**_refused_by(key), holder=holders[key.key])
             elif key is None or key.key not in asked_for:
                 if limit is not None:
-                    candidate.ordinal = free[limit.key].popleft()
+                    candidate.ordinal = free[limit.key].ordinals.popleft()
                 if key is not None:
                     asked_for.add(key.key)
                 admitted.append(candidate)
@@ -194,7 +196,7 @@ class Admission:
             ordinals=[c.ordinal for c in candidates],
             durations=[c.limit.duration if c.limit else None for c in candidates],
             rates=texts([c.rate.key if c.rate else None for c in candidates]),
-            expires=[options_in(c.job.payload).expires if c.rate else None for c in candidates],
+            expires=[options_in(c.job.payload).expires if c.rate or c.limit else None for c in candidates],
             due_at=due if isinstance(due, datetime) else None,
             due_in=due if isinstance(due, timedelta) else None,
         )
@@ -246,6 +248,7 @@ def _admit_single(candidate: Candidate) -> Enqueued | None:
         "payload": job.payload,
         "constraints": job.constraints.text(),
         "batch": job.batch,
+        "expires": options_in(job.payload).expires,
     }
     row = None
     # In the caller's transaction, the slot and the semaphore's lock would be held until the commit.
@@ -296,6 +299,7 @@ def _take_free_slot(statement: Statement, limit: BoundLimit, **params: Any) -> A
             key=limit.key,
             name=limit.name,
             to=limit.to,
+            highest=limit.highest,
             duration=limit.duration,
             ordered=limit.ordered,
             lock_timeout=LOCK_TIMEOUT,

@@ -1,5 +1,6 @@
 """The SQL statements that admit new jobs, and that let claimed jobs start."""
 
+from django_pgbus.limits.overrides.sql import override, slots_allowed
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import JOB, job, queue_paused, same_claim
 
@@ -57,7 +58,7 @@ ADMIT = Statement(
         SELECT id, queue, priority, task, backend, payload::json, delivery, errors::jsonb, constraints::json,
                batch_id, enqueued_at, CASE WHEN paced THEN 'rate' ELSE 'semaphore' END,
                CASE WHEN paced THEN rate ELSE semaphore END, semaphore, CASE WHEN later THEN due_at END,
-               CASE WHEN paced THEN extract(epoch FROM enqueued_at)::float8 + expires END
+               extract(epoch FROM greatest(enqueued_at, CASE WHEN later THEN due_at END))::float8 + expires
         FROM entering
         WHERE parks
            OR paced
@@ -118,7 +119,9 @@ def _free_slot(is_next: str) -> str:
     A locked semaphore is skipped. `lock_timeout` covers the inserts, which cannot skip an uncommitted row.
     """
     return f"""
-    held AS (
+    allowed AS MATERIALIZED (
+        SELECT {slots_allowed("%(key)s::text", "%(to)s::int", "%(highest)s::int")} AS slots
+    ), held AS (
         SELECT ordinal, row_number() OVER (ORDER BY ordinal) AS nth
         FROM pgbus_semaphore_slots
         WHERE key = %(key)s::text
@@ -126,8 +129,8 @@ def _free_slot(is_next: str) -> str:
         SELECT coalesce(min(nth) FILTER (WHERE ordinal <> nth), count(*) + 1) AS ordinal,
                set_config('lock_timeout', %(lock_timeout)s::text, true)
         FROM held
-        HAVING count(*) < %(to)s::int
-           AND coalesce(max(ordinal), 0) <= %(to)s::int
+        HAVING count(*) < (SELECT slots FROM allowed)
+           AND coalesce(max(ordinal), 0) <= (SELECT slots FROM allowed)
            AND {is_next}
            AND NOT {queue_paused("%(queue)s::text")}
     ), locked AS (
@@ -158,8 +161,9 @@ _NEW_VALUES = """%(queue)s::text, %(priority)s::smallint, %(task)s::text, %(back
 
 # Does what ADMIT does for one job that is due and only needs a slot. It takes a fraction of the time to plan.
 _PARK_NEW = f"""
-    INSERT INTO pgbus_blocked_executions (id, {_NEW_COLUMNS}, waits_for, key, semaphore)
-    SELECT nextval('pgbus_task_id'), {_NEW_VALUES}, 'semaphore', %(key)s::text, %(key)s::text"""
+    INSERT INTO pgbus_blocked_executions (id, {_NEW_COLUMNS}, waits_for, key, semaphore, deadline)
+    SELECT nextval('pgbus_task_id'), {_NEW_VALUES}, 'semaphore', %(key)s::text, %(key)s::text,
+           extract(epoch FROM statement_timestamp())::float8 + %(expires)s::float8"""
 _PARKED_ROW = f"id, enqueued_at, NULL::bigint AS position, {queue_paused('%(queue)s::text')} AS is_paused"
 SEND_PARKED = Statement(sql=f"{_PARK_NEW} RETURNING {_PARKED_ROW}")
 
@@ -216,7 +220,7 @@ PROMOTE_NEW = Statement(
         FROM gone
         RETURNING id, queue, priority, suspect, position
     )
-    SELECT ready.*, (SELECT count(*) FROM held) >= %(to)s::int AS was_full
+    SELECT ready.*, (SELECT count(*) FROM held) >= (SELECT slots FROM allowed) AS was_full
     FROM (SELECT) AS always
     LEFT JOIN ready ON true
     """,
@@ -248,6 +252,7 @@ START_WITH_SLOT = Statement(
             SELECT mine.message_id
             FROM pgbus_semaphore_slots AS mine
             WHERE mine.message_id = ANY (ARRAY(SELECT id FROM leased))
+              AND {override("semaphore", "mine.key")} IS DISTINCT FROM 0
             FOR UPDATE OF mine SKIP LOCKED
         ))
         RETURNING slot.message_id

@@ -103,6 +103,7 @@ def _key_arrays(outcomes: Sequence[Success]) -> dict[str, Any]:
     return {
         "keys": texts([limit.key for _, limit in limits]),
         "limits": numbers([limit.to for _, limit in limits]),
+        "highest": numbers([limit.highest for _, limit in limits]),
         "durations": seconds([limit.duration for _, limit in limits]),
         "tasks": texts([run.task for run, _ in limits]),
         "constraints": texts([run.constraints for run, _ in limits]),

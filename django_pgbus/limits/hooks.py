@@ -15,6 +15,7 @@ from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.debounce.storing import merge_calls as merge_calls
 from django_pgbus.limits.promoting import promote as promote
 from django_pgbus.limits.promoting import promote_parked_after_commit
+from django_pgbus.limits.rate.pacing import deadline_of
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.limits.uniqueness.policy import BoundKey
 from django_pgbus.postgres import atomically
@@ -55,7 +56,10 @@ def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:
     def transition() -> list[EndedJob]:
         lock_leased([one.delivery for one, _ in limited], None)
         gone = parked.park(
-            parked.ParkRequest(one.delivery, limit, limit, due_in=one.delay, fenced=False) for one, limit in limited
+            parked.ParkRequest(
+                one.delivery, limit, limit, due_in=one.delay, fenced=False, deadline=deadline_of(one.delivery)
+            )
+            for one, limit in limited
         )
         jobs = [
             EndedJob.from_outcome(one, "discarded" if gone[one.delivery.id].discarded else "waiting")

@@ -51,7 +51,7 @@ def promote(awaited: Collection[parked.Awaited], *, eager: bool = False) -> int:
         {key for waits_for, key in awaited if waits_for == kind.waits_for} for kind in (BoundLimit, BoundKey, BoundRate)
     )
     count = promote_parked(semaphores, unique_keys) if semaphores or unique_keys else 0
-    if rates and eager:
+    if (rates or semaphores) and eager:
         count += pacing.release_expired()
     pacing.announce_keys(rates)
     return count

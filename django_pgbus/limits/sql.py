@@ -16,6 +16,7 @@ Starting the job changes the lease, so either the slot is kept or the worker not
 """
 
 from django_pgbus.jobs.sql import FIRST_PARKED_JOBS
+from django_pgbus.limits.overrides.sql import override, slots_allowed
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import JOB, is_ordered, job, lease_expired, queue_paused, same_claim
 from django_pgbus.queues.sql import ARCHIVE_SUCCEEDED, DELETE_SUCCEEDED
@@ -28,7 +29,8 @@ from django_pgbus.queues.sql import ARCHIVE_SUCCEEDED, DELETE_SUCCEEDED
 FIND_PROMOTABLE = Statement(
     sql=f"""
     SELECT wanted.key, best.task, best.constraints::text AS constraints, held.slots,
-           EXISTS (SELECT 1 FROM pgbus_semaphores AS semaphore WHERE semaphore.key = wanted.key OFFSET 0) AS created
+           EXISTS (SELECT 1 FROM pgbus_semaphores AS semaphore WHERE semaphore.key = wanted.key OFFSET 0) AS created,
+           {override("semaphore", "wanted.key")} AS override
     FROM unnest(%(keys)s::text[]) AS wanted (key)
     CROSS JOIN LATERAL (
         SELECT blocked.task, blocked.constraints
@@ -73,6 +75,7 @@ PARKED_BEFORE = Statement(
 CANDIDATES = Statement(
     sql=f"""
     SELECT wanted.key, held.ordinals, best.id, best.priority, best.task, best.constraints::text AS constraints,
+           {override("semaphore", "wanted.key")} AS override,
            CASE WHEN {is_ordered("best.constraints")} THEN best.id <> (
                SELECT id
                FROM pgbus_blocked_executions
@@ -154,8 +157,8 @@ POINT_TO_SEMAPHORE = Statement(
 
 # Archive jobs that succeeded, and pass each one's slot to the next parked job of its key, or else free the slot.
 #
-# `chosen` pairs slots with parked jobs. The key must hold exactly as many slots as the limit that the code declares, so a
-# changed limit is left to a promotion. The first parked jobs must all have the task and constraints of the finished job,
+# `chosen` pairs slots with parked jobs. The key must hold exactly as many slots as its override or declared limit allows, so
+# a changed limit is left to a promotion. The first parked jobs must all have the task and constraints of the finished job,
 # so the same limit and no other rule applies to them. That is checked before any is locked, because a concurrent promotion
 # would overtake a job that was locked and then left. Up to ten more are read than needed, as other workers may be taking
 # the first ones. An ordered key reads only its first job, and frees the slot if that job is locked or paused.
@@ -178,11 +181,14 @@ HAND_OVER = Statement(
         FROM (
             SELECT key, array_agg(message_id) AS ids, bool_or(ordered) AS ordered,
                    array_position(%(keys)s::text[], key) AS nth,
-                   (%(limits)s::int[])[array_position(%(keys)s::text[], key)] AS most
+                   (%(limits)s::int[])[array_position(%(keys)s::text[], key)] AS declared
             FROM mine
             GROUP BY key
             OFFSET 0
         ) AS own
+        CROSS JOIN LATERAL (
+            SELECT {slots_allowed("own.key", "own.declared", "(%(highest)s::int[])[own.nth]")} AS slots OFFSET 0
+        ) AS allowed
         CROSS JOIN LATERAL (
             SELECT array_agg(head.id) AS ids
             FROM (
@@ -193,12 +199,12 @@ HAND_OVER = Statement(
                   AND blocked.due_at IS NULL
                   AND (own.ordered OR NOT {queue_paused("blocked.queue")})
                 ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
-                LIMIT least(own.most, cardinality(own.ids) + 10)
+                LIMIT least(allowed.slots, cardinality(own.ids) + 10)
             ) AS head
             HAVING bool_and((head.task, head.constraints::text) IS NOT DISTINCT FROM
                             ((%(tasks)s::text[])[own.nth], (%(constraints)s::text[])[own.nth]))
-               AND own.most = (SELECT capacity FROM pgbus_semaphores WHERE key = own.key)
-               AND own.most = (SELECT count(*) FROM pgbus_semaphore_slots WHERE key = own.key)
+               AND own.declared = (SELECT capacity FROM pgbus_semaphores WHERE key = own.key)
+               AND allowed.slots = (SELECT count(*) FROM pgbus_semaphore_slots WHERE key = own.key)
         ) AS front
         CROSS JOIN LATERAL (
             SELECT blocked.id, blocked.queue, blocked.priority, blocked.suspect
@@ -420,17 +426,18 @@ DELETE_UNUSED = Statement(
 # --- Statements that read, lease and free concurrency slots -------------------------------------------------
 
 HELD = Statement(
-    sql="""
-    SELECT slot.key, slot.ordinal
-    FROM pgbus_semaphore_slots AS slot
-    WHERE slot.key = ANY (%(keys)s::text[])
+    sql=f"""
+    SELECT wanted.key,
+           ARRAY(SELECT slot.ordinal FROM pgbus_semaphore_slots AS slot WHERE slot.key = wanted.key) AS ordinals,
+           {override("semaphore", "wanted.key")} AS override
+    FROM unnest(%(keys)s::text[]) AS wanted (key)
     """
 )
 
 # Start the slot leases of jobs that are about to run. A job that is missing from the result has lost its slot and must
-# not run.
+# not run. Nor must a job whose key is paused.
 START_LEASES = Statement(
-    sql="""
+    sql=f"""
     WITH mine AS (
         SELECT slot.message_id
         FROM pgbus_semaphore_slots AS slot
@@ -441,7 +448,7 @@ START_LEASES = Statement(
     UPDATE pgbus_semaphore_slots AS slot
     SET leased_until = statement_timestamp() + make_interval(secs => greatest(slot.duration, %(least)s::float8))
     WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
-    RETURNING slot.message_id
+    RETURNING slot.message_id, {override("semaphore", "slot.key")} IS NOT DISTINCT FROM 0 AS is_paused
     """,
     locks=("semaphore_slots",),
 )

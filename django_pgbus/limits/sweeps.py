@@ -37,7 +37,7 @@ class PromotionSweep:
     Unblocks jobs that should be able to run.
 
     It moves due delayed jobs to their queues, requeues jobs whose concurrency slot has an expired lease, and queues
-    waiting jobs whose slot or uniqueness key is free, or that expired while they waited for a rate limit.
+    waiting jobs whose slot or uniqueness key is free, or that expired while they waited for a slot or a rate limit.
 
     If there is nothing to check, the sweep costs one statement. Parked jobs that are not due need no check.
     """

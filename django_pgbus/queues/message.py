@@ -101,7 +101,7 @@ class Delivery:
     started_at: float = 0.0
     rate_token: Any = None  # the token that was taken with a rate-limited job, until `start` takes it over
     start: StartGate | None = None  # set for a rate-limited job that a worker is about to run
-    too_late: bool = False  # the job would expire before its rate limit lets it start, so it must not run
+    too_late: bool = False  # the job would expire before its limits let it start, so it must not run
     claim_sent_at: float = float("inf")  # the original `confirmed_at`, which the first lease renewal saves here
     progress: ProgressReport | None = None  # what this run last passed to report_progress()
     draining: bool = False  # the process is stopping, so a workflow is to be requeued before its next step

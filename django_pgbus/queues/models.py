@@ -219,7 +219,7 @@ class BlockedExecution(Work):
     due_at = models.DateTimeField(_("due at"), null=True)  # the job may not run before this time; NULL once it is due
     suspect = models.BooleanField(_("suspect"), db_default=False)
     parked_at = models.DateTimeField(_("parked since"), db_default=ClockTimestamp())
-    # When a job that waits for a rate limit expires, in seconds since 1970. The value is copied from the payload so
+    # When a job that waits for a slot or a rate limit expires, in seconds since 1970. It is copied from the payload so
     # that it can be indexed. The payload's value is authoritative.
     deadline = models.FloatField(null=True, editable=False)
 

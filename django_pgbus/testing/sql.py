@@ -1,5 +1,6 @@
 """The SQL statements of the test helpers."""
 
+from django_pgbus.limits.overrides.sql import override
 from django_pgbus.postgres import Statement
 
 # All waiting jobs (ready, delayed, or waiting for a concurrency slot or uniqueness key), with the same columns as the
@@ -134,11 +135,12 @@ MAKE_STEPS_DUE = Statement(
 
 # Finds the delayed and parked jobs among the given jobs and their descendants.
 WAITING_FAMILY = Statement(
-    sql="""
+    sql=f"""
     WITH RECURSIVE waiting AS (
         SELECT id, batch_id, queue, false AS waits_for_rate FROM pgbus_delayed
         UNION ALL
-        SELECT id, batch_id, queue, waits_for = 'rate' FROM pgbus_blocked_executions
+        SELECT id, batch_id, queue, waits_for = 'rate' AND {override("rate", "blocked.key")} IS DISTINCT FROM 0
+        FROM pgbus_blocked_executions AS blocked
     ), family AS (
         SELECT waiting.* FROM waiting WHERE waiting.id = ANY (%(ids)s::bigint[])
         UNION

@@ -164,6 +164,15 @@ class BoundLimit(Bound):
         """Apply the task's current `to` and `duration`."""
         return replace(self, to=rule.to, duration=rule.seconds) if rule else None
 
+    @property
+    def highest(self) -> int:
+        """Return the most slots that an override can give the job's key."""
+        return 1 if self.ordered else MAX_LIMIT
+
+    def allowed(self, override: int | None) -> int:
+        """Return the number of slots that the key may have, given the value of its override."""
+        return self.to if override is None else min(override, self.highest)
+
     def without_rejection(self) -> Self:
         """Make the job wait for a slot."""
         return replace(self, on_conflict="block")

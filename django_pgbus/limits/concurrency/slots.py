@@ -7,7 +7,7 @@ holds a slot. A job that waits for a slot is "parked". To "promote" it is to giv
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict, deque
+from collections import Counter, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import count, groupby, islice
 from typing import Any, Final, NamedTuple
@@ -72,14 +72,15 @@ class PromotableKey(NamedTuple):
 
     limit: BoundLimit | None
     created: bool
+    override: int | None = None
 
 
 def find_promotable(keys: Sequence[str]) -> dict[str, PromotableKey]:
     """Return the concurrency keys that have both a free slot and a due job that is waiting for one. Takes no lock."""
     found: dict[str, PromotableKey] = {}
-    for key, task, constraints, held, created in sql.FIND_PROMOTABLE.tuples(keys=sorted(keys)):
-        if (limit := limit_for_parked(task, constraints)) is None or held < limit.to:
-            found[key] = PromotableKey(limit, created)
+    for key, task, constraints, held, created, override in sql.FIND_PROMOTABLE.tuples(keys=sorted(keys)):
+        if (limit := limit_for_parked(task, constraints)) is None or held < limit.allowed(override):
+            found[key] = PromotableKey(limit, created, override)
     return found
 
 
@@ -168,7 +169,9 @@ def _promote_locked(locked: dict[str, int], promotable: Mapping[str, PromotableK
     priority, and then oldest first. Each job is checked against the limit that its task declares in the running code, and
     the stored capacity is updated if it differs.
     """
-    limits = [limit.to if (limit := promotable[key].limit) else UNLIMITED for key in locked]
+    limits = [
+        limit.allowed(promotable[key].override) if (limit := promotable[key].limit) else UNLIMITED for key in locked
+    ]
     candidates = sql.CANDIDATES.rows(keys=list(locked), limits=limits, at_once=MAX_JOBS_PER_KEY)
     candidates.sort(key=lambda candidate: (candidate.key, -candidate.priority, candidate.id))
     chosen: list[_Assignment] = []
@@ -183,7 +186,7 @@ def _promote_locked(locked: dict[str, int], promotable: Mapping[str, PromotableK
                 chosen.append(_Assignment(candidate.id, constraints=_without_limit(candidate.constraints)))
                 continue
             declared[key] = limit.to
-            if slots_in_use >= limit.to or candidate.overtakes:
+            if slots_in_use >= limit.allowed(candidate.override) or candidate.overtakes:
                 break  # This job is next in order. Later jobs must not overtake it, even if their limit is higher.
             chosen.append(_Assignment(candidate.id, ordinal=next(free), duration=limit.duration))
             slots_in_use += 1
@@ -196,14 +199,6 @@ def _promote_locked(locked: dict[str, int], promotable: Mapping[str, PromotableK
         )
         rows += jobs_sql.PROMOTE.rows(ids=ids, ordinals=ordinals, durations=durations, constraints=constraints)
     return rows
-
-
-def _held(keys: Iterable[str]) -> dict[str, set[int]]:
-    """Return the slot numbers in use for each of these concurrency keys."""
-    held: dict[str, set[int]] = defaultdict(set)
-    for key, ordinal in sql.HELD.tuples(keys=list(keys)):
-        held[key].add(ordinal)
-    return held
 
 
 def _free_ordinals(held: set[int]) -> Iterator[int]:
@@ -229,7 +224,14 @@ def _create(missing: Mapping[str, BoundLimit]) -> None:
         )
 
 
-def reserve(wanted: Sequence[BoundLimit]) -> dict[str, deque[int]]:
+class Reserved(NamedTuple):
+    """The slot numbers that `reserve()` found for a key, and the limit that it applied, which is 0 for a paused key."""
+
+    ordinals: deque[int]
+    limit: int
+
+
+def reserve(wanted: Sequence[BoundLimit]) -> dict[str, Reserved]:
     """
     Return free slot numbers for each concurrency key in `wanted`.
 
@@ -252,13 +254,15 @@ def reserve(wanted: Sequence[BoundLimit]) -> dict[str, deque[int]]:
             break  # All rows are locked. If one is missing, a cleanup has just deleted it, and the loop recreates it.
     if changed := {key: to for key in keys if (to := terms[key].to) != locked[key]}:
         sql.SET_CAPACITY.count(keys=list(changed), capacities=list(changed.values()))
-    held = _held(keys)
-    limits = [terms[key].to for key in keys]
+    rows = sql.HELD.rows(keys=keys)
+    held = {row.key: set(row.ordinals) for row in rows}
+    allowed = {row.key: terms[row.key].allowed(row.override) for row in rows}
+    limits = [allowed[key] for key in keys]
     parked = dict(sql.PARKED_BEFORE.tuples(keys=keys, limits=limits))
-    free: dict[str, deque[int]] = {}
+    free: dict[str, Reserved] = {}
     for key, times in Counter(limit.key for limit in wanted).items():
-        available = terms[key].to - (len(held[key]) + parked.get(key, 0))
-        free[key] = deque(islice(_free_ordinals(held[key]), max(0, min(times, available))))
+        available = allowed[key] - (len(held[key]) + parked.get(key, 0))
+        free[key] = Reserved(deque(islice(_free_ordinals(held[key]), max(0, min(times, available)))), allowed[key])
     return free
 
 
@@ -271,13 +275,13 @@ def min_lease_seconds() -> float:
     return settings.VISIBILITY_TIMEOUT + settings.beat_interval
 
 
-def start_leases(ids: Sequence[int]) -> set[int]:
+def start_leases(ids: Sequence[int]) -> dict[int, bool]:
     """
-    Start the slot leases of jobs that are about to run, and return the ids of the jobs that have a slot.
+    Start the slot leases of jobs that are about to run, and return {id: whether its key is paused} for those with a slot.
 
     Locks: semaphore_slots.
     """
-    return {id for (id,) in sql.START_LEASES.tuples(ids=list(ids), least=min_lease_seconds())} if ids else set()
+    return dict(sql.START_LEASES.tuples(ids=list(ids), least=min_lease_seconds())) if ids else {}
 
 
 def renew_leases(deliveries: Sequence[Delivery]) -> None:

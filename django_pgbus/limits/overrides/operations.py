@@ -8,6 +8,7 @@ from asgiref.sync import sync_to_async
 
 from django_pgbus.exceptions import InvalidKey
 from django_pgbus.jobs import parked
+from django_pgbus.jobs.constraints import Bound, readable
 from django_pgbus.limits.concurrency.policy import MAX_LIMIT, BoundLimit
 from django_pgbus.limits.overrides import sql
 from django_pgbus.limits.rate.policy import MAX_TO, BoundRate, Rate
@@ -19,12 +20,13 @@ def set_concurrency_limit(key: str, to: int | None) -> None:
     """
     Replace the declared limit of one concurrency key, in the caller's transaction. Running jobs are not interrupted.
 
-    `to=0` pauses the key, and `to=None` restores the declared limit. Raise InvalidKey or ValueError for invalid arguments.
+    `to=0` pauses the key, and `to=None` restores the declared limit. Raise InvalidKey or ValueError for invalid arguments,
+    including a limit above 1 for a key that has ordered jobs.
 
     Locks: limit_overrides.
     """
     _validate(key, to, MAX_LIMIT)
-    _store(BoundLimit.waits_for, key, to, None)
+    _store(BoundLimit, key, to, None)
 
 
 def set_rate_limit(key: str, to: int | None, *, per: float | timedelta | None = None) -> None:
@@ -42,7 +44,7 @@ def set_rate_limit(key: str, to: int | None, *, per: float | timedelta | None = 
     rate = None if per is None else Rate(to=to or 1, per=per)
     if rate and (problem := rate.problem()):
         raise ValueError(f"{problem}.")
-    _store(BoundRate.waits_for, key, to, rate.seconds if rate and to else None)
+    _store(BoundRate, key, to, rate.seconds if rate and to else None)
 
 
 async def aset_concurrency_limit(key: str, to: int | None) -> None:
@@ -67,10 +69,19 @@ def _validate(key: object, to: object, most: int) -> None:
         )
 
 
-def _store(kind: str, key: str, to: int | None, period: float | None) -> None:
+def _store(kind: type[Bound], key: str, to: int | None, period: float | None) -> None:
+    row = {"kind": kind.waits_for, "key": stored(key)}
     if to is None:
-        sql.REMOVE.tuples(kind=kind, key=stored(key))
+        sql.REMOVE.tuples(**row)
     else:
-        sql.SET.tuples(kind=kind, key=stored(key), name=shown(key), value=to, period=period)
+        name = shown(key)
+        for task, text in sql.JOBS_OF_KEY.tuples(**row):
+            if (rule := readable(text).get(kind)) and rule.key == row["key"]:
+                name = rule.name or name  # The enqueue has masked the secrets in it.
+                if isinstance(rule, BoundLimit) and to > rule.highest:
+                    raise ValueError(
+                        f"to must be 0, 1 or None, because {task} runs this key's jobs in order. Got {to}."
+                    )
+        sql.SET.tuples(**row, name=name, value=to, period=period)
     if to != 0:
-        parked.promote_after_commit([(kind, stored(key))])
+        parked.promote_after_commit([(kind.waits_for, row["key"])])

@@ -16,6 +16,25 @@ def slots_allowed(key: str, declared: str, highest: str) -> str:
 # The notification is part of the transaction, so that workers get it even if the caller dies just after its commit.
 _NOTIFY = "pg_notify('pgbus', json_build_array('limit', %(kind)s::text, %(key)s::text)::text)"
 
+# Read the constraints of a job that waits for a key, and of one that holds a slot of it.
+JOBS_OF_KEY = Statement(
+    sql="""
+    WITH holder AS (
+        SELECT message_id AS id FROM pgbus_semaphore_slots WHERE key = %(key)s::text ORDER BY ordinal LIMIT 1
+    )
+    (
+        SELECT task, constraints::text
+        FROM pgbus_blocked_executions
+        WHERE waits_for = %(kind)s::text AND key = %(key)s::text
+        ORDER BY due_at, priority DESC, id
+        LIMIT 1
+    )
+    UNION ALL SELECT task, constraints::text FROM pgbus_messages WHERE id = (SELECT id FROM holder)
+    UNION ALL SELECT task, constraints::text FROM pgbus_delayed WHERE id = (SELECT id FROM holder)
+    UNION ALL SELECT task, constraints::text FROM pgbus_blocked_executions WHERE id = (SELECT id FROM holder)
+    """
+)
+
 # The name is copied from the key's row, where an enqueue has masked the secrets in it.
 SET = Statement(
     sql=f"""
@@ -38,6 +57,8 @@ SET = Statement(
     """,
     locks=("limit_overrides",),
 )
+
+ANY = Statement(sql="SELECT EXISTS (SELECT FROM pgbus_limit_overrides) AS found")
 
 REMOVE = Statement(
     sql=f"DELETE FROM pgbus_limit_overrides WHERE kind = %(kind)s::text AND key = %(key)s::text RETURNING {_NOTIFY}",

@@ -45,7 +45,7 @@ class Head(NamedTuple):
 
 
 def heads(keys: Sequence[str]) -> dict[str, list[Head]]:
-    """Return the first waiting job of each unpaused queue for these keys, by the limits that this process declares."""
+    """Return the first waiting job of each unpaused queue for these keys, unless the key is paused."""
     found: dict[str, list[Head]] = {key: [] for key in keys}
     sent = time.monotonic()
     rows = sql.HEADS.rows(keys=list(keys), margin=MIN_SECONDS_LEFT) if keys else []
@@ -53,7 +53,10 @@ def heads(keys: Sequence[str]) -> dict[str, list[Head]]:
         clock.measure(sent, rows[0].now, time.monotonic())
     for row in sorted(rows, key=lambda row: (-row.priority, row.id)):
         rate, due = policy.of_parked(row.task, row.constraints)[1], 0.0
+        if rate is not None and policy.is_paused(row.override):
+            continue
         if rate is not None and row.next_at is not None:
+            rate = policy.overridden(rate, row.override)
             next_at = tokens.next_at_under(rate, row)
             if next_at <= tokens.furthest(rate, row.now):  # Otherwise a claim must correct the row.
                 due = clock.monotonic(rate.token_at(next_at, 0.0)) - clock.claim_ahead
@@ -98,6 +101,9 @@ def claim_waiting(
             if row.key in spent or len(given) >= limit:
                 continue
             if rate is not None:
+                if policy.is_paused(state.override):
+                    continue
+                rate = policy.overridden(rate, state.override)
                 state.adopt(name, rate)
                 if not state.has_token(rate, ahead):
                     spent.add(row.key)
@@ -186,12 +192,14 @@ class TokenRequests:
             if delivery in self._wanted:
                 one, rate = self._wanted[delivery]
                 state = self._states[one.key]
+                if not (is_paused := policy.is_paused(state.override)):
+                    rate = policy.overridden(rate, state.override)
                 state.adopt(one.name, rate)
                 if has_waited := delivery.id in state.released:
                     state.released.remove(delivery.id)
                 if state.is_too_late(rate, deadline_of(delivery)):
                     delivery.too_late = True
-                elif (has_waited or state.wake_at is None) and state.has_token(rate):
+                elif not is_paused and (has_waited or state.wake_at is None) and state.has_token(rate):
                     given[delivery] = state.take(rate)
                 else:
                     refused[delivery] = one
@@ -227,10 +235,11 @@ def exchange(like: Token, expired: Sequence[Token], count: int) -> list[Token] |
         set_lock_timeout(lock_timeout)
         state = tokens.lock(keys)[like.key]
         state.give_back(expired)
-        state.adopt(state.name, like.rate)
         fresh: list[Token] = []
-        while len(fresh) < count and state.has_token(like.rate):
-            fresh.append(state.take(like.rate))
+        if state.override == like.override:  # Otherwise the jobs are parked again, and claimed under the new limit.
+            state.adopt(state.name, like.rate)
+            while len(fresh) < count and state.has_token(like.rate):
+                fresh.append(state.take(like.rate))
         tokens.save([state])
         return fresh
 
@@ -290,7 +299,7 @@ def park_again(deliveries: Sequence[Delivery]) -> list[Delivery]:
 
 def release_expired() -> int:
     """
-    Queue the jobs that expired while they waited for a rate limit, and return the count.
+    Queue the jobs that expired while they waited for a slot or a rate limit, and return the count.
 
     The worker that claims such a job archives it as expired.
 

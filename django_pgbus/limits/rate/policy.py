@@ -150,6 +150,22 @@ class BoundRate(Bound):
         return Rate(to=self.to, per=self.per, burst=self.burst)
 
 
+Override = list[Any] | None  # [to, per] if the key's limit was set at run time
+
+
+def is_paused(override: Override) -> bool:
+    """Return whether this override pauses its key."""
+    return override is not None and override[0] == 0
+
+
+def overridden(declared: Rate, override: Override) -> Rate:
+    """Return the limit of a key that is not paused. The declared burst still applies, as far as the override allows."""
+    if override is None:
+        return declared
+    to, per = int(override[0]), override[1]
+    return Rate(to=to, per=per, burst=min(declared.burst, to))
+
+
 def current(path: str, bound: BoundRate) -> Rate | None:
     """Return the rate limit that applies to a stored job now, or None if its task no longer declares one."""
     return now.declared if (now := as_declared_now(path, bound)) else None

@@ -1,12 +1,15 @@
 """The SQL statements of rate limits. Times are exchanged as seconds since 1970, by the database's clock."""
 
+from django_pgbus.limits.overrides.sql import override
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import queue_paused
+
+_OVERRIDE = "ARRAY[override.value, override.period]"  # see `policy.Override`
 
 # Lock the rows of these rate limit keys, creating the missing ones. The update changes nothing, but it makes the
 # statement return the latest version of a row that it had to wait for.
 LOCK = Statement(
-    sql="""
+    sql=f"""
     INSERT INTO pgbus_rate_limits AS rate (key, next_at)
     SELECT wanted.key, statement_timestamp()
     FROM unnest(%(keys)s::text[]) AS wanted (key)
@@ -14,14 +17,15 @@ LOCK = Statement(
     ON CONFLICT (key) DO UPDATE SET name = rate.name
     RETURNING rate.key, rate.name, rate.starts, rate.period, rate.burst, rate.released::text AS released,
               extract(epoch FROM rate.next_at)::float8 AS next_at, extract(epoch FROM rate.wake_at)::float8 AS wake_at,
-              extract(epoch FROM (SELECT clock_timestamp()))::float8 AS now
+              extract(epoch FROM (SELECT clock_timestamp()))::float8 AS now,
+              {override("rate", "rate.key", _OVERRIDE)} AS override
     """,
     locks=("rate_limits",),
 )
 
 # Like LOCK, but skip the rows that are locked. A missing row is created, which waits at most for another short insert.
 LOCK_UNLESS_LOCKED = Statement(
-    sql="""
+    sql=f"""
     WITH found AS (
         SELECT * FROM pgbus_rate_limits WHERE key = ANY (%(keys)s::text[]) ORDER BY key FOR UPDATE SKIP LOCKED
     ), created AS (
@@ -35,7 +39,8 @@ LOCK_UNLESS_LOCKED = Statement(
     )
     SELECT rate.key, rate.name, rate.starts, rate.period, rate.burst, rate.released::text AS released,
            extract(epoch FROM rate.next_at)::float8 AS next_at, extract(epoch FROM rate.wake_at)::float8 AS wake_at,
-           extract(epoch FROM statement_timestamp())::float8 AS now
+           extract(epoch FROM statement_timestamp())::float8 AS now,
+           {override("rate", "rate.key", _OVERRIDE)} AS override
     FROM (SELECT * FROM found UNION ALL SELECT * FROM created) AS rate
     """,
     locks=("rate_limits",),
@@ -97,7 +102,8 @@ HEADS = Statement(
     )
     SELECT line.key, line.queue, head.id, head.priority, head.task, head.constraints::text AS constraints,
            rate.starts, rate.period, rate.burst, extract(epoch FROM rate.next_at)::float8 AS next_at,
-           extract(epoch FROM statement_timestamp())::float8 AS now
+           extract(epoch FROM statement_timestamp())::float8 AS now,
+           {override("rate", "line.key", _OVERRIDE)} AS override
     FROM line
     CROSS JOIN LATERAL (
         SELECT blocked.id, blocked.priority, blocked.task, blocked.constraints
@@ -194,7 +200,7 @@ CLAIM_PROMOTED = Statement(
     locks=("messages",),
 )
 
-# Lock the waiting jobs that have expired. Only jobs that wait for a rate limit have a `deadline`.
+# Lock the waiting jobs that have expired. Only jobs that wait for a slot or a rate limit have a `deadline`.
 LOCK_EXPIRED = Statement(
     sql="""
     SELECT blocked.id

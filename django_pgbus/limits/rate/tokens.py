@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
 from django_pgbus.limits.rate import sql
-from django_pgbus.limits.rate.policy import MAX_BURST, Rate
+from django_pgbus.limits.rate.policy import MAX_BURST, Override, Rate
 from django_pgbus.postgres import Statement
 
 CLAIM_AHEAD_SECONDS: Final = 0.07  # a waiting job is claimed this long before its token is due
@@ -46,6 +46,7 @@ class Token(NamedTuple):
     next_at: float
     key: str
     rate: Rate
+    override: Override = None  # the key's override when the token was taken
 
 
 class _DatabaseClock:
@@ -123,10 +124,11 @@ class KeyState:
     wake_at: float | None
     released: list[int]
     now: float
+    override: Override = None
     is_ample: bool = False  # no token was taken in advance, so the limit is not being reached
 
     def adopt(self, name: str, rate: Rate) -> None:
-        """Apply the limit that this process declares, and record the key's display name."""
+        """Apply the limit that this process declares, or its override, and record the key's display name."""
         if (self.starts, self.period, self.burst) != (rate.to, rate.seconds, rate.burst):
             self.next_at = next_at_under(rate, self)
             self.starts, self.period, self.burst = rate.to, rate.seconds, rate.burst
@@ -155,7 +157,7 @@ class KeyState:
         at = rate.token_at(self.next_at, self.now + (clock.lead if clock.lead > valid / 4 else 0.0))
         self.next_at = rate.advance(self.next_at, at, LONG_TOKEN_INTERVALS if is_long else 1)
         earliest = clock.monotonic(at)
-        return Token(earliest, earliest + valid, at, self.next_at, self.key, rate)
+        return Token(earliest, earliest + valid, at, self.next_at, self.key, rate, self.override)
 
     def give_back(self, unspent: Iterable[Token]) -> None:
         """Undo the taking of these tokens, as far as the tokens that were taken after them allow."""

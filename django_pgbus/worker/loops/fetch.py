@@ -19,9 +19,9 @@ from uuid import UUID
 from django_pgbus import signals
 from django_pgbus.events import claims
 from django_pgbus.events.subscriptions import SubscriptionWriter
-from django_pgbus.jobs import claim, constraints, recover
+from django_pgbus.jobs import claim, constraints, hooks, recover
 from django_pgbus.limits.rate import pacing
-from django_pgbus.limits.rate.backlog import Backlog, Scanner
+from django_pgbus.limits.rate.backlog import KEYS_PER_PAGE, Backlog, Scanner
 from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.rate.starts import PacedJobs, switch_interval
 from django_pgbus.postgres.listen import Calm
@@ -248,6 +248,7 @@ class FetchLoop(ConnectedLoop):
         return min(wait, STALL_CHECK_SECONDS) if any(stalled) else wait
 
     def _read_notifications(self) -> None:
+        overridden: set[tuple[str, str]] = set()
         while self._notifications:
             match self._notifications.popleft():
                 case ["ready", str(queue), int(priority), bool(suspect), int(position)] as notification:
@@ -257,10 +258,16 @@ class FetchLoop(ConnectedLoop):
                         self._next_due = min(self._next_due, time.monotonic() + seconds)
                 case ["rate"]:
                     self._rates.on_parked()
+                case ["limit", str(waits_for), str(key)]:
+                    overridden.add((waits_for, key))
                 case ["queue", str()] | ["look"]:
                     self._claimer.rescan_soon()
                     self._rates.scan_soon()
                     self._next_poll = 0.0
+        if overridden:  # The process that changed these limits may have died before it could promote their jobs.
+            rates = [key for waits_for, key in overridden if waits_for == BoundRate.waits_for]
+            self._rates.update(pacing.heads(rates[:KEYS_PER_PAGE]))
+            hooks.promote(overridden)
 
     def _on_ready(self, level: Level, position: int, *, calm: bool) -> None:
         self._notified.remember(level)
