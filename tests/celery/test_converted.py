@@ -6,10 +6,11 @@ import pytest
 from celery import chord
 from django.db import transaction
 
-from django_pgbus import Batch, current_job, ensures_uniqueness, task
+from django_pgbus import Batch, current_job, ensures_uniqueness, limits_concurrency, task
 from django_pgbus.exceptions import JobNotUnique, TaskTimeout
 from django_pgbus.jobs import create, operations
 from django_pgbus.models import Archived
+from django_pgbus.tasks.compat import InvalidTask
 from tests.celery import run_tasks as tasks
 from tests.celery.app import app
 from tests.celery.tasks import add
@@ -60,6 +61,21 @@ def test_a_transactional_job_ends_in_the_transaction_of_its_writes():
     result = (signature(pay) | add.s(1)).delay()
     run_all()
     assert (tasks.seen, result.result) == (["succeeded"], 2)
+
+
+@limits_concurrency(to=1, ordered=True)
+@task
+def ordered(number):
+    tasks.seen.append(number)
+
+
+def test_an_ordered_task_refuses_options_that_would_change_the_order():
+    for number, options in enumerate([{"countdown": 60}, {"priority": 5}]):
+        with pytest.raises(InvalidTask):
+            signature(ordered, "refused").apply_async(**options)
+        signature(ordered, number).delay()
+    run_all()
+    assert tasks.seen == [0, 1]
 
 
 def test_results_reach_a_chord_and_errors_an_errback():

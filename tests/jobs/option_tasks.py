@@ -57,6 +57,12 @@ def alone(value):
     return run(value)
 
 
+@limits_concurrency(to=1, key=key, ordered=True)
+@task
+def ordered(value):
+    return run(value)
+
+
 @limits_concurrency(to=1, key=key)
 @task
 def limited(value):

@@ -50,6 +50,7 @@ OPTIONS = {
     "limited_or_error": tasks.limited_or_error,
     "paced": tasks.paced,
     "debounced": tasks.debounced,
+    "ordered": tasks.ordered,
 }
 
 
@@ -139,9 +140,9 @@ WAYS = {
     "restart": by_restart,
 }
 REFUSED = {
-    "callback": {"unique", "alone", "limited", "limited_or_error", "paced"},
+    "callback": {"unique", "alone", "limited", "limited_or_error", "ordered", "paced"},
     "first_link": {"debounced"},
-    "later_link": {"unique", "alone", "limited_or_error", "debounced"},
+    "later_link": {"unique", "alone", "limited_or_error", "debounced", "ordered"},
     "schedule": {"using", "run_after"},
 }
 DEBOUNCING_WAYS = {"enqueue", "bulk", "inbox"}

@@ -12,6 +12,8 @@ import pytest
 from django.db import DatabaseError, connection, transaction
 
 from django_pgbus import Batch, Limit, debounce, enqueue_many, ensures_uniqueness, limits_concurrency, limits_rate, task
+from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
+from django_pgbus.brokers.inbox import receiving
 from django_pgbus.exceptions import Snooze, TryLater, WorkflowError
 from django_pgbus.jobs import claim as job_claim
 from django_pgbus.jobs import create, end, operations
@@ -25,6 +27,7 @@ from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.testing import run_enqueued
 from django_pgbus.workflows import chain, gather, restart, sleep
+from tests.brokers.inbox_tasks import inbox_settings, job, message
 from tests.limits.constrained import enqueue, expire_job_and_slot_leases, parked, run, slots, two
 from tests.queueing import COMMITTED, claim, complete, dead_letter, release, requeue, state
 from tests.running import run_burst
@@ -154,11 +157,11 @@ def test_a_sleeping_workflow_keeps_its_place():
 @pytest.mark.parametrize(
     "interrupt",
     [
-        pytest.param(lambda job: requeue(job), id="shutdown"),
-        pytest.param(lambda job: (expire_job_and_slot_leases(job), sweep()), id="silent worker"),
-        pytest.param(lambda job: (expire_job_and_slot_leases(job), release(job.id), sweep()), id="expired lease"),
-        pytest.param(lambda job: promoting.release("k", even_running=True), id="operator"),
-        pytest.param(lambda job: (requeue(job), promoting.release("k")), id="operator, not running"),
+        pytest.param(lambda held: requeue(held), id="shutdown"),
+        pytest.param(lambda held: (expire_job_and_slot_leases(held), sweep()), id="silent worker"),
+        pytest.param(lambda held: (expire_job_and_slot_leases(held), release(held.id), sweep()), id="expired lease"),
+        pytest.param(lambda held: promoting.release("k", even_running=True), id="operator"),
+        pytest.param(lambda held: (requeue(held), promoting.release("k")), id="operator, not running"),
     ],
 )
 def test_an_interrupted_job_keeps_its_slot(interrupt):
@@ -224,6 +227,13 @@ def test_every_way_of_enqueueing_joins_the_end():
         step.enqueue("D")
     chain((step, ("E",)), (plain, ())).enqueue()
     assert [name for name in drain().split() if name != "None"] == [*"ABCDE", "successor"]
+
+
+def test_an_inbox_keeps_the_order_of_its_messages_and_refuses_a_priority(settings):
+    settings.PGBUS = inbox_settings({"TRANSPORT": MEMORY_TRANSPORT}, TASKS=[step.module_path, halting.module_path])
+    jobs = [job(step, "A"), job(halting, "B"), job(step, "urgent", priority=1), job(step, "C")]
+    batch = receiving.store(get_config().inboxes["default"], [message(str(n), one) for n, one in enumerate(jobs)])
+    assert (batch.totals, drain()) == ({"accepted": 3, "dead_lettered": 1}, "A B C")
 
 
 def test_children_keep_the_order_of_their_calls():
