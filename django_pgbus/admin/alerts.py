@@ -18,6 +18,7 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.errors.entry import Error
 from django_pgbus.brokers.models import InboxState
 from django_pgbus.events.models import Subscription
+from django_pgbus.limits.concurrency.models import Semaphore
 from django_pgbus.queues.models import BlockedExecution, DeadLetter, Message, QueueState
 from django_pgbus.queues.stats import QueueStats
 from django_pgbus.reporting import health
@@ -40,6 +41,7 @@ ERRORS: Final = health.STALLING | {
     "recent_dead_letters",
     "failing_schedules",
     "late_schedules",
+    "halted_keys",
     "halted_groups",
     "unserved_inbox",
     "failing_inbox",
@@ -55,6 +57,7 @@ def warnings(pages: Pages, found: Mapping[str, Any]) -> list[Alert]:
         workers=workers,
         queues=found.get("queues") or (),
         parked=found.get("parked"),
+        stopped=found.get("stopped"),
         alarms=found.get("alarms"),
         subscriptions=found.get("subscriptions") or (),
         inboxes=found.get("inboxes") or (),
@@ -117,6 +120,12 @@ def _link_and_text(problem: Problem, pages: Pages, workers: Sequence[WorkerStats
             return f"{pages[BlockedExecution]}?waits_for=feature", ngettext(
                 "%(number)s job requires a feature that a worker lacks, and is waiting for a newer worker.",
                 "%(number)s jobs require a feature that a worker lacks, and are waiting for a newer worker.",
+                subject.number,
+            ) % {"number": formatting.count(subject)}
+        case "halted_keys":
+            return f"{pages[Semaphore]}#stopped", ngettext(
+                "%(number)s key is halted by a dead letter. Its jobs wait until that job is redriven or discarded.",
+                "%(number)s keys are halted by dead letters. Their jobs wait until those are redriven or discarded.",
                 subject.number,
             ) % {"number": formatting.count(subject)}
         case "halted_groups":

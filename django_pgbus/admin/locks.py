@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any, Final
 
+from django import forms
 from django.contrib import messages
 from django.contrib.admin.utils import quote
 from django.db import transaction
@@ -25,16 +26,19 @@ from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.limits.concurrency.models import Semaphore
 from django_pgbus.limits.concurrency.stats import ConcurrencyTotals, KeyStats
+from django_pgbus.limits.rate.policy import MAX_PER_SECONDS, MAX_TO, MIN_PER_SECONDS
+from django_pgbus.limits.rate.stats import RateStats
 from django_pgbus.limits.secret_keys import ListedKey
+from django_pgbus.limits.stats import StoppedKey
 from django_pgbus.limits.uniqueness import keys as unique_keys
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.limits.uniqueness.models import UniquenessKey
 from django_pgbus.limits.uniqueness.stats import LockStats
 from django_pgbus.postgres.keys import StoredKey
-from django_pgbus.queues.models import BlockedExecution, Delayed, Message
+from django_pgbus.queues.models import BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.reporting import keys as key_names
-from django_pgbus.reporting.job_status import Text
+from django_pgbus.reporting.job_status import Text, stop_kind
 from django_pgbus.tasks.results import parsed_id
 
 
@@ -62,6 +66,10 @@ class Release(KeyAction):
     permissions = ("pgbus.view_semaphore", "pgbus.release_slot")
     label = _("Release")
     gone = _("Nothing was changed: no job holds a concurrency slot of this key any more.")
+    refusal = _(
+        "An ordered job keeps its slot until it ends, so that no later job overtakes it. To let the next job start, "
+        "discard the job that holds the slot or, if it is a dead letter, redrive it."
+    )
 
     def find(self, query: QueryDict) -> KeyStats | None:
         """Return the key's statistics if any of its slots is held."""
@@ -70,6 +78,8 @@ class Release(KeyAction):
 
     def ask(self, found: KeyStats) -> dict[str, Any]:
         """Return the confirmation texts, with a stronger warning if a job that holds a slot is running."""
+        if found.ordered:
+            return {"title": _("This slot cannot be released"), "warning": self.refusal}
         slots, running = found.slots.number, len(found.leased)
         number = {"number": formatting.count(found.slots)}
         button = ngettext("Release %(number)s slot", "Release %(number)s slots", slots) % number
@@ -110,6 +120,9 @@ class Release(KeyAction):
 
     def carry_out(self, found: KeyStats, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
         """Release the slots and report the count. Runs that the confirmation page did not show keep their slots."""
+        if found.ordered:
+            yield str(self.refusal), messages.WARNING
+            return
         shown = _parse_deliveries(form.get("running", ""))
         kept = [run for run in _parse_deliveries(",".join(found.leased)) if run not in shown]
         freed = log.change(
@@ -256,6 +269,131 @@ class DiscardLock(KeyAction):
             yield gone % job, messages.WARNING
 
 
+class Resume(KeyAction):
+    """Let the jobs of a stopped key start again."""
+
+    name = "resume"
+    permissions = ("pgbus.view_semaphore", "pgbus.override_limit")
+    label = _("Resume")
+    gone = _("Nothing was changed: this key is not stopped any more.")
+
+    def find(self, query: QueryDict) -> StoppedKey | None:
+        """Return the key if it is stopped in a way that an operator can end."""
+        text, waits_for = query.get("key", ""), query.get("waits_for")
+        found = key_names.stopped_keys(text) if text else []
+        return next((key for key, _ in found if key.resume and key.waits_for == waits_for), None)
+
+    def ask(self, found: StoppedKey) -> dict[str, Any]:
+        """Return the confirmation texts."""
+        return {
+            "title": _("Resume this key?"),
+            "warning": found.explain(),
+            "stands": _("If you resume the key, its jobs start again. A paused key returns to its declared limit."),
+            "button": self.label,
+        }
+
+    def carry_out(self, found: StoppedKey, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
+        """Resume the key."""
+        text = gettext("The key was resumed.")
+        if found.resume and log.change(Semaphore(key=found.reference, name=found.name), found.resume, text):
+            yield text, messages.SUCCESS
+        else:
+            yield str(self.gone), messages.WARNING
+
+
+class LimitForm(forms.Form):
+    """The new limit of a key. `per` is removed for a concurrency key."""
+
+    to = forms.IntegerField(label=_("Limit"), min_value=0, max_value=MAX_TO)
+    per = forms.FloatField(label=_("Period in seconds"), min_value=MIN_PER_SECONDS, max_value=MAX_PER_SECONDS)
+
+
+class SetLimit(KeyAction):
+    """Override, pause or restore the limit of a concurrency or rate key."""
+
+    name = "set_limit"
+    permissions = ("pgbus.view_semaphore", "pgbus.override_limit")
+    label = _("Set limit")
+    gone = _("Nothing was changed: this key is not in use any more.")
+
+    def find(self, query: QueryDict) -> KeyStats | RateStats | None:
+        """Return the key if it is in use or has an override."""
+        return key_names.limited_key(query.get("kind", ""), query.get("key", ""))
+
+    def ask(self, found: KeyStats | RateStats) -> dict[str, Any]:
+        """Return the form, with a button for each change that is possible."""
+        limit, note = _limit_texts(found)
+        choices = [("pause", _("Pause"))] if self._form(found).initial["to"] != 0 else []
+        if found.override is not None:
+            choices.append(("restore", _("Restore the declared limit")))
+        return {
+            "title": _("Set the rate limit") if isinstance(found, RateStats) else _("Set the concurrency limit"),
+            "warning": _(
+                "The new limit replaces the declared limit of this key until it is restored, also after a deploy. "
+                "A limit of 0 pauses the key. Running jobs are not interrupted."
+            ),
+            "criteria": [(_("Limit"), f"{limit} ({note})" if note else limit)],
+            "form": self._form(found),
+            "button": self.label,
+            "choices": choices,
+        }
+
+    def carry_out(self, found: KeyStats | RateStats, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
+        """Change the limit, unless the values are invalid."""
+        choice, given, fixed = form.get("choice", ""), self._form(found, form), {"pause": 0, "restore": None}
+        if choice not in fixed and not given.is_valid():
+            for field in given:
+                yield from ((f"{field.label}: {error}", messages.ERROR) for error in field.errors)
+            return
+        to, per = (
+            (fixed[choice], None) if choice in fixed else (given.cleaned_data["to"], given.cleaned_data.get("per"))
+        )
+        if to:
+            text = gettext("The limit of the key was set to %(limit)s.") % {"limit": _terms(to, per)}
+        else:
+            text = gettext("The key was paused.") if to == 0 else gettext("The declared limit was restored.")
+
+        def change() -> bool:
+            key_names.set_limit("rate" if isinstance(found, RateStats) else "semaphore", found.reference, to, per)
+            return True
+
+        try:
+            log.change(Semaphore(key=found.reference, name=found.name), change, text)
+        except ValueError as error:
+            yield str(error), messages.ERROR
+        else:
+            yield text, messages.SUCCESS
+
+    def _form(self, found: KeyStats | RateStats, data: QueryDict | None = None) -> LimitForm:
+        if isinstance(found, KeyStats):
+            form = LimitForm(data, initial={"to": found.limit})
+            del form.fields["per"]
+            return form
+        terms, declared = found.override or found.rate, found.rate.seconds if found.rate else 1
+        return LimitForm(data, initial={"to": terms and terms.to, "per": (terms and terms.per) or declared})
+
+
+def _terms(to: int, per: float | None) -> str:
+    if per is None:
+        return formatting.number(to)
+    return gettext("%(number)s per %(period)s") % {"number": formatting.number(to), "period": formatting.period(per)}
+
+
+def _limit_texts(key: KeyStats | RateStats) -> tuple[str, str]:
+    """Return the limit that applies to a key and, if that is an override, a note with the declared limit."""
+    if isinstance(key, KeyStats):
+        declared = "" if key.capacity is None else formatting.number(key.capacity)
+        override = "" if key.override is None else formatting.number(key.override)
+    else:
+        declared = key.rate.bind(key.key, key.name).describe(formatting) if key.rate else ""
+        override = _terms(key.override.to, key.override.per) if key.override else ""
+    if not override:
+        return declared, ""
+    return override, gettext("declared: %(limit)s") % {"limit": declared} if declared else gettext("overridden")
+
+
+SET_LIMIT: Final = SetLimit()
+RESUME: Final = Resume()
 RELEASE: Final = Release()
 DISCARD_PARKED: Final = DiscardParked()
 DISCARD_LOCK: Final = DiscardLock()
@@ -289,7 +427,7 @@ class LocksAdmin(ObjectActionAdmin):
     """A single page for uniqueness keys and limits. Each of the two sections requires its own view permission."""
 
     page_template = "locks.html"
-    object_actions = (RELEASE, DISCARD_PARKED, DISCARD_LOCK)
+    object_actions = (RELEASE, DISCARD_PARKED, DISCARD_LOCK, RESUME, SET_LIMIT)
 
     def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         """Return whether the user may view at least one of the sections."""
@@ -302,10 +440,28 @@ class LocksAdmin(ObjectActionAdmin):
             "title": _("Locks"),
             "search": formatting.printable(search),
             "all_url": self.url("changelist"),
+            "stopped": self._stopped(request, search) if self.has_all(request, VIEW_LIMITED) else None,
             "unique": self._unique(request, search) if self.has_all(request, VIEW_UNIQUE) else None,
             "limited": self._limited(request, search) if self.has_all(request, VIEW_LIMITED) else None,
             "rates": self._rates(request, search) if self.has_all(request, VIEW_LIMITED) else None,
         }
+
+    def _stopped(self, request: HttpRequest, search: str) -> dict[str, Any]:
+        rows = [
+            {
+                "key": formatting.shortened(key.label, MAX_KEY_CHARACTERS),
+                "kind": stop_kind(key).value,
+                "state": key.state,
+                "reason": key.explain(),
+                "job": key.job,
+                "job_url": self.link(request, DeadLetter, "change", quote(key.job)) if key.job else "",
+                "parked": formatting.count(waiting),
+                "parked_url": self._parked_url(request, key.waits_for, key) if waiting else "",
+                "resume_url": self._action_url(request, RESUME, key, waits_for=key.waits_for) if key.resume else "",
+            }
+            for key, waiting in key_names.stopped_keys(search)
+        ]
+        return formatting.table(rows, key_names.MAX_KEYS)
 
     def _unique(self, request: HttpRequest, search: str) -> dict[str, Any]:
         rows = [self._unique_row(request, lock, waiting) for lock, waiting in key_names.unique_keys(search)]
@@ -338,7 +494,7 @@ class LocksAdmin(ObjectActionAdmin):
         rows = [self._limited_row(request, key) for key in key_names.concurrency_keys(search)]
         return {
             "cards": self._cards(request, concurrency_stats.totals()),
-            "may_decide": self.may(request, RELEASE) or self.may(request, DISCARD_PARKED),
+            "may_decide": any(self.may(request, action) for action in (RELEASE, DISCARD_PARKED, SET_LIMIT)),
             **formatting.table(rows, key_names.MAX_KEYS),
         }
 
@@ -366,16 +522,24 @@ class LocksAdmin(ObjectActionAdmin):
     def _limited_row(self, request: HttpRequest, key: KeyStats) -> dict[str, Any]:
         """Return the template row for a concurrency key."""
         more = key.slots.number - len(key.holders)
+        limit, note = _limit_texts(key)
         return {
             "key": formatting.shortened(key.label, MAX_KEY_CHARACTERS),
             "slots": formatting.count(key.slots),
-            "capacity": "?" if key.capacity is None else formatting.number(key.capacity),
+            "capacity": limit or "?",
+            "declared": note,
+            "limit_url": self._action_url(request, SET_LIMIT, key, kind="semaphore"),
             "at_limit": key.at_limit,
             "leases": list(_leases(key)),
             "holders": [
                 {
                     "job": holder.message,
-                    "url": self.link(request, Message if holder.in_line else Delayed, "change", quote(holder.message)),
+                    "url": self.link(
+                        request,
+                        DeadLetter if key.halted_by else Message if holder.in_line else Delayed,
+                        "change",
+                        quote(holder.message),
+                    ),
                 }
                 for holder in key.holders
             ],
@@ -385,7 +549,7 @@ class LocksAdmin(ObjectActionAdmin):
             "parked_url": self._parked_url(request, "semaphore", key) if key.parked else "",
             "not_due": formatting.number(key.not_due) if key.not_due else "",
             "oldest": "" if key.oldest is None else formatting.age(key.oldest),
-            "release_url": self._action_url(request, RELEASE, key) if key.slots else "",
+            "release_url": self._action_url(request, RELEASE, key) if key.slots and not key.ordered else "",
             "discard_url": self._action_url(request, DISCARD_PARKED, key) if key.parked else "",
         }
 
@@ -393,8 +557,11 @@ class LocksAdmin(ObjectActionAdmin):
         rows = [
             {
                 "key": formatting.shortened(key.label, MAX_KEY_CHARACTERS),
-                "limit": key.rate.bind(key.key, key.name).describe(formatting) if key.rate else "",
-                "next": gettext("within a second")
+                **dict(zip(("limit", "declared"), _limit_texts(key), strict=True)),
+                "limit_url": self._action_url(request, SET_LIMIT, key, kind="rate"),
+                "next": gettext("key paused")
+                if key.override and not key.override.to
+                else gettext("within a second")
                 if key.next_in < 1
                 else gettext("in %(age)s") % {"age": formatting.age(key.next_in)},
                 "waiting": formatting.count(key.waiting),
@@ -402,7 +569,7 @@ class LocksAdmin(ObjectActionAdmin):
             }
             for key in key_names.rate_keys(search)
         ]
-        return formatting.table(rows, key_names.MAX_KEYS)
+        return {**formatting.table(rows, key_names.MAX_KEYS), "may_decide": self.may(request, SET_LIMIT)}
 
     def _parked_url(self, request: HttpRequest, waits_for: str, key: ListedKey) -> str:
         return self.link(request, BlockedExecution, waits_for=waits_for, key=key.reference)
@@ -413,6 +580,9 @@ class LocksAdmin(ObjectActionAdmin):
 
 def _leases(key: KeyStats) -> Iterator[dict[str, Any]]:
     """Yield a label and a colour for each state of the jobs that hold the key's slots: running, waiting or unresponsive."""
+    if key.halted_by:
+        yield {"kind": "lost", "text": gettext("key halted")}
+        return
     number = {"number": formatting.number(key.beating), "time": formatting.clock(key.beating_until)}
     if key.beating == 1:
         yield {"kind": "running", "text": gettext("running, leased until %(time)s") % number}

@@ -39,6 +39,7 @@ from django_pgbus.insights.stats import Point, Window
 from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.limits.concurrency.models import Semaphore
 from django_pgbus.limits.concurrency.stats import Parked
+from django_pgbus.limits.stats import stopped_counts
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues import stats
 from django_pgbus.queues.models import BlockedExecution, DeadLetter, Delayed, Message, QueueState
@@ -82,6 +83,7 @@ PARTS: Final[dict[str, OverviewQuery]] = {
         pages=(Worker, QueueState, StreamLog, Subscription),
     ),
     "parked": OverviewQuery(label=_("parked jobs"), ask=lambda: concurrency_stats.parked(), pages=(BlockedExecution,)),
+    "stopped": OverviewQuery(label=_("halted keys"), ask=lambda: stopped_counts(), pages=(Semaphore,)),
     "delays": OverviewQuery(label=_("retrying jobs"), ask=lambda: stats.delays(), pages=(Delayed,)),
     "died": OverviewQuery(
         label=_("dead letters in the last hour"),
@@ -201,12 +203,12 @@ def cards(pages: Pages, found: Mapping[str, Any]) -> Iterator[Card]:
         yield from _runs(url, found.get("series"))
 
 
-def _parked(url: str, kinds: Sequence[Parked] | None) -> Card:
+def _parked(url: str, kinds: Mapping[str, Parked] | None) -> Card:
     if kinds is None:
         return _card(url, gettext("parked"), None)
-    waits = [kind.oldest for kind in kinds if kind.oldest is not None]
+    waits = [kind.oldest for kind in kinds.values() if kind.oldest is not None]
     note = gettext("oldest: %(age)s") % {"age": formatting.age(max(waits))} if waits else ""
-    number = sum((kind.number for kind in kinds), Count(0))
+    number = sum((kind.number for kind in kinds.values()), Count(0))
     return _count_card(url, lambda n: ngettext("parked", "parked", n), number, note)
 
 

@@ -149,6 +149,11 @@ def kinds() -> tuple[type[Bound], ...]:
     return tuple(kind for module in features.modules("rules") for kind in module.STORED)
 
 
+def waits() -> list[str]:
+    """Return every `waits_for` value that a parked job can have."""
+    return [*(kind.waits_for for kind in kinds()), "feature"]
+
+
 def texts_for(waits_for: str) -> Texts:
     """Return the texts for a parked job. If no rule here has its `waits_for` value, the job needs a newer worker."""
     return next((kind.texts for kind in kinds() if kind.waits_for == waits_for), NEWER_WORKER)

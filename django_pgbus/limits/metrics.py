@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from django_pgbus.limits.concurrency import stats
+from django_pgbus.limits.stats import stopped_counts
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.observability.families import Metric, Readings, Section
 
@@ -55,11 +56,26 @@ OF_TOTALS: Final = (
         value=lambda totals: totals.parked_for_rates.oldest or 0.0,
     ),
 )
+OF_STOPPED: Final = (
+    Metric(
+        "pgbus_keys_halted",
+        "Keys of ordered jobs that are halted by a dead letter.",
+        bounded=True,
+        value=lambda counts: counts.halted,
+    ),
+    Metric(
+        "pgbus_keys_paused",
+        "Concurrency and rate limits that are set to 0.",
+        bounded=True,
+        value=lambda counts: counts.paused,
+    ),
+)
 
 
 def read_concurrency(readings: Readings) -> None:
     """Read the slot and waiting-job totals over all concurrency keys, as shown on the Locks page of the admin."""
     readings.set_each(OF_TOTALS, stats.totals())
+    readings.set_each(OF_STOPPED, stopped_counts())
 
 
 # --- Metrics for uniqueness keys ----------------------------------------------------------------------------
@@ -77,7 +93,7 @@ SECTIONS: Final = (
     Section(
         name="concurrency",
         title="Concurrency limits and parked jobs",
-        metrics=OF_TOTALS,
+        metrics=(*OF_TOTALS, *OF_STOPPED),
         read=read_concurrency,
     ),
     Section(name="uniqueness", title="Uniqueness", metrics=(HELD,), read=read_uniqueness),

@@ -1,8 +1,9 @@
 """
-Stopped keys: keys whose jobs do not start, however many slots or tokens are free.
+Read-only figures about overrides and stopped keys.
 
-A feature reports its own by defining `stopped_keys()` in its `stats` module, with the signature of the function here. The
-Locks page, the status of a job, the command line and the MCP tools show them all alike.
+The jobs of a stopped key do not start, however many slots or tokens are free. A feature reports its own such keys
+by defining `stopped_keys()` in its `stats` module, with the signature of the function here. The Locks page, the status
+of a job, the command line and the MCP tools show them all alike.
 """
 
 from __future__ import annotations
@@ -10,9 +11,45 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any
+from functools import partial
+from typing import Any, Final, NamedTuple
 
+from django.utils import timezone
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus import features
+from django_pgbus.limits import stats_sql
+from django_pgbus.limits.overrides.operations import set_concurrency_limit, set_rate_limit
 from django_pgbus.limits.secret_keys import ListedKey
+from django_pgbus.postgres.keys import StoredKey
+from django_pgbus.queues.stats import MAX_COUNT, Count
+from django_pgbus.tasks.lookup import autodiscover
+from django_pgbus.tasks.rules import secret_key_paths
+from django_pgbus.tasks.scrubbing import MASK
+
+MAX_EXAMINED_SLOTS: Final = 1_000_000
+HALTED: Final = _(
+    "The key is halted by dead letter %(job)s. Its other jobs wait until that job is redriven or discarded."
+)
+PAUSED: Final = {
+    "semaphore": _("The key is paused: its concurrency limit is set to 0. Its jobs wait until the limit is changed."),
+    "rate": _("The key is paused: its rate limit is set to 0. Its jobs wait until the limit is changed."),
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Override(ListedKey):
+    """A limit that was set at run time. `per` is the period of a rate limit that is not 0, in seconds."""
+
+    to: int
+    per: float | None
+
+
+class StoppedCounts(NamedTuple):
+    """The numbers of halted and of paused keys."""
+
+    halted: Count
+    paused: Count
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -37,7 +74,55 @@ class StoppedKey(ListedKey):
     until: datetime | None = None
     resume: Callable[[], bool] | None = None
 
+    def explain(self) -> str:
+        """Return `reason` with the job and the time filled in."""
+        until = self.until and (timezone.localtime(self.until) if timezone.is_aware(self.until) else self.until)
+        return str(self.reason) % {"job": self.job, "time": until and f"{until:%Y-%m-%d %H:%M:%S %Z}".rstrip()}
+
+
+def all_stopped_keys(keys: Sequence[str] | None, limit: int) -> list[StoppedKey]:
+    """Return the stopped keys of all features, using one query for each feature that has any kind of them."""
+    return [key for read in features.attributes("stats", "stopped_keys") for key in read(keys, limit)]
+
 
 def stopped_keys(keys: Sequence[str] | None, limit: int) -> list[StoppedKey]:
     """Return up to `limit` halted and paused keys. `keys` restricts them to these stored keys."""
-    return []
+    rows = stats_sql.STOPPED.rows(keys=keys and list(keys), limit=limit, reach=MAX_EXAMINED_SLOTS)
+    return [
+        StoppedKey(
+            key=row.key,
+            name=_name(row),
+            waits_for=row.kind,
+            cause="halted" if row.job else "paused",
+            state=_("key halted") if row.job else _("key paused"),
+            reason=HALTED if row.job else PAUSED[row.kind],
+            job=row.job,
+            resume=None if row.job else partial(_restore, row.kind, StoredKey(row.key)),
+        )
+        for row in rows
+    ]
+
+
+def stopped_counts() -> StoppedCounts:
+    """Count the halted and the paused keys, using one query."""
+    row = stats_sql.COUNT_STOPPED.row(keys=None, limit=MAX_COUNT + 1, reach=MAX_EXAMINED_SLOTS)
+    return StoppedCounts(Count.capped(row.halted), Count.capped(row.paused))
+
+
+def overrides(kind: str, keys: Sequence[str] | None, limit: int) -> dict[str, Override]:
+    """Return the overrides of one kind ("semaphore" or "rate") by key: those of `keys`, or else the first `limit`."""
+    rows = stats_sql.OVERRIDES.rows(kind=kind, keys=keys and list(keys), limit=limit)
+    return {row.key: Override(key=row.key, name=_name(row), to=row.value, per=row.period) for row in rows}
+
+
+def _restore(kind: str, key: str) -> bool:
+    (set_rate_limit if kind == "rate" else set_concurrency_limit)(key, None)
+    return True
+
+
+def _name(row: Any) -> str:
+    """Return a key's name. Without a job that tells which part of the key is secret, any part may be."""
+    if row.in_use or MASK in row.name or row.name == row.key:
+        return str(row.name)
+    autodiscover(send_signal=False)
+    return MASK if secret_key_paths else str(row.name)

@@ -10,7 +10,7 @@ The health report and the admin's overview both call `find_problems()`, each wit
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final, Literal, TypeVar
@@ -25,7 +25,8 @@ from django_pgbus.doctor.vacuum import DEAD_ROWS_THRESHOLD, MAX_TRANSACTION_AGE_
 from django_pgbus.events import stats as event_stats
 from django_pgbus.events.stats import SubscriptionStats
 from django_pgbus.limits.concurrency import stats as concurrency_stats
-from django_pgbus.limits.concurrency.stats import ParkedByKind
+from django_pgbus.limits.concurrency.stats import Parked
+from django_pgbus.limits.stats import StoppedCounts, stopped_counts
 from django_pgbus.postgres import stats as database_stats
 from django_pgbus.postgres.retrying import is_connection_loss
 from django_pgbus.postgres.stats import TableStats
@@ -54,6 +55,7 @@ ProblemCode = Literal[
     "queue_behind",
     "unserved_subscriptions",
     "missing_feature",
+    "halted_keys",
     "halted_groups",
     "paused_groups",
     "groups_backing_off",
@@ -156,6 +158,7 @@ def health_report() -> HealthReport:
     workers = _try_query(found, "The workers", worker_stats.workers)
     queues = _try_query(found, "The queues", queue_stats.queues)
     parked = _try_query(found, "The parked jobs", concurrency_stats.parked)
+    stopped = _try_query(found, "The halted keys", stopped_counts)
     alarms = _try_query(found, "The streams", stream_stats.alarms)
     subscriptions = _try_query(found, "The subscriptions", event_stats.subscriptions)
     oldest = _try_query(found, "The open transactions", lambda: database_stats.transactions().oldest)
@@ -165,6 +168,7 @@ def health_report() -> HealthReport:
         workers=workers,
         queues=queues or (),
         parked=parked,
+        stopped=stopped,
         alarms=alarms,
         subscriptions=subscriptions or (),
         relays=relays or (),
@@ -177,7 +181,7 @@ def health_report() -> HealthReport:
         problems=sorted(found, key=lambda problem: problem.code not in STALLING),
         queues=queues,
         workers=workers,
-        parked=None if parked is None else sum((of_kind.number for of_kind in parked), Count(0)),
+        parked=None if parked is None else sum((of_kind.number for of_kind in parked.values()), Count(0)),
         oldest_transaction=oldest,
         relays=relays,
         inboxes=inboxes,
@@ -203,7 +207,8 @@ def find_problems(
     *,
     workers: Sequence[WorkerStats] | None,
     queues: Sequence[QueueStats] = (),
-    parked: ParkedByKind | None = None,
+    parked: Mapping[str, Parked] | None = None,
+    stopped: StoppedCounts | None = None,
     alarms: Alarms | None = None,
     subscriptions: Sequence[SubscriptionStats] = (),
     relays: Sequence[RelayStats] = (),
@@ -225,10 +230,13 @@ def find_problems(
             yield Problem(
                 "unserved_relays", f"Entries are waiting, and no running worker relays them: {listed(names)}."
             )
-    if parked is not None and (jobs := parked.feature.number):
+    if parked is not None and (jobs := parked["feature"].number):
         yield Problem(
             "missing_feature", f"{jobs} job(s) require a feature that a worker lacks. Upgrade the workers.", jobs
         )
+    if stopped is not None and (halted := stopped.halted):
+        count = count_with_noun(halted, "key is halted by a dead letter", "keys are halted by dead letters")
+        yield Problem("halted_keys", f"{count}. `pgbus locks` lists the jobs to redrive or discard.", halted)
     if alarms is not None:
         yield from _stream_problems(alarms)
     for inbox in inboxes:

@@ -19,8 +19,9 @@ from django.utils.functional import Promise
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.conf import get_settings
-from django_pgbus.jobs.constraints import texts_for
+from django_pgbus.jobs.constraints import kinds, readable, texts_for
 from django_pgbus.jobs.stats import discard_reason
+from django_pgbus.limits.stats import StoppedKey, all_stopped_keys
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Pauses
 from django_pgbus.worker import stats
@@ -58,17 +59,32 @@ class SystemSnapshot:
     """
     A snapshot of the paused queues and the workers, which the status of every job depends on.
 
-    `waits` maps the id of a suspended workflow to the kind of step that it waits in. `with_waits()` fills it.
+    `waits` maps the id of a suspended workflow to the kind of step that it waits in. `stopped` holds the stopped
+    keys that concern some jobs. `with_waits()` fills both.
     """
 
     pauses: Pauses
     workers: Sequence[WorkerStats]
     waits: Mapping[int, str] = field(default_factory=dict)
+    stopped: Sequence[StoppedKey] = ()
 
-    def with_waits(self, jobs: Iterable[Any]) -> SystemSnapshot:
-        """Return a copy that knows which of these jobs are suspended workflows. This takes at most one query."""
+    def with_waits(self, jobs: Sequence[Any]) -> SystemSnapshot:
+        """Return a copy that knows the suspended workflows and the stopped keys of these jobs, in a few queries."""
         ids = [job.id for job in jobs if _may_be_suspended(job)]
-        return replace(self, waits=step_stats.waiting_kinds(ids)) if ids else self
+        keys = sorted({key for job in jobs for key in _keys_that_may_be_stopped(job)})
+        return replace(
+            self,
+            waits=step_stats.waiting_kinds(ids) if ids else {},
+            stopped=all_stopped_keys(keys, len(keys) * len(kinds())) if keys else (),
+        )
+
+    def halted_by(self, job: Any) -> bool:
+        """Return whether a dead letter halts its key."""
+        return any(one.job == job.id for one in self.stopped)
+
+    def stop_of(self, job: Any) -> StoppedKey | None:
+        """Return the stopped key that a parked job waits for, if any."""
+        return next((one for one in self.stopped if (one.waits_for, one.key) == (job.waits_for, job.key)), None)
 
     def waits_without_timeout(self, job: Any) -> bool:
         """Return whether the job waits for its children, or for a message without a timeout. Its due time is internal."""
@@ -111,6 +127,16 @@ def _may_be_suspended(job: Any) -> bool:
     return getattr(job, "due_at", None) is not None and getattr(job, "reason", "") in {"snoozed", ""}
 
 
+def _keys_that_may_be_stopped(job: Any) -> list[str]:
+    """Return the key that a parked job waits for, or the keys that a dead letter may halt."""
+    if getattr(job, "waits_for", ""):
+        return [job.key]
+    if getattr(job, "state", "") == "dead" or hasattr(job, "died_at"):
+        return [rule.key for rule in readable(getattr(job, "constraints", None)).rules]
+    return []
+
+
+HALTS_ITS_KEY: Final = _("It halts its key: no later job of the key starts until this one is redriven or discarded.")
 LEASE_EXPIRED: Final = _("Worker %(worker)s stopped responding. The job will be requeued and run again.")
 LEASE_EXPIRED_UNSERVED: Final = _(
     "Worker %(worker)s stopped responding, and no other worker serves queue %(queue)s. The job will run again "
@@ -215,7 +241,7 @@ def describe_job(job: Any, now: SystemSnapshot) -> DisplayStatus:
         case "parked":
             return describe_parked(job, now)
         case "dead":
-            return describe_finished(job.state, DEAD_LETTER_REASONS.get(job.reason, job.reason))
+            return describe_dead(job, now, DEAD_LETTER_REASONS.get(job.reason, job.reason))
         case "discarded":
             other = f"{FINISHED_REASONS[job.state]} {job.reason}"
             return describe_finished(job.state, DISCARD_REASONS.get(discard_reason(job.state, job.reason) or "", other))
@@ -226,6 +252,11 @@ def describe_finished(state: str, reason: Text = "") -> DisplayStatus:
     """Return the status of a finished job."""
     kind, label = FINISHED_LABELS.get(state, (StatusKind.READY, state))
     return DisplayStatus(kind=kind, state=label, reason=reason)
+
+
+def describe_dead(job: Any, now: SystemSnapshot, reason: Text) -> DisplayStatus:
+    """Return the status of a dead letter, which says whether it halts its key."""
+    return describe_finished("dead", f"{reason} {HALTS_ITS_KEY}" if now.halted_by(job) else reason)
 
 
 def describe_queued(job: Any, now: SystemSnapshot) -> DisplayStatus:
@@ -280,7 +311,7 @@ def _describe_due(job: Any, now: SystemSnapshot) -> DisplayStatus:
 
 
 def describe_parked(job: Any, now: SystemSnapshot) -> DisplayStatus:
-    """Return the status of a job that waits for a concurrency slot or a uniqueness key."""
+    """Return the status of a parked job."""
     if job.due_at is not None and job.due_at > now.pauses.now:
         not_due = DisplayStatus(kind=StatusKind.WAITING, state=_("not due yet"), reason=PARKED_UNTIL_DUE)
         return _describe_suspended(job.id, now) or not_due
@@ -290,8 +321,15 @@ def describe_parked(job: Any, now: SystemSnapshot) -> DisplayStatus:
         return DisplayStatus(
             kind=StatusKind.WAITING, state=_("queue paused"), reason=PARKED_IN_PAUSED_QUEUE % {"queue": job.queue}
         )
+    if stop := now.stop_of(job):
+        return DisplayStatus(kind=stop_kind(stop), state=stop.state, reason=stop.explain())
     texts = texts_for(job.waits_for)
     return DisplayStatus(kind=StatusKind.WAITING, state=texts.state, reason=texts.reason)
+
+
+def stop_kind(stop: StoppedKey) -> StatusKind:
+    """Return the category of a stopped key. One that a job has stopped needs attention."""
+    return StatusKind.LOST if stop.job else StatusKind.WAITING
 
 
 def flag_missing_task(standing: DisplayStatus, *, has_code: bool) -> DisplayStatus:

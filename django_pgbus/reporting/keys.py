@@ -13,6 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from django.apps import apps
+from django.db import transaction
 
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidPayload
@@ -20,12 +21,15 @@ from django_pgbus.jobs import constraints
 from django_pgbus.limits import secret_keys
 from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.limits.concurrency.stats import KeyStats
+from django_pgbus.limits.overrides.operations import set_concurrency_limit, set_rate_limit
 from django_pgbus.limits.rate import stats as rate_stats
+from django_pgbus.limits.rate.policy import of_parked
 from django_pgbus.limits.rate.stats import RateStats
 from django_pgbus.limits.secret_keys import ListedKey
+from django_pgbus.limits.stats import Override, StoppedKey, all_stopped_keys, overrides
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.limits.uniqueness.stats import LockStats
-from django_pgbus.postgres.keys import key_problem, stored
+from django_pgbus.postgres.keys import StoredKey, key_problem, stored
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.lookup import task_at
@@ -124,15 +128,82 @@ def unique_keys(search: str = "", limit: int = MAX_KEYS) -> list[tuple[LockStats
 
 
 def concurrency_keys(search: str = "", limit: int = MAX_KEYS) -> list[KeyStats]:
-    """Return the busiest concurrency keys."""
-    found = concurrency_stats.describe_keys(_stored_forms(search)) if search else concurrency_stats.busiest(limit)
-    return _masked_keys([key for key in found if key.slots or key.parked], _first_and_last, search)
+    """Return the busiest concurrency keys, followed by the idle keys that have an override."""
+    wanted = _stored_forms(search) if search else None
+    found = concurrency_stats.busiest(limit) if wanted is None else concurrency_stats.describe_keys(wanted)
+    found = [key for key in found if key.slots or key.parked]
+    overridden, listed = overrides("semaphore", wanted, limit), {key.key for key in found}
+    if idle := [key for key in overridden if key not in listed][: max(0, limit - len(found))]:
+        found += [replace(key, name=overridden[key.key].name) for key in concurrency_stats.describe_keys(idle)]
+    return _masked_keys(found, _first_and_last, search)
 
 
 def rate_keys(search: str = "") -> list[RateStats]:
-    """Return the rate keys with the most waiting jobs."""
-    found = rate_stats.keys(_stored_forms(search) if search else None)
-    return _masked_keys([key for key in found if key.rate or key.waiting], lambda key: [key.sample], search)
+    """Return the rate keys with the most waiting jobs, followed by the other keys that have an override."""
+    wanted = _stored_forms(search) if search else None
+    found = {key.key: key for key in rate_stats.keys(wanted)}
+    overridden = overrides("rate", wanted, MAX_KEYS)
+    if wanted is None and len(overridden) == MAX_KEYS:
+        overridden |= overrides("rate", list(found), MAX_KEYS)
+    if overridden:
+        found |= _overridden_rates(overridden, found)
+    used = [key for key in found.values() if key.rate or key.waiting or key.override]
+    return _masked_keys(used[:MAX_KEYS], lambda key: [key.sample], search)
+
+
+def _overridden_rates(overridden: dict[str, Override], stored_rows: dict[str, RateStats]) -> dict[str, RateStats]:
+    """Return rate keys with their overrides. A key's row holds the limit last applied, so ask a job for the declared one."""
+    waiters = concurrency_stats.waiters([("rate", key) for key in overridden])
+    jobs = _columns([id for _, id in waiters.values()], "id", "task", "constraints")
+    declared = {id: of_parked(task, text)[1] for id, task, text in jobs}
+    rates = {}
+    for key, override in overridden.items():
+        waiting, sample = waiters.get(("rate", key), (Count(0), None))
+        row = stored_rows.get(key)
+        applied = row.rate if row and row.rate and (row.rate.to, row.rate.per) != (override.to, override.per) else None
+        rates[key] = RateStats(
+            key=key,
+            name=override.name,
+            rate=declared.get(sample) or applied,
+            next_in=row.next_in if row else 0.0,
+            waiting=waiting,
+            sample=sample,
+            override=override,
+        )
+    return rates
+
+
+def limited_key(kind: str, text: str) -> KeyStats | RateStats | None:
+    """Return the concurrency ("semaphore") or rate key that `text` names, if it is in use or has an override."""
+    if not text:
+        return None
+    found: Sequence[KeyStats | RateStats] = rate_keys(text) if kind == "rate" else concurrency_keys(text)
+    return next((key for key in found if key.key == secret_keys.resolve(text)), next(iter(found), None))
+
+
+def set_limit(kind: str, text: str, to: int | None, per: float | None = None) -> None:
+    """Override the limit of the key that `text` names, and store the key's masked name for when it is idle."""
+    known = limited_key(kind, text)
+    key = StoredKey(known.key) if known else secret_keys.resolve(text)
+    with transaction.atomic(using=database()):
+        if kind == "rate":
+            set_rate_limit(key, to, per=per)
+        else:
+            set_concurrency_limit(key, to)
+        if known and known.label != MASK:
+            model: Any = apps.get_model("pgbus", "LimitOverride")
+            model.objects.using(database()).filter(kind=kind, key=known.key).update(name=known.label)
+
+
+def stopped_keys(search: str = "") -> list[tuple[StoppedKey, Count]]:
+    """Return the halted and paused keys and the open breakers, each with the number of jobs that wait for it."""
+    found = all_stopped_keys(_stored_forms(search) if search else None, MAX_KEYS)
+    waiters = concurrency_stats.waiters([(key.waits_for, key.key) for key in found]) if found else {}
+
+    def waiting(key: StoppedKey) -> tuple[Count, int | None]:
+        return waiters.get((key.waits_for, key.key), (Count(0), None))
+
+    return [(key, waiting(key)[0]) for key in _masked_keys(found, lambda key: [key.job, waiting(key)[1]], search)]
 
 
 def unique_key(text: str) -> LockStats | None:

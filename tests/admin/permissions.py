@@ -49,6 +49,8 @@ DECISIONS: Final = {
     ("streamlog", "discard_dead"): "discard_entry",
     ("semaphore", "release"): "release_slot",
     ("semaphore", "discard_parked"): "discard_parked",
+    ("semaphore", "resume"): "override_limit",
+    ("semaphore", "set_limit"): "override_limit",
     ("semaphore", "discard_lock"): "discard_lock",
     ("queuestate", "pause"): "pause_queue",
     ("queuestate", "resume"): "pause_queue",

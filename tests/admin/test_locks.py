@@ -194,7 +194,7 @@ def test_the_query_count_does_not_grow_with_the_keys(admin_client: Client) -> No
         asked.append(len(queries))
     assert (len(found["unique"]["rows"]), len(found["limited"]["rows"])) == (100, 100)
     assert (found["unique"]["most"], found["limited"]["most"]) == ("100", "100")
-    assert asked[0] == asked[1] <= 18
+    assert asked[0] == asked[1] <= 22
 
 
 # --- release ------------------------------------------------------------------------------------------

@@ -401,7 +401,7 @@ class Hidden(HTMLParser):
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
         field = dict(attrs)
-        if tag == "input" and field.get("type") == "hidden" and field.get("name"):
+        if tag == "input" and field.get("type") in {"hidden", "number"} and field.get("name"):
             self.fields[field["name"] or ""] = field.get("value") or ""
 
     @classmethod

@@ -17,6 +17,7 @@ from django.core import serializers
 from django.test import Client
 from django.urls import reverse
 
+from django_pgbus import set_concurrency_limit
 from django_pgbus.admin import PAGES
 from django_pgbus.models import (
     Archived,
@@ -100,7 +101,8 @@ def address(model: str, view: str, places: Places) -> str:
         return reverse(f"admin:pgbus_{model}_{view}")
     if model == "semaphore":
         held = places.lock if view == "discard_lock" else places.semaphore
-        return reverse(f"admin:pgbus_{model}_{view}", query={"key": held.key, "job": places.lock.message_id})
+        about = {"key": held.key, "job": places.lock.message_id, "kind": "semaphore", "waits_for": "semaphore"}
+        return reverse(f"admin:pgbus_{model}_{view}", query=about)
     if model == "error":
         (group,) = error_groups(JobFilter(states=["dead"], task=places.dead.task)).groups
         return reverse(f"admin:pgbus_{model}_{view}", query={"group": group.id})
@@ -219,6 +221,7 @@ def test_the_permissions_of_a_page_suffice_to_open_it(places: Places, login: Log
     for model, view in urls():
         if needed(model, view) != {NOBODY}:
             allowed[frozenset(needed(model, view))].append((model, view))
+    set_concurrency_limit(places.semaphore.key, 0)  # Only a stopped key can be resumed.
     wrong = []
     for number, (codenames, views) in enumerate(allowed.items()):
         client = login(*codenames, username=f"member{number}")

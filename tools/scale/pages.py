@@ -125,6 +125,8 @@ class Examples:
                 "searched for nothing": {"q": "no such thing"},
             },
             "pgbus_semaphore_release": {"": key},
+            "pgbus_semaphore_set_limit": {"": {**key, "kind": "semaphore"}},
+            "pgbus_semaphore_resume": {"": {"key": "paused", "waits_for": "semaphore"}},
             "pgbus_semaphore_discard_parked": {"": key},
             "pgbus_semaphore_discard_lock": {"": {"key": lock.key, "job": lock.message_id}},
             "pgbus_streamlog_changelist": {

@@ -137,6 +137,7 @@ STATEMENTS: Final = (
     INSERT INTO pgbus_semaphores (key, capacity)
     SELECT 'printer-' || n, 1 FROM generate_series(1, %(keys)s::bigint) AS n
     """,
+    "INSERT INTO pgbus_limit_overrides (kind, key, name, value) VALUES ('semaphore', 'paused', 'paused', 0)",
     f"""
     WITH holders AS (
         INSERT INTO pgbus_messages (queue, priority, task, payload, constraints, leased_until, claimed_at, started, delivery,

@@ -264,7 +264,7 @@ class AllJobsAdmin(SelectionAdmin):
                 "worker": cells.worker(None if job.state == "ready" else job.worker, now),
                 "standing": status,
                 "progress": progress_bar(job.id, reported.get(job.id), status, contents, in_list=True),
-                "why": job_labels.why(job, status, code),
+                "why": job_labels.why(job, status, code, now),
                 "key": job_labels.key(job),
                 "key_url": self.link(request, Semaphore, q=job_labels.key_reference(job.key, job)) if job.key else "",
                 "holds": _holds(job, found.key),

@@ -184,6 +184,7 @@ class DeadLetterAdmin(BaseJobAdmin):
     reach = "died_at"
     arrival_field = "died_at"
     listed_states = ("dead",)
+    heavy = ("payload", "errors")
     list_display = ("job", "task_and_arguments", "queue_link", "died", "why")
     list_filter = (field_filter("reason", _("reason")), EventsFilter, EventFilter, BatchFilter, QueueFilter)
     ordering = ("-died_at",)
@@ -200,7 +201,7 @@ class DeadLetterAdmin(BaseJobAdmin):
     def standing(self, row: Any) -> DisplayStatus:
         """Return the dead letter's status, with the reason why it is not retried."""
         text = gettext("This job will not be retried automatically: %(reason)s.")
-        return job_status.describe_finished("dead", text % {"reason": row.get_reason_display()})
+        return job_status.describe_dead(row, row.situation, text % {"reason": row.get_reason_display()})
 
     @admin.display(description=_("reason"))
     def why(self, obj: Any) -> SafeString:
@@ -208,7 +209,8 @@ class DeadLetterAdmin(BaseJobAdmin):
         return format_html(
             '<span class="pgbus-error">{}</span><br><span class="pgbus-quiet">{}</span>',
             obj.cells.error(obj.exception, job_labels.last_error(obj.contents)),
-            dead_letter_summary(obj.reason, obj.attempts),
+            dead_letter_summary(obj.reason, obj.attempts)
+            + (f" {job_status.HALTS_ITS_KEY}" if obj.situation.halted_by(obj) else ""),
         )
 
     @admin.display(description=_("reason"))

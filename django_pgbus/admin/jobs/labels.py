@@ -50,7 +50,9 @@ SKIP_REASONS: Final[dict[str, Text]] = {
 
 def standing(job: Any, now: SystemSnapshot, *, has_code: bool = True) -> DisplayStatus:
     """Return the status of a job in any table."""
-    if job.place in {stats.DEAD, stats.DONE}:
+    if job.place == stats.DEAD:
+        return job_status.describe_dead(job, now, dead_letter_summary(job.reason, job.attempts))
+    if job.place == stats.DONE:
         return ended(job.state, job.reason, job.attempts)
     return job_status.flag_missing_task(job_status.describe_job(job, now), has_code=has_code)
 
@@ -85,14 +87,14 @@ def note(outcome: str, stored: str) -> str:
     return str(JOB_EXPIRED) if stored == EXPIRED else formatting.printable(stored)
 
 
-def why(job: ListedJob, status: DisplayStatus, code: Code) -> str:
+def why(job: ListedJob, status: DisplayStatus, code: Code, now: SystemSnapshot) -> str:
     """Return a sentence that explains the job's current state."""
     waits = job.place == stats.DELAYED and status.kind is StatusKind.WAITING
     if waits and job.reason == Delayed.Reason.RETRY:
         return next_attempt(job, code)
     if waits and job.reason == Delayed.Reason.SCHEDULED:
         return gettext("Waits until %(time)s.") % {"time": formatting.clock(job.due_at)}
-    if job.place == stats.PARKED and status.kind is StatusKind.WAITING and job.due_at is None:
+    if job.place == stats.PARKED and status.kind is StatusKind.WAITING and job.due_at is None and not now.stop_of(job):
         return str(texts_for(job.waits_for).before_key)
     if status.reason is job_status.TASK_NOT_FOUND:
         # The task cannot be imported. The list gives a short reason, and the detail page has the full text.

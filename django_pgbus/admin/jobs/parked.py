@@ -22,6 +22,7 @@ from django_pgbus.admin.jobs.base import BaseJobAdmin
 from django_pgbus.admin.jobs.event_copies import parse_event_id
 from django_pgbus.admin.jobs.list_base import BatchFilter
 from django_pgbus.admin.jobs.pages import TASK_FIELDSET
+from django_pgbus.jobs import constraints
 from django_pgbus.limits import secret_keys
 from django_pgbus.limits.concurrency.models import Semaphore
 from django_pgbus.queues.models import BlockedExecution
@@ -35,14 +36,14 @@ PROMOTION_ORDER: Final = (F("due_at").asc(nulls_first=True), "-priority", "id")
 
 
 class WaitsForFilter(ChoiceFilter):
-    """Filter by whether a job waits for a slot, a uniqueness key or a rate limit."""
+    """Filter by what a job waits for."""
 
     title = _("reason for waiting")
     parameter_name = "waits_for"
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, Any]]:
         """Return the things a job can wait for."""
-        return [(value, capfirst(label)) for value, label in BlockedExecution.WaitsFor.choices]
+        return [(value, capfirst(_awaited(value))) for value in constraints.waits()]
 
     def queryset(self, request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any]:
         """
@@ -80,7 +81,7 @@ class KeyFilter(LinkedValueFilter):
 
     def chosen(self, queryset: QuerySet[Any], value: str) -> QuerySet[Any]:
         """Return the jobs that wait for the key. The `waits_for` condition lets PostgreSQL use the index."""
-        key, kinds = secret_keys.resolve(value), BlockedExecution.WaitsFor.values
+        key, kinds = secret_keys.resolve(value), constraints.waits()
         waiting = queryset.filter(waits_for__in=kinds, key=key)
         if key != value:
             return waiting
@@ -138,8 +139,8 @@ class ParkedAdmin(BaseJobAdmin):
 
     @admin.display(description=_("waits for"))
     def what(self, obj: Any) -> str:
-        """Return whether the job waits for a slot or for a uniqueness key."""
-        return str(obj.get_waits_for_display())
+        """Return what the job waits for."""
+        return _awaited(obj.waits_for)
 
     @admin.display(description=_("key"))
     def key_start(self, obj: Any) -> SafeString:
@@ -176,6 +177,11 @@ class ParkedAdmin(BaseJobAdmin):
         if obj.situation.waits_without_timeout(obj):
             return gettext("no timeout")
         return formatting.clock(obj.due_at) or self.get_empty_value_display()
+
+
+def _awaited(waits_for: str) -> str:
+    labels = dict(BlockedExecution.WaitsFor.choices)
+    return str(labels.get(waits_for) or constraints.texts_for(waits_for).title or waits_for)
 
 
 def _code(text: str) -> SafeString:

@@ -14,9 +14,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from django_pgbus.conf import get_settings
+from django_pgbus.jobs import constraints
 from django_pgbus.limits.concurrency import stats_sql
 from django_pgbus.limits.concurrency.policy import MAX_LIMIT
 from django_pgbus.limits.secret_keys import ListedKey
@@ -88,7 +89,9 @@ class KeyStats(ListedKey):
     """
     The current state of one concurrency key: its slots, the jobs that hold them, and the jobs waiting ("parked") for one.
 
-    capacity: the limit, or None if the key has no semaphore row.
+    capacity: the declared limit, or None if the key has no semaphore row.
+    override: the limit that was set at run time, if any.
+    ordered: whether an ordered job holds the key's slot. `halted_by` is that job's id if it is a dead letter.
     beating, waiting, silent: the number of slot holders in each `Lease` state.
     leased: the runs with a valid lease, as "job id:delivery number". `release()` skips them unless `even_running` is set.
     not_due: the number of parked jobs that are scheduled for later.
@@ -98,6 +101,9 @@ class KeyStats(ListedKey):
     """
 
     capacity: int | None
+    override: int | None
+    ordered: bool
+    halted_by: int | None
     slots: Count
     beating: int
     waiting: int
@@ -114,9 +120,14 @@ class KeyStats(ListedKey):
     backend: Backend | None
 
     @property
+    def limit(self) -> int | None:
+        """Return the limit that applies, or None if it is unknown."""
+        return self.capacity if self.override is None else self.override
+
+    @property
     def at_limit(self) -> bool:
         """Return whether all slots of the key are taken."""
-        return self.capacity is not None and self.slots.number >= self.capacity
+        return self.limit is not None and self.slots.number >= max(self.limit, 1)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -129,31 +140,20 @@ class SlotStats:
     leased_until: datetime | None
 
 
-class ParkedByKind(NamedTuple):
-    """The parked jobs, by what they wait for."""
-
-    semaphore: Parked
-    key: Parked
-    rate: Parked
-    feature: Parked
-
-
-def parked(limit: int = MAX_SCAN_ROWS) -> ParkedByKind:
-    """Return the counts of parked jobs, each capped at `limit`."""
-    rows = stats_sql.PARKED.rows(limit=limit, reach=MAX_SCAN_ROWS)
-    return ParkedByKind(
-        **{row.waits_for: Parked(number=Count.capped(row.number, limit), oldest=row.oldest) for row in rows}
-    )
+def parked(limit: int = MAX_SCAN_ROWS) -> dict[str, Parked]:
+    """Return the counts of parked jobs by their `waits_for` value, each capped at `limit`."""
+    rows = stats_sql.PARKED.rows(kinds=constraints.waits(), limit=limit, reach=MAX_SCAN_ROWS)
+    return {row.waits_for: Parked(number=Count.capped(row.number, limit), oldest=row.oldest) for row in rows}
 
 
 def totals() -> ConcurrencyTotals:
     """Return the totals over all concurrency keys."""
-    for_slots, for_keys, for_rates, _ = parked(MAX_COUNT)
+    by_kind = parked(MAX_COUNT)
     row = stats_sql.SLOTS.row(limit=MAX_COUNT)
     return ConcurrencyTotals(
-        parked=for_slots,
-        parked_for_keys=for_keys,
-        parked_for_rates=for_rates,
+        parked=by_kind["semaphore"],
+        parked_for_keys=by_kind["key"],
+        parked_for_rates=by_kind["rate"],
         slots=Count.capped(row.held, MAX_COUNT),
         at_limit=Count(row.at_limit, row.held > MAX_COUNT),
     )
@@ -194,8 +194,14 @@ def describe_keys(stored: Sequence[str], max_inspected: int = MAX_INSPECTED_PER_
 
 def waiting_for(unique_keys: Sequence[str]) -> dict[str, Count]:
     """Return the number of jobs waiting for each of these uniqueness keys. Keys that no job waits for are omitted."""
-    rows = stats_sql.WAITING_FOR.rows(keys=list(unique_keys), each=MAX_WAITERS)
-    return {row.key: Count.capped(row.number, MAX_WAITERS) for row in rows}
+    return {key: number for (_, key), (number, _) in waiters([("key", key) for key in unique_keys]).items()}
+
+
+def waiters(awaited: Sequence[tuple[str, str]]) -> dict[tuple[str, str], tuple[Count, int]]:
+    """Return the number of jobs and the id of one of them, for each (`waits_for`, key) that any job waits for."""
+    kinds, keys = [kind for kind, _ in awaited], [key for _, key in awaited]
+    rows = stats_sql.WAITING_FOR.rows(kinds=kinds, keys=keys, each=MAX_WAITERS)
+    return {(row.waits_for, row.key): (Count.capped(row.number, MAX_WAITERS), row.sample) for row in rows}
 
 
 def slot_of(message: int) -> SlotStats | None:
@@ -215,6 +221,9 @@ def _key(row: Any, holders: Sequence[SlotHolder]) -> KeyStats:
         key=row.key,
         name=row.name,
         capacity=row.capacity,
+        override=row.override,
+        ordered=row.ordered,
+        halted_by=row.halted_by,
         slots=Count.capped(row.slots, MAX_COUNT),
         beating=row.beating,
         waiting=row.waiting,

@@ -5,11 +5,12 @@ Slots, and the jobs that wait for a slot or a uniqueness key, are counted in the
 required columns. Details are read only for the few keys that are displayed.
 """
 
+from django_pgbus.limits.overrides.sql import override
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import LEASES_CAN_EXPIRE
 
-# Count the jobs that wait for a slot, a uniqueness key, a rate limit and a newer worker, and the longest wait of each
-# kind. Jobs that are not due yet are ignored for the longest wait. `kind.first` skips that search if no job of that kind
+# Count the parked jobs of each kind of wait, and find the longest wait of each kind.
+# Jobs that are not due yet are ignored for the longest wait. `kind.first` skips that search if no job of that kind
 # is waiting, which is the usual case for uniqueness keys.
 PARKED = Statement(
     sql="""
@@ -47,7 +48,7 @@ PARKED = Statement(
                    ORDER BY blocked.key, blocked.due_at, blocked.priority DESC, blocked.id
                    LIMIT 1
                ) AS first
-        FROM (VALUES ('semaphore'), ('key'), ('rate'), ('feature')) AS named (waits_for)
+        FROM unnest(%(kinds)s::text[]) AS named (waits_for)
     ) AS kind
     """
 )
@@ -55,10 +56,10 @@ PARKED = Statement(
 # Count the held slots and the keys that are at their limit. Each semaphore is looked up by its key instead of joined,
 # because there can be far more semaphores than keys with held slots.
 SLOTS = Statement(
-    sql="""
+    sql=f"""
     SELECT coalesce(sum(held.number), 0)::bigint AS held,
            count(*) FILTER (WHERE held.number >= (
-               SELECT semaphore.capacity
+               SELECT coalesce({override("semaphore", "held.key")}, semaphore.capacity)
                FROM pgbus_semaphores AS semaphore
                WHERE semaphore.key = held.key
            )) AS at_limit
@@ -129,6 +130,9 @@ KEYS = Statement(
     SELECT wanted.key,
            coalesce(semaphore.name, '') AS name,
            semaphore.capacity,
+           {override("semaphore", "wanted.key")} AS override,
+           coalesce(first_slot.ordered, false) AS ordered,
+           (SELECT letter.id FROM pgbus_dead_letters AS letter WHERE letter.id = first_slot.message_id) AS halted_by,
            (
                SELECT count(*)
                FROM (
@@ -159,6 +163,13 @@ KEYS = Statement(
         FROM pgbus_semaphores AS stored
         WHERE stored.key = wanted.key
     ) AS semaphore ON true
+    LEFT JOIN LATERAL (
+        SELECT slot.ordered, slot.message_id
+        FROM pgbus_semaphore_slots AS slot
+        WHERE slot.key = wanted.key
+        ORDER BY slot.ordinal
+        LIMIT 1
+    ) AS first_slot ON first_slot.ordered
     LEFT JOIN LATERAL (
         SELECT session.pid, session.application_name, session.xact_start
         FROM sessions AS session
@@ -287,17 +298,17 @@ HOLDERS = Statement(
     """
 )
 
-# Count the jobs that wait for each of these uniqueness keys.
+# Count the jobs that wait for each of these keys, and pick one whose arguments tell which parts of the key are sensitive.
 WAITING_FOR = Statement(
     sql="""
-    SELECT wanted.key, waiting.number
-    FROM unnest(%(keys)s::text[]) AS wanted (key)
+    SELECT wanted.waits_for, wanted.key, waiting.number, waiting.sample
+    FROM unnest(%(kinds)s::text[], %(keys)s::text[]) AS wanted (waits_for, key)
     CROSS JOIN LATERAL (
-        SELECT count(*) AS number
+        SELECT count(*) AS number, min(counted.id) AS sample
         FROM (
             SELECT blocked.id
             FROM pgbus_blocked_executions AS blocked
-            WHERE blocked.waits_for = 'key'
+            WHERE blocked.waits_for = wanted.waits_for
               AND blocked.key = wanted.key
             ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
             LIMIT %(each)s::int + 1

@@ -9,6 +9,7 @@ from typing import Any, Final
 from django_pgbus.limits.rate import sql
 from django_pgbus.limits.rate.policy import Rate
 from django_pgbus.limits.secret_keys import ListedKey
+from django_pgbus.limits.stats import Override
 from django_pgbus.queues.stats import Count
 
 MAX_KEYS: Final = 100
@@ -20,7 +21,8 @@ class RateStats(ListedKey):
     """
     The current state of one rate limit key.
 
-    rate: the limit that was last applied to the key, or None if none has been yet.
+    rate: the limit that was last applied to the key or, beside an override, the declared limit. None if it is unknown.
+    override: the limit that was set at run time, if any.
     next_in: the seconds until the next token that no job has taken.
     sample: the id of a waiting job, whose arguments tell which parts of the key are sensitive.
     """
@@ -29,6 +31,7 @@ class RateStats(ListedKey):
     next_in: float
     waiting: Count
     sample: int | None
+    override: Override | None = None
 
 
 def keys(wanted: Sequence[str] | None = None) -> list[RateStats]:

@@ -11,7 +11,7 @@ from django.core.management.base import CommandError
 from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.operations import purge_queue, queue_contents
-from django_pgbus.management.cli import console
+from django_pgbus.management.cli import console, locks
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal, reporting_progress
@@ -67,7 +67,17 @@ def _pause(terminal: Terminal, options: Options) -> None:
     terminal.result({**document, "paused_until": after and after.until}, _render_pause)
 
 
+def _declare_resume(parser: ArgumentParser) -> None:
+    parser.add_argument("name", metavar="QUEUE", nargs="?", help="The name of the queue.")
+    parser.add_argument("--key", help="Resume this paused key, or close its circuit breaker.")
+
+
 def _resume(terminal: Terminal, options: Options) -> None:
+    if (options["name"] is None) == (options["key"] is None):
+        raise UsageError("Expected either a queue or --key.")
+    if options["name"] is None:
+        locks.resume_key(terminal, options)
+        return
     name = _queue(options)
     was_paused = operations.resume_queue(name, _operator())
     terminal.result({"queue": name, "paused": False, "was_paused": was_paused, "paused_until": None}, _render_pause)
@@ -128,7 +138,9 @@ def _render_purge(terminal: Terminal, purge: Document) -> None:
 PAUSE: Final = Subcommand(
     name="pause", help="Stop workers from taking the jobs of a queue.", declare=_declare_pause, run=_pause
 )
-RESUME: Final = Subcommand(name="resume", help="Resume a paused queue.", declare=_add_queue, run=_resume)
+RESUME: Final = Subcommand(
+    name="resume", help="Resume a paused queue or a stopped key.", declare=_declare_resume, run=_resume
+)
 PURGE: Final = Subcommand(
     name="purge", help="Discard the ready and delayed jobs of a queue.", declare=_declare_purge, run=_purge
 )

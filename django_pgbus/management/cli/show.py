@@ -9,13 +9,10 @@ from typing import Final
 
 from django.core.management.base import CommandError
 
-from django_pgbus.jobs.constraints import Bound
+from django_pgbus.jobs import constraints
 from django_pgbus.jobs.stats import JobDetails
 from django_pgbus.limits.concurrency import stats as concurrency_stats
-from django_pgbus.limits.concurrency.policy import BoundLimit
-from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
-from django_pgbus.limits.uniqueness.policy import BoundKey
 from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
@@ -26,9 +23,6 @@ from django_pgbus.reporting.masking import as_json
 from django_pgbus.tasks.lookup import autodiscover
 
 MAX_CELL_COLUMNS: Final = 100
-
-# The fields of the JSON output that name a job's keys.
-KEY_FIELDS: dict[str, type[Bound]] = {"unique_key": BoundKey, "concurrency_key": BoundLimit, "rate_key": BoundRate}
 
 
 def _declare(parser: ArgumentParser) -> None:
@@ -56,7 +50,7 @@ def _run(terminal: Terminal, options: Options) -> None:
         "max_attempts": view.max_attempts,
         "started_at": None if job.state == "ready" else job.started_at,
         "ended_at": job.ended_at,
-        **{field: rule.label if (rule := keys.get(kind)) else None for field, kind in KEY_FIELDS.items()},
+        **{field: rule.label if (rule := keys.get(kind)) else None for field, kind in _key_fields().items()},
         "blocked_by": _blockers(job),
         "progress": reported and {"done": reported.done, "total": reported.total, "message": reported.message},
         "parent": view.parent,
@@ -72,6 +66,11 @@ def _run(terminal: Terminal, options: Options) -> None:
         ],
     }
     terminal.result(document, partial(_render, all_errors=options["all_errors"], start=start))
+
+
+def _key_fields() -> dict[str, type[constraints.Bound]]:
+    """Return the fields of the JSON output that name a job's keys, with the rule of each."""
+    return {f"{kind.option.replace('limit', 'concurrency')}_key": kind for kind in constraints.kinds()}
 
 
 def _blockers(job: JobDetails) -> list[int]:
@@ -96,9 +95,7 @@ def _render(terminal: Terminal, job: Document, *, all_errors: bool, start: int |
         "Result": "" if job["result"] is None else as_json(job["result"]),
         "Waiting in": "; ".join(awaited),
         "Blocked by job": ", ".join(map(str, job["blocked_by"])),
-        "Uniqueness key": job["unique_key"],
-        "Concurrency key": job["concurrency_key"],
-        "Rate key": job["rate_key"],
+        **{field.replace("unique", "uniqueness").replace("_", " ").capitalize(): job[field] for field in _key_fields()},
         "Queue": f"{job['queue']}, priority {job['priority']}",
         "Attempts": f"{job['attempts']} of {job['max_attempts']}" if job["max_attempts"] else str(job["attempts"]),
         "Progress": reported and f"{reported['done']:,} of {reported['total']:,} {reported['message']}".rstrip(),

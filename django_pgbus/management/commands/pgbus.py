@@ -48,6 +48,7 @@ SUBCOMMANDS: Final = {
         queues.PAUSE,
         queues.RESUME,
         locks.LOCKS,
+        locks.LIMIT,
         workers.WORKERS,
         schedules.SCHEDULES,
     )

@@ -280,7 +280,8 @@ def test_two_thousand_rows_cost_as_many_queries_as_a_few(places: Places, counted
         rows.a_worker(name=f"worker-{n}")
     for name, given in questions(places).items():
         queries, size = counted(name, given)
-        assert queries == few[name], name
+        # The first page of jobs now has no parked job, so its stopped keys are not read.
+        assert queries == few[name] or (name == "pgbus_jobs" and queries < few[name]), name
         assert size < 100_000, name
     assert len(ask("pgbus_jobs", limit=100)["jobs"]) == 100
     assert len(ask("pgbus_workers", limit=100)["workers"]) == 100

@@ -76,6 +76,8 @@ class LimitedKey:
     """
     One key with a concurrency limit. `value` counts its held slots. `limit` is null if it is no longer stored.
 
+    If `overridden`, the limit was set at run time and replaces `declared_limit`. An `ordered` key cannot be released.
+
     `beating` counts the slot holders that are running, `waiting` those that are queued or delayed, and `silent` those
     whose worker is unresponsive. `parked` counts the jobs that wait for a slot; `not_due` of them are not due yet.
     `oldest_wait_seconds` is the longest wait among the due jobs. `locked_by` names the database session, if any, whose
@@ -86,6 +88,9 @@ class LimitedKey:
     stored_key: str
     value: Count
     limit: int | None
+    declared_limit: int | None
+    overridden: bool
+    ordered: bool
     at_limit: bool
     beating: int
     beating_until: datetime | None
@@ -100,8 +105,25 @@ class LimitedKey:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Stopped:
+    """
+    A key whose jobs do not start. `cause` is, for example, `halted`, `paused` or `breaker_open`.
+
+    `job` is the dead letter that halts the key. `until` is when the next job may start, such as a breaker's probe.
+    """
+
+    key: str
+    stored_key: str
+    cause: str
+    reason: str
+    job: int | None
+    until: datetime | None
+    parked: Count
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Concurrency:
-    """Totals for all concurrency keys, and the busiest keys, ordered by waiting jobs and then by slots held."""
+    """Totals for all concurrency keys, the busiest keys (by waiting jobs, then slots held) and the stopped keys."""
 
     parked_total: Count
     oldest_parked_seconds: float | None
@@ -109,6 +131,7 @@ class Concurrency:
     slots_held: Count
     keys_at_limit: Count
     keys: list[LimitedKey]
+    stopped: list[Stopped]
 
 
 def pgbus_locks(key: Key = "", limit: inputs.Limit = 50) -> Locks:
@@ -121,7 +144,7 @@ def pgbus_concurrency(key: Key = "", limit: inputs.Limit = 50) -> Concurrency:
     Report on concurrency limits: slots held, keys at their limit, and how many jobs are parked (waiting for a slot).
 
     For each busy key, include its limit, the jobs that hold its slots and their state, and the number and age of
-    waiting jobs.
+    waiting jobs. Also list the halted and paused keys and the open circuit breakers.
     """
     totals = concurrency_stats.totals()
     return Concurrency(
@@ -131,6 +154,18 @@ def pgbus_concurrency(key: Key = "", limit: inputs.Limit = 50) -> Concurrency:
         slots_held=totals.slots,
         keys_at_limit=totals.at_limit,
         keys=[limited_key(one) for one in key_names.concurrency_keys(key, limit)],
+        stopped=[
+            Stopped(
+                key=formatting.name(one.label),
+                stored_key=one.reference,
+                cause=one.cause,
+                reason=one.explain(),
+                job=one.job,
+                until=formatting.utc(one.until),
+                parked=parked,
+            )
+            for one, parked in key_names.stopped_keys(key)[:limit]
+        ],
     )
 
 
@@ -156,7 +191,10 @@ def limited_key(key: KeyStats) -> LimitedKey:
         key=formatting.name(key.label),
         stored_key=key.reference,
         value=key.slots,
-        limit=key.capacity,
+        limit=key.limit,
+        declared_limit=key.capacity,
+        overridden=key.override is not None,
+        ordered=key.ordered,
         at_limit=key.at_limit,
         beating=key.beating,
         beating_until=formatting.utc(key.beating_until),

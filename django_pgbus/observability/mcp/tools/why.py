@@ -12,6 +12,7 @@ from django_pgbus.jobs.stats import JobDetails
 from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.rate.policy import BoundRate
+from django_pgbus.limits.stats import overrides
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.observability.mcp import formatting, inputs
 from django_pgbus.observability.mcp.tools.jobs import found
@@ -76,7 +77,8 @@ def pgbus_why(id: inputs.Id) -> WhyAnswer:
     Explain why a job is waiting, what blocks it, and which admin actions could help.
 
     Possible reasons include a paused queue, no worker, other jobs ahead of it, a future due time, a retry delay, a
-    uniqueness key or concurrency limit held by other jobs, an unresponsive worker, and code that cannot be imported.
+    uniqueness key or concurrency limit held by other jobs, a halted or paused key, an open circuit breaker, an
+    unresponsive worker, and code that cannot be imported.
     For a finished job, report how it ended.
     """
     context = _load_context(found(id))
@@ -210,10 +212,15 @@ def _parked(context: JobFacts) -> Iterator[str]:
     if job.since is not None:
         yield f"The job has been parked for {_elapsed(job.since, job)}, since {formatting.format_timestamp(job.since)}."
     yield "" if context.now.waits_without_timeout(job) else _due(job)
-    if job.waits_for == "key":
+    if context.now.stop_of(job):
+        yield f"It waits for the key {_key(context)}."
+    elif job.waits_for == "key":
         yield from _behind_lock(context)
     elif job.waits_for == "feature":
         yield f"It needs a worker that supports {formatting.name(', '.join(sorted(requirements.parse_key(job.key)[1])))}."
+    elif job.waits_for == "rate" and (override := overrides("rate", [job.key], 1).get(job.key)):
+        limit = f"{override.to:,} per {override.per or 0:,.10g} s"
+        yield f"It waits for the rate limit of the key {_key(context)}, which was set to {limit} at run time."
     elif job.waits_for == "rate":
         rate = context.bound.get(BoundRate)
         limit = f" ({rate.to:,} per {rate.per:,.10g} s when it was enqueued)" if rate else ""
@@ -244,7 +251,9 @@ def _behind_limit(context: JobFacts) -> Iterator[str]:
     else:
         most = "an unknown number" if limit.limit is None else str(limit.limit)
         yield f"The key {limit.key} has {limit.value} of {most} slots in use: {', '.join(_holders(limit))}."
-    if limit.silent:
+    if limit.overridden:
+        yield "This limit was set at run time and replaces the declared one."
+    if limit.silent and not limit.ordered:
         since = f" since {formatting.format_timestamp(limit.silent_since)}" if limit.silent_since else ""
         yield (
             f"No heartbeat{since} from {formatting.count_with_noun(limit.silent, 'slot holder')}. The slot is freed "
@@ -350,8 +359,14 @@ def _suggested_actions(context: JobFacts) -> Iterator[SuggestedAction]:
 
 
 def _actions_for_key(context: JobFacts) -> Iterator[SuggestedAction]:
-    if context.job.waits_for == "semaphore":
-        if context.limit is not None and context.limit.value:
+    if stop := context.now.stop_of(context.job):
+        if stop.job:
+            yield replace(REDRIVE, effect=f"Redriving job {stop.job} runs it again, before the other jobs of its key.")
+            yield replace(DISCARD_DEAD, effect=f"Discarding job {stop.job} lets the next job of its key start.")
+        if stop.resume:
+            yield RESUME_KEY
+    elif context.job.waits_for == "semaphore":
+        if context.limit is not None and context.limit.value and not context.limit.ordered:
             yield RELEASE
         yield DISCARD_PARKED
     elif context.lock is not None:
@@ -377,6 +392,12 @@ RESUME: Final = SuggestedAction(
     page="Queues",
     permission="pgbus.pause_queue",
     effect="Workers start running the jobs in the queue again.",
+)
+RESUME_KEY: Final = SuggestedAction(
+    action="Resume",
+    page="Locks",
+    permission="pgbus.override_limit",
+    effect="The jobs of the key start again. A paused key returns to its declared limit, and an open breaker closes.",
 )
 DISCARD: Final = SuggestedAction(
     action="Discard",

@@ -1,0 +1,72 @@
+"""The read-only statements behind `stats.py`. Each reads a bounded number of rows."""
+
+from django_pgbus.postgres import Statement
+
+# A key is halted while a dead letter holds its slot. Up to `reach` slots of ordered jobs are examined.
+_HALTED = """
+    SELECT slot.key, slot.message_id
+    FROM (
+        (SELECT key, message_id FROM pgbus_semaphore_slots WHERE ordered AND key = ANY (%(keys)s::text[]))
+        UNION ALL
+        (
+            SELECT key, message_id FROM pgbus_semaphore_slots
+            WHERE ordered AND %(keys)s::text[] IS NULL
+            ORDER BY key, ordinal
+            LIMIT %(reach)s::int
+        )
+    ) AS slot
+    JOIN pgbus_dead_letters AS letter ON letter.id = slot.message_id
+    ORDER BY slot.message_id
+    LIMIT %(limit)s::int
+"""
+
+
+def _overrides(condition: str) -> str:
+    """Return a query for the overrides that meet the condition. `in_use` is true if a row or a job has the key."""
+    return f"""
+    SELECT override.kind, override.key, override.value, override.period,
+           coalesce(nullif(semaphore.name, ''), nullif(rate.name, ''), override.name) AS name,
+           semaphore.key IS NOT NULL OR rate.key IS NOT NULL OR EXISTS (
+               SELECT FROM pgbus_blocked_executions AS blocked
+               WHERE blocked.waits_for = override.kind AND blocked.key = override.key
+           ) AS in_use
+    FROM (
+        (
+            SELECT * FROM pgbus_limit_overrides
+            WHERE {condition} AND kind IN ('semaphore', 'rate') AND key = ANY (%(keys)s::text[])
+        )
+        UNION ALL
+        (
+            SELECT * FROM pgbus_limit_overrides
+            WHERE {condition} AND %(keys)s::text[] IS NULL
+            ORDER BY kind, key
+            LIMIT %(limit)s::int
+        )
+    ) AS override
+    LEFT JOIN pgbus_semaphores AS semaphore ON semaphore.key = override.key
+    LEFT JOIN pgbus_rate_limits AS rate ON rate.key = override.key
+    """
+
+
+OVERRIDES = Statement(sql=f"{_overrides('kind = %(kind)s::text')} ORDER BY override.key")
+
+STOPPED = Statement(
+    sql=f"""
+    SELECT 'semaphore' AS kind, halted.key, coalesce(semaphore.name, '') AS name, true AS in_use, halted.message_id AS job
+    FROM ({_HALTED}) AS halted
+    LEFT JOIN pgbus_semaphores AS semaphore ON semaphore.key = halted.key
+    UNION ALL
+    SELECT kind, key, name, in_use, NULL FROM ({_overrides("value = 0")}) AS paused
+    ORDER BY job, key, kind
+    """
+)
+
+COUNT_STOPPED = Statement(
+    sql=f"""
+    SELECT (SELECT count(*) FROM ({_HALTED}) AS halted) AS halted,
+           (
+               SELECT count(*)
+               FROM (SELECT FROM pgbus_limit_overrides WHERE value = 0 ORDER BY kind, key LIMIT %(limit)s::int) AS paused
+           ) AS paused
+    """
+)

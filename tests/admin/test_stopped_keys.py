@@ -1,0 +1,159 @@
+"""Operators see halted and paused keys and overridden limits, and change them in the admin and on the command line."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from django.contrib.admin.models import LogEntry
+from django.urls import reverse
+
+from django_pgbus import Limit, Rate, set_concurrency_limit, set_rate_limit, task
+from django_pgbus.limits import stats
+from django_pgbus.models import BlockedExecution, LimitOverride, Message, Semaphore, Slot
+from django_pgbus.queues.requirements import UNREGISTERED_WORKER
+from django_pgbus.reporting.health import Status, health_report
+from django_pgbus.tasks.masking import MASK
+from tests.admin.test_locks import address, limited, shown
+from tests.cli.terminal import document, pgbus
+from tests.observability.mcp.asking import ask
+from tests.queueing import claim_one, dead_letter
+
+pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.extended]
+TOKEN = "s3cr3t-t0ken"
+
+
+@task(limit=Limit(to=2, key=lambda key: key))
+def render(key): ...
+
+
+@task(rate=Rate(to=100, per=60, key=lambda key: key))
+def call(key): ...
+
+
+@task(limit=Limit(to=1, key=lambda key: key, ordered=True, on_dead_letter="halt"))
+def push(key): ...
+
+
+@task(sensitive=("token",), limit=Limit(to=1, key=lambda token: f"api-{token}"))
+def secretive(token): ...
+
+
+def stored_overrides():
+    return list(LimitOverride.objects.order_by("key").values_list("kind", "key", "value", "period"))
+
+
+def halt():
+    """Return the ids of a dead letter that halts the key "a", and of a job behind it."""
+    first, second = push.enqueue("a"), push.enqueue("a")
+    dead_letter(claim_one(worker=UNREGISTERED_WORKER))
+    return int(first.id), int(second.id)
+
+
+def test_a_halted_key_is_reported_with_its_dead_letter(admin_client):
+    dead, behind = halt()
+
+    (row,) = shown(admin_client)["stopped"]["rows"]
+    assert (row["key"], row["job"], row["parked"], row["resume_url"]) == ("a", dead, "1", "")
+    assert (document("show", behind)["status"], document("show", behind)["blocked_by"]) == ("key halted", [dead])
+    assert "halts" in document("show", dead)["reason"]
+    assert "halts its key" in admin_client.get(reverse("admin:pgbus_deadletter_change", args=[dead])).text
+    assert "halts its key" in admin_client.get(reverse("admin:pgbus_deadletter_changelist")).text
+    why = ask("pgbus_why", id=behind)
+    assert str(dead) in why["answer"][0]
+    assert {one["action"] for one in why["may_press"]} == {"Redrive", "Discard"}
+    assert [one["job"] for one in ask("pgbus_concurrency")["stopped"]] == [dead]
+    assert "halted_keys" in [problem.code for problem in health_report().problems]
+    assert "semaphore/#stopped" in admin_client.get(reverse("admin:app_list", args=["pgbus"])).text
+    assert [count.number for count in stats.stopped_counts()] == [1, 0]
+    assert pgbus("resume", "--key", "a").code == 1
+
+
+def test_release_is_refused_for_an_ordered_key(admin_client):
+    dead, _ = halt()
+
+    assert limited(admin_client)["a"]["release_url"] == ""
+    assert "button" not in admin_client.get(address("release", key="a")).context
+    admin_client.post(address("release", key="a"), {"post": "yes"})
+    assert (Slot.objects.get().message_id, LogEntry.objects.count()) == (dead, 0)
+
+
+def test_a_paused_key_is_explained_and_resumed(admin_client):
+    set_concurrency_limit("a", 0)
+    job = render.enqueue("a")
+
+    assert document("show", job.id)["status"] == "key paused"
+    assert "Resume" in [one["action"] for one in ask("pgbus_why", id=job.id)["may_press"]]
+    assert health_report().status is not Status.STALLED
+    assert [count.number for count in stats.stopped_counts()] == [0, 1]
+    (row,) = shown(admin_client)["stopped"]["rows"]
+    admin_client.post(row["resume_url"], {"post": "yes"})
+    assert (stored_overrides(), BlockedExecution.objects.count(), Message.objects.count()) == ([], 0, 1)
+    assert LogEntry.objects.count() == 1
+
+
+def test_the_admin_sets_pauses_and_restores_a_limit(admin_client):
+    render.enqueue("a")
+    url = limited(admin_client)["a"]["limit_url"]
+    assert admin_client.get(url).context["form"].initial == {"to": 2}
+
+    for values, expected in [
+        ({"to": "5"}, [5]),
+        ({"to": "-1"}, [5]),
+        ({"to": "20000"}, [5]),
+        ({"choice": "pause"}, [0]),
+        ({"choice": "restore"}, []),
+    ]:
+        admin_client.post(url, {"post": "yes", **values})
+        assert [value for _, _, value, _ in stored_overrides()] == expected
+    assert LogEntry.objects.count() == 3
+
+
+def test_both_limits_are_shown_also_for_idle_keys(admin_client):
+    render.enqueue("busy")
+    set_concurrency_limit("busy", 7)
+    set_concurrency_limit("idle", 3)
+    set_rate_limit("idle", 20, per=30)
+
+    locks = document("locks")
+    assert [(one["limit"], one["declared_limit"]) for one in locks["concurrency"]] == [(7, 2), (3, None)]
+    assert [(one["limit"], one["per_seconds"]) for one in locks["rates"]] == [(20, 30)]
+    assert "7 (declared: 2)" in pgbus("locks").out
+    (row,) = shown(admin_client)["rates"]["rows"]
+    admin_client.post(row["limit_url"], {"post": "yes", "to": "4", "per": "0.5"})
+    assert ("rate", "idle", 4, 0.5) in stored_overrides()
+
+
+def test_the_command_line_changes_a_limit():
+    assert pgbus("limit", "rate", "a", "pause").code == 1
+    assert document("limit", "rate", "a", "pause", "--force") == {"kind": "rate", "limit": 0, "per_seconds": None}
+    for wrong in (["rate", "a", 5], ["rate", "a", 5, "--per", "nan"], ["concurrency", "a", "x"], ["rate", "", 0]):
+        assert pgbus("limit", *wrong).code == 2
+    assert stored_overrides() == [("rate", "a", 0, None)]
+    assert pgbus("limit", "rate", "a", 5, "--per", 60).code == 0
+    assert stored_overrides() == [("rate", "a", 5, 60)]
+    assert pgbus("limit", "rate", "a", "restore").code == 0
+    set_concurrency_limit("a", 0)
+    (key,) = document("locks")["stopped"]
+    assert document("resume", "--key", key["reference"])["ended"] == ["paused"]
+    assert stored_overrides() == []
+
+
+@pytest.mark.parametrize("used", [True, False])
+def test_a_secret_key_stays_masked_when_it_is_idle(admin_client, used):
+    if used:
+        secretive.enqueue(TOKEN)
+        admin_client.post(limited(admin_client)[f"api-{MASK}"]["limit_url"], {"post": "yes", "choice": "pause"})
+        for model in (Message, Slot, Semaphore):
+            model.objects.all().delete()
+    else:
+        set_concurrency_limit(f"api-{TOKEN}", 0)
+
+    (row,) = shown(admin_client)["stopped"]["rows"]
+    assert row["key"] == (f"api-{MASK}" if used else MASK)
+    pages = [admin_client.get(url).text for url in (address("changelist"), row["resume_url"])]
+    assert TOKEN not in json.dumps([pages, document("locks"), ask("pgbus_concurrency")])
+    assert shown(admin_client, q=f"api-{TOKEN}")["stopped"]["rows"] == []
+    admin_client.post(row["resume_url"], {"post": "yes"})
+    assert stored_overrides() == []
+    assert TOKEN not in str(list(LogEntry.objects.values()))
