@@ -395,3 +395,21 @@ def batch_ended(batch: dict[str, Any]) -> None: ...
 
 @task
 def batch_succeeded(batch: dict[str, Any]) -> None: ...
+
+
+def _push(name: str, seconds: float) -> None:
+    record(name, "began")
+    sleep(name, seconds)
+    record(name, "ended")
+
+
+@limits_concurrency(to=1, key=lambda *args: "erp")
+@task(backoff=at_once)
+def pushes_invoice(name: str, seconds: float = 0.0) -> None:
+    _push(name, seconds)
+
+
+@limits_concurrency(to=1, key=lambda *args: "erp")
+@task(backoff=at_once)
+def pushes_refund(name: str, seconds: float = 0.0) -> None:
+    _push(name, seconds)

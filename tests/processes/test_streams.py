@@ -334,6 +334,16 @@ def test_two_processes_share_a_group(follow):
 
 @COMMITTED
 @pytest.mark.slow
+def test_three_processes_handle_the_entries_of_one_key_in_order(follow):
+    follow("*/serial", processes=3, lease=60)
+    appended(1000)
+    until(lambda: runs("step 1000", "ended"), 100)
+    handled = execute("SELECT name, event FROM process_test_runs ORDER BY id")
+    assert handled == [(f"step {n}", event) for n in range(1, 1001) for event in ("began", "ended")]
+
+
+@COMMITTED
+@pytest.mark.slow
 def test_several_groups_consume_one_stream_each_at_its_own_pace(follow):
     worker = follow("steps/entries,steps/others")
     appended(20, n3={"seconds": 5})

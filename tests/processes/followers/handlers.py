@@ -91,3 +91,9 @@ async def asleep(entry: Any) -> None:
 @consume("steps", group="limited", timeout=0.5, max_attempts=2, backoff=at_once)
 def limited(entry: Any) -> None:
     step(entry)
+
+
+@consume("steps", group="serial", key=lambda entry: "all")
+def serial(entry: Any) -> None:
+    record(name_of(entry), "began")
+    record(name_of(entry), "ended")
