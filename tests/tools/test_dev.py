@@ -102,8 +102,9 @@ def test_bench_options_compares_each_option_with_a_plain_drain(postgres_programs
     measured = {name: goal["reached"] for name, goal in result["goals"].items() if goal["met"] is not None}
     assert set(measured) == ({f"P13.{parts}"} if parts else set(result["goals"]))
     for name, ratio in measured.items():
-        rate = result["median"][name.removeprefix("P13.")]
-        assert ratio == pytest.approx(rate / result["median"]["plain"], abs=0.001)
+        part = name.removeprefix("P13.")
+        baseline = {"ordered": "limit_1", "lone_tenant": "waiting"}.get(part, "plain")
+        assert ratio == pytest.approx(result["median"][part] / result["median"][baseline], abs=0.001)
 
 
 @pytest.mark.processes

@@ -151,6 +151,8 @@ GOALS: Final = {
         {
             "P13.limit_1": Part(0.2, "a concurrency limit of 1, one key"),
             "P13.limit_4": Part(0.4, "a concurrency limit of 4, one key"),
+            "P13.ordered": Part(0.8, "ordered=True, relative to a plain limit of 1"),
+            "P13.lone_tenant": Part(0.9, "a concurrency limit of 24, four threads, jobs of 10 ms"),
             "P13.many_keys": Part(0.8, "a concurrency limit of 1, 200 keys"),
             "P13.rate": Part(0.5, "a rate limit that is never reached"),
             "P13.transactional": Part(0.5, "transactional=True"),

@@ -4,6 +4,8 @@ P13, options: the drain rate of a task with one option, relative to the same tas
 The parts, for `--parts` (all run by default):
 
     limit_1, limit_4   a concurrency limit of 1 or 4, with one key
+    ordered            limit_1 with ordered=True, relative to limit_1
+    lone_tenant        a concurrency limit of 24 on four threads, relative to no limit; both tasks also sleep for 10 ms
     many_keys          a concurrency limit of 1, with 200 keys
     rate               a rate limit of 100,000 a second, which is never reached
     transactional      transactional=True
@@ -25,7 +27,9 @@ from tools.benchmarks.goals import reached
 from tools.benchmarks.report import Report
 from tools.benchmarks.systems import OURS, Worker
 
-PARTS: Final = ("limit_1", "limit_4", "many_keys", "rate", "transactional")
+PARTS: Final = ("limit_1", "limit_4", "ordered", "lone_tenant", "many_keys", "rate", "transactional")
+BASELINES: Final = dict.fromkeys(PARTS, "plain") | {"ordered": "limit_1", "lone_tenant": "waiting"}
+THREADS: Final = {"waiting": 4, "lone_tenant": 4}  # Other tasks run with the worker's default.
 JOBS: Final = 6000
 SECONDS: Final = 4.0
 MODULE: Final = "tools.benchmarks.project.options"
@@ -46,22 +50,23 @@ def run(bench: Bench) -> Report:
     if unknown := set(parts) - set(PARTS):
         raise SystemExit(f"Unknown part of `options`: {', '.join(sorted(unknown))}. The parts are {', '.join(PARTS)}.")
     jobs, seconds = bench.jobs or JOBS, bench.seconds or SECONDS
+    turns = list(dict.fromkeys(name for part in parts for name in (BASELINES[part], part) if name != "plain"))
     checks: Counter[str] = Counter()
     runs: list[dict[str, Any]] = []
     for number in bench.each_run():
         # Plain jobs run first and last, so that a drift in the machine's speed affects both sides of a ratio.
         first = drain(bench, "plain", jobs, seconds, checks)
-        rates = {name: drain(bench, name, jobs, seconds, checks) for name in (parts[::-1] if number % 2 else parts)}
+        rates = {name: drain(bench, name, jobs, seconds, checks) for name in (turns[::-1] if number % 2 else turns)}
         last = drain(bench, "plain", jobs, seconds, checks)
         rates = {"plain": fmean([first, last]), "plain_first": first, "plain_last": last} | rates
         runs.append({name: rounded(rate, 0) for name, rate in rates.items()})
     runs = bench.in_calm(runs)
-    shares = {name: median_ratio(runs, name, "plain") for name in PARTS}
+    shares = {name: median_ratio(runs, name, BASELINES[name]) for name in PARTS}
     return Report(
         bench=bench.name,
         settings=bench.settings(parts=parts, jobs=jobs, seconds=seconds),
         runs=runs,
-        ratios={f"{name}_vs_plain": shares[name] for name in parts},
+        ratios={f"{name}_vs_{BASELINES[name]}": shares[name] for name in parts},
         goals=reached("options", **{f"P13__{name}": share for name, share in shares.items()}),
         checks=dict(checks),
     )
@@ -72,7 +77,8 @@ def drain(bench: Bench, task: str, jobs: int, seconds: float, checks: Counter[st
     with bench.server.fresh("pgbus", bench.install_ours) as database:
         OURS.run(bench.counters, database, task, jobs, module=MODULE)
         database.settle()
-        with Worker(OURS, bench.counters, database) as worker, database.asking(PROGRESS) as progress:
+        options = [f"--threads={THREADS[task]}"] if task in THREADS else []
+        with Worker(OURS, bench.counters, database, *options) as worker, database.asking(PROGRESS) as progress:
             wait_for(worker, database, "SELECT count(*) > 1 FROM options_row")
             deadline = time.monotonic() + seconds
             while progress() < jobs and time.monotonic() < deadline:

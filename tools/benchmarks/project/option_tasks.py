@@ -8,6 +8,8 @@ from django.db import models
 
 from django_pgbus import limits_concurrency, limits_rate, task
 
+WAIT_SECONDS = 0.01
+
 
 class Row(models.Model):
     number = models.IntegerField()
@@ -35,6 +37,12 @@ def limit_1(number: int) -> None:
     insert_row(number)
 
 
+@limits_concurrency(to=1, key=lambda number: "shared", ordered=True)
+@task
+def ordered(number: int) -> None:
+    insert_row(number)
+
+
 @limits_concurrency(to=4, key=lambda number: "shared")
 @task
 def limit_4(number: int) -> None:
@@ -55,4 +63,17 @@ def rate(number: int) -> None:
 
 @task(transactional=True)
 def transactional(number: int) -> None:
+    insert_row(number)
+
+
+@task
+def waiting(number: int) -> None:
+    time.sleep(WAIT_SECONDS)
+    insert_row(number)
+
+
+@limits_concurrency(to=24, key=lambda number: "shared")
+@task
+def lone_tenant(number: int) -> None:
+    time.sleep(WAIT_SECONDS)
     insert_row(number)
