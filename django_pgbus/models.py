@@ -1,6 +1,7 @@
 """Import the models of all components, so that Django finds them."""
 
 import django_pgbus.postgres.driver  # noqa: F401  (imported first: it raises a clear error if psycopg is missing)
+from django_pgbus import features
 from django_pgbus.batches.models import Batch, BatchCount
 from django_pgbus.brokers.models import InboxState, ReceivedMessage
 from django_pgbus.events.models import EventCount, ProcessedEvent, Subscription
@@ -30,6 +31,8 @@ from django_pgbus.workflows.models import (
     WorkflowMessageId,
     WorkflowWait,
 )
+
+features.modules("models")  # A feature's models are found even if they are not exported here.
 
 __all__ = [
     "Archived",
