@@ -122,7 +122,8 @@ def snooze(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events, workflow_waits.
     """
-    constrained = [one for one in outcomes if one.delivery.constraints is not None]
+    # Parking would lose the error of an excused failure. Such a job asks for a slot after its next claim instead.
+    constrained = [one for one in outcomes if one.delivery.constraints is not None and one.error is None]
     found = hooks.park_snoozed(constrained) if constrained else []
     parked = {job.id: job.state == "discarded" for jobs in found for job in jobs}
     rest = [one for one in outcomes if one.delivery.id not in parked]

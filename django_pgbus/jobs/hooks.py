@@ -87,6 +87,27 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
 
 
 @Hook
+def may_start(delivery: Delivery) -> bool:
+    """Return whether a job with constraints, which `acquire` has let through, may still start. If not, it is requeued."""
+
+
+@Hook
+def on_returned(delivery: Delivery) -> None:
+    """Note that the function of a job with constraints has returned. This may run in an event loop, so it must not block."""
+
+
+@Hook
+def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool) -> bool:
+    """
+    Note that a job with constraints has failed or raised TryLater, and return whether that was not the job's fault.
+
+    An excused job uses no attempt and is due again at once, so `acquire` must hold it back. If a failure is excused, its
+    stored error has the member `"excused": true`. `may_retry` is False if the task rules out a retry after this error. The
+    hook runs in the job's thread, after a transactional job has been rolled back.
+    """
+
+
+@Hook
 def on_link_returned(delivery: Delivery, result: str) -> None:
     """Handle the encoded result of a link of a chain, in the job's thread. If this raises, the job is not retried."""
 

@@ -15,8 +15,10 @@ from dataclasses import replace
 from django.db import transaction
 
 from django_pgbus.conf import database
+from django_pgbus.jobs import hooks
 from django_pgbus.postgres import retrying
 from django_pgbus.tasks.execution import backoff
+from django_pgbus.tasks.execution.outcomes import StepExcused
 from django_pgbus.tasks.execution.runnable import Call, load
 from django_pgbus.workflows.run import MAX_NAME_LENGTH, WorkflowRun, decode
 from django_pgbus.workflows.store import WAITING
@@ -32,6 +34,10 @@ def await_backoff(run: WorkflowRun, name: str) -> None:
 
 def retry_later(run: WorkflowRun, name: str, error: Exception, max_attempts: int) -> None:
     """Count a failed attempt and suspend the run until the next one. Return if there is to be no other attempt."""
+    delivery = run.delivery
+    may_retry = delivery.constraints is not None and load(delivery).policy.retries(error)
+    if may_retry and any(hooks.excuses(delivery, error, may_retry=True)):
+        run.halt(StepExcused(error))
     row_name = _row_name(name)
     earlier = run.steps.get(row_name)
     failures = 1 + (0 if earlier is None else decode(earlier)["failures"])

@@ -93,6 +93,7 @@ class JobRun:
     # repeat its effects.
     returned: bool = False
     retry: outcomes.RetryAs | None = None
+    is_excused: bool = False  # whether a feature has already excused this run's failure
 
     @property
     def runnable(self) -> Runnable:
@@ -127,6 +128,8 @@ class JobRun:
         """
         if self.call.observers:
             self.call.value = value
+        if self.delivery.constraints is not None:
+            hooks.on_returned(self.delivery)
         try:
             text = "null" if value is None else self.runnable.encoded(value)
             if self.is_link:
@@ -148,6 +151,12 @@ class JobRun:
         if self.delivery.workflow is not None and self.delivery.workflow.gives_up:
             return True
         return self.delivery.started and not self.runnable.policy.retries(error)
+
+    def ask_for_excuse(self, error: BaseException, *, may_retry: bool = True) -> bool:
+        """Tell the features that the job's function has raised `error`, and return whether the job keeps its attempt."""
+        if self.is_excused or self.delivery.constraints is None or not self.delivery.started or self.returned:
+            return self.is_excused
+        return any(hooks.excuses(self.delivery, error, may_retry=may_retry))
 
     def archive(self, success: Success) -> bool:
         """Archive a transactional job and return whether it still had its lease. Raises InvalidPayload like `encode`."""
@@ -202,6 +211,8 @@ class Executor:
             return self._failed_before_call(run, error)
         if not delivery.payload.startswith(PLAIN_PREFIX) and outcomes.expires_within(call, 0.0):
             return outcomes.expire(type(self), call)
+        if delivery.constraints is not None and not all(hooks.may_start(delivery)):
+            return Requeued(delivery=delivery, ran_for=0.0)
         delivery.started_at = call.began
         delivery.started = True
         return run
@@ -451,7 +462,10 @@ class Executor:
             # failure, because a library can wrap JobCancelled in another exception.
             return Cancelled(delivery=run.delivery, ran_for=time.monotonic() - run.call.began)
         if (seconds := backoff.snooze_seconds(error, run.delivery.delivery)) is not None:
-            return snoozed(type(self), run.call, seconds)
+            is_excused = not isinstance(error, Snooze) and run.ask_for_excuse(error)
+            return snoozed(type(self), run.call, 0.0 if is_excused else seconds)
+        if isinstance(error, outcomes.StepExcused):
+            run.is_excused, error = True, error.error
         if isinstance(error, StepPending):
             return snoozed(type(self), run.call, error.seconds, error.wait)
         if isinstance(error, outcomes.Restarting):
@@ -497,6 +511,10 @@ class Executor:
             entry = self._error_entry(run, error, failure.traceback) | for_error_entry(run.retry.replacement.payload)
             return outcome_of_failure(call, entry, run.retry.delay, "retry", ended, run.retry)
         forbidden, is_last = run.forbids_retry(error), run.delivery.attempts >= run.max_attempts
+        if run.ask_for_excuse(error, may_retry=not forbidden):
+            report_failure(type(self), call, error, failure, 0.0, "retry")
+            entry = self._error_entry(run, error, failure.traceback) | {"excused": True}
+            return outcome_of_failure(call, entry, 0.0, "snoozed", ended)
         delay = None if forbidden or is_last or run.returned else self._retry_delay(run, error)
         reason = "retry" if delay is not None else "exhausted" if is_last and not forbidden else "gave_up"
         entry = self._error_entry(run, error, failure.traceback)

@@ -39,7 +39,7 @@ class Superseded(BareOutcome):
 
 
 class Requeued(BareOutcome):
-    """The run was stopped by a shutdown. It does not count as an attempt."""
+    """The run was stopped by a shutdown, or a feature kept it from starting. It does not count as an attempt."""
 
 
 Outcome = StoredOutcome | Requeued | Committed | Superseded
@@ -189,6 +189,14 @@ class StepPending(Suspension):
 
 class WorkerStopping(Suspension):
     """The worker is stopping, so the workflow is requeued before its next step."""
+
+
+class StepExcused(Suspension):
+    """A step has raised `error`, and a feature has excused the failure. See `hooks.excuses`."""
+
+    def __init__(self, error: BaseException) -> None:
+        super().__init__("The step runs again later.")
+        self.error = error
 
 
 class Restarting(Suspension):
