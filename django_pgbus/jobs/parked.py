@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from django_pgbus import signals
 from django_pgbus.jobs import hooks, sql
@@ -17,7 +17,8 @@ from django_pgbus.jobs.constraints import Bound
 from django_pgbus.jobs.outcomes import EndedJob, ReadyRow, notify_ready
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.after_commit import collect
-from django_pgbus.queues.message import Delivery, token_arrays
+from django_pgbus.queues import wake
+from django_pgbus.queues.message import Delivery, Level, token_arrays
 from django_pgbus.queues.stats import MAX_COUNT, Count
 
 MAX_ROWS: Final = 1000
@@ -122,6 +123,27 @@ def of_key(waits_for: str, key: str, limit: int) -> list[int]:
     Locks: blocked_executions (SKIP LOCKED).
     """
     return [id for (id,) in sql.NEXT_OF_KEY.tuples(waits_for=waits_for, key=key, limit=limit)]
+
+
+def longest_waiting(waits_for: str, key: str) -> list[Any]:
+    """
+    Lock the job of each unpaused queue that has waited longest for a key. Return their rows, the longest wait first.
+
+    This finds no job that waits for a slot, a uniqueness key or a rate limit. Locks: blocked_executions (skipping).
+    """
+    return sql.LONGEST_WAITING.rows(waits_for=waits_for, key=key, limit=MAX_ROWS)
+
+
+def set_due(waits_for: str, ids: Sequence[int], seconds: float | None) -> list[int]:
+    """
+    Make parked jobs due in `seconds`, and return their ids. A worker of their queue then calls `promote` for their key.
+
+    None removes the due time without that call. Locks: blocked_executions (skipping).
+    """
+    rows = sql.SET_DUE.rows(waits_for=waits_for, ids=list(ids), seconds=seconds) if ids else []
+    if rows and seconds is not None:
+        wake.after_commit({Level(row.queue, row.priority): 0 for row in rows}, {row.queue: seconds for row in rows})
+    return [row.id for row in rows]
 
 
 def started_workflows(waits_for: str, key: str) -> Count:

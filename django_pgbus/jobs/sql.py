@@ -9,6 +9,7 @@ from django_pgbus.queues.fragments import (
     is_ordered,
     job,
     lease_expired,
+    queue_paused,
     same_claim,
 )
 
@@ -209,6 +210,61 @@ NEXT_OF_KEY = Statement(
     ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
     LIMIT %(limit)s::int
     FOR UPDATE SKIP LOCKED
+    """,
+    locks=("blocked_executions",),
+)
+
+# The last condition selects the index `pgbus_blocked_turns`.
+_IN_TURN = """blocked.waits_for = %(waits_for)s::text AND blocked.key = %(key)s::text
+              AND blocked.waits_for NOT IN ('semaphore', 'key', 'rate', 'feature')"""
+
+# Lock the job that has waited longest for one key, in each unpaused queue. A loose index scan finds the queues.
+LONGEST_WAITING = Statement(
+    sql=f"""
+    WITH RECURSIVE line AS (
+        SELECT ''::text AS queue
+        UNION ALL
+        SELECT following.queue
+        FROM line
+        CROSS JOIN LATERAL (
+            SELECT blocked.queue::text
+            FROM pgbus_blocked_executions AS blocked
+            WHERE {_IN_TURN} AND blocked.queue > line.queue
+            ORDER BY blocked.queue
+            LIMIT 1
+        ) AS following
+    )
+    SELECT head.id, head.task, head.constraints::text AS constraints
+    FROM line
+    CROSS JOIN LATERAL (
+        SELECT blocked.id, blocked.task, blocked.constraints, blocked.parked_at
+        FROM pgbus_blocked_executions AS blocked
+        WHERE {_IN_TURN} AND blocked.queue = line.queue
+        ORDER BY blocked.parked_at, blocked.id
+        LIMIT 1
+        FOR UPDATE SKIP LOCKED
+    ) AS head
+    WHERE NOT {queue_paused("line.queue")}
+    ORDER BY head.parked_at, head.id
+    LIMIT %(limit)s::int
+    """,
+    locks=("blocked_executions",),
+)
+
+SET_DUE = Statement(
+    sql="""
+    WITH mine AS (
+        SELECT waiting.id
+        FROM pgbus_blocked_executions AS waiting
+        WHERE waiting.id = ANY (%(ids)s::bigint[])
+          AND waiting.waits_for = %(waits_for)s::text
+        ORDER BY waiting.id
+        FOR UPDATE SKIP LOCKED
+    )
+    UPDATE pgbus_blocked_executions AS blocked
+    SET due_at = statement_timestamp() + make_interval(secs => %(seconds)s::float8)
+    WHERE blocked.id = ANY (ARRAY(SELECT id FROM mine))
+    RETURNING blocked.id, blocked.queue, blocked.priority
     """,
     locks=("blocked_executions",),
 )

@@ -260,6 +260,12 @@ class BlockedExecution(Work):
                 name="pgbus_blocked_rates",
                 condition=Q(waits_for="rate", due_at__isnull=True) & Q(GreaterThan(Length("queue"), 0)),
             ),
+            # Lists the jobs that wait for any other rule by queue, in the order in which they were parked.
+            models.Index(
+                fields=["waits_for", "key", "queue", "parked_at", "id"],
+                name="pgbus_blocked_turns",
+                condition=~Q(waits_for__in=["semaphore", "key", "rate", "feature"]),
+            ),
             models.Index(fields=["queue", "due_at"], name="pgbus_blocked_due", condition=Q(due_at__isnull=False)),
             models.Index(fields=["parked_at"], name="pgbus_blocked_parked"),
             members_index("pgbus_blocked_batch"),
