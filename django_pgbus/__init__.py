@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from django_pgbus import workflows as workflows
     from django_pgbus.batches.batch import Batch, acurrent_batch, current_batch
+    from django_pgbus.breakers.policy import CircuitBreaker
+    from django_pgbus.breakers.rules import circuit_breaker
     from django_pgbus.brokers.relays import relay
     from django_pgbus.brokers.remote import remote
     from django_pgbus.events.event import Event
@@ -99,6 +101,7 @@ __all__ = [
     "BatchDoesNotExist",
     "BatchError",
     "BatchFinished",
+    "CircuitBreaker",
     "ConcurrencyLimitExceeded",
     "ConsumeRefused",
     "Debounce",
@@ -148,6 +151,7 @@ __all__ = [
     "aunschedule",
     "await_for_result",
     "cancel",
+    "circuit_breaker",
     "consume",
     "current_batch",
     "current_job",
@@ -198,6 +202,8 @@ _MODULE_BY_NAME = {
     "aresume_queue": "tasks.control",
     "pause_queue": "tasks.control",
     "resume_queue": "tasks.control",
+    "CircuitBreaker": "breakers.policy",
+    "circuit_breaker": "breakers.rules",
     "Entry": "streams.entry",
     "ConsumeRefused": "exceptions",
     "relay": "brokers.relays",

@@ -17,6 +17,7 @@ from django.apps import AppConfig, apps
 
 # The packages below `django_pgbus`. Their hooks run in this order, which is the order in which they lock their tables.
 FEATURES: Final = (
+    "breakers",
     "limits",
     "events",
     "batches",

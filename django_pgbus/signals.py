@@ -192,6 +192,13 @@ promotion_failed = Signal()  # key, exception
 # A uniqueness key was taken from a job whose lease had expired. That job can no longer store a result.
 key_taken_over = Signal()  # key
 
+# A circuit breaker opened, and its first probe may start in `delay` seconds. Sent once, not for the probes that fail.
+# `reason` is the path of the exception's class.
+breaker_opened = Signal()  # key, task, reason, delay
+
+# A circuit breaker closed after `seconds`. `reason` is "recovered", "resumed", "removed" (from the task) or "idle".
+breaker_closed = Signal()  # key, reason, seconds
+
 # A batch finished. Sent by the process that finished or discarded its last job, which can be a web process.
 batch_finished = Signal()  # id, total, succeeded, failed
 

@@ -19,6 +19,7 @@ LOCK_ORDER: Final = {
     "archive": "Only the retention sweep deletes these rows. A cancelled restart updates the row that it has inserted.",
     "batches": "Reopening a batch locks it so that it cannot finish. Finishing releases its key and waits for no job.",
     "batch_counts": "Only the transaction that has locked a batch changes its count rows, by merging them into the batch.",
+    "breakers": "A transaction locks a breaker to count a failure, to choose its probe, or to park the jobs of its key.",
     "rate_limits": "A transaction locks a rate key to take its tokens, or to release the jobs that wait for them.",
     "semaphores": "A transaction must lock a key's semaphore to assign its slots, and so to run or park a job.",
     "semaphore_slots": "Records which job holds which slot.",

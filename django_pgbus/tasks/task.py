@@ -48,6 +48,7 @@ from django_pgbus.tasks.policy import (
 from django_pgbus.tasks.rules import Rule
 
 if TYPE_CHECKING:
+    from django_pgbus.breakers.policy import CircuitBreaker
     from django_pgbus.limits.concurrency.policy import Limit
     from django_pgbus.limits.debounce.policy import Debounce
     from django_pgbus.limits.rate.policy import Rate
@@ -60,7 +61,7 @@ T = TypeVar("T")
 # The paths of all transactional tasks. A system check verifies that they use the same database as the project's models.
 transactional_paths: set[str] = set()
 # The options whose value is a `Rule`.
-RULE_OPTIONS: Final = ("unique", "limit", "rate", "debounce")
+RULE_OPTIONS: Final = ("unique", "limit", "rate", "debounce", "breaker")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -84,6 +85,7 @@ class PgbusTask(AnyTask, patching.Patchable):
     limit: Limit | None = None
     rate: Rate | None = None
     debounce: Debounce | None = None
+    breaker: CircuitBreaker | None = None
 
     def __post_init__(self) -> None:
         """Merge in the options of decorators below `@task`, validate all options, and record them for system checks."""
@@ -348,6 +350,7 @@ def task(
     rate: Rate | None = ...,
     limit: Limit | None = ...,
     debounce: Debounce | None = ...,
+    breaker: CircuitBreaker | None = ...,
 ) -> Callable[[Callable[Concatenate[TaskContext[Any, Any], P], R]], DeclaredTask[P, R]]: ...
 
 
@@ -370,6 +373,7 @@ def task(
     rate: Rate | None = ...,
     limit: Limit | None = ...,
     debounce: Debounce | None = ...,
+    breaker: CircuitBreaker | None = ...,
 ) -> Callable[[Callable[P, R]], DeclaredTask[P, R]]: ...
 
 
@@ -399,6 +403,7 @@ def task(
     - `unique`, `limit`: a `Unique` or a `Limit`, as an alternative to `ensures_uniqueness` and `limits_concurrency`.
     - `rate`: a `Rate`, as an alternative to `limits_rate`.
     - `debounce`: a `Debounce`, as an alternative to the `debounce` decorator.
+    - `breaker`: a `CircuitBreaker`, as an alternative to `circuit_breaker`.
 
     With another backend, for example in tests, these options are accepted but have no effect.
     """

@@ -4,7 +4,17 @@ from __future__ import annotations
 
 from django.db import connection
 
-from django_pgbus import GiveUp, Snooze, debounce, ensures_uniqueness, limits_concurrency, limits_rate, task, workflows
+from django_pgbus import (
+    GiveUp,
+    Snooze,
+    circuit_breaker,
+    debounce,
+    ensures_uniqueness,
+    limits_concurrency,
+    limits_rate,
+    task,
+    workflows,
+)
 
 SECRET = "s3cr3t-value"
 # What the parent's gather() runs, and how deep in atomic() blocks each run of a task was.
@@ -78,6 +88,12 @@ def limited_or_error(value):
 @limits_rate(to=1000, per=1, burst=1000, key=key)
 @task
 def paced(value):
+    return run(value)
+
+
+@circuit_breaker(on=ConnectionError, key=key)
+@task
+def guarded(value):
     return run(value)
 
 

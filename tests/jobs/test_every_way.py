@@ -49,6 +49,7 @@ OPTIONS = {
     "limited": tasks.limited,
     "limited_or_error": tasks.limited_or_error,
     "paced": tasks.paced,
+    "guarded": tasks.guarded,
     "debounced": tasks.debounced,
     "ordered": tasks.ordered,
 }
@@ -140,7 +141,7 @@ WAYS = {
     "restart": by_restart,
 }
 REFUSED = {
-    "callback": {"unique", "alone", "limited", "limited_or_error", "ordered", "paced"},
+    "callback": {"unique", "alone", "limited", "limited_or_error", "ordered", "paced", "guarded"},
     "first_link": {"debounced"},
     "later_link": {"unique", "alone", "limited_or_error", "debounced", "ordered"},
     "schedule": {"using", "run_after"},

@@ -1,0 +1,202 @@
+"""What circuit breakers do when the job core calls them. See `jobs/hooks.py`."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import partial
+from typing import Final, TypeVar
+
+from django.db import Error
+
+from django_pgbus import signals
+from django_pgbus.breakers import sql, state
+from django_pgbus.breakers.policy import BoundBreaker
+from django_pgbus.conf import database
+from django_pgbus.jobs import constraints, parked
+from django_pgbus.jobs.claim import lock_leased
+from django_pgbus.jobs.end import end
+from django_pgbus.jobs.outcomes import EndedJob, PickedUp
+from django_pgbus.limits.concurrency import slots
+from django_pgbus.limits.concurrency.policy import BoundLimit
+from django_pgbus.limits.promoting import promote_parked_after_commit
+from django_pgbus.limits.rate.pacing import deadline_of, release_expired
+from django_pgbus.postgres import atomically
+from django_pgbus.postgres.cleanup import restore_connections
+from django_pgbus.postgres.timeouts import all_or_each
+from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks.execution import backoff
+from django_pgbus.tasks.execution.failures import path_of
+from django_pgbus.tasks.execution.reporting import report_error, send_safely
+from django_pgbus.tasks.lookup import task_at
+
+T = TypeVar("T")
+
+FRESH_SECONDS: Final = 0.25  # a job starts without another look if its breaker was seen closed this recently
+MAX_REMEMBERED_KEYS: Final = 10_000
+
+# For each key: the monotonic time of this process's last look, and whether the breaker was open.
+_seen: dict[str, tuple[float, bool]] = {}
+# The keys with a success that this process has not stored yet. A failure is counted at once and can overtake it. That
+# failure then restarts the count itself, and sets the value to False so that the success does not restart it again.
+_unstored: dict[str, bool] = {}
+
+
+def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
+    """
+    Park the claimed jobs whose breaker is open, except for one probe. Healthy keys cost one read for the whole claim.
+
+    Locks: messages, breakers, semaphore_slots, blocked_executions (skipping), uniqueness_keys.
+    """
+    result = PickedUp()
+    bound = {one: rule for one in deliveries if (rule := _breaker_of(one))}
+    opened = _look({rule.key for rule in bound.values()})
+    stopped = [one for one, rule in bound.items() if rule.key in opened and _is_subject(one)]
+    for some, picked in all_or_each(stopped, partial(_park, bound)) if stopped else ():
+        result.add(picked or PickedUp(contested=list(some)))
+    for one in result.gone:
+        one.ended = True  # The job's row was removed on purpose: the heartbeat must not report a lost lease.
+    if result.parked:
+        signals.jobs_parked.send_robust(sender=None, count=len(result.parked))
+    return result
+
+
+def _park(bound: Mapping[Delivery, BoundBreaker], some: Sequence[Delivery], lock_timeout: str | None) -> PickedUp:
+    leased = lock_leased(some, lock_timeout)
+    states = state.lock_open({bound[one].key for one in leased})
+    waiting = [
+        one for one in some if one in leased and (found := states.get(bound[one].key)) and not found.take_probe(one)
+    ]
+    for found in states.values():
+        found.save()
+    limits = {one.id: constraints.readable(one.constraints).get(BoundLimit) for one in waiting}
+    gone = parked.park(
+        parked.ParkRequest(one, bound[one], limits[one.id], deadline=deadline_of(one)) for one in waiting
+    )
+    # Jobs of healthy keys may share the concurrency limit, so they must get these slots. An ordered job keeps its slot.
+    if limited := sorted(id for id, limit in limits.items() if limit):
+        promote_parked_after_commit(slots.free(limited))
+    end(
+        EndedJob(id, "discarded" if one.discarded else "waiting", one.batch, constrained=True)
+        for id, one in gone.items()
+    )
+    parked.promote_after_commit((state.WAITS_FOR, key) for key in states)
+    return PickedUp(parked=waiting, lost=[one for one in some if one not in leased])
+
+
+def may_start(delivery: Delivery) -> bool:
+    """Return False if the job's breaker has opened while the job waited for a thread."""
+    if (rule := _breaker_of(delivery)) is None:
+        return True
+    seen_at, was_open = _seen.get(rule.key, (0.0, True))
+    if not was_open and time.monotonic() - seen_at < FRESH_SECONDS:
+        return True
+    found = (_in_job_thread(lambda: _look([rule.key])) or {}).get(rule.key)
+    return found is None or found.is_probe(delivery) or not _is_subject(delivery)
+
+
+def on_returned(delivery: Delivery) -> None:
+    """Remember the success until `on_end` stores it."""
+    if rule := _breaker_of(delivery):
+        _remember(_unstored, rule.key, value=True)
+
+
+def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool) -> bool:
+    """
+    Count a failure that shows that the service is down, and excuse it if the breaker is open afterwards.
+
+    Locks: breakers.
+    """
+    bound, later = _breaker_of(delivery), backoff.try_later_in(error)
+    if bound is None or delivery.superseded or (rule := getattr(task_at(delivery.task), "breaker", None)) is None:
+        return False
+    if later is None and not rule.matches(error):
+        return False
+    if follows_success := _unstored.get(bound.key, False):
+        _unstored[bound.key] = False
+
+    def transition() -> tuple[bool, state.State]:
+        sql.LOCK_OR_CREATE.count(key=bound.key, name=bound.name)
+        found = state.read([bound.key])[bound.key]
+        if not (was_open := found.is_open) and follows_success:
+            found.failures = 0
+        found.count_failure(delivery, rule, opens=later is not None, delay=backoff.delay_of(later) if later else None)
+        found.save()
+        return was_open, found
+
+    if (counted := _in_job_thread(lambda: atomically(transition))) is None:
+        return False
+    was_open, found = counted
+    if found.is_open:
+        _remember(_seen, bound.key, (time.monotonic(), True))
+    if found.is_open and not was_open:
+        about = {"key": bound.label, "task": delivery.task, "reason": path_of(later or error), "delay": found.next_in}
+        send_safely(signals.breaker_opened.send_robust, sender=None, **about)
+    # If the breaker has closed since the job was last excused, the service works for other jobs. Excusing the job again
+    # would let it fail forever.
+    return found.is_open and may_retry and (was_open or later is not None or not _was_excused(delivery))
+
+
+def on_end(jobs: Sequence[EndedJob]) -> None:
+    """Close the breakers whose probes have succeeded, and restart the counts of other keys with a success."""
+    bound = [(job, rule.key) for job in jobs if job.outcome and (rule := _breaker_of(job.outcome.delivery))]
+    if succeeded := {job.id: key for job, key in bound if job.state == "succeeded"}:
+        keys = sorted(set(succeeded.values()))
+        reset = [key for key in keys if _unstored.pop(key, True)]
+        state.announce_closed(sql.SUCCEEDED.rows(keys=keys, reset=reset, ids=list(succeeded)), "recovered")
+    # After a run that has opened a breaker, or a probe that has not closed it, the key needs a timer or another probe.
+    parked.promote_after_commit(
+        (state.WAITS_FOR, key) for job, key in bound if job.state != "succeeded" and _seen.get(key, (0.0, False))[1]
+    )
+
+
+def promote(awaited: Collection[parked.Awaited], *, eager: bool = False) -> int:
+    """Offer a probe for each open breaker whose wait has ended, and release the jobs of closed breakers."""
+    keys = {key for waits_for, key in awaited if waits_for == state.WAITS_FOR}
+    return (release_expired() if keys and eager else 0) + state.advance(keys)
+
+
+def _breaker_of(delivery: Delivery) -> BoundBreaker | None:
+    return constraints.readable(delivery.constraints).get(BoundBreaker)
+
+
+def _is_subject(delivery: Delivery) -> bool:
+    """Return whether an open breaker stops this job. It lets an expired job through, which then ends without running."""
+    has_expired = (deadline := deadline_of(delivery)) is not None and deadline <= delivery.claimed_at / 1e6
+    return not has_expired and state.is_declared(delivery.task, delivery.constraints)
+
+
+def _was_excused(delivery: Delivery) -> bool:
+    match json.loads(delivery.errors or "[]"):
+        case [*_, {"excused": True}]:
+            return True
+    return False
+
+
+def _look(keys: Collection[str]) -> dict[str, state.State]:
+    """Return the states of the open breakers among these keys, and remember what was seen."""
+    began = time.monotonic()
+    opened = {key: found for key, found in state.read(keys).items() if found.is_open}
+    for key in keys:
+        if _seen.get(key, (0.0, False))[0] <= began:  # Another thread may have opened the breaker during the read.
+            _remember(_seen, key, (began, key in opened))
+    return opened
+
+
+def _remember(memory: dict[str, T], key: str, value: T) -> None:
+    if len(memory) >= MAX_REMEMBERED_KEYS:
+        memory.clear()
+    memory[key] = value
+
+
+def _in_job_thread(query: Callable[[], T]) -> T | None:
+    """Run `query` on the job's connection, which may be broken. After a second error, report it and return None."""
+    for is_last in (False, True):
+        try:
+            with restore_connections(database()):
+                return query()
+        except Error as error:
+            if is_last:
+                report_error("circuit breaker", error)
+    return None

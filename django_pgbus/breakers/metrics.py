@@ -1,0 +1,21 @@
+"""Metrics for circuit breakers."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from django_pgbus.breakers import sql
+from django_pgbus.observability.families import Metric, Readings, Section
+from django_pgbus.queues.stats import MAX_COUNT, Count
+
+METRICS: Final = (
+    Metric("pgbus_breakers_open", "Keys whose circuit breaker is open.", bounded=True, value=lambda number: number),
+)
+
+
+def read(readings: Readings) -> None:
+    """Count the open breakers."""
+    readings.set_each(METRICS, Count.capped(sql.OPEN.count(keys=None, limit=MAX_COUNT + 1)))
+
+
+SECTIONS: Final = (Section(name="breakers", title="Circuit breakers", metrics=METRICS, read=read),)

@@ -1,0 +1,35 @@
+"""The rule of this feature, and the decorator that declares it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from datetime import timedelta
+from typing import Any, Final, TypeVar
+
+from django_pgbus.breakers.policy import BoundBreaker, CircuitBreaker
+from django_pgbus.tasks.compat import InvalidTask
+from django_pgbus.tasks.policy import ExceptionClasses
+from django_pgbus.tasks.rules import Key
+from django_pgbus.tasks.task import decorator_for
+
+T = TypeVar("T", bound=Callable[..., Any])
+
+RULES: Final = (CircuitBreaker,)
+STORED: Final = (BoundBreaker,)
+
+
+def circuit_breaker(
+    *bare: Any, on: ExceptionClasses = (), key: Key | None = None, after: int = 5, at_most: float | timedelta = 300
+) -> Callable[[T], T]:
+    """
+    Park the jobs of a key after `after` consecutive failures that match `on`, or after one TryLater, across all workers.
+
+    One job at a time then runs as a probe, after waits that double from one second to `at_most`. A probe that fails uses
+    no attempt, and one that succeeds releases the other jobs.
+
+    `on` is required. `key` is a function that takes the task's arguments and returns a string. Without it, all jobs of the
+    task share one breaker. Invalid options raise InvalidTask when the task is declared.
+    """
+    if bare:
+        raise InvalidTask("circuit_breaker takes keyword arguments only. Write @circuit_breaker(on=ConnectionError).")
+    return decorator_for(CircuitBreaker(on=on, key=key, after=after, at_most=at_most))

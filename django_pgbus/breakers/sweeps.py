@@ -1,0 +1,25 @@
+"""Delete the rows of circuit breakers that no job has used for a long time."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from django_pgbus.breakers import sql, state
+from django_pgbus.queues.sweeps import Sweep
+
+IDLE_SECONDS: Final = 3600
+MAX_ROWS: Final = 1000
+
+
+def delete_idle() -> int:
+    """
+    Delete the breakers without a probe or parked job, an hour after their last failure or wait. Return the count.
+
+    Locks: breakers (skipping).
+    """
+    deleted = sql.DELETE_IDLE.rows(seconds=IDLE_SECONDS, limit=MAX_ROWS)
+    state.announce_closed(deleted, "idle")
+    return len(deleted)
+
+
+SWEEPS: Final = (Sweep("delete idle breakers", 300, delete_idle, MAX_ROWS, needs="breakers"),)

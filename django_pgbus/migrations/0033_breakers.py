@@ -1,0 +1,47 @@
+"""Add the table of circuit breakers."""
+
+from django.db import migrations, models
+
+import django_pgbus.queues.models
+from django_pgbus.migrations._base import FINISH_JOBS, JOBS, OnlineMigration, RollbackGuard
+
+
+class Migration(OnlineMigration):
+    dependencies = [
+        ("pgbus", "0032_index_of_turns"),
+    ]
+
+    rollback_guards = [
+        # Older workers neither run nor release these jobs.
+        RollbackGuard(
+            JOBS,
+            """CASE WHEN json_typeof(constraints) = 'array' THEN strpos((constraints -> 0)::text, '"breaker"') > 0 END""",
+            "jobs or dead letters with a circuit breaker",
+            FINISH_JOBS,
+            lock="pgbus_breakers",
+        ),
+    ]
+
+    operations = [
+        migrations.CreateModel(
+            name="Breaker",
+            fields=[
+                ("key", models.TextField(primary_key=True, serialize=False, verbose_name="key")),
+                ("name", models.TextField(db_default="", verbose_name="original key")),
+                ("failures", models.IntegerField(db_default=0)),
+                ("opened_at", models.DateTimeField(null=True)),
+                ("wait", models.FloatField(db_default=0)),
+                ("next_at", models.DateTimeField(db_default=django_pgbus.queues.models.ClockTimestamp())),
+                ("is_offered", models.BooleanField(db_default=False)),
+                ("timer_id", models.BigIntegerField(null=True)),
+                ("probe_id", models.BigIntegerField(null=True)),
+                ("probe_delivery", models.IntegerField(null=True)),
+                ("failed_id", models.BigIntegerField(null=True)),
+            ],
+            options={
+                "db_table": "pgbus_breakers",
+                "default_permissions": (),
+                "indexes": [models.Index(fields=["next_at"], name="pgbus_breakers_idle")],
+            },
+        ),
+    ]
