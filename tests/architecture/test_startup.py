@@ -20,7 +20,7 @@ ALLOWED = (
     *("log", "log.isolation", "log.core"),
     *("postgres", "postgres.driver", "postgres.locks", "postgres.retrying", "postgres.statement", "postgres.values"),
     *("queues", "tasks", "tasks.compat", "tasks.listeners", "worker"),
-    *("limits.concurrency", "limits.rate", "limits.uniqueness"),
+    *("limits.concurrency", "limits.overrides", "limits.rate", "limits.uniqueness"),
     *(f"{feature}{module}" for feature in FEATURES for module in ("", ".apps", ".log")),
     "*.models",
 )

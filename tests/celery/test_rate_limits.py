@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from celery import Celery
 
-from django_pgbus import task
+from django_pgbus import set_rate_limit, task
 from django_pgbus.contrib.celery import sending
 from django_pgbus.contrib.celery.lookup import rate_of
 from django_pgbus.jobs import constraints
@@ -71,6 +71,18 @@ def test_a_beat_entry_has_the_limit(entries):  # noqa: F811
     entries({"limited": {"task": control_tasks.hourly.name, "schedule": 3600, "args": [1]}})
     fire_schedules(at=NOON)
     assert BlockedExecution.objects.get().waits_for == "rate"
+
+
+@pytest.mark.django_db
+def test_the_limit_is_overridden_under_the_name_of_the_task():
+    set_rate_limit(control_tasks.hourly.name, 0)
+    for number in range(2):
+        control_tasks.hourly.delay(number)
+    run_enqueued()
+    assert Archived.objects.count() == 0
+    set_rate_limit(control_tasks.hourly.name, 1000, per=1)
+    run_enqueued()
+    assert Archived.objects.count() == 2
 
 
 @task(rate=Rate(to=1, per=7200))

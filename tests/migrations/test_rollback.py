@@ -21,6 +21,8 @@ from django_pgbus import (
     relay,
     remote,
     schedule,
+    set_concurrency_limit,
+    set_rate_limit,
     task,
     workflows,
 )
@@ -208,3 +210,11 @@ def test_migrating_to_zero_removes_everything():
     a_stream(entries=1)
     migrate("zero")
     assert execute("SELECT tablename FROM pg_tables WHERE schemaname = 'public' AND tablename ~ '^pgbus_'") == []
+
+
+@pytest.mark.parametrize("set_limit", [set_concurrency_limit, set_rate_limit])
+def test_a_paused_key_keeps_its_migration(set_limit):
+    set_limit("k", 0)
+    assert refusing() == {"0030"}
+    set_limit("k", None)
+    assert refusing() == set()

@@ -100,7 +100,7 @@ def test_a_new_job_does_not_overtake_a_parked_one(atomic):
 
 
 @either_way
-@fails_if(in_both(("count(*) < %(to)s::int", "true")))
+@fails_if(in_both(("count(*) < (SELECT slots FROM allowed)", "true")))
 def test_a_full_key_parks_the_job(atomic):
     first = send(one, atomic)
     with CaptureQueriesContext(connection) as sent:

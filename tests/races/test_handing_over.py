@@ -101,7 +101,7 @@ def test_a_job_with_other_rules_is_promoted_and_not_overtaken():
     assert (state(second), slots(), parked()) == ("ready", {second: 1}, [third])
 
 
-@fails_if(without("HAND_OVER", "AND own.most = (SELECT count(*) FROM pgbus_semaphore_slots WHERE key = own.key)"))
+@fails_if(without("HAND_OVER", "AND allowed.slots = (SELECT count(*) FROM pgbus_semaphore_slots WHERE key = own.key)"))
 def test_a_lowered_limit_frees_the_surplus_slot(monkeypatch):
     (first, second), (third,) = full(two, running=2)
     monkeypatch.setattr("django_pgbus.tasks.rules.find_task", lambda path: one)
