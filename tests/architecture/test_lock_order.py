@@ -15,7 +15,7 @@ import pytest
 from django.db import connection, transaction
 from django.utils import timezone
 
-from django_pgbus import Batch, limits_rate, task
+from django_pgbus import Batch, limits_concurrency, limits_rate, task
 from django_pgbus.batches import finish
 from django_pgbus.events import claiming
 from django_pgbus.jobs import constraints, create, end, operations, parked, recover
@@ -43,6 +43,8 @@ from django_pgbus.models import (
 )
 from django_pgbus.postgres import LOCK_ORDER
 from django_pgbus.queues import sql
+from django_pgbus.queues.message import Level
+from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.streams import appending, logs
 from django_pgbus.tasks import lifecycle, rules
 from django_pgbus.worker.loops.sweeps import SWEEPS
@@ -289,6 +291,20 @@ def cancel_runs(*deliveries: Any) -> None:
     end.archive_cancelled([Cancelled(delivery=delivery, ran_for=0.0) for delivery in deliveries], 0.0)
 
 
+@limits_concurrency(to=1, ordered=True, on_dead_letter="halt")
+@task(queue_name="halting")
+def halting() -> None: ...
+
+
+def halt_a_key() -> int:
+    """Return the id of a dead letter that holds its slot."""
+    halting.enqueue()
+    promoting.promote_parked([halting.module_path])
+    (delivery,) = claim(levels=[Level("halting", 0)], worker=UNREGISTERED_WORKER)
+    dead_letter(delivery)
+    return delivery.id
+
+
 def bind_a_link(delivery: Any) -> None:
     delivery.task = one.module_path
     create.bind_late(delivery, ["key"], {})
@@ -315,7 +331,7 @@ CASES: dict[str, list[Case]] = {
         lambda w: partial(unique_or_error.enqueue, "new"),
     ],
     "jobs.create.bind_late": [lambda w: partial(bind_a_link, w.running)],
-    "jobs.create.redrive": [lambda w: partial(create.redrive, [w.dead.id, w.limited_dead])],
+    "jobs.create.redrive": [lambda w: partial(create.redrive, [w.dead.id, w.limited_dead, halt_a_key()])],
     "jobs.claim.claim": [lambda w: claim],
     "jobs.claim.promote_supported": [lambda w: partial(promote_supported, "default: teleport", 10)],
     "jobs.claim.pick_up": [lambda w: partial(pick_up, claim()), lambda w: partial(pick_up, claim_events())],
@@ -354,7 +370,7 @@ CASES: dict[str, list[Case]] = {
     "jobs.operations.cancel_queued": [
         lambda w: partial(operations.cancel_queued, [*w.all, w.handed_back, w.event_back])
     ],
-    "jobs.operations.discard_dead": [lambda w: partial(operations.discard_dead, [w.dead.id])],
+    "jobs.operations.discard_dead": [lambda w: partial(operations.discard_dead, [w.dead.id, halt_a_key()])],
     "jobs.operations.pause_queue": [lambda w: partial(operations.pause_queue, "other")],
     "jobs.operations.resume_queue": [lambda w: partial(operations.resume_queue, "paused")],
     "jobs.parked.park": [

@@ -11,7 +11,17 @@ from datetime import timedelta
 import pytest
 from django.db import DatabaseError, connection, transaction
 
-from django_pgbus import Batch, Limit, debounce, enqueue_many, ensures_uniqueness, limits_concurrency, limits_rate, task
+from django_pgbus import (
+    Batch,
+    Limit,
+    debounce,
+    enqueue_many,
+    ensures_uniqueness,
+    limits_concurrency,
+    limits_rate,
+    set_concurrency_limit,
+    task,
+)
 from django_pgbus.brokers.config import MEMORY_TRANSPORT, get_config
 from django_pgbus.brokers.inbox import receiving
 from django_pgbus.exceptions import Snooze, TryLater, WorkflowError
@@ -180,6 +190,16 @@ def test_a_job_that_waits_for_a_rate_limit_keeps_its_place():
     sweep()
     assert RAN == ["first"]
     assert drain() == "first second A B C"
+
+
+def test_pausing_the_key_keeps_the_order():
+    RAISES["A"] = Snooze(60)
+    abc()
+    run_enqueued()
+    set_concurrency_limit("k", 0)
+    assert drain() == "A"
+    set_concurrency_limit("k", None)
+    assert drain() == "A A B C"
 
 
 # --- No job is skipped ----------------------------------------------------------------------------------------
