@@ -1,5 +1,6 @@
 """Upgrade while jobs are parked, and run real workers of 0.2.0 and of this checkout side by side."""
 
+import json
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -58,11 +59,12 @@ def command(database, source, *arguments):
     assert process.returncode == 0
 
 
-def test_parked_jobs_run_and_limits_hold_while_old_and_new_workers_run_together(database, released):
-    def migrate(source):
-        with command(database, source, "migrate", "--verbosity=0") as process:
-            process.wait(100)
+def manage(database, source, *arguments):
+    with command(database, source, *arguments) as process:
+        process.wait(100)
 
+
+def test_parked_jobs_run_and_limits_hold_while_old_and_new_workers_run_together(database, released):
     def enqueue(source, queues):
         return run_program("enqueue_constrained", database, RELEASE, *queues, source=source)
 
@@ -80,13 +82,13 @@ def test_parked_jobs_run_and_limits_hold_while_old_and_new_workers_run_together(
 
     with connect(database) as connection:
         connection.execute(RUNS)
-        migrate(released)
+        manage(database, released, "migrate", "--verbosity=0")
         before = enqueue(released, ["default"] * 40)
         with worker(released, "default"):
             until(lambda: set(parked()) == set(KINDS))
         assert set(parked()) == set(KINDS)
 
-        migrate(ROOT)
+        manage(database, ROOT, "migrate", "--verbosity=0")
         with worker(ROOT, "default,new"):
             until(lambda: have_run(before))
             # Only one worker serves each of the queues "old" and "new", so slots, keys and turns must change sides.
@@ -115,3 +117,61 @@ def test_parked_jobs_run_and_limits_hold_while_old_and_new_workers_run_together(
     for seconds in (1, 2, 5):
         most = max(sum(since <= start < since + seconds - CALL_LAG for start in starts) for since in starts)
         assert most <= seconds * STARTS_PER_SECOND
+
+
+def test_an_old_worker_leaves_ordered_jobs_halted_keys_and_breakers_alone(database, released):
+    def enqueue(*jobs):
+        return run_program("enqueue_keyed", database, RELEASE, json.dumps(jobs))
+
+    def worker(source, queues):
+        return command(database, source, "runworker", f"--queues={queues}", "--threads=4")
+
+    def column(statement, *values):
+        return [value for (value,) in connection.execute(statement, values)]
+
+    def runs(kind):
+        return column("SELECT id FROM app_runs WHERE kind = %s ORDER BY began", kind)
+
+    def have_run(*ids):
+        return set(ids) <= set(column("SELECT id FROM pgbus_archive WHERE outcome = 'succeeded'"))
+
+    def let_the_old_worker_try():
+        """Return once the old code has run its sweeps, and its worker has claimed all that was ready afterwards."""
+        run_program("sweep_0_2_0", database, RELEASE, source=released)
+        (last,) = enqueue(["plain", "default"])
+        until(lambda: have_run(last) and not column("SELECT id FROM pgbus_messages"))
+
+    with connect(database) as connection:
+        connection.execute(RUNS)
+        manage(database, ROOT, "migrate", "--verbosity=0")
+        with worker(released, "default"):
+            first_runs = ["snoozes", "succeeds", "succeeds"] * 5
+            ordered = enqueue(*(["in_order", "default", "line", first_run] for first_run in first_runs))
+            dying, *behind = enqueue(
+                *(["in_order", "default", "halting", run] for run in ("gives up", *first_runs[1:3]))
+            )
+            guarded = enqueue(*[["guarded", "default"]] * 10)
+            (ordinary,) = enqueue(["plain", "default", True])
+            let_the_old_worker_try()
+            assert column("SELECT DISTINCT kind FROM app_runs") == ["plain"]
+
+            with worker(ROOT, "default"):
+                until(lambda: have_run(*ordered, *guarded))
+                until(lambda: column("SELECT id FROM pgbus_dead_letters ORDER BY id") == [dying, ordinary])
+
+            connection.execute("UPDATE pgbus_dead_letters SET died_at = died_at - interval '10 years'")
+            let_the_old_worker_try()
+            assert column("SELECT id FROM pgbus_dead_letters") == [dying]
+            assert column("SELECT message_id FROM pgbus_semaphore_slots") == [dying]
+            assert runs("halting") == [dying]
+
+            with worker(ROOT, "default"):
+                manage(database, ROOT, "pgbus", "retry", str(dying))
+                until(lambda: have_run(dying, *behind))
+
+        assert runs("line") == sorted(ordered + ordered[::3])
+        assert runs("halting") == [dying, dying, *behind]
+        assert sorted(runs("guarded")) == guarded
+        assert column("SELECT DISTINCT source FROM app_runs WHERE kind <> 'plain'") == [str(ROOT)]
+        assert column("SELECT DISTINCT attempts FROM pgbus_archive") == [1]
+        assert column("SELECT key FROM pgbus_semaphore_slots") == []
