@@ -115,9 +115,7 @@ class Chaos:
             self.fleet.begin()
             sampler.start()
             time.sleep(1.0)
-            sending.send_one_of_each(Random(self.plan.seed), self.plan.kinds)
-            if "orders" in self.plan.kinds:
-                order_sending.send_one_of_each(Random(self.plan.seed))
+            self._send_one_of_each()
             for producer in (*everybody, *attendants):
                 producer.start()
             self.inject_faults(producers)
@@ -139,6 +137,12 @@ class Chaos:
             self.fleet.close()
         self.found.seconds = time.monotonic() - began
         return self.found
+
+    def _send_one_of_each(self) -> None:
+        """Cause the situations that the checks expect, so that a short run does not depend on chance."""
+        sending.send_one_of_each(Random(self.plan.seed), self.plan.kinds)
+        if "orders" in self.plan.kinds:
+            order_sending.send_one_of_each(Random(self.plan.seed))
 
     def _pace(self) -> float:
         return self._slowdown * self.plan.pace

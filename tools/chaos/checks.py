@@ -64,7 +64,7 @@ def duplicated(records: Records) -> Iterator[str]:
 
 def explained(run: Run, following: Run, moves: list[Move], causes: Causes) -> bool:
     """Return whether it is clear why the run was not the last of its job."""
-    if run.outcome in {"failed", "snoozed"}:
+    if run.outcome in {"failed", "snoozed", "refused"}:
         return True
     if any(move.lapsed and run.delivery in {move.delivery, move.delivery - 1} for move in moves):
         return True  # why, is asked by `lapsed`

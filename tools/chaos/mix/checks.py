@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import Final
+from datetime import datetime
+from typing import Final, NamedTuple
 
 from tools.chaos import checks as shared
 from tools.chaos.mix.plans import FAILING, VARIANTS, Plan
@@ -29,6 +30,25 @@ SHARED: Final = (
 )
 
 
+class Override(NamedTuple):
+    """A call of `set_concurrency_limit()` or `set_rate_limit()`, which took effect between `at` and `committed`."""
+
+    key: str
+    value: int | None
+    at: datetime
+    committed: datetime
+
+
+class Grant(NamedTuple):
+    """A slot that a job got between `since` and `at`, and the number of slots that its key then held."""
+
+    id: int
+    key: str
+    held: int
+    since: datetime
+    at: datetime
+
+
 @dataclass(slots=True, kw_only=True)
 class Mixed:
     """What the scenario records in addition to `Records`."""
@@ -37,6 +57,9 @@ class Mixed:
     links: dict[int, int] = field(default_factory=dict)  # the link before each link
     actions: set[tuple[int, str]] = field(default_factory=set)  # "retry" or "cancel", on a dead letter
     wrong_values: list[str] = field(default_factory=list)
+    overrides: list[Override] = field(default_factory=list)  # oldest first
+    grants: list[Grant] = field(default_factory=list)
+    open_breakers: list[tuple[str, datetime, datetime]] = field(default_factory=list)  # key, from, until
 
 
 def _how(records: Records, id: int) -> str | None:

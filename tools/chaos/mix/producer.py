@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import io
+import itertools
 from collections.abc import Callable
 from datetime import timedelta
 from typing import Any, Final
@@ -49,16 +50,20 @@ class Producer(Sender):
         }
         super().__init__(number, seed, settings, weights, pace)
         self.undone: list[int] = []
+        self._turns = itertools.count()
 
     def _variant(self, allowed: Callable[[Variant], bool] = lambda variant: True) -> Variant:
         variants = [variant for variant in VARIANTS.values() if allowed(variant)]
-        return self.random.choices(variants, [EXTRAS[variant.extra] for variant in variants])[0]
+        weights = [EXTRAS[variant.extra] * (1 if variant.breaker else 4) for variant in variants]
+        return self.random.choices(variants, weights)[0]
 
     def _plan(self, variant: Variant, depth: int = 0) -> Plan:
         (behaviour,) = self.random.choices(list(BEHAVIOURS), list(BEHAVIOURS.values()))
         if behaviour == "crash" and variant.extra.startswith("rate"):
             behaviour = "succeed"  # A run has one kind, and the checks need both "poison" and the rate's name.
         using: dict[str, Any] = self.random.choice(({}, {}, {"priority": 7}, {"queue_name": "mail"}, {"expires": 2}))
+        if variant.ordered:
+            using.pop("priority", None)
         if behaviour in FAILING:
             using["max_attempts"] = FEW
         if behaviour == "overrun":
@@ -76,8 +81,13 @@ class Producer(Sender):
             children=[self._plan(child, depth + 1) for child in children] if gathers else [],
         )
 
+    def _in_turn(self, plan: Plan) -> Plan:
+        """Number a plan. The caller must enqueue its plans in the order of their numbers."""
+        return plan | {"turn": (self.name, next(self._turns))}
+
     def _task(self, plan: Plan) -> Any:
-        if VARIANTS[plan["variant"]].extra != "debounce" and self.random.random() < 0.15:
+        variant = VARIANTS[plan["variant"]]
+        if variant.extra != "debounce" and not variant.ordered and self.random.random() < 0.15:
             return task_of(plan).using(run_after=timedelta(seconds=1))
         return task_of(plan)
 
@@ -94,22 +104,25 @@ class Producer(Sender):
         variant = self._variant()
         # Two calls rarely draw the same task within its wait, so a debounced task is called twice.
         for _ in range(2 if variant.extra == "debounce" else 1):
-            plan = self._plan(variant)
+            plan = self._in_turn(self._plan(variant))
             with contextlib.suppress(*REFUSED), transaction.atomic():
                 self._record("enqueue", self._task(plan).enqueue(None, plan), plan, in_batch=in_batch)
 
     def enqueue_many(self, *, in_batch: bool = False) -> None:
         first = self._plan(self._variant())
         plans = [first, *(first | {"key": f"0-{key}", "token": f"{first['token']}-{key}"} for key in (0, 1, 2))]
+        plans = [self._in_turn(plan) for plan in plans]
         with transaction.atomic():
             results = enqueue_many(self._task(first), [([None, plan], {}) for plan in plans])
             for result, plan in zip(results, plans, strict=True):
                 self._record("enqueue_many", result, plan, in_batch=in_batch)
 
     def chain(self, *, in_batch: bool = False) -> None:
-        plans = [self._plan(self._variant(lambda variant: variant.extra != "debounce"))]
+        plans = [self._in_turn(self._plan(self._variant(lambda variant: variant.extra != "debounce")))]
         for _ in range(self.random.randint(1, 3)):
-            link = self._plan(self._variant(lambda variant: not (variant.may_refuse or variant.unique)))
+            link = self._plan(
+                self._variant(lambda variant: not (variant.may_refuse or variant.unique or variant.ordered))
+            )
             plans.append(link | {"previous": plans[-1]["token"]})
         with contextlib.suppress(*REFUSED), transaction.atomic():
             result = workflows.chain(*[(self._task(plan), [plan]) for plan in plans]).enqueue(None)
@@ -150,11 +163,16 @@ class Producer(Sender):
         self._on_dead_letter("cancel")
 
     def _on_dead_letter(self, action: str) -> None:
-        if not (id := self._pick("pgbus_dead_letters WHERE true")):
-            return
-        # The command fails if another job has taken the dead letter's key or slot.
-        with contextlib.suppress(CommandError), transaction.atomic():
-            if execute("SELECT 1 FROM pgbus_dead_letters WHERE id = %s FOR UPDATE SKIP LOCKED", id):
-                call_command("pgbus", action, str(id), stdout=io.StringIO(), stderr=io.StringIO())
-                execute("INSERT INTO chaos_actions VALUES (%s, %s)", id, action)
-                self.tried[f"{action} dead letter"] += 1
+        if (id := self._pick("pgbus_dead_letters WHERE true")) and act_on_dead_letter(id, action):
+            self.tried[f"{action} dead letter"] += 1
+
+
+def act_on_dead_letter(id: int, action: str) -> bool:
+    """Redrive ("retry") or discard ("cancel") a dead letter, and return whether that succeeded."""
+    # The command fails if another job has taken the dead letter's key or slot.
+    with contextlib.suppress(CommandError), transaction.atomic():
+        if execute("SELECT 1 FROM pgbus_dead_letters WHERE id = %s FOR UPDATE SKIP LOCKED", id):
+            call_command("pgbus", action, str(id), stdout=io.StringIO(), stderr=io.StringIO())
+            execute("INSERT INTO chaos_actions VALUES (%s, %s)", id, action)
+            return True
+    return False

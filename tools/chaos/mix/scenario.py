@@ -9,7 +9,7 @@ from typing import Any, Final
 from tests.processes.harness import execute
 from tools.chaos import batches, records
 from tools.chaos.chaos import Chaos, Found
-from tools.chaos.mix import checks, plans
+from tools.chaos.mix import checks, key_checks, keys, plans
 from tools.chaos.mix.producer import Producer
 from tools.chaos.samples import Sampler
 from tools.chaos.sender import Sender
@@ -41,6 +41,14 @@ BATCHES: Final = """
     FROM chaos_batches
     LEFT JOIN pgbus_batches AS batch USING (id)
 """
+OVERRIDES: Final = "SELECT key, value, at, committed FROM chaos_overrides ORDER BY at"
+# A breaker stays open if its key has no job left to probe it.
+BREAKERS: Final = """
+    SELECT key, open, at FROM chaos_breakers
+    UNION ALL
+    SELECT DISTINCT key, false, statement_timestamp() FROM chaos_breakers
+    ORDER BY at
+"""
 
 
 class Mix(Chaos):
@@ -52,7 +60,20 @@ class Mix(Chaos):
 
     def _producers(self) -> list[Any]:
         numbers = range(1, self.plan.producers + 1)
-        return [Producer(number, self.plan.seed, self.server.settings, self._pace) for number in numbers]
+        producers = [Producer(number, self.plan.seed, self.server.settings, self._pace) for number in numbers]
+        return [*producers, keys.Operator(self.plan.seed, self.server.settings)]
+
+    def _send_one_of_each(self) -> None:
+        keys.cause_each_situation()
+
+    def settle(self) -> int:
+        keys.restore()
+        return super().settle()
+
+    def _open(self) -> int:
+        # This runs once a second during the faults, so a halt ends even if no producer picks its dead letter.
+        keys.end_old_halts()
+        return super()._open()
 
     def _check(self, producers: list[Any], attendants: list[Sender], sampler: Sampler) -> None:
         execute(RECORD_UNSENT)
@@ -65,13 +86,17 @@ class Mix(Chaos):
             links=dict(execute("SELECT id, previous FROM chaos_links")),
             actions=set(execute("SELECT id, action FROM chaos_actions")),
             wrong_values=[f"#{id} {detail}" for id, detail in execute("SELECT id, detail FROM chaos_wrong_values")],
+            overrides=[checks.Override(*row) for row in execute(OVERRIDES)],
+            grants=[checks.Grant(*row) for row in execute("SELECT id, key, held, since, at FROM chaos_grants")],
+            open_breakers=records.pauses(execute(BREAKERS)),
         )
         found = self.found
         found.faults, found.workload = dict(self.faults.happened), seen.workload()
-        found.wrong = checks.check(seen, mixed)
+        found.wrong = checks.check(seen, mixed) | key_checks.check(seen, mixed)
         found.wrong["producers"] = [f"{one.name}: {one.failed!r}" for one in producers if one.failed is not None]
         found.seen = seen.seen() | {
             "batches": len(execute(BATCHES)),
             "combinations of options": len({plan["variant"] for plan in mixed.plans.values()}),
             "endings": dict(Counter(seen.endings[id][0].how for id in mixed.plans)),
+            "keys": key_checks.situations(seen, mixed),
         }

@@ -16,6 +16,7 @@ from django.db import connection
 from django_pgbus import (
     GiveUp,
     Snooze,
+    circuit_breaker,
     debounce,
     ensures_uniqueness,
     is_cancelled,
@@ -25,7 +26,7 @@ from django_pgbus import (
     workflows,
 )
 from tools.chaos.control_checks import AT_MOST, PER, RATES, WAIT
-from tools.chaos.mix.plans import FAILING, LIMIT, VARIANTS, Plan, Variant
+from tools.chaos.mix.plans import FAILING, HIGHEST_OVERRIDE, VARIANTS, Plan, Variant, declared_limit, limit_key, service
 from tools.chaos.recording import note
 from tools.chaos.tables import LAG
 from tools.chaos.tasks import MOST, Expected, Run, soon
@@ -33,6 +34,11 @@ from tools.chaos.tasks import MOST, Expected, Run, soon
 OVERRUN_SECONDS: Final = 3.0  # longer than the timeout of a job that overruns
 REDRIVEN: Final = "SELECT 1 FROM chaos_actions WHERE id = %s::bigint AND action = 'retry'"
 SNOOZED: Final = "SELECT 1 FROM chaos_runs WHERE id = %s::bigint AND outcome = 'snoozed'"
+IS_DOWN: Final = "SELECT 1 FROM chaos_outages WHERE service = %s::text"
+
+
+class ServiceDown(Exception):
+    """The failure that opens a circuit breaker."""
 
 
 def task_of(plan: Plan) -> Any:
@@ -42,10 +48,6 @@ def task_of(plan: Plan) -> Any:
 
 def unique_key(previous: str | None, plan: Plan) -> str:
     return f"unique-{plan['key']}"
-
-
-def limit_key(previous: str | None, plan: Plan) -> str:
-    return f"limit-{VARIANTS[plan['variant']].limit}-{plan['key']}"
 
 
 def rate_key(previous: str | None, plan: Plan) -> str:
@@ -58,16 +60,23 @@ def _recorded(context: Any, previous: str | None, plan: Plan) -> Iterator[Run]:
     started, variant = time.monotonic(), VARIANTS[plan["variant"]]
     crashes = plan["behaviour"] == "crash" and context.attempt == 1
     kind = variant.extra if variant.extra in RATES else "poison" if crashes else "mix"
-    limited = limit_key(previous, plan) if variant.limit else None
-    run = Run(kind, context, limited, LIMIT, unique_key(previous, plan) if variant.unique else None)
+    limited = limit_key(plan) if variant.limit else None
+    allowed = HIGHEST_OVERRIDE if variant.limit == "overridden" else declared_limit(variant.limit)
+    run = Run(kind, context, limited, allowed, unique_key(previous, plan) if variant.unique else None)
     try:
         run.begin()
         note(LAG, time.monotonic() - started, plan["token"], run.token)
         _expect(run, previous, [plan["previous"]])
         if crashes:
             os.kill(os.getpid(), signal.SIGKILL)
+        if variant.breaker and note(IS_DOWN, service(plan)):
+            time.sleep(0.05)  # Two probes that start together must overlap.
+            raise ServiceDown
         yield run
         _misbehave(run, plan["behaviour"])
+    except ServiceDown:
+        run.end("refused")
+        raise
     except BaseException as error:
         # A workflow's suspension is not an Exception. Neither is an interruption, which is recorded in the same way.
         run.end("failed" if isinstance(error, Exception) and not isinstance(error, Snooze) else "snoozed")
@@ -154,8 +163,16 @@ def _declare(variant: Variant) -> Any:
         declared = limits_rate(per=PER, key=rate_key, **RATES[variant.extra]._asdict())(declared)
     if variant.extra == "debounce":
         declared = debounce(key=lambda previous, plan: "one", wait=WAIT, at_most=AT_MOST)(declared)
+    if variant.breaker:
+        breaker = circuit_breaker(key=lambda previous, plan: service(plan), on=ServiceDown, after=2, at_most=1)
+        declared = breaker(declared)
     if variant.limit:
-        declared = limits_concurrency(to=LIMIT, key=limit_key, on_conflict=variant.limit)(declared)
+        limit: dict[str, Any] = {"to": declared_limit(variant.limit), "key": lambda previous, plan: limit_key(plan)}
+        if variant.ordered:
+            limit |= {"ordered": True, "on_dead_letter": variant.limit}
+        elif variant.limit != "overridden":
+            limit |= {"on_conflict": variant.limit}
+        declared = limits_concurrency(**limit)(declared)
     if variant.unique == "while_executing":
         declared = ensures_uniqueness(key=unique_key, strategy="while_executing")(declared)
     elif variant.unique:

@@ -1,0 +1,179 @@
+"""The checks of ordered keys, overrides and circuit breakers. Each yields one sentence per violation."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from datetime import UTC, datetime, timedelta
+from itertools import pairwise
+from typing import Final
+
+from tools.chaos.causes import FREEZES, KILLS, Causes
+from tools.chaos.control_checks import PER, RATES
+from tools.chaos.mix.checks import Mixed, Override
+from tools.chaos.mix.plans import LIMIT, VARIANTS, declared_limit, limit_key, service
+from tools.chaos.records import Move, Records, Run
+
+NEVER: Final = datetime.max.replace(tzinfo=UTC)
+PLANNED_STARTS: Final = timedelta(seconds=1)  # Starts that were planned before a rate was changed still happen.
+OPENING: Final = timedelta(seconds=0.5)  # The opening of a breaker is recorded before it commits.
+
+
+def _runs(records: Records, mixed: Mixed) -> list[Run]:
+    """Return the runs by their start, except those that began after their job had been taken from the process."""
+    runs = (run for run in records.runs if run.id in mixed.plans)
+    return sorted((run for run in runs if _claim(records, run)[1].at >= run.began), key=lambda run: run.began)
+
+
+def _claim(records: Records, run: Run) -> tuple[Move, Move]:
+    """Return the move that claimed a run's job, and the move that ended that claim."""
+    moves = records.moves[run.id]
+    claim = next(move for move in moves if move.leased and move.delivery == run.delivery)
+    later = moves[moves.index(claim) + 1 :]
+    return claim, next(move for move in later if not move.leased or move.delivery != run.delivery)
+
+
+def _in_turn(records: Records, mixed: Mixed) -> Iterator[tuple[Run, Run]]:
+    """Yield each two consecutive runs of the jobs that one producer enqueued under one ordered key."""
+    lines: dict[tuple[str, str], list[Run]] = defaultdict(list)
+    for run in _runs(records, mixed):
+        plan = mixed.plans[run.id]
+        variant = VARIANTS[plan["variant"]]
+        redriven = any(move.place == "dead" and move.at < run.began for move in records.moves[run.id])
+        if variant.ordered and "turn" in plan and not (redriven and variant.limit == "continue"):
+            lines[limit_key(plan), plan["turn"][0]].append(run)
+    for line in lines.values():
+        yield from pairwise(line)
+
+
+def order(records: Records, mixed: Mixed) -> Iterator[str]:
+    """Yield each run of an ordered job that followed a run of a job that was enqueued later."""
+    for first, second in _in_turn(records, mixed):
+        if mixed.plans[first.id]["turn"] > mixed.plans[second.id]["turn"]:
+            yield f"{first.limited}: #{second.id} ran at {second.began}, after the later job #{first.id}"
+
+
+def _halts(records: Records, mixed: Mixed) -> Iterator[tuple[int, datetime, datetime]]:
+    """Yield each dead letter that had to halt its key, with the start and the end of the halt."""
+    for id, plan in mixed.plans.items():
+        if VARIANTS[plan["variant"]].limit == "halt":
+            moves = records.moves[id]
+            for move, until in zip(moves, [*(move.at for move in moves[1:]), NEVER], strict=True):
+                if move.place == "dead":
+                    yield id, move.at, until
+
+
+def halted(records: Records, mixed: Mixed) -> Iterator[str]:
+    """Yield each run that began while a dead letter had to halt its key."""
+    runs = _runs(records, mixed)
+    for id, since, until in _halts(records, mixed):
+        key = limit_key(mixed.plans[id])
+        for run in runs:
+            if run.limited == key and since < run.began < until:
+                yield f"{key}: #{run.id} began at {run.began}, while #{id} was a dead letter"
+
+
+def _periods(mixed: Mixed, key: str) -> list[tuple[Override, Override]]:
+    """Return each override of a key, starting with none, together with the one that replaced it."""
+    first, last = (Override(key, None, at, at) for at in (datetime.min.replace(tzinfo=UTC), NEVER))
+    return list(pairwise([first, *(one for one in mixed.overrides if one.key == key), last]))
+
+
+def over_the_override(records: Records, mixed: Mixed) -> Iterator[str]:
+    """Yield each slot that was granted beyond every limit that can have applied. A lower limit takes no slot away."""
+    for grant in mixed.grants:
+        allowed = max(
+            declared_limit(grant.key.split("-")[1]) if one.value is None else one.value
+            for one, following in _periods(mixed, grant.key)
+            if one.at <= grant.at and grant.since <= following.committed
+        )
+        if grant.held > allowed:
+            yield f"{grant.key}: #{grant.id} got slot {grant.held} at {grant.at}, allowed {allowed}"
+
+
+def over_the_rate_override(records: Records, mixed: Mixed) -> Iterator[str]:
+    """Yield each period in which more jobs started than the override of their rate allowed."""
+    causes = Causes(records.faults)
+    for key in RATES:
+        for one, following in _periods(mixed, key):
+            if one.value is None:
+                continue
+            since, until = one.committed + PLANNED_STARTS, following.at
+            started = [
+                run.id
+                for run in records.runs
+                if run.kind == key and since < run.began - timedelta(seconds=run.lag or 0) and run.began < until
+                if run.lag is not None and not causes.any(FREEZES, run.pid, one.at, run.began)
+            ]
+            if started and len(started) > one.value * ((until - since) // PER + 1):
+                yield f"{key}: {started} started between {since} and {until}, allowed {one.value} in {PER}"
+
+
+def _probes(records: Records, mixed: Mixed) -> Iterator[list[Run]]:
+    """Yield the runs of the jobs that were claimed and began while their breaker was open, for each such period."""
+    runs = [run for run in _runs(records, mixed) if VARIANTS[mixed.plans[run.id]["variant"]].breaker]
+    for key, since, until in mixed.open_breakers:
+        yield [
+            run
+            for run in runs
+            if service(mixed.plans[run.id]) == key and since + OPENING < _claim(records, run)[0].at and run.began < until
+        ]
+
+
+def probes_overlap(records: Records, mixed: Mixed) -> Iterator[str]:
+    """Yield each probe that began while another of its breaker was running."""
+    for probes in _probes(records, mixed):
+        for first, second in pairwise(probes):
+            if second.began < min(first.ended or NEVER, _claim(records, first)[1].at):
+                yield f"#{second.id} began at {second.began}, while the probe #{first.id} was running"
+
+
+def probe_attempts(records: Records, mixed: Mixed) -> Iterator[str]:
+    """Yield each failed probe that used an attempt, unless its process was lost before it could store the failure."""
+    causes = Causes(records.faults, records.runs)
+    for probes in _probes(records, mixed):
+        for run in probes:
+            claim, after = _claim(records, run)
+            if run.outcome != "refused" or after.attempts < claim.attempts or after.reason == "discarded":
+                continue
+            if not after.lapsed and not causes.any(KILLS, run.pid, run.began, after.at):
+                yield f"#{run.id} failed as a probe at {run.began}, which counted as attempt {after.attempts}"
+
+
+def situations(records: Records, mixed: Mixed) -> dict[str, int]:
+    """Count the situations without which these checks would pass untested."""
+    pairs = list(_in_turn(records, mixed))
+    probes = [run for period in _probes(records, mixed) for run in period]
+    paused = [one.key for one in mixed.overrides if one.value == 0]
+    return {
+        "ordered successors": sum(first.id != second.id for first, second in pairs),
+        "ordered repeats": sum(first.id == second.id for first, second in pairs),
+        "halts": len(list(_halts(records, mixed))),
+        "paused limits": sum(key not in RATES for key in paused),
+        "paused rates": sum(key in RATES for key in paused),
+        "slots above the declared limit": sum(grant.held > LIMIT for grant in mixed.grants),
+        "failed probes": sum(run.outcome == "refused" for run in probes),
+    }
+
+
+def untested(records: Records, mixed: Mixed) -> Iterator[str]:
+    """Yield each situation that never occurred."""
+    for name, count in situations(records, mixed).items():
+        if not count:
+            yield f"the run had no {name}"
+
+
+CHECKS: Final[dict[str, Callable[[Records, Mixed], Iterator[str]]]] = {
+    "order": order,
+    "halted": halted,
+    "over-the-override": over_the_override,
+    "over-the-rate-override": over_the_rate_override,
+    "probes-overlap": probes_overlap,
+    "probe-attempts": probe_attempts,
+    "untested-keys": untested,
+}
+
+
+def check(records: Records, mixed: Mixed) -> dict[str, list[str]]:
+    """Return the violations by check."""
+    return {name: list(find(records, mixed)) for name, find in CHECKS.items()}
