@@ -47,6 +47,13 @@ def test_an_ending_needs_a_cause(how, options, violations):
     assert len(list(checks.endings(*one_job(how, **options)))) == violations
 
 
+@pytest.mark.parametrize(("cancelled", "violations"), [(2, 0), (3, 1)])
+def test_a_link_is_discarded_if_the_link_before_it_was_cancelled_too_late(cancelled, violations):
+    records, mixed = one_job("discarded", cancels=[Cancel(cancelled, True, NOW)])
+    mixed.links = {1: 2}
+    assert len(list(checks.endings(records, mixed))) == violations
+
+
 @pytest.mark.parametrize(
     ("how", "rows", "violations"), [("succeeded", 1, 0), ("succeeded", 0, 1), ("succeeded", 2, 1), ("discarded", 1, 1)]
 )

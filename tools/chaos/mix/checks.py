@@ -83,6 +83,7 @@ def endings(records: Records, mixed: Mixed) -> Iterator[str]:
             "discarded": id in cancelled
             or (id, "cancel") in mixed.actions
             or plan["token"] in orphans
+            or mixed.links.get(id) in cancelled  # The link before it succeeded anyway, but the chain ends.
             or (redriven and "discard" in {variant.unique, variant.limit}),
         }
         if not allowed.get(how := _how(records, id) or "unfinished"):

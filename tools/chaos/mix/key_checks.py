@@ -116,7 +116,9 @@ def _probes(records: Records, mixed: Mixed) -> Iterator[list[Run]]:
         yield [
             run
             for run in runs
-            if service(mixed.plans[run.id]) == key and since + OPENING < _claim(records, run)[0].at and run.began < until
+            if service(mixed.plans[run.id]) == key
+            and since + OPENING < _claim(records, run)[0].at
+            and run.began < until
         ]
 
 
