@@ -48,6 +48,7 @@ OURS: Final = {
     "suffix": "of a pattern",
     "waits_for": "a choice",
 }
+CHOICES: Final = {("pgbus_limit_overrides", "kind")}  # Other tables have a `kind` that is shown as it is.
 TEXTS: Final = """
     SELECT attrelid::regclass::text, attname, format_type(atttypid, NULL),
            information_schema._pg_char_max_length(atttypid, atttypmod)
@@ -118,7 +119,7 @@ def plant() -> list[str]:
     """Write markup into every text that is not ours, and return which."""
     with connection.cursor() as cursor:
         cursor.execute(TEXTS)
-        columns = [found for found in cursor.fetchall() if found[1] not in OURS]
+        columns = [found for found in cursor.fetchall() if found[1] not in OURS and found[:2] not in CHOICES]
         for table, column, kind, longest in columns:
             if column == "constraints":
                 for key in KEYS:
