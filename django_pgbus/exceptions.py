@@ -208,7 +208,7 @@ class TryLater(Exception):
 
     The whole consumer group waits, and then handles the same entries again. It waits for `delay` (seconds or a timedelta,
     at most a day), or by default a little longer each time, up to 30 seconds. `reason` is shown to operators meanwhile.
-    In a task or event handler, only that job is postponed, as with `Snooze`.
+    In a task or event handler, only that job is postponed, as with `Snooze`. If the task has a circuit breaker, it opens.
     """
 
     MAX_DELAY = 86_400
