@@ -227,6 +227,7 @@ def _quoted(message: str, hint: str) -> str:
 
 def declaring() -> str:
     """Return the options of `Unique` and `Limit`, from their fields and docstrings."""
+    from django_pgbus.breakers.policy import CircuitBreaker
     from django_pgbus.limits.concurrency.policy import Limit
     from django_pgbus.limits.debounce.policy import Debounce
     from django_pgbus.limits.rate.policy import Rate
@@ -238,6 +239,7 @@ def declaring() -> str:
         (Limit, "limits_concurrency", "limit"),
         (Rate, "limits_rate", "rate"),
         (Debounce, "debounce", "debounce"),
+        (CircuitBreaker, "circuit_breaker", "breaker"),
     ):
         first, _, more = inspect.cleandoc(declared.__doc__ or "").partition("\n\n")
         meanings = _meanings(more)
@@ -273,6 +275,8 @@ def _declared_default(value: Any) -> str:
 def _accepted(hint: Any) -> str:
     if get_origin(hint) is Literal:
         return ", ".join(f"`{value!r}`" for value in get_args(hint))
+    if type[BaseException] in get_args(hint):
+        return "exception class or tuple of them"
     if hint is int:
         return "integer, at least 1"
     return (

@@ -47,7 +47,7 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
     """
     Park the claimed jobs whose breaker is open, except for one probe. Healthy keys cost one read for the whole claim.
 
-    Locks: messages, breakers, semaphore_slots, blocked_executions (skipping), uniqueness_keys.
+    Locks: messages, breakers, semaphore_slots, uniqueness_keys.
     """
     result = PickedUp()
     bound = {one: rule for one in deliveries if (rule := _breaker_of(one))}

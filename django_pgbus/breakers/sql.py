@@ -83,7 +83,8 @@ SUCCEEDED = Statement(
 
 CLOSE = Statement(
     sql=f"""
-    WITH mine AS (SELECT key FROM pgbus_breakers WHERE key = %(key)s::text AND opened_at IS NOT NULL FOR UPDATE) {_DELETE}
+    WITH mine AS (SELECT key FROM pgbus_breakers WHERE key = %(key)s::text AND opened_at IS NOT NULL ORDER BY key FOR UPDATE)
+    {_DELETE}
     """,
     locks=("breakers",),
     again=("breakers",),

@@ -50,9 +50,8 @@ class State:
         if self.failed_id == job.id:  # It has come straight back through its queue, and the others go first.
             self.failed_id = None
         elif not self.is_probing and (self.is_offered or self.next_in <= 0):
-            parked.set_due(WAITS_FOR, [self.timer_id] if self.timer_id else [], None)  # The timer keeps its turn.
             self.probe_id, self.probe_delivery, self.is_probing = job.id, job.delivery, True
-            self.next_in, self.is_offered, self.timer_id = 0.0, False, None
+            self.next_in, self.is_offered = 0.0, False
         return self.is_probe(job)
 
     def count_failure(self, job: Delivery, rule: CircuitBreaker, *, opens: bool, delay: float | None) -> None:
@@ -73,7 +72,14 @@ class State:
     @property
     def needs_nothing(self) -> bool:
         """Return whether the breaker is open and waits for its probe to end, or for a timer that is set."""
-        return self.is_open and (self.is_probing or (self.timer_is_due is False and self.next_in > 0))
+        if self.is_probing:
+            return self.timer_id is None
+        return self.is_open and self.timer_is_due is False and self.next_in > 0
+
+    def stop_timer(self) -> list[int]:
+        """Remove the timer's due time, and return its id if it is still parked. Locks: blocked_executions (skipping)."""
+        ids, self.timer_id = [self.timer_id] if self.timer_id else [], None
+        return parked.set_due(WAITS_FOR, ids, None)
 
     def save(self) -> None:
         """Write the state to its locked row."""
@@ -112,6 +118,9 @@ def advance(keys: Collection[str]) -> int:
 def _advance(key: str) -> list[ReadyRow]:
     if (state := lock_open([key]).get(key)) is None:
         return _release(key)
+    if state.is_probing:
+        state.stop_timer()  # It would lose its turn by becoming due during the probe.
+        state.save()
     if state.needs_nothing or not (heads := parked.longest_waiting(WAITS_FOR, key)):
         return []
     if not all(is_declared(head.task, head.constraints) for head in heads):
@@ -122,7 +131,7 @@ def _advance(key: str) -> list[ReadyRow]:
     if state.next_in <= 0 or state.timer_is_due:
         ids = [head.id for head in heads]
         # Becoming due has moved the timer to the end of the line, so it is not among the heads.
-        timer = parked.set_due(WAITS_FOR, [state.timer_id] if state.timer_id else [], None)
+        timer = state.stop_timer()
         offered = parked.promote(list(dict.fromkeys(timer + ids)) if state.is_offered else timer or ids[:1])
         state.next_in, state.is_offered = OFFER_SECONDS, True
         heads = parked.longest_waiting(WAITS_FOR, key)

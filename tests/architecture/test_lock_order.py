@@ -15,8 +15,10 @@ import pytest
 from django.db import connection, transaction
 from django.utils import timezone
 
-from django_pgbus import Batch, limits_concurrency, limits_rate, task
+from django_pgbus import Batch, circuit_breaker, limits_concurrency, limits_rate, task
 from django_pgbus.batches import finish
+from django_pgbus.breakers import hooks as breaker_hooks
+from django_pgbus.breakers import state as breaker_state
 from django_pgbus.events import claiming
 from django_pgbus.jobs import constraints, create, end, operations, parked, recover
 from django_pgbus.jobs.claim import lock_leased, pick_up, promote_supported
@@ -253,6 +255,24 @@ def held(*deliveries: Any) -> list[HeldMessage]:
 def paced(key: str = "paced") -> None: ...
 
 
+@circuit_breaker(on=ConnectionError, key=lambda: "down")
+@task
+def guarded() -> None: ...
+
+
+def stopped_by_a_breaker() -> list[Any]:
+    """Open a breaker, and return a claimed job of its key."""
+    execute("INSERT INTO pgbus_breakers (key, opened_at, next_at) VALUES ('down', now(), now() + '1 hour')")
+    id = enqueue(guarded)
+    return [delivery for delivery in claim(worker=uuid.UUID(int=0)) if delivery.id == id]
+
+
+def parked_by_a_breaker() -> list[int]:
+    ids = [delivery.id for delivery in pick_up(stopped_by_a_breaker()).parked]
+    execute("UPDATE pgbus_breakers SET next_at = now()")
+    return ids
+
+
 def waiting_for_a_rate() -> str:
     """Park a job whose token and release are due, and return its rate key."""
     RateLimit.objects.create(key="paced", wake_at=timezone.now() - timedelta(hours=1))
@@ -413,6 +433,10 @@ CASES: dict[str, list[Case]] = {
     "limits.rate.pacing.park_again": [lambda w: partial(pacing.park_again, claim_a_waiting_job(waiting_for_a_rate()))],
     "limits.rate.pacing.release_expired": [lambda w: expired_while_waiting() or pacing.release_expired],
     "limits.rate.pacing.announce_keys": [lambda w: partial(pacing.announce_keys, ["paced"])],
+    "jobs.parked.longest_waiting": [lambda w: partial(parked.longest_waiting, "breaker", "down")],
+    "jobs.parked.set_due": [lambda w: partial(parked.set_due, "breaker", parked_by_a_breaker(), 1.0)],
+    "breakers.hooks.acquire": [lambda w: partial(breaker_hooks.acquire, stopped_by_a_breaker())],
+    "breakers.state.advance": [lambda w: parked_by_a_breaker() and partial(breaker_state.advance, ["down"])],
     "workflows.hooks.cancel_children": [
         lambda w: partial(hooks.cancel_children, [w.parent_of(*w.all, w.handed_back, w.event_back)])
     ],

@@ -40,6 +40,7 @@ from django_pgbus.tasks.task import changed
 from django_pgbus.testing import inline, run_enqueued, run_workflow
 from tests import queueing
 from tests.limits.constrained import enqueue
+from tests.observability.reading import Scraped
 from tests.queueing import long_server_uptime  # noqa: F401
 from tests.running import a_worker, run_burst
 from tests.sessions import execute, sessions, until
@@ -560,6 +561,12 @@ def test_a_deploy_that_removes_the_breaker_releases_its_jobs(monkeypatch, sent):
     monkeypatch.setitem(globals(), "call", changed(call, breaker=None))
     let_pass(1)
     assert (succeeded(), sent[-1]) == (3, ("closed", "a", "removed"))
+
+
+def test_the_gauge_counts_open_breakers():
+    outage()
+    execute("INSERT INTO pgbus_breakers (key, failures) VALUES ('counting', 1)")
+    assert Scraped().value("pgbus_breakers_open") == 1
 
 
 def test_only_idle_rows_are_swept():

@@ -91,6 +91,7 @@ def test_empty_tables_give_zero_values() -> None:
         "pgbus_concurrency_slots_held",
         "pgbus_concurrency_keys_at_limit",
         "pgbus_uniqueness_keys_held",
+        "pgbus_breakers_open",
         "pgbus_batches_open",
         "pgbus_batches_oldest_open_age_seconds",
         "pgbus_events_unrouted",

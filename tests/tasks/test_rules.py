@@ -45,8 +45,9 @@ def test_a_rule_is_stored_in_the_released_format_and_read_back(rule, terms):
     assert constraints.texts_for(stored.waits_for) is stored.texts
 
 
-def test_every_kind_of_wait_is_a_choice_of_the_parked_jobs():
-    assert {kind.waits_for for kind in constraints.kinds()} == set(BlockedExecution.WaitsFor.values) - {"feature"}
+def test_every_rule_has_its_own_kind_of_wait():
+    waits = [kind.waits_for for kind in constraints.kinds()]
+    assert sorted(waits) == sorted({*BlockedExecution.WaitsFor.values, "breaker"} - {"feature"})
 
 
 def test_a_rule_that_merges_calls_is_not_stored():
