@@ -30,7 +30,7 @@ def supported_keys() -> list[tuple[str, str]]:
     parsed = {
         key: requirements.parse_key(key) for key in parked.awaited_keys(requirements.WAITS_FOR, "", parked.MAX_ROWS)
     }
-    return [(queue, key) for key, (queue, required) in parsed.items() if required <= requirements.SUPPORTED]
+    return [(queue, key) for key, (queue, required) in parsed.items() if required <= requirements.supported()]
 
 
 def promote_supported(key: str, limit: int) -> list[ReadyRow]:

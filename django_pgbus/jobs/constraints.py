@@ -172,7 +172,7 @@ def read(text: str | None) -> Constraints:
     match members:
         case [list(names), dict(members)]:
             requires = frozenset(map(str, names))
-            if missing := requires - requirements.SUPPORTED:
+            if missing := requires - requirements.supported():
                 raise ValueError(f"The job requires {', '.join(sorted(missing))}, which this pgbus lacks. Upgrade it.")
     if not isinstance(members, dict):
         raise ValueError(f"The job's stored constraints must be a JSON object, got {type(members).__name__}.")

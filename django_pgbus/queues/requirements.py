@@ -16,6 +16,8 @@ from __future__ import annotations
 from typing import Final
 from uuid import UUID
 
+from django_pgbus import features
+
 # A job whose task could not be imported when it was enqueued. The worker that claims it must first bind the task's rules.
 UNBOUND_RULES: Final = "unbound-rules"
 # No job lists this feature. A trigger requires it for the jobs of paused concurrency and rate keys (migration 0030).
@@ -27,6 +29,11 @@ SUPPORTED: frozenset[str] = frozenset({ORDERED, UNBOUND_RULES, OVERRIDES})
 WAITS_FOR: Final = "feature"
 # The trigger lets this worker id claim any job. The test helpers use it, because they have no row in `pgbus_workers`.
 UNREGISTERED_WORKER: Final = UUID(int=0)
+
+
+def supported() -> frozenset[str]:
+    """Return `SUPPORTED`, and the names that features list as `SUPPORTED` in their `rules` modules."""
+    return SUPPORTED.union(features.collect("rules", "SUPPORTED"))
 
 
 def parse_key(key: str) -> tuple[str, frozenset[str]]:

@@ -169,7 +169,7 @@ class HeartbeatLoop(ConnectedLoop):
             host=socket.gethostname()[:255],
             pid=os.getpid(),
             version=django_pgbus.__version__,
-            features=",".join(sorted(requirements.SUPPORTED)),
+            features=",".join(sorted(requirements.supported())),
             queues=self._plan.queues_text,
             streams=self._streams,
             capacity=self._plan.threads,
