@@ -16,6 +16,7 @@ T = TypeVar("T", bound=Callable[..., Any])
 
 RULES: Final = (CircuitBreaker,)
 STORED: Final = (BoundBreaker,)
+SUPPORTED: Final = BoundBreaker.requires
 
 
 def circuit_breaker(

@@ -343,8 +343,9 @@ def test_a_late_success_does_not_close_the_breaker():
 def test_a_failure_is_counted_after_the_job_has_lost_its_connection():
     enqueue(call)
     [job] = pick_up(claim()).taken
-    connection.connection.close()
-    assert hooks.excuses(job, ConnectionError(), may_retry=True)
+    with sessions(1) as thread:
+        thread.do(lambda: connection.connection.close())
+        assert thread.do(hooks.excuses, job, ConnectionError(), may_retry=True)
     assert is_open()
 
 
