@@ -256,7 +256,7 @@ def describe_finished(state: str, reason: Text = "") -> DisplayStatus:
 
 def describe_dead(job: Any, now: SystemSnapshot, reason: Text) -> DisplayStatus:
     """Return the status of a dead letter, which says whether it halts its key."""
-    return describe_finished("dead", f"{reason} {HALTS_ITS_KEY}" if now.halted_by(job) else reason)
+    return describe_finished("dead", f"{str(reason).rstrip('.')}. {HALTS_ITS_KEY}" if now.halted_by(job) else reason)
 
 
 def describe_queued(job: Any, now: SystemSnapshot) -> DisplayStatus:

@@ -20,6 +20,7 @@ from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.jobs import constraints
 from django_pgbus.limits import secret_keys
 from django_pgbus.limits.concurrency import stats as concurrency_stats
+from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.concurrency.stats import KeyStats
 from django_pgbus.limits.overrides.operations import set_concurrency_limit, set_rate_limit
 from django_pgbus.limits.rate import stats as rate_stats
@@ -135,6 +136,10 @@ def concurrency_keys(search: str = "", limit: int = MAX_KEYS) -> list[KeyStats]:
     overridden, listed = overrides("semaphore", wanted, limit), {key.key for key in found}
     if idle := [key for key in overridden if key not in listed][: max(0, limit - len(found))]:
         found += [replace(key, name=overridden[key.key].name) for key in concurrency_stats.describe_keys(idle)]
+    # A key that was paused before its first job has no semaphore row, so ask a job for the declared limit.
+    unknown = [key.highest for key in found if key.highest and key.capacity is None and key.override is not None]
+    rules = {id: constraints.readable(text).get(BoundLimit) for id, text in _columns(unknown, "id", "constraints")}
+    found = [replace(key, capacity=rule.to) if (rule := rules.get(key.highest)) else key for key in found]
     return _masked_keys(found, _first_and_last, search)
 
 

@@ -8,7 +8,8 @@ import pytest
 from django.contrib.admin.models import LogEntry
 from django.urls import reverse
 
-from django_pgbus import Limit, Rate, set_concurrency_limit, set_rate_limit, task
+from django_pgbus import Limit, Rate, circuit_breaker, set_concurrency_limit, set_rate_limit, task
+from django_pgbus.exceptions import TryLater
 from django_pgbus.limits import stats
 from django_pgbus.models import BlockedExecution, LimitOverride, Message, Semaphore, Slot
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
@@ -18,6 +19,7 @@ from tests.admin.test_locks import address, limited, shown
 from tests.cli.terminal import document, pgbus
 from tests.observability.mcp.asking import ask
 from tests.queueing import claim_one, dead_letter
+from tests.running import run_burst
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.extended]
 TOKEN = "s3cr3t-t0ken"
@@ -37,6 +39,12 @@ def push(key): ...
 
 @task(sensitive=("token",), limit=Limit(to=1, key=lambda token: f"api-{token}"))
 def secretive(token): ...
+
+
+@circuit_breaker(on=ConnectionError)
+@task
+def unreachable():
+    raise TryLater(delay=60)
 
 
 def stored_overrides():
@@ -84,12 +92,29 @@ def test_a_paused_key_is_explained_and_resumed(admin_client):
 
     assert document("show", job.id)["status"] == "key paused"
     assert "Resume" in [one["action"] for one in ask("pgbus_why", id=job.id)["may_press"]]
+    assert [(one["limit"], one["declared_limit"]) for one in document("locks")["concurrency"]] == [(0, 2)]
     assert health_report().status is not Status.STALLED
     assert [count.number for count in stats.stopped_counts()] == [0, 1]
     (row,) = shown(admin_client)["stopped"]["rows"]
     admin_client.post(row["resume_url"], {"post": "yes"})
     assert (stored_overrides(), BlockedExecution.objects.count(), Message.objects.count()) == ([], 0, 1)
     assert LogEntry.objects.count() == 1
+
+
+def test_an_open_breaker_is_explained_and_resumed(admin_client):
+    job = unreachable.enqueue()
+    run_burst()
+
+    assert document("show", job.id)["status"] == "breaker open"
+    (key,) = document("locks")["stopped"]
+    assert (key["cause"], key["parked"]["number"], bool(key["until"])) == ("breaker_open", 1, True)
+    assert document("show", job.id)["breaker_key"] == key["key"]
+    assert "Resume" in [one["action"] for one in ask("pgbus_why", id=job.id)["may_press"]]
+    assert (health_report().status, health_report().parked.number) == (Status.DEGRADED, 1)
+    (row,) = shown(admin_client)["stopped"]["rows"]
+    assert [one.pk for one in admin_client.get(row["parked_url"]).context["cl"].result_list] == [int(job.id)]
+    admin_client.post(row["resume_url"], {"post": "yes"})
+    assert (document("locks")["stopped"], Message.objects.count()) == ([], 1)
 
 
 def test_the_admin_sets_pauses_and_restores_a_limit(admin_client):

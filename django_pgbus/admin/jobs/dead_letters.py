@@ -210,7 +210,7 @@ class DeadLetterAdmin(BaseJobAdmin):
             '<span class="pgbus-error">{}</span><br><span class="pgbus-quiet">{}</span>',
             obj.cells.error(obj.exception, job_labels.last_error(obj.contents)),
             dead_letter_summary(obj.reason, obj.attempts)
-            + (f" {job_status.HALTS_ITS_KEY}" if obj.situation.halted_by(obj) else ""),
+            + (f". {job_status.HALTS_ITS_KEY}" if obj.situation.halted_by(obj) else ""),
         )
 
     @admin.display(description=_("reason"))
