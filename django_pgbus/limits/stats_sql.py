@@ -38,7 +38,7 @@ def _overrides(condition: str) -> str:
         UNION ALL
         (
             SELECT * FROM pgbus_limit_overrides
-            WHERE {condition} AND %(keys)s::text[] IS NULL
+            WHERE {condition} AND kind IN ('semaphore', 'rate') AND %(keys)s::text[] IS NULL
             ORDER BY kind, key
             LIMIT %(limit)s::int
         )
