@@ -312,6 +312,10 @@ def _describe_due(job: Any, now: SystemSnapshot) -> DisplayStatus:
 
 def describe_parked(job: Any, now: SystemSnapshot) -> DisplayStatus:
     """Return the status of a parked job."""
+    # A breaker also parks jobs until a later time, and that time alone would not explain their wait.
+    stop = now.stop_of(job)
+    if stop and (job.due_at is None or stop.until) and job.queue not in now.pauses.queues:
+        return DisplayStatus(kind=stop_kind(stop), state=stop.state, reason=stop.explain())
     if job.due_at is not None and job.due_at > now.pauses.now:
         not_due = DisplayStatus(kind=StatusKind.WAITING, state=_("not due yet"), reason=PARKED_UNTIL_DUE)
         return _describe_suspended(job.id, now) or not_due
@@ -321,8 +325,6 @@ def describe_parked(job: Any, now: SystemSnapshot) -> DisplayStatus:
         return DisplayStatus(
             kind=StatusKind.WAITING, state=_("queue paused"), reason=PARKED_IN_PAUSED_QUEUE % {"queue": job.queue}
         )
-    if stop := now.stop_of(job):
-        return DisplayStatus(kind=stop_kind(stop), state=stop.state, reason=stop.explain())
     texts = texts_for(job.waits_for)
     return DisplayStatus(kind=StatusKind.WAITING, state=texts.state, reason=texts.reason)
 

@@ -114,7 +114,8 @@ def test_an_open_breaker_is_explained_and_resumed(admin_client):
     (row,) = shown(admin_client)["stopped"]["rows"]
     assert [one.pk for one in admin_client.get(row["parked_url"]).context["cl"].result_list] == [int(job.id)]
     admin_client.post(row["resume_url"], {"post": "yes"})
-    assert (document("locks")["stopped"], Message.objects.count()) == ([], 1)
+    assert (document("locks")["stopped"], LogEntry.objects.count()) == ([], 1)
+    assert document("show", job.id)["status"] != "breaker open"
 
 
 def test_the_admin_sets_pauses_and_restores_a_limit(admin_client):

@@ -345,7 +345,7 @@ def _suggested_actions(context: JobFacts) -> Iterator[SuggestedAction]:
     job = context.job
     if job.queue in context.now.pauses.queues and job.state in WAITING_STATES:
         yield RESUME
-    if job.state == "parked" and job.due_at is None:
+    if job.state == "parked" and (job.due_at is None or context.now.stop_of(job)):
         yield from _actions_for_key(context)
     if job.due_at is not None and job.due_at > job.now:
         yield RUN_NOW
