@@ -196,6 +196,7 @@ HIGHEST = Statement(
             VALUES
                 ('pgbus_batch_counts', (SELECT max(id) FROM pgbus_batch_counts)),
                 ('pgbus_event_counts', (SELECT max(id) FROM pgbus_event_counts)),
+                ('pgbus_limit_overrides', (SELECT max(id) FROM pgbus_limit_overrides)),
                 ('pgbus_run_counts', (SELECT max(id) FROM pgbus_run_counts)),
                 ('pgbus_schedules', (SELECT max(id) FROM pgbus_schedules)),
                 ('pgbus_stream_exceptions', (SELECT max(id) FROM pgbus_stream_exceptions)),

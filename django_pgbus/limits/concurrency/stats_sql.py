@@ -132,14 +132,14 @@ KEYS = Statement(
            semaphore.capacity,
            {override("semaphore", "wanted.key")} AS override,
            coalesce(first_slot.ordered, false) AS ordered,
-           (SELECT letter.id FROM pgbus_dead_letters AS letter WHERE letter.id = first_slot.message_id) AS halted_by,
+           (SELECT id FROM pgbus_dead_letters WHERE id = first_slot.message_id) AS halted_by,
            (
                SELECT count(*)
                FROM (
-                   SELECT slot.ordinal
-                   FROM pgbus_semaphore_slots AS slot
-                   WHERE slot.key = wanted.key
-                   ORDER BY slot.ordinal
+                   SELECT ordinal
+                   FROM pgbus_semaphore_slots
+                   WHERE key = wanted.key
+                   ORDER BY ordinal
                    LIMIT %(limit)s::int + 1
                ) AS counted
            ) AS slots,
@@ -159,9 +159,9 @@ KEYS = Statement(
            locker.xact_start
     FROM unnest(%(keys)s::text[]) WITH ORDINALITY AS wanted (key, nth)
     LEFT JOIN LATERAL (
-        SELECT stored.name, stored.capacity, stored.xmax AS locked_by
-        FROM pgbus_semaphores AS stored
-        WHERE stored.key = wanted.key
+        SELECT name, capacity, xmax AS locked_by
+        FROM pgbus_semaphores
+        WHERE key = wanted.key
     ) AS semaphore ON true
     LEFT JOIN LATERAL (
         SELECT slot.ordered, slot.message_id
@@ -171,65 +171,65 @@ KEYS = Statement(
         LIMIT 1
     ) AS first_slot ON first_slot.ordered
     LEFT JOIN LATERAL (
-        SELECT session.pid, session.application_name, session.xact_start
-        FROM sessions AS session
-        WHERE session.transactionid = semaphore.locked_by
-           OR session.hash = hashtextextended(wanted.key, 20618)
-        ORDER BY session.xact_start
+        SELECT pid, application_name, xact_start
+        FROM sessions
+        WHERE transactionid = semaphore.locked_by
+           OR hash = hashtextextended(wanted.key, 20618)
+        ORDER BY xact_start
         LIMIT 1
     ) AS locker ON true
     CROSS JOIN LATERAL (
         SELECT count(*) AS number,
-               count(counted.due_at) AS not_due,
-               max(counted.id) AS highest,
-               min(counted.id) FILTER (WHERE counted.due_at IS NULL) AS lowest
+               count(due_at) AS not_due,
+               max(id) AS highest,
+               min(id) FILTER (WHERE due_at IS NULL) AS lowest
         FROM (
-            SELECT blocked.id, blocked.due_at
-            FROM pgbus_blocked_executions AS blocked
-            WHERE blocked.waits_for = 'semaphore'
-              AND blocked.key = wanted.key
-            ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
+            SELECT id, due_at
+            FROM pgbus_blocked_executions
+            WHERE waits_for = 'semaphore'
+              AND key = wanted.key
+            ORDER BY due_at, priority DESC, id
             LIMIT %(limit)s::int + 1
         ) AS counted
     ) AS parked
     CROSS JOIN LATERAL (
         SELECT least(
                    (
-                       SELECT min(front.parked_at)
+                       SELECT min(parked_at)
                        FROM (
-                           SELECT blocked.parked_at
-                           FROM pgbus_blocked_executions AS blocked
-                           WHERE blocked.waits_for = 'semaphore'
-                             AND blocked.key = wanted.key
-                             AND blocked.due_at IS NULL
-                           ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
+                           SELECT parked_at
+                           FROM pgbus_blocked_executions
+                           WHERE waits_for = 'semaphore'
+                             AND key = wanted.key
+                             AND due_at IS NULL
+                           ORDER BY due_at, priority DESC, id
                            LIMIT %(looked_at)s::int
                        ) AS front
                    ),
-                   (SELECT blocked.parked_at FROM pgbus_blocked_executions AS blocked WHERE blocked.id = parked.lowest)
+                   (SELECT parked_at FROM pgbus_blocked_executions WHERE id = parked.lowest)
                ) AS since
     ) AS waiting
     CROSS JOIN LATERAL (
-        SELECT count(*) FILTER (WHERE holder.lease = 'beating') AS beating,
-               count(*) FILTER (WHERE holder.lease = 'waiting') AS waiting,
-               count(*) FILTER (WHERE holder.lease = 'silent') AS silent,
-               max(holder.slot_until) FILTER (WHERE holder.lease = 'beating') AS beating_until,
-               min(holder.since) FILTER (WHERE holder.lease = 'silent') AS silent_since,
-               array_agg(holder.run ORDER BY holder.run) FILTER (WHERE holder.leased) AS leased
+        SELECT count(*) FILTER (WHERE lease = 'beating') AS beating,
+               count(*) FILTER (WHERE lease = 'waiting') AS waiting,
+               count(*) FILTER (WHERE lease = 'silent') AS silent,
+               max(slot_until) FILTER (WHERE lease = 'beating') AS beating_until,
+               min(since) FILTER (WHERE lease = 'silent') AS silent_since,
+               array_agg(run ORDER BY run) FILTER (WHERE leased) AS leased
         FROM (
-            SELECT seen.slot_until,
-                   seen.leased,
-                   seen.run,
+            SELECT slot_until,
+                   leased,
+                   run,
                    CASE
-                       WHEN seen.slot_until IS NULL THEN 'waiting'
-                       WHEN seen.leased AND NOT seen.slot_past THEN 'beating'
+                       WHEN slot_until IS NULL THEN 'waiting'
+                       WHEN leased AND NOT slot_past THEN 'beating'
                        ELSE 'silent'
                    END AS lease,
                    least(
-                       CASE WHEN seen.slot_past THEN seen.slot_until END,
+                       CASE WHEN slot_past THEN slot_until END,
                        CASE
-                           WHEN seen.message_until IS NULL THEN seen.ready_at
-                           WHEN NOT seen.leased THEN seen.message_until
+                           WHEN message_until IS NULL THEN ready_at
+                           WHEN NOT leased THEN message_until
                        END
                    ) AS since
             FROM (
@@ -240,10 +240,10 @@ KEYS = Statement(
                        coalesce(message.leased_until >= statement_timestamp() - grace.period, false) AS leased,
                        slot.leased_until < statement_timestamp() - grace.period AS slot_past
                 FROM (
-                    SELECT taken.message_id, taken.leased_until
-                    FROM pgbus_semaphore_slots AS taken
-                    WHERE taken.key = wanted.key
-                    ORDER BY taken.ordinal
+                    SELECT message_id, leased_until
+                    FROM pgbus_semaphore_slots
+                    WHERE key = wanted.key
+                    ORDER BY ordinal
                     LIMIT %(looked_at)s::int
                 ) AS slot
                 LEFT JOIN pgbus_messages AS message ON message.id = slot.message_id
