@@ -22,11 +22,16 @@ _HALTED = """
 
 
 def _overrides(condition: str) -> str:
-    """Return a query for the overrides that meet the condition. `in_use` is true if a row or a job has the key."""
+    """
+    Return a query for the overrides that meet the condition.
+
+    `in_use` is true if a job has the key, or has named it in the key's row. Setting an override creates a rate key's row
+    without a name or `starts`.
+    """
     return f"""
     SELECT override.kind, override.key, override.value, override.period,
            coalesce(nullif(semaphore.name, ''), nullif(rate.name, ''), override.name) AS name,
-           semaphore.key IS NOT NULL OR rate.key IS NOT NULL OR EXISTS (
+           semaphore.key IS NOT NULL OR rate.starts IS NOT NULL OR EXISTS (
                SELECT FROM pgbus_blocked_executions AS blocked
                WHERE blocked.waits_for = override.kind AND blocked.key = override.key
            ) AS in_use

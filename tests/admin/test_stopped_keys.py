@@ -165,6 +165,14 @@ def test_the_command_line_changes_a_limit():
     assert stored_overrides() == []
 
 
+def test_a_secret_rate_key_without_a_job_is_masked(admin_client):
+    set_rate_limit(f"api-{TOKEN}", 5, per=1)
+    assert TOKEN not in json.dumps([admin_client.get(address("changelist")).text, document("locks")])
+    set_rate_limit(f"api-{TOKEN}", 0)
+    assert [row["key"] for row in shown(admin_client)["stopped"]["rows"]] == [MASK]
+    assert TOKEN not in json.dumps([admin_client.get(address("changelist")).text, document("locks")])
+
+
 @pytest.mark.parametrize("used", [True, False])
 def test_a_secret_key_stays_masked_when_it_is_idle(admin_client, used):
     if used:
