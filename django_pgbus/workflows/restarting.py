@@ -11,10 +11,12 @@ from typing import Any, NoReturn
 
 from django_pgbus.exceptions import WorkflowError
 from django_pgbus.jobs import document
+from django_pgbus.jobs.constraints import readable
 from django_pgbus.jobs.outcomes import KeyConflict, NewJob
 from django_pgbus.jobs.sql import ALLOCATE_IDS
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.requirements import ORDERED
 from django_pgbus.tasks import payload, rules
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.execution.outcomes import Restarting
@@ -32,7 +34,7 @@ def restart(*args: Any, **kwargs: Any) -> NoReturn:
     End this job as successful, and enqueue a job of the same task with these arguments, in one transaction.
 
     The job's return value is `{"restarted_as": id}`. The successor is due at once, and inherits the job's options, batch,
-    middleware context and uniqueness key. A link of a chain or a child of gather() cannot restart.
+    middleware context and uniqueness key. An ordered job, a link of a chain or a child of gather() cannot restart.
 
     The attempt fails with JobNotUnique if the arguments give a different uniqueness key, and another job holds that key.
     """
@@ -40,6 +42,7 @@ def restart(*args: Any, **kwargs: Any) -> NoReturn:
     run.begin("restart()", "restart")
     try:
         _require_no_reader(run.delivery)
+        _require_no_order(run.delivery)
         successor = _successor(run.delivery, payload.prepare(args, kwargs))
     except Exception as error:  # The error is not stored, so a handler could take a path that a replay does not.
         run.halt(error)
@@ -67,6 +70,15 @@ def _require_no_reader(job: Delivery) -> None:
         f"restart() was called in {role}, which must return its own result. Enqueue the task as a separate job, and "
         "let it report with send()."
     )
+
+
+def _require_no_order(job: Delivery) -> None:
+    """Refuse an ordered job, since its successor's new id would put it behind the jobs that wait for the key."""
+    if ORDERED in readable(job.constraints).requires:
+        raise WorkflowError(
+            "restart() was called in an ordered job, so later jobs of its key would run before its work is done. Finish "
+            "the work in this job, or enqueue the task again in a step to continue after those jobs."
+        )
 
 
 def _successor(job: Delivery, call: payload.Payload) -> NewJob:

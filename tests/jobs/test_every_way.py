@@ -268,7 +268,7 @@ ENDINGS = [
 def cases():
     """Yield every option and way with all endings, and for the default tier a third of them with one ending each."""
     for number, (option, way) in enumerate(itertools.product(OPTIONS, WAYS)):
-        if (option, way) == ("transactional", "restart"):  # Such a task cannot call workflow functions.
+        if way == "restart" and option in {"transactional", "ordered"}:  # Such a task cannot call restart().
             continue
         if option in REFUSED.get(way, ()):
             yield pytest.param(option, way, [], id=f"{option}-{way}-refused")

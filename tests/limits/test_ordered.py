@@ -240,13 +240,27 @@ def test_cancelled_and_expired_jobs_leave_the_line():
 
 
 def test_every_way_of_enqueueing_joins_the_end():
-    enqueue(workflow, "restarts")
     enqueue_many(step, [(["A"], {}), (["B"], {})])
     with Batch():
         halting.enqueue("C")
         step.enqueue("D")
     chain((step, ("E",)), (plain, ())).enqueue()
-    assert [name for name in drain().split() if name != "None"] == [*"ABCDE", "successor"]
+    assert [name for name in drain().split() if name != "None"] == [*"ABCDE"]
+
+
+def test_an_ordered_job_cannot_restart():
+    first, _ = enqueue(workflow, "restarts"), enqueue(step, "A")
+    with pytest.raises(WorkflowError):
+        run_enqueued()
+    assert (drain(), list(DeadLetter.objects.values_list("id", flat=True))) == ("A", [first])
+
+
+def test_a_halted_key_without_other_jobs_refuses_a_higher_limit():
+    RAISES["A"] = KeyError()
+    enqueue(halting, "A")
+    drain()
+    with pytest.raises(ValueError, match="in order"):
+        set_concurrency_limit("k", 5)
 
 
 def test_an_inbox_keeps_the_order_of_its_messages_and_refuses_a_priority(settings):
@@ -420,6 +434,8 @@ def undeclared(name): ...
         lambda: in_order()(task(priority=1)(undeclared)),
         lambda: debounce(key=str, wait=1)(step),
         lambda: ensures_uniqueness(key=str, strategy="while_executing")(step),
+        lambda: ensures_uniqueness(key=str)(halting),
+        lambda: in_order(on_dead_letter="halt")(ensures_uniqueness(key=str)(plain)),
         lambda: step.using(priority=1),
         lambda: step.using(run_after=timedelta(seconds=1)),
         lambda: chain((plain, ("A",)), (step, ())).enqueue(),

@@ -79,7 +79,7 @@ class Limit(Rule):
         return f'ordered=True requires on_conflict="block", got {self.on_conflict!r}' if self.may_reject else None
 
     def conflict(self, task: AnyTask) -> str | None:
-        """Return which of the task's other options would let a job overtake an earlier one, or None."""
+        """Return which of the task's other options would break the order or prevent a redrive, or None."""
         if not self.ordered:
             return None
         if task.priority:
@@ -90,6 +90,11 @@ class Limit(Rule):
             found, remedy = rule.decorator, "Debounce a plain task that enqueues this one"
         elif getattr(getattr(task, "unique", None), "strategy", None) == "while_executing":
             found, remedy = 'strategy="while_executing"', "Ordered jobs of one key already run one at a time"
+        elif self.on_dead_letter == "halt" and getattr(task, "unique", None):
+            return (
+                'has on_dead_letter="halt" and cannot be combined with ensures_uniqueness: a duplicate that waits behind '
+                'a dead letter would prevent its redrive. Use on_dead_letter="continue", or remove ensures_uniqueness'
+            )
         else:
             return None
         return f"has ordered=True and cannot be combined with {found}, which would change the order. {remedy}"

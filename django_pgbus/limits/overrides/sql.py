@@ -32,6 +32,7 @@ JOBS_OF_KEY = Statement(
     UNION ALL SELECT task, constraints::text FROM pgbus_messages WHERE id = (SELECT id FROM holder)
     UNION ALL SELECT task, constraints::text FROM pgbus_delayed WHERE id = (SELECT id FROM holder)
     UNION ALL SELECT task, constraints::text FROM pgbus_blocked_executions WHERE id = (SELECT id FROM holder)
+    UNION ALL SELECT task, constraints::text FROM pgbus_dead_letters WHERE id = (SELECT id FROM holder)
     """
 )
 
