@@ -141,13 +141,13 @@ def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool) -> boo
 def on_end(jobs: Sequence[EndedJob]) -> None:
     """Close the breakers whose probes have succeeded, and restart the counts of other keys with a success."""
     bound = [(job, rule.key) for job in jobs if job.outcome and (rule := _breaker_of(job.outcome.delivery))]
-    if succeeded := {job.id: key for job, key in bound if job.state == "succeeded"}:
+    if succeeded := {job.id: key for job, key in bound if _is_success(job)}:
         keys = sorted(set(succeeded.values()))
         reset = [key for key in keys if _unstored.pop(key, True)]
         state.announce_closed(sql.SUCCEEDED.rows(keys=keys, reset=reset, ids=list(succeeded)), "recovered")
     # After a run that has opened a breaker, or a probe that has not closed it, the key needs a timer or another probe.
     parked.promote_after_commit(
-        (state.WAITS_FOR, key) for job, key in bound if job.state != "succeeded" and _seen.get(key, (0.0, False))[1]
+        (state.WAITS_FOR, key) for job, key in bound if not _is_success(job) and _seen.get(key, (0.0, False))[1]
     )
 
 
@@ -159,6 +159,10 @@ def promote(awaited: Collection[parked.Awaited], *, eager: bool = False) -> int:
 
 def _breaker_of(delivery: Delivery) -> BoundBreaker | None:
     return constraints.readable(delivery.constraints).get(BoundBreaker)
+
+
+def _is_success(job: EndedJob) -> bool:
+    return job.state == "succeeded" or (job.outcome is not None and job.outcome.delivery.waits_after_work)
 
 
 def _is_subject(delivery: Delivery) -> bool:

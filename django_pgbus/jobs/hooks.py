@@ -93,7 +93,11 @@ def may_start(delivery: Delivery) -> bool:
 
 @Hook
 def on_returned(delivery: Delivery) -> None:
-    """Note that the function of a job with constraints has returned. This may run in an event loop, so it must not block."""
+    """
+    Note that the function of a job with constraints has returned, or has done its work and waits (`waits_after_work`).
+
+    This may run in an event loop, so it must not block.
+    """
 
 
 @Hook

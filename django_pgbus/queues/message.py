@@ -110,6 +110,7 @@ class Delivery:
     reports_success: bool = False  # an `on_end` hook has to report this run's success to another system
     workflow: Any = field(default=None, repr=False)  # the `WorkflowRun`, once the job has called a workflow function
     halt: BaseException | None = field(default=None, repr=False)  # why a workflow function has ended this run
+    waits_after_work: bool = False  # the job has constraints, and this run did its work and then asked to wait
     has_compensations: bool = False  # this run has reached a call of on_cancel()
     next_link: Any = field(
         default=None, repr=False

@@ -70,6 +70,7 @@ class WorkflowRun:
         self.retry_rows: dict[str, str] = {}  # step name: the name of the row that counts its attempts
         self.exhausted: set[str] = set()  # the steps that have used their `max_attempts`, until their error is stored
         self.has_ended = self.gives_up = False
+        self.has_finished_step = self.has_failed_step = False  # whether a step's function did so in this run
         self._schedulers: dict[asyncio.AbstractEventLoop, Scheduler] = {}
         self._postponed: BaseException | None = None
         self.turns: dict[str, Turn] = {}  # when the code got the error of each step
@@ -359,6 +360,8 @@ class WorkflowRun:
         if name in self.retry_rows:
             self.forget(self.retry_rows[name])
         self.exhausted.discard(name)
+        if kind == "step" and state == DONE:
+            self.has_finished_step = True
         return written.step
 
     def forget(self, name: str) -> None:

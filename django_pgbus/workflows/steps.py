@@ -191,6 +191,7 @@ def _inside(name: str) -> Iterator[None]:
 
 def _failed(run: WorkflowRun, name: str, error: Exception, max_attempts: int | None) -> None:
     """Decide what a step's error means for the run. Return if the error is to be raised to the step's caller."""
+    run.has_failed_step = True
     if isinstance(error, WorkflowError) or error is run.delivery.halt:  # A mistake in the code repeats by itself.
         return
     if isinstance(error, (*INTERRUPTS, Snooze)) or try_later_in(error) is not None or run.is_stopped:

@@ -29,7 +29,7 @@ from django_pgbus import (
 )
 from django_pgbus.breakers import hooks, state, stats, sweeps
 from django_pgbus.breakers.models import Breaker
-from django_pgbus.jobs import create, recover
+from django_pgbus.jobs import create, end, recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot
@@ -134,6 +134,29 @@ def unique(key="a", name=""):
 @ensures_uniqueness(key=lambda key, name: key, strategy="while_executing")
 @task(max_attempts=1)
 def alone(key="a", name=""):
+    service(key, name)
+
+
+@breaker(after=2)
+@task(backoff=lambda error, result: 86400)
+def sleeper(key="a", name=""):
+    workflows.step("prepare", lambda: None)
+    workflows.step("call", lambda: service(key, name), max_attempts=5)
+    workflows.sleep("day", 86400)
+
+
+@breaker(after=2)
+@limits_concurrency(to=5)
+@task(backoff=lambda error, result: 86400)
+def poller(key="a", name=""):
+    service(key, name)
+    raise Snooze(86400)
+
+
+@breaker()
+@task
+def late_caller(key="a", name=""):
+    workflows.sleep("day", 86400)
     service(key, name)
 
 
@@ -426,6 +449,37 @@ def test_a_job_that_always_fails_uses_its_attempts_while_others_succeed():
     assert (DeadLetter.objects.get().id, succeeded()) == (poison, 6)
 
 
+@pytest.mark.parametrize("what", [sleeper, poller])
+def test_a_run_that_calls_the_service_and_then_waits_is_a_success(what, sent):
+    errors["bad"] = ConnectionError()
+    for name in ["bad", "good", "bad", "good"]:
+        enqueue(what, "a", name)
+    work()
+    assert (len(calls), sent) == (4, [])
+    outage(what)
+    assert is_open()
+    errors.clear()
+    let_pass(1)
+    assert (sorted(calls), is_open()) == (["y", "z"], False)
+
+
+def test_a_probe_that_waits_without_running_a_step_is_no_success():
+    execute("INSERT INTO pgbus_breakers (key, opened_at) VALUES ('a', now())")
+    enqueue(late_caller)
+    work()
+    assert (Delayed.objects.count(), is_open()) == (1, True)
+
+
+def test_a_probe_that_the_worker_postpones_is_no_success():
+    outage()
+    offer()
+    [probe] = pick_up(claim()).taken
+    executor = inline._InlineExecutor()
+    outcome = executor.snooze_unstarted(executor.prepare(probe), "start of the event loop", OSError())
+    end.transition_for(outcome)([outcome], outcome.ended)
+    assert is_open()
+
+
 def test_two_workers_get_one_probe():
     outage(names="x")
     offer()
@@ -450,7 +504,7 @@ def test_a_killed_probe_is_replaced():
     assert succeeded() == 3
 
 
-@pytest.mark.parametrize("error", [Snooze(3600), GiveUp(), ValueError()])
+@pytest.mark.parametrize("error", [GiveUp(), ValueError()])
 def test_a_probe_that_ends_another_way_is_followed_by_the_next(error):
     outage()
     errors.clear()

@@ -141,6 +141,12 @@ class JobRun:
         self.returned = True
         raise problem
 
+    def note_work_done(self) -> None:
+        """Tell the features that the job's function has done its work for now, and asks to wait."""
+        if self.delivery.constraints is not None:
+            self.delivery.waits_after_work = True
+            hooks.on_returned(self.delivery)
+
     def forbids_retry(self, error: BaseException) -> bool:
         """
         Return whether `error` rules out a retry, because it is GiveUp or `retry_on` and `no_retry_on` exclude it.
@@ -462,11 +468,15 @@ class Executor:
             # failure, because a library can wrap JobCancelled in another exception.
             return Cancelled(delivery=run.delivery, ran_for=time.monotonic() - run.call.began)
         if (seconds := backoff.snooze_seconds(error, run.delivery.delivery)) is not None:
+            if isinstance(error, Snooze) and not isinstance(error, outcomes.NotCalled):
+                run.note_work_done()
             is_excused = not isinstance(error, Snooze) and run.ask_for_excuse(error)
             return snoozed(type(self), run.call, 0.0 if is_excused else seconds)
         if isinstance(error, outcomes.StepExcused):
             run.is_excused, error = True, error.error
         if isinstance(error, StepPending):
+            if (workflow := run.delivery.workflow) and workflow.has_finished_step and not workflow.has_failed_step:
+                run.note_work_done()
             return snoozed(type(self), run.call, error.seconds, error.wait)
         if isinstance(error, outcomes.Restarting):
             return outcome_if_cancelled(run.call) or outcomes.restarted(run.call, error.successor)
@@ -548,7 +558,7 @@ class Executor:
         `part` names the step of the worker that failed.
         """
         report_error(part, error)
-        return self._outcome_of_exception(run, Snooze(START_RETRY_SECONDS))
+        return self._outcome_of_exception(run, outcomes.NotCalled(START_RETRY_SECONDS))
 
     def outcome_after_internal_error(self, run: JobRun, error: BaseException) -> Outcome:
         """Return the outcome for a run in which `error` escaped the normal error handling."""
@@ -607,7 +617,7 @@ def _wait_for_token(call: Call, gate: StartGate) -> None:
         if wait is not None:
             time.sleep(wait)
         elif not gate.reserve():
-            raise Snooze(0)
+            raise outcomes.NotCalled(0)
         _require_runnable(call)
     call.began = time.monotonic()
 
@@ -618,7 +628,7 @@ async def _await_token(call: Call, gate: StartGate) -> None:
         if wait is not None:
             await asyncio.sleep(wait)
         elif not await await_uncancelled(sync_to_async(gate.reserve)()):
-            raise Snooze(0)
+            raise outcomes.NotCalled(0)
         _require_runnable(call)
 
 
@@ -629,7 +639,7 @@ def _require_runnable(call: Call) -> None:
     if call.delivery.discard:
         raise JobCancelled
     if outcomes.expires_within(call, 0.0):
-        raise Snooze(0)
+        raise outcomes.NotCalled(0)
 
 
 def _omitted(error: BaseException) -> str:

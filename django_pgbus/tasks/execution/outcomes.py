@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from django_pgbus import signals
-from django_pgbus.exceptions import InvalidPayload, JobExpired
+from django_pgbus.exceptions import InvalidPayload, JobExpired, Snooze
 from django_pgbus.jobs.document import options_in
 from django_pgbus.jobs.outcomes import (
     EXPIRED,
@@ -43,6 +43,10 @@ class Requeued(BareOutcome):
 
 
 Outcome = StoredOutcome | Requeued | Committed | Superseded
+
+
+class NotCalled(Snooze):
+    """The worker postpones a job before calling its function."""
 
 
 class RetryAs(BaseException):
