@@ -1,12 +1,20 @@
 """The statements of circuit breakers."""
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import queue_paused
 
-_IS_PROBING = """EXISTS (
+# A probe keeps its turn while it waits for a rate limit, because an older job would take its token. It loses the turn once
+# a token has gone unused for some time, as when the rate limit key is paused or no worker serves the queue.
+_IS_PROBING = f"""(EXISTS (
     SELECT FROM pgbus_messages AS message
     WHERE message.id = breaker.probe_id AND message.delivery = breaker.probe_delivery AND message.leased_until IS NOT NULL
     OFFSET 0
-)"""
+) OR EXISTS (
+    SELECT FROM pgbus_blocked_executions AS probe
+    WHERE probe.id = breaker.probe_id AND probe.waits_for || '' = 'rate' AND NOT {queue_paused("probe.queue")}
+      AND (SELECT next_at FROM pgbus_rate_limits WHERE key = probe.key) > statement_timestamp() - interval '15 seconds'
+    OFFSET 0
+))"""
 _SECONDS_OPEN = "extract(epoch FROM statement_timestamp() - breaker.opened_at)::float8"
 
 # The columns are the fields of `state.State`. `timer_is_due` is NULL if the timer is not parked for this breaker.
@@ -55,6 +63,19 @@ SAVE = Statement(
     """,
     locks=("breakers",),
     again=("breakers",),
+)
+
+# Lock the next jobs that wait for a rate limit key.
+LOCK_PACED = Statement(
+    sql="""
+    SELECT blocked.id, blocked.constraints::text AS constraints
+    FROM pgbus_blocked_executions AS blocked
+    WHERE blocked.waits_for = 'rate' AND blocked.key = %(key)s::text
+    ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
+    LIMIT %(limit)s::int
+    FOR UPDATE SKIP LOCKED
+    """,
+    locks=("blocked_executions",),
 )
 
 # Deletes the rows that the query `mine` has locked. `seconds` is NULL for a breaker that was not open.

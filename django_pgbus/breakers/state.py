@@ -12,6 +12,7 @@ from django_pgbus.breakers import sql
 from django_pgbus.breakers.policy import FIRST_WAIT_SECONDS, BoundBreaker, CircuitBreaker
 from django_pgbus.jobs import constraints, parked
 from django_pgbus.jobs.outcomes import ReadyRow
+from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.postgres import atomically
 from django_pgbus.postgres.keys import stored
 from django_pgbus.queues import wake
@@ -135,9 +136,24 @@ def _advance(key: str) -> list[ReadyRow]:
         offered = parked.promote(list(dict.fromkeys(timer + ids)) if state.is_offered else timer or ids[:1])
         state.next_in, state.is_offered = OFFER_SECONDS, True
         heads = parked.longest_waiting(WAITS_FOR, key)
+    elif not state.is_offered:
+        offered = _recall_paced(key, heads[0].constraints)
     state.timer_id = next(iter(parked.set_due(WAITS_FOR, [head.id for head in heads[:1]], state.next_in)), None)
     state.save()
     return offered
+
+
+def _recall_paced(key: str, stored_constraints: str | None) -> list[ReadyRow]:
+    """
+    Promote the breaker's jobs that wait for the same rate limit as this job, so that a worker parks them for the breaker.
+
+    A rate limit serves the oldest job first, so they would never get a turn while an older probe keeps failing.
+    """
+    if (rate := constraints.readable(stored_constraints).get(BoundRate)) is None:
+        return []
+    rows = sql.LOCK_PACED.rows(key=rate.key, limit=JOBS_PER_RELEASE)
+    bound = {row.id: constraints.readable(row.constraints).get(BoundBreaker) for row in rows}
+    return parked.promote([id for id, rule in bound.items() if rule and rule.key == key])
 
 
 def _release(key: str) -> list[ReadyRow]:

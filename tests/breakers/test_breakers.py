@@ -160,6 +160,13 @@ def late_caller(key="a", name=""):
     service(key, name)
 
 
+@breaker(at_most=SECOND)
+@limits_rate(to=1, per=3600)
+@task
+def hourly(key="a", name=""):
+    service(key, name)
+
+
 @pytest.fixture(autouse=True)
 def _healthy(monkeypatch):
     for name in ("FIRST_WAIT_SECONDS", "OFFER_SECONDS"):
@@ -435,6 +442,31 @@ def test_a_job_that_always_fails_is_not_every_probe(what, names, sent):
     let_pass(2)
     assert succeeded() == len(names) - 1
     assert sent[1] == ("closed", "a", "recovered")
+
+
+def test_jobs_that_always_fail_do_not_take_every_token():
+    errors["x"] = errors["y"] = ConnectionError()
+    outage(hourly)
+    del errors["a"]
+    while "z" not in calls and len(calls) < 4:
+        before = len(calls)
+        for _ in range(2):  # Several waits end before the next token.
+            let_pass(3)
+        execute("UPDATE pgbus_rate_limits SET next_at = now()")
+        work()
+        assert len(calls) == before + 1
+    assert succeeded() == 1
+
+
+def test_a_probe_keeps_its_turn_while_it_can_get_a_token():
+    outage(hourly, "x")
+    let_pass(1)
+    errors.clear()
+    enqueue(call)
+    work()
+    assert calls == []
+    pause_queue("default")
+    assert not state.read(["a"])["a"].is_probing
 
 
 def test_a_job_that_always_fails_uses_its_attempts_while_others_succeed():
