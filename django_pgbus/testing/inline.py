@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import time
 import uuid
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from functools import partial
@@ -39,6 +40,8 @@ from django_pgbus.workflows import children, compensations, hooks, waking
 T = TypeVar("T")
 RATE_AHEAD_SECONDS: Final = 0.2  # a rate-limited job runs at once if a worker would claim it this soon
 MAX_BATCHES: Final = 1000
+# The waits of one circuit breaker that a call skips. A failed probe uses no attempt, so nothing else would end the probes.
+MAX_BREAKER_WAITS: Final = 20
 
 
 def run_enqueued(
@@ -53,7 +56,7 @@ def run_enqueued(
 
     `queues` selects queues by name or pattern, in order of precedence as for `runworker`, and defaults to all. Paused
     queues are skipped. With `include_delayed=True`, delayed jobs and retries run too, earliest first, and the sleeps
-    and timeouts of workflows end at once.
+    and timeouts of workflows end at once. So do the first 20 waits of each circuit breaker, whose jobs then stay parked.
 
     A failed attempt is recorded as a worker would record it. Its exception is then raised, and the remaining jobs stay
     enqueued. With `raise_failures=False`, all jobs run and the results show the failures. Raises AssertionError if more
@@ -94,9 +97,10 @@ def run_all(
 ) -> Iterator[tuple[Delivery, BaseException | None]]:
     """Run the jobs in these queues until none is left. Yield each claimed job with the exception it raised, or None."""
     executor = _InlineExecutor()
+    skipped: Counter[str] = Counter()
     for count in itertools.count():
         delivery = _claim_next(wanted, executor.worker)
-        if delivery is None and _move_due_jobs(wanted, include_delayed=include_delayed):
+        if delivery is None and _move_due_jobs(wanted, skipped, include_delayed=include_delayed):
             delivery = _claim_next(wanted, executor.worker)
         if delivery is None and include_delayed and sql.SKIP_RATE_WAITS.count():
             delivery = _claim_next(wanted, executor.worker)
@@ -163,7 +167,7 @@ def _claim_waiting(wanted: QueueGroupSpec, levels: list[Level], worker: uuid.UUI
     return []
 
 
-def _move_due_jobs(wanted: QueueGroupSpec, *, include_delayed: bool) -> bool:
+def _move_due_jobs(wanted: QueueGroupSpec, skipped: Counter[str], *, include_delayed: bool) -> bool:
     """
     Move due jobs to their queues, and with `include_delayed` also the next job that will be due.
 
@@ -175,20 +179,26 @@ def _move_due_jobs(wanted: QueueGroupSpec, *, include_delayed: bool) -> bool:
     if not queues:
         return False
     if include_delayed:
-        skip_next_delay(queues)
+        skip_next_delay(queues, skipped)
     recover.move_due(queues)
     return True
 
 
-def skip_next_delay(queues: list[str], ids: list[int] | None = None, time_out: list[str] | None = None) -> bool:
+def skip_next_delay(
+    queues: list[str], skipped: Counter[str], ids: list[int] | None = None, time_out: list[str] | None = None
+) -> bool:
     """
     Make the next delayed job in these queues due now, and end its sleep or timeout. Return False if there is no such job.
 
     `ids` restricts the jobs, and `time_out` the names of the steps that may time out. None allows all.
+    `skipped` counts the waits that were skipped for each circuit breaker.
     """
-    job = sql.NEXT_DUE.row(queues=queues, ids=ids, time_out=time_out)
+    spent = [key for key, count in skipped.items() if count >= MAX_BREAKER_WAITS]
+    job = sql.NEXT_DUE.row(queues=queues, ids=ids, time_out=time_out, except_breakers=spent)
     if job is None:
         return False
+    if job.breaker is not None:
+        skipped[job.breaker] += 1
     (sql.MAKE_DELAYED_DUE if job.place == "delayed" else sql.MAKE_PARKED_DUE).count(id=job.id)
     sql.MAKE_STEPS_DUE.count(id=job.id, step=job.step, time_out=time_out)
     return True

@@ -89,16 +89,17 @@ _CAN_SKIP = """(
 
 # The job that will be due next, and the step whose wait ends then, if any. A test cannot wait for it, so the helpers make
 # it due now. `ids` NULL means any job. A workflow without a wait to skip is left out, because running it would only
-# suspend it again.
+# suspend it again. So are the jobs that wait for the circuit breakers `except_breakers`.
 NEXT_DUE = Statement(
     sql=f"""
-    SELECT waiting.place, waiting.id, step.name AS step
+    SELECT waiting.place, waiting.id, waiting.breaker, step.name AS step
     FROM (
-        SELECT 'delayed' AS place, delayed.id, delayed.delivery, delayed.due_at
+        SELECT 'delayed' AS place, delayed.id, delayed.delivery, delayed.due_at, NULL::text AS breaker
         FROM pgbus_delayed AS delayed
         WHERE delayed.queue = ANY (%(queues)s::text[])
         UNION ALL
-        SELECT 'parked', parked.id, parked.delivery, parked.due_at
+        SELECT 'parked', parked.id, parked.delivery, parked.due_at,
+               CASE WHEN parked.waits_for = 'breaker' THEN parked.key END
         FROM pgbus_blocked_executions AS parked
         WHERE parked.queue = ANY (%(queues)s::text[])
           AND parked.due_at IS NOT NULL
@@ -110,6 +111,7 @@ NEXT_DUE = Statement(
     ) AS wait ON wait.job_id = waiting.id AND wait.delivery = waiting.delivery
     LEFT JOIN pgbus_steps AS step ON step.job_id = wait.job_id AND step.name = wait.step AND step.state = 'waiting'
     WHERE (waiting.id = ANY (%(ids)s::bigint[]) OR %(ids)s::bigint[] IS NULL)
+      AND (waiting.breaker = ANY (%(except_breakers)s::text[])) IS NOT TRUE
       AND (step.name IS NULL OR {_CAN_SKIP})
     ORDER BY coalesce(step.due_at, waiting.due_at), waiting.id, step.number
     LIMIT 1

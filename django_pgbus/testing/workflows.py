@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection
 from typing import Final, TypeVar
 
@@ -39,11 +40,12 @@ def run_workflow(
     ids, names = _job_ids(result), _step_names(time_out)
     summary = f"run_workflow() has run {limit} jobs"
     remaining = limit
+    skipped: Counter[str] = Counter()
     while True:
         ran = run_all(_TASK_QUEUES, summary, include_delayed=False, limit=remaining, raise_failures=raise_failures)
         # Count a pass that ran nothing too, so that the loop always ends.
         remaining -= max(1, sum(1 for _ in ran))
-        if not _skip_next_wait(ids, names):
+        if not _skip_next_wait(ids, names, skipped):
             break
         if remaining <= 0:
             raise AssertionError(
@@ -65,13 +67,15 @@ async def arun_workflow(
     return result
 
 
-def _skip_next_wait(ids: list[int], time_out: list[str] | None) -> bool:
+def _skip_next_wait(ids: list[int], time_out: list[str] | None, skipped: Counter[str]) -> bool:
     """End the earliest wait of these jobs and their children. Return False if time alone cannot end any."""
     paused = {row.queue for row in sql.PAUSED.rows()}
     family = [job for job in sql.WAITING_FAMILY.rows(ids=ids) if job.queue not in paused]
     if any(job.waits_for_rate for job in family) and sql.SKIP_RATE_WAITS.count():
         return True
-    return bool(family) and skip_next_delay([job.queue for job in family], [job.id for job in family], time_out)
+    return bool(family) and skip_next_delay(
+        [job.queue for job in family], skipped, [job.id for job in family], time_out
+    )
 
 
 def _require_receives(names: list[str]) -> None:

@@ -7,6 +7,7 @@ from datetime import timedelta
 import pytest
 from django.db import connection, transaction
 from django.test.utils import CaptureQueriesContext
+from django.utils import timezone
 
 from django_pgbus import (
     Batch,
@@ -619,6 +620,21 @@ def test_the_test_helpers_skip_the_waits():
         run_workflow(result)
     errors.clear()
     assert run_workflow(result).status == "SUCCESSFUL"
+
+
+@pytest.mark.django_db
+@pytest.mark.parametrize("is_workflow", [False, True])
+def test_the_test_helpers_leave_a_job_parked_if_its_probes_keep_failing(is_workflow, monkeypatch):
+    monkeypatch.setattr(inline, "MAX_BREAKER_WAITS", 2)
+    errors["a"] = ConnectionError()
+    result = stepped.enqueue("a", "down")
+    if is_workflow:
+        run_workflow(result, raise_failures=False, limit=15)
+    else:
+        call.using(run_after=timezone.now() + timedelta(days=30)).enqueue("b", "later")
+        run_enqueued(include_delayed=True, raise_failures=False, limit=15)
+    assert calls == ["down"] * 3 + ([] if is_workflow else ["later"])
+    assert BlockedExecution.objects.get().attempts == 0
 
 
 # --- closing --------------------------------------------------------------------------------------
