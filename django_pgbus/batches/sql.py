@@ -331,12 +331,13 @@ MEMBER_COUNTS = Statement(
 OUTSTANDING = Statement(
     sql="""
     SELECT member.place, member.id, member.task, member.queue, member.attempts, member.suspect,
-           member.discard_requested, member.leased_until, member.worker, member.due_at, member.reason, member.waits_for
+           member.discard_requested, member.leased_until, member.worker, member.due_at, member.reason, member.waits_for,
+           member.key
     FROM (
         (
             SELECT 'line' AS place, message.id, message.task, message.queue, message.attempts, message.suspect,
                    message.discard_requested, message.leased_until, message.worker, NULL::timestamptz AS due_at,
-                   '' AS reason, '' AS waits_for
+                   '' AS reason, '' AS waits_for, '' AS key
             FROM pgbus_messages AS message
             WHERE message.batch_id BETWEEN %(id)s::bigint AND %(id)s::bigint
             ORDER BY message.batch_id, message.id
@@ -346,7 +347,7 @@ OUTSTANDING = Statement(
         (
             SELECT 'delayed', delayed.id, delayed.task, delayed.queue, delayed.attempts, false,
                    false, NULL, NULL, delayed.due_at,
-                   delayed.reason, ''
+                   delayed.reason, '', ''
             FROM pgbus_delayed AS delayed
             WHERE delayed.batch_id BETWEEN %(id)s::bigint AND %(id)s::bigint
             ORDER BY delayed.batch_id, delayed.id
@@ -356,7 +357,7 @@ OUTSTANDING = Statement(
         (
             SELECT 'parked', blocked.id, blocked.task, blocked.queue, blocked.attempts, blocked.suspect,
                    false, NULL, NULL, blocked.due_at,
-                   '', blocked.waits_for
+                   '', blocked.waits_for, blocked.key
             FROM pgbus_blocked_executions AS blocked
             WHERE blocked.batch_id BETWEEN %(id)s::bigint AND %(id)s::bigint
             ORDER BY blocked.batch_id, blocked.id

@@ -68,7 +68,7 @@ class Member:
     """
     An unfinished job of a batch, with the fields needed to show its status.
 
-    `place` is "line" (ready or running), "delayed" or "parked" (waiting for a concurrency slot or a uniqueness key). Fields
+    `place` is "line" (ready or running), "delayed" or "parked" (waiting for a rule, under `key`). Fields
     that do not apply to that state are empty.
     """
 
@@ -84,6 +84,7 @@ class Member:
     due_at: datetime | None
     reason: str
     waits_for: str
+    key: str
 
     @property
     def state(self) -> str:

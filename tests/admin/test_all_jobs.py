@@ -238,11 +238,12 @@ def test_the_query_count_does_not_grow_with_the_rows(
 
     rows.a_worker()
     rows.a_message(payload=rows.payload(17))
+    rows.a_parked(payload=rows.payload(17))  # A page with a parked job also reads the stopped keys.
     seed(10)
     few = asked()
     seed(500)
     many = asked()
-    assert len(many) == len(few) <= 25
+    assert len(many) == len(few) <= 26
     for sql in many:
         assert "DISTINCT" not in sql
         assert not re.search(r"OFFSET (?!3|%|0|51|100000)", sql) or "EXISTS" in sql

@@ -355,7 +355,7 @@ def test_as_many_queries_for_two_hundred_batches_and_members_as_for_one(admin_cl
         if number % 4 == 0:
             a_member_everywhere(batch)
     assert queries(admin_client, listing, change(batch), job) == one
-    assert max(one) <= 16
+    assert max(one) <= 17
 
 
 def test_members_are_found_through_the_batch_index_in_large_tables() -> None:
