@@ -24,12 +24,12 @@ from django_pgbus.worker import sequences
 CHECKS: Final = {"pgbus_subscriptions": ("pgbus_subscriptions_regex",)}
 TRIGGERS: Final = {  # name: table, migration
     "pgbus_check_features": ("pgbus_messages", "0024"),
-    "pgbus_check_pauses": ("pgbus_messages", "0030"),
     "pgbus_end_concurrent_waits": ("pgbus_workflow_waits", "0027"),
     "pgbus_redirect_wait": ("pgbus_workflow_messages", "0027"),
+    "pgbus_check_pauses": ("pgbus_messages", "0030"),
+    "pgbus_keep_halting_letter": ("pgbus_dead_letters", "0031"),
     "pgbus_keep_ordered_slot": ("pgbus_semaphore_slots", "0031"),
     "pgbus_check_order": ("pgbus_blocked_executions", "0031"),
-    "pgbus_keep_halting_letter": ("pgbus_dead_letters", "0031"),
 }
 FUNCTIONS: Final = (
     "pgbus_take_transaction_id",

@@ -159,8 +159,8 @@ def counted_with_the_lock(monkeypatch):
     real = sql.HELD
 
     def lock(**params):
-        early = real.tuples(keys=params["keys"])
-        monkeypatch.setattr(sql, "HELD", type("Held", (), {"tuples": staticmethod(lambda keys: early)})())
+        early = real.rows(keys=params["keys"])
+        monkeypatch.setattr(sql, "HELD", type("Held", (), {"rows": staticmethod(lambda keys: early)})())
         return lock_real.tuples(**params)
 
     lock_real = sql.LOCK

@@ -42,7 +42,7 @@ def release_all(key="a"):
 
 def every_pick_up_finds_a_slot(monkeypatch):
     """if the limit is not tested again at pick-up"""
-    monkeypatch.setattr(slots_module, "start_leases", set)
+    monkeypatch.setattr(slots_module, "start_leases", lambda ids: dict.fromkeys(ids, False))
 
 
 @fails_if(every_pick_up_finds_a_slot)

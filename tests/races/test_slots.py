@@ -285,7 +285,7 @@ def test_the_sweep_frees_the_slot_of_a_dead_holder_and_promotes_the_next_job(mon
 
 def every_pick_up_finds_a_slot(monkeypatch):
     """if the limit is not tested again at pick-up"""
-    monkeypatch.setattr(slots_module, "start_leases", set)
+    monkeypatch.setattr(slots_module, "start_leases", lambda ids: dict.fromkeys(ids, False))
 
 
 @pytest.mark.parametrize("comes_back_by", ["beat", "completion", "failure", "hand back"])

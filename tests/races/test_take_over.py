@@ -349,7 +349,7 @@ def test_a_job_that_waits_for_the_key_gives_its_slot_to_the_next():
 
 def every_pick_up_finds_a_slot(monkeypatch):
     """if who has no slot is let in"""
-    monkeypatch.setattr(slots_module, "start_leases", set)
+    monkeypatch.setattr(slots_module, "start_leases", lambda ids: dict.fromkeys(ids, False))
 
 
 @fails_if(every_pick_up_finds_a_slot)

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from celery import signals
 from celery.app.defaults import DEFAULTS
+from django.apps import apps
 from django.conf import settings
 from django.core.checks import CheckMessage, Error, Warning
 from django.db import router
@@ -17,7 +18,6 @@ from kombu.common import Broadcast
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery.lookup import celery_app, rate_of
-from django_pgbus.contrib.celery.models import CeleryId
 from django_pgbus.contrib.celery.schedules import check_beat
 from django_pgbus.reprs import first_few
 
@@ -70,7 +70,7 @@ def check_celery() -> Iterator[CheckMessage]:
             hint="Install django-celery-results and set CELERY_RESULT_BACKEND = 'django-db', or remove the setting.",
             id="pgbus.E021",
         )
-    if not router.allow_migrate_model(database(), CeleryId):
+    if not router.allow_migrate_model(database(), apps.get_model("pgbus_celery", "CeleryId")):
         yield Error(
             f"The routers do not allow the table of the app 'pgbus_celery' to be created on {database()!r}.",
             hint="Add 'django_pgbus.routers.PgbusRouter' as the first entry in DATABASE_ROUTERS.",
