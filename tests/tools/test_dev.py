@@ -27,7 +27,7 @@ def dev(*arguments, code=0, **variables):
     done = subprocess.run(
         [sys.executable, "dev.py", *arguments], cwd=ROOT, env=environment, capture_output=True, text=True
     )
-    assert done.returncode == code, done.stdout[-4000:] + done.stderr[-4000:]
+    assert done.returncode in (code if isinstance(code, tuple) else (code,)), done.stdout[-4000:] + done.stderr[-4000:]
     return done.stdout
 
 
@@ -111,7 +111,11 @@ def test_bench_options_compares_each_option_with_a_plain_drain(postgres_programs
 @pytest.mark.timeout(300)
 def test_chaos_injects_faults_and_finds_no_violation(postgres_programs):
     faults = ("kill_child", "drop", "end_pgbus_sessions")
-    result = dev_json("chaos", "--minutes=0.12", "--every=1.5", f"--only={','.join(faults)}", f"--seed={SEED}")
+    options = ("chaos", "--every=1.5", f"--only={','.join(faults)}", f"--seed={SEED}")
+    result = json.loads(dev(*options, "--minutes=0.12", "--json", code=(0, 1)).splitlines()[-1])
+    # A fault can keep so short a run from reaching a situation. That is no violation, and a longer run must reach them all.
+    if result["wrong"] and all(check.endswith("-untested") for check in result["wrong"]):
+        result = dev_json(*options, "--minutes=0.4")
     assert set(result["checks"].values()) == {0}
     assert result["wrong"] == {}
     assert set(result["faults"]) >= set(faults)

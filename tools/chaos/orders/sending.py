@@ -68,6 +68,7 @@ def _start_series(random: Random) -> None:
     name, length = f"series-{uuid.uuid4().hex}", random.randint(3, 8)
     with transaction.atomic():
         tasks.series.enqueue(name, 0, length)
+        tasks.series.enqueue(name, None, 0)  # In a short run, the series may end before the operator duplicates it.
         execute(tables.SERIES, name, length)
 
 

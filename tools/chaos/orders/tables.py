@@ -47,7 +47,7 @@ DEAD_CHILDREN: Final = """
 """
 COUNT_DEAD_ORDERS: Final = "SELECT count(*) FROM chaos_orders JOIN pgbus_dead_letters USING (id)"
 
-SERIES: Final = "INSERT INTO chaos_series (name, length) VALUES (%s::text, %s::int)"
+SERIES: Final = "INSERT INTO chaos_series (name, length, duplicates) VALUES (%s::text, %s::int, 1)"
 TURN: Final = "INSERT INTO chaos_turns (name, turn) VALUES (%s::text, %s::int)"
 COUNT_DUPLICATE: Final = """
     UPDATE chaos_series SET duplicates = duplicates + 1
