@@ -21,7 +21,7 @@ from django_pgbus.jobs.outcomes import EndedJob, PickedUp
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.promoting import promote_parked_after_commit
-from django_pgbus.limits.rate.pacing import deadline_of, release_expired
+from django_pgbus.limits.rate.pacing import deadline_of, expired_before_claim, release_expired
 from django_pgbus.postgres import atomically
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.timeouts import all_or_each
@@ -167,8 +167,7 @@ def _is_success(job: EndedJob) -> bool:
 
 def _is_subject(delivery: Delivery) -> bool:
     """Return whether an open breaker stops this job. It lets an expired job through, which then ends without running."""
-    has_expired = (deadline := deadline_of(delivery)) is not None and deadline <= delivery.claimed_at / 1e6
-    return not has_expired and state.is_declared(delivery.task, delivery.constraints)
+    return not expired_before_claim(delivery) and state.is_declared(delivery.task, delivery.constraints)
 
 
 def _was_excused(delivery: Delivery) -> bool:

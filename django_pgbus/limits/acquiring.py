@@ -118,11 +118,11 @@ def _acquire_slot_and_key(
             dropped = "" if key.on_conflict == "reject" else "Another job held its key."
             parks.append(ParkRequest(delivery, key, limit, dropped=dropped))
         elif limit and delivery.id not in has_slot:
-            if (deadline := pacing.deadline_of(delivery)) is not None and deadline <= delivery.claimed_at / 1e6:
+            if pacing.expired_before_claim(delivery):
                 delivery.too_late = True  # It needs no slot to be archived as expired.
                 picked.taken.append(delivery)
             else:
-                parks.append(ParkRequest(delivery, limit, limit, deadline=deadline))
+                parks.append(ParkRequest(delivery, limit, limit, deadline=pacing.deadline_of(delivery)))
                 semaphores.add(limit.key)
         else:
             picked.taken.append(delivery)

@@ -222,6 +222,11 @@ def deadline_of(delivery: Delivery) -> float | None:
     return options_in(delivery.payload).deadline(delivery.enqueued_at)
 
 
+def expired_before_claim(delivery: Delivery) -> bool:
+    """Return whether the job's deadline had passed when it was claimed, by the database's clock."""
+    return (deadline := deadline_of(delivery)) is not None and deadline <= delivery.claimed_at / 1e6
+
+
 def exchange(like: Token, expired: Sequence[Token], count: int) -> list[Token] | None:
     """
     Give back expired tokens, and take up to `count` new ones of the same key and limit as `like`.
