@@ -19,7 +19,6 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
-from django_pgbus.admin.common.formatting import MAX_CHARACTERS, dead_letter_summary, path_html, status_html
 from django_pgbus.admin.common.lists import ChoiceFilter
 from django_pgbus.admin.jobs.base import MAX_DESCRIPTION_CHARACTERS
 from django_pgbus.admin.jobs.labels import MODELS, last_error
@@ -29,6 +28,7 @@ from django_pgbus.limits.concurrency.models import Semaphore
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
+from django_pgbus.reporting.formatting import MAX_CHARACTERS, dead_letter_summary, path_html, status_html
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, Text
 from django_pgbus.reporting.masking import listed_contents
 from django_pgbus.tasks.results import parsed_id

@@ -11,7 +11,6 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import SinglePageAdmin
-from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.brokers import stats
 from django_pgbus.brokers.config import RemoteConfig, get_config
@@ -21,6 +20,7 @@ from django_pgbus.brokers.stats import InboxHealth, InboxStats, RelayStats
 from django_pgbus.conf import get_settings
 from django_pgbus.queues.models import DeadLetter
 from django_pgbus.reporting import job_status
+from django_pgbus.reporting.formatting import path_html
 from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot, Text
 from django_pgbus.reporting.streams import GroupStatus
 from django_pgbus.streams.models import StreamLog

@@ -20,7 +20,6 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.common.objects import AdminLog, ObjectAction, ObjectActionAdmin, UserMessage
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.jobs.event_copies import copy_rows, parse_event_id, visible
@@ -33,6 +32,7 @@ from django_pgbus.events.stats import ClaimStats, Copy, Counts, Skipped, Subscri
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
+from django_pgbus.reporting.formatting import path_html
 from django_pgbus.reporting.job_status import SystemSnapshot, Text
 from django_pgbus.reporting.masking import listed_contents
 from django_pgbus.worker import stats as worker_stats

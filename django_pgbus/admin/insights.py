@@ -18,11 +18,11 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import SinglePageAdmin
-from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.errors.entry import Error
 from django_pgbus.insights import stats
 from django_pgbus.insights.stats import Point, Runs, Window
+from django_pgbus.reporting.formatting import path_html
 from django_pgbus.reporting.job_status import Text
 
 MAX_TASKS: Final = 50

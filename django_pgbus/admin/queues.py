@@ -138,7 +138,7 @@ class QueueAdmin(SinglePageAdmin):
         """Show the confirmation page, or pause or resume the queue once confirmed."""
         if not self.may(request, PAUSE_PERMISSION):
             raise PermissionDenied
-        name, log = _without_star(unquote(object_id)), AdminLog(request.user)
+        name, log = _without_star(unquote(object_id)), AdminLog.of(request)
         named = {"queue": formatting.printable(name)}
         queue = next((queue for queue in stats.queues() if queue.name == name), None)
         if queue is None:
@@ -275,7 +275,7 @@ def _purge_next_part(
             "Purged %(number)s jobs (IDs from %(first)s to %(last)s).",
             len(ids),
         ) % {"number": formatting.number(len(ids)), "first": ids[0], "last": ids[-1]}
-        AdminLog(request.user)(QueueState(queue=queue), text)
+        AdminLog.of(request)(QueueState(queue=queue), text)
 
     batches = list(
         islice(operations.purge_queue(queue, seen_at, after=progress.after, record=log), TRANSACTIONS_PER_REQUEST)

@@ -10,9 +10,9 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import SinglePageAdmin
-from django_pgbus.admin.common.formatting import path_html, status_html
 from django_pgbus.queues.models import Message
 from django_pgbus.reporting import job_status
+from django_pgbus.reporting.formatting import path_html, status_html
 from django_pgbus.reporting.job_status import SystemSnapshot, Text
 from django_pgbus.reporting.workers import NO_JOBS, Recovery, WorkerJobs, recovery, running_jobs
 from django_pgbus.worker import stats

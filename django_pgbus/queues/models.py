@@ -128,9 +128,12 @@ class Message(Work):
         verbose_name_plural = _("jobs")
         default_permissions = ("view",)
         permissions = [
-            ("discard_job", _("Can discard jobs")),
-            ("hand_back_job", _("Can hand back jobs")),
+            ("discard_job", _("Can cancel jobs")),
+            ("hand_back_job", _("Can requeue jobs")),
             ("run_job_now", _("Can run jobs before they are due")),
+            ("force_cancel_job", _("Can force running jobs to stop")),
+            ("send_message", _("Can send messages to workflows")),
+            ("enqueue_task", _("Can enqueue tasks by hand")),
         ]
         # Do not index the lease, delivery or attempts columns: a claim would no longer be a heap-only (HOT) update.
         indexes = [

@@ -6,8 +6,8 @@ import pytest
 from django.urls import reverse
 
 from django_pgbus import limits_rate, task
-from django_pgbus.admin.common.formatting import period
 from django_pgbus.limits.concurrency import stats
+from django_pgbus.reporting.formatting import period
 from tests.limits.constrained import enqueue
 from tests.limits.test_rates import claim_waiting
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from collections.abc import Iterator
+from dataclasses import dataclass, fields
 from functools import partial
 from typing import Any, ClassVar
 from urllib.parse import urlencode
@@ -12,49 +13,65 @@ from urllib.parse import urlencode
 from django.contrib import messages
 from django.contrib.admin.models import CHANGE, LogEntry
 from django.core.exceptions import PermissionDenied
-from django.db import transaction
 from django.db.models import Model
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect, QueryDict
 from django.urls import URLPattern
+from django.utils.translation import gettext
 
+from django_pgbus.actions.base import Action, Data, Operator, RefusedError
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import METHODS, SinglePageAdmin, with_statement_timeout
-from django_pgbus.conf import database
-from django_pgbus.postgres import retrying
+from django_pgbus.admin.common.base import METHODS, PgbusAdmin, SinglePageAdmin, with_statement_timeout
 from django_pgbus.reporting.job_status import Text
 
 UserMessage = tuple[str, int]  # A message for the user, and its django.contrib.messages level.
 
 
 @dataclass(frozen=True, slots=True)
-class AdminLog:
+class AdminLog(Operator):
     """Write admin log entries on behalf of a user."""
 
     user: Any
 
-    @property
-    def by(self) -> str:
-        """Return the user's username."""
-        return str(self.user.get_username())
+    @classmethod
+    def of(cls, request: HttpRequest) -> AdminLog:
+        """Return the log of the request's user."""
+        return cls(request.user.get_username(), request.user)
 
     def __call__(self, about: Model, text: str) -> None:
         """Write one log entry about the object."""
         LogEntry.objects.log_actions(self.user.pk, [about], CHANGE, text)
 
-    def change(self, about: Model, apply: Callable[[], int], text: str | Callable[[int], str]) -> int:
-        """
-        Call `apply` and, if it changed anything, write a log entry in the same transaction. Return its result.
 
-        `apply` returns how many things it changed. `text` may be a function of that number.
-        """
+def wrong_number(data: Data) -> str:
+    """Return an error if the confirmation page asked for the number of jobs and the operator typed another, else ""."""
+    shown, typed = data.get("number_shown"), re.sub(r"[\s,.+]", "", data.get("number_typed", ""))
+    return "" if shown in {None, typed} else gettext("Nothing was changed: type the number of jobs to confirm.")
 
-        def transition() -> int:
-            with transaction.atomic(using=database()):
-                if done := apply():
-                    self(about, text(done) if callable(text) else text)
-                return done
 
-        return retrying(transition)
+@with_statement_timeout
+def action_view(admin: PgbusAdmin, request: HttpRequest, action: Action, query: Data, back: str) -> HttpResponse:
+    """Show the confirmation page of an action on the object that `query` names, or carry it out and go `back`."""
+    if not admin.has_all(request, *action.permissions):
+        raise PermissionDenied
+    if request.method not in METHODS:
+        return HttpResponseNotAllowed(METHODS)
+    posted = request.POST.dict() if request.POST.get("post") == "yes" and action.confirmed(request.POST) else None
+    try:
+        found = action.get(query)
+        form, error = action.form(found, posted), wrong_number(posted or {})
+        if posted is None or error or (form and not form.is_valid()):
+            asked = action.ask(found)
+            context = {field.name: getattr(asked, field.name) for field in fields(asked)}
+            context |= {"crumb": action.label, "back": back, "form": form, "error": error, **asked.context}
+            return admin.page(request, asked.template, context)
+        result = action.carry_out(found, posted | (form.cleaned_data if form else {}), AdminLog.of(request))
+    except RefusedError as refusal:
+        admin.message_user(request, str(refusal), messages.ERROR if refusal.invalid else messages.WARNING)
+    else:
+        admin.message_user(request, str(result.text), messages.SUCCESS if result.changed else messages.WARNING)
+        for note in result.notes:
+            admin.message_user(request, str(note), messages.WARNING)
+    return HttpResponseRedirect(back)
 
 
 class ObjectAction(ABC):
@@ -98,7 +115,7 @@ class ObjectAction(ABC):
 class ObjectActionAdmin(SinglePageAdmin):
     """A single admin page with a confirmation view per action. The query string identifies the action's object."""
 
-    object_actions: ClassVar[tuple[ObjectAction, ...]] = ()
+    object_actions: ClassVar[tuple[Action | ObjectAction, ...]] = ()
 
     def get_urls(self) -> list[URLPattern]:
         """Return the URLs of the page and its actions. Keys may contain any character, so they are not part of the path."""
@@ -107,11 +124,11 @@ class ObjectActionAdmin(SinglePageAdmin):
             for action in self.object_actions
         ]
 
-    def may(self, request: HttpRequest, action: ObjectAction) -> bool:
+    def may(self, request: HttpRequest, action: Action | ObjectAction) -> bool:
         """Return whether the user has all permissions that the action requires, including the view permission."""
         return self.has_all(request, *action.permissions)
 
-    def action_url(self, action: ObjectAction, **query: Any) -> str:
+    def action_url(self, action: Action | ObjectAction, **query: Any) -> str:
         """Return the URL of an action's confirmation page."""
         return f"{self.url(action.name)}?{urlencode(query)}"
 
@@ -119,8 +136,13 @@ class ObjectActionAdmin(SinglePageAdmin):
         """Return the URL to redirect to after an action."""
         return self.url("changelist")
 
+    def _handle_action(self, request: HttpRequest, action: Action | ObjectAction) -> HttpResponse:
+        if isinstance(action, Action):
+            return action_view(self, request, action, request.GET, self.home(request))
+        return self._handle_object_action(request, action)
+
     @with_statement_timeout
-    def _handle_action(self, request: HttpRequest, action: ObjectAction) -> HttpResponse:
+    def _handle_object_action(self, request: HttpRequest, action: ObjectAction) -> HttpResponse:
         if not self.may(request, action):
             raise PermissionDenied
         if request.method not in METHODS:
@@ -129,7 +151,7 @@ class ObjectActionAdmin(SinglePageAdmin):
         if found is None:
             self.message_user(request, str(action.gone), messages.WARNING)
         elif request.method == "POST" and action.confirmed(request.POST):
-            for text, level in action.carry_out(found, request.POST, AdminLog(request.user)):
+            for text, level in action.carry_out(found, request.POST, AdminLog.of(request)):
                 self.message_user(request, text, level)
         else:
             context = {

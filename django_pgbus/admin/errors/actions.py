@@ -36,7 +36,6 @@ from django_pgbus.admin.common.actions import (
     selected_jobs,
 )
 from django_pgbus.admin.common.base import SinglePageAdmin, with_statement_timeout
-from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.common.params import clean_parameter, parse_timestamp
 from django_pgbus.admin.common.progress import ActionProgress
 from django_pgbus.admin.jobs import actions as job_actions
@@ -48,6 +47,7 @@ from django_pgbus.queues.models import DeadLetter, Delayed
 from django_pgbus.reporting import errors
 from django_pgbus.reporting.errors import GroupState
 from django_pgbus.reporting.filters import aware
+from django_pgbus.reporting.formatting import path_html
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.reporting.search import JobFilter, parse_time
 

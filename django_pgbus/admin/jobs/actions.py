@@ -12,8 +12,8 @@ from django.utils.translation import gettext, ngettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common.actions import ActionOutcome, JobAction
-from django_pgbus.admin.common.formatting import counted
 from django_pgbus.jobs import operations
+from django_pgbus.reporting.formatting import counted
 from django_pgbus.reporting.workers import abandoned_ids
 
 # --- run now ------------------------------------------------------------------------------------------

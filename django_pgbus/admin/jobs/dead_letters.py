@@ -16,7 +16,6 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.actions import ActionOutcome, JobAction
-from django_pgbus.admin.common.formatting import counted, dead_letter_summary
 from django_pgbus.admin.common.lists import QueueFilter, field_filter
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.base import BaseJobAdmin
@@ -26,6 +25,7 @@ from django_pgbus.jobs import create, operations
 from django_pgbus.jobs.outcomes import AdmissionResult, KeyConflict, LimitReached
 from django_pgbus.postgres.keys import stored
 from django_pgbus.reporting import job_status, keys
+from django_pgbus.reporting.formatting import counted, dead_letter_summary
 from django_pgbus.reporting.job_status import DisplayStatus
 
 # The most error messages shown for dead letters that could not be requeued, one each. The rest are only counted.

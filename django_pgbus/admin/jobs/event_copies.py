@@ -23,13 +23,13 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.actions import JobActionAdmin, jobs_page
 from django_pgbus.admin.common.base import PgbusAdmin
-from django_pgbus.admin.common.formatting import path_html, topic_html
 from django_pgbus.admin.common.lists import ChoiceFilter, LinkedValueFilter
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.events import stats
 from django_pgbus.events.models import Subscription
 from django_pgbus.events.stats import MAX_COPIES, Copy
 from django_pgbus.queues.models import Delayed
+from django_pgbus.reporting.formatting import path_html, topic_html
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import Code, Codes
 

@@ -14,7 +14,6 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.formatting import dead_letter_summary, path_html
 from django_pgbus.admin.jobs.search_form import JobSearch
 from django_pgbus.conf import get_settings
 from django_pgbus.jobs import constraints, stats
@@ -25,6 +24,7 @@ from django_pgbus.limits import secret_keys
 from django_pgbus.progress.reporting import JobProgress
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.reporting import job_status
+from django_pgbus.reporting.formatting import dead_letter_summary, path_html
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
 from django_pgbus.reporting.masking import Code, Contents, exception_class
 

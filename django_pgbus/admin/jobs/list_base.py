@@ -14,7 +14,6 @@ from django.utils.safestring import SafeString
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.formatting import path_html, status_html
 from django_pgbus.admin.common.lists import LinkedValueFilter
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.jobs.event_copies import (
@@ -32,6 +31,7 @@ from django_pgbus.progress import reporting as progress
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.reporting import external, job_status, keys
+from django_pgbus.reporting.formatting import path_html, status_html
 from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot, Text
 from django_pgbus.reporting.masking import Codes, listed_contents
 from django_pgbus.tasks.results import parsed_id

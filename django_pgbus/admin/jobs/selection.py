@@ -35,7 +35,6 @@ from django_pgbus.admin.common.actions import (
     criteria,
     jobs_page,
 )
-from django_pgbus.admin.common.formatting import counted
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
 from django_pgbus.admin.common.params import clean_parameter, parse_timestamp
 from django_pgbus.admin.common.progress import ActionProgress
@@ -47,6 +46,7 @@ from django_pgbus.jobs.stats import ListedJob
 from django_pgbus.queues.stats import MAX_COUNT, Count, pauses
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.filters import aware
+from django_pgbus.reporting.formatting import counted
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.reporting.search import JobFilter, count, find
 from django_pgbus.tasks.results import parsed_id

@@ -22,7 +22,6 @@ from django.views.decorators.debug import sensitive_post_parameters, sensitive_v
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import METHODS, PgbusAdmin, viewing
-from django_pgbus.admin.common.formatting import path_html
 from django_pgbus.admin.schedules.actions import ACTIONS, action_view, has_permission
 from django_pgbus.admin.schedules.forms import MISSED_CHOICES, OVERLAP_CHOICES, ScheduleForm, why_not_editable
 from django_pgbus.admin.schedules.states import (
@@ -38,6 +37,7 @@ from django_pgbus.admin.schedules.states import (
 from django_pgbus.admin.schedules.timing import shown_slots, shown_timing, timing_of, upcoming_context
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidSchedule
+from django_pgbus.reporting.formatting import path_html
 from django_pgbus.reporting.masking import Code, Contents
 from django_pgbus.schedules import operations, store
 from django_pgbus.schedules.missed import read_skips

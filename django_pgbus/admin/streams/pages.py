@@ -18,7 +18,6 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import viewing
-from django_pgbus.admin.common.formatting import MAX_CHARACTERS, error_summary, path_html, pretty
 from django_pgbus.admin.common.objects import ObjectAction, ObjectActionAdmin
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.streams import labels as stream_labels
@@ -26,6 +25,7 @@ from django_pgbus.admin.streams.entry_actions import DISCARD, DISCARD_DEAD, REDR
 from django_pgbus.admin.streams.group_actions import OVERRIDE, PAUSE, RESUME, REWIND, find_stream
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
+from django_pgbus.reporting.formatting import MAX_CHARACTERS, error_summary, path_html, pretty
 from django_pgbus.reporting.job_status import StatusKind, SystemSnapshot, Text
 from django_pgbus.reporting.streams import masked_entry
 from django_pgbus.streams import stats

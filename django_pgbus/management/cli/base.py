@@ -1,13 +1,16 @@
-"""The declaration of a subcommand, and the exit codes."""
+"""The declaration of a subcommand, the exit codes, and the runner of an action on one object."""
 
 from __future__ import annotations
 
+import getpass
 from argparse import ArgumentParser
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from django.core.management.base import CommandError
+
+from django_pgbus.actions.base import Action, Data, Operator, RefusedError
 
 if TYPE_CHECKING:
     from django_pgbus.management.cli.console import Terminal
@@ -36,3 +39,33 @@ class Subcommand:
     help: str
     declare: Callable[[ArgumentParser], None] = lambda parser: None
     run: Callable[[Terminal, Options], None]
+
+
+def operator() -> Operator:
+    """Return the user who runs the command."""
+    try:
+        return Operator(f"{getpass.getuser()} (command line)")
+    except (KeyError, OSError):  # A container may run under a user id that has no name.
+        return Operator("command line")
+
+
+def run_action(terminal: Terminal, action: Action, given: Data, *, ask: bool = False) -> None:
+    """Carry out an action and print its result. `given` names the object and fills the action's form."""
+    try:
+        found = action.get(given)
+        form = action.form(found, given)
+        if form and not form.is_valid():
+            raise UsageError(" ".join(str(error) for errors in form.errors.values() for error in errors))
+        asked = action.ask(found)
+        if ask and asked.button:
+            terminal.confirm(
+                " ".join(str(text) for text in (asked.warning, asked.stands, asked.aside, asked.title) if text)
+            )
+        seen = {name: str(value) for name, value in asked.hidden}
+        result = action.carry_out(found, {**seen, **given, **(form.cleaned_data if form else {})}, operator())
+    except RefusedError as refusal:
+        raise CommandError(str(refusal), returncode=EXIT_USAGE if refusal.invalid else 1) from None
+    lines = [str(text) for text in (result.text, *result.notes)]
+    if not (result.changed or result.idempotent):
+        raise CommandError(" ".join(lines))
+    terminal.result(result.document, lambda out, document: out.line(" ".join(lines)))

@@ -12,7 +12,7 @@ from django.utils.formats import date_format, number_format
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString, mark_safe
 from django.utils.timezone import is_aware, localtime
-from django.utils.translation import gettext, ngettext, pgettext_lazy
+from django.utils.translation import get_language, gettext, ngettext, pgettext_lazy
 
 from django_pgbus.queues.models import DeadLetter
 from django_pgbus.queues.stats import Count
@@ -34,6 +34,8 @@ LAYOUT: Final = re.compile(r"(\r?\n|\t)")  # The control characters that traceba
 
 def number(value: int) -> str:
     """Format an integer with the active language's thousands separators."""
+    if get_language() is None:  # the command line
+        return f"{value:,}"
     return str(number_format(value, use_l10n=True, force_grouping=True))
 
 
@@ -87,6 +89,8 @@ def timestamp(at: datetime | None) -> str:
     if at is None:
         return ""
     local = _local(at)
+    if get_language() is None:  # the command line
+        return f"{local:%Y-%m-%d %H:%M:%S %Z}".rstrip()
     return f"{_non_breaking(date_format(local, str(TABLE_DATE_FORMAT)))} {local:%H:%M:%S}"
 
 

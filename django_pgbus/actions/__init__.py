@@ -1,0 +1,6 @@
+"""
+The actions of an operator, each defined once for the admin and the command line.
+
+An action declares its verb, its permissions, its confirmation and its result. `admin/common/objects.py` renders an action
+on one object as a page, and `management/cli/base.py` runs it in a terminal. Nothing here imports `django.contrib.admin`.
+"""

@@ -1,0 +1,119 @@
+"""An action on one object, such as a queue, a key or a schedule, with its confirmation and its result."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from django.db import transaction
+from django.db.models import Model
+from django.forms import Form
+
+from django_pgbus.conf import database
+from django_pgbus.postgres import retrying
+from django_pgbus.reporting.job_status import Text
+
+Data = Mapping[str, Any]
+
+
+class RefusedError(Exception):
+    """An action changed nothing. The message is safe to show. `invalid` means that the operator's input was wrong."""
+
+    def __init__(self, text: Text, *, invalid: bool = False) -> None:
+        super().__init__(str(text))
+        self.invalid = invalid
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Confirmation:
+    """What the operator is asked. `warning` says what the action does and what is lost, and `stands` how things are now."""
+
+    title: Text
+    warning: Text = ""
+    stands: Text = ""
+    aside: Text = ""
+    button: Text = ""  # Without a button, the action cannot be confirmed.
+    destroys: bool = False
+    stern: bool = False
+    key: str = ""  # A masked key to show, if the title does not name the object.
+    hidden: Sequence[tuple[str, Any]] = ()  # What the operator saw. `carry_out` gets it back as strings.
+    type_number: int | None = None  # The number of jobs, which the operator must type in the admin.
+    template: str = "confirm.html"
+    context: Data = field(default_factory=dict)  # More for the template, such as `criteria` and `choices`.
+
+
+@dataclass(frozen=True, slots=True)
+class Result:
+    """What an action did. `notes` say what it left unchanged and why, and `document` is printed by `--json`."""
+
+    text: Text
+    changed: bool = True
+    notes: Sequence[Text] = ()
+    document: dict[str, Any] = field(default_factory=dict)
+    idempotent: bool = False  # The command exits with 0 even if nothing changed.
+
+
+@dataclass(frozen=True, slots=True)
+class Operator:
+    """The person who carries out an action. Calling it writes a log entry, which only the admin keeps."""
+
+    by: str
+
+    def __call__(self, about: Model, text: str) -> None:
+        """Write one log entry about the object."""
+
+    def change(self, about: Model, apply: Callable[[], int], text: str | Callable[[int], str]) -> int:
+        """
+        Call `apply` and, if it changed anything, write a log entry in the same transaction. Return its result.
+
+        `apply` returns how many things it changed. `text` may be a function of that number.
+        """
+
+        def transition() -> int:
+            with transaction.atomic(using=database()):
+                if done := apply():
+                    self(about, text(done) if callable(text) else text)
+                return done
+
+        return retrying(transition)
+
+
+class Action(ABC):
+    """
+    An action on one object. `find` loads the object, `ask` describes the action, and `carry_out` runs it once confirmed.
+
+    Each of the three may raise RefusedError.
+    """
+
+    name: str  # of the admin's route
+    label: Text
+    permissions: tuple[str, ...]  # The admin requires all of them.
+    gone: Text = ""  # The message if `find` returns None.
+
+    @abstractmethod
+    def find(self, query: Data) -> Any:
+        """Return the object that the query string or the command's options name, or None if there is none."""
+
+    @abstractmethod
+    def ask(self, found: Any) -> Confirmation:
+        """Return the confirmation."""
+
+    @abstractmethod
+    def carry_out(self, found: Any, data: Data, log: Operator) -> Result:
+        """Run and log the action. `data` has the confirmation's hidden values and the cleaned values of the form."""
+
+    def form(self, found: Any, data: Data | None) -> Form | None:
+        """Return the form for the action's inputs, bound to `data`, or None if it has no inputs."""
+        return None
+
+    def confirmed(self, data: Data) -> bool:
+        """Return whether the submitted hidden values are valid. If they are not, the admin asks again."""
+        return True
+
+    def get(self, query: Data) -> Any:
+        """Return the object that `find` returns, or raise RefusedError."""
+        if (found := self.find(query)) is None:
+            raise RefusedError(self.gone)
+        return found
