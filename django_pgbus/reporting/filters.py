@@ -2,25 +2,19 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Final
 from uuid import UUID
 
-from django.utils.dateparse import parse_datetime
 from django.utils.timezone import is_aware, make_aware
 
 from django_pgbus.jobs.stats import STATES
 from django_pgbus.postgres.keys import key_problem
-from django_pgbus.reporting import sql
 from django_pgbus.reprs import short_repr
 
 MAX_CHARACTERS: Final = 1_000
-MAX_AGE_DAYS: Final = 36_500
-_SECONDS: Final = {"s": 1, "m": 60, "h": 3_600, "d": 86_400, "w": 604_800}
-_AGE: Final = re.compile(r"([0-9]{1,12}(?:\.[0-9]{1,6})?) ?([smhdw])")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,29 +55,6 @@ class JobFilter:
         cleaned = {"states": _states(self.states), "worker": _worker(self.worker), "text": self.text.strip()}
         for name, value in {**cleaned, "since": since, "until": until}.items():
             object.__setattr__(self, name, value)
-
-
-def parse_time(text: str) -> datetime:
-    """
-    Return the time that an age ("30m", "1h", "7d") or an ISO 8601 date or time stands for, or raise ValueError.
-
-    An age counts back from the database's clock. A time without an offset is in the current time zone.
-    """
-    cleaned = text.strip() if isinstance(text, str) and len(text) <= MAX_CHARACTERS else ""
-    if age := _AGE.fullmatch(cleaned):
-        seconds = float(age[1]) * _SECONDS[age[2]]
-        if seconds > MAX_AGE_DAYS * _SECONDS["d"]:
-            raise ValueError(f"Expected an age of at most {MAX_AGE_DAYS} days, got {short_repr(text)}.")
-        return datetime.fromtimestamp(sql.NOW.row().epoch - seconds, UTC)
-    try:
-        parsed = _in_utc("The time", parse_datetime(cleaned))
-    except ValueError:
-        parsed = None
-    if parsed is None:
-        raise ValueError(
-            f"Expected an age such as 30m, 1h or 7d, or an ISO 8601 time such as 2030-01-31T14:00, got {short_repr(text)}."
-        )
-    return parsed
 
 
 def aware(at: datetime) -> datetime:

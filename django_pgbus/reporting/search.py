@@ -10,7 +10,8 @@ from typing import Final
 from django_pgbus.jobs import stats
 from django_pgbus.jobs.stats import MAX_JOB_ID, ListedJob
 from django_pgbus.queues.stats import Count
-from django_pgbus.reporting.filters import JobFilter, parse_time
+from django_pgbus.reporting.filters import JobFilter
+from django_pgbus.reporting.inputs import parse_time
 from django_pgbus.reporting.keys import masked_jobs
 from django_pgbus.reporting.masking import argument_previews
 from django_pgbus.reporting.scan import Scan

@@ -9,18 +9,18 @@ from __future__ import annotations
 import re
 import time
 from argparse import ArgumentParser
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from datetime import datetime, timedelta
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 from uuid import UUID
 
 from django_pgbus.jobs.stats import MAX_JOB_ID, STATES
 from django_pgbus.management.cli import console
 from django_pgbus.management.cli.base import Options, UsageError
 from django_pgbus.management.cli.console import Terminal
-from django_pgbus.reporting import errors, external
-from django_pgbus.reporting.filters import aware
-from django_pgbus.reporting.search import JobFilter, parse_time
+from django_pgbus.reporting import errors, external, inputs
+from django_pgbus.reporting.search import JobFilter
 from django_pgbus.reprs import short_repr
 from django_pgbus.worker import stats as worker_stats
 
@@ -28,8 +28,7 @@ FILTERS: Final = ("state", "task", "queue", "since", "until", "error", "search",
 MAX_LIMIT: Final = 100_000
 SCAN_SECONDS: Final = 10
 MAX_SCAN_SECONDS: Final = 3600
-DURATION: Final = re.compile(r"([0-9]{1,6})([smhd])")
-UNIT_SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400}
+T = TypeVar("T")
 
 
 def add_filters(parser: ArgumentParser, *, states: Sequence[str], default: str, search: bool = True) -> None:
@@ -82,8 +81,10 @@ def deadline(options: Options) -> float:
 def explain_no_match(terminal: Terminal, filter: JobFilter) -> None:
     """Say that no job matches, and name the likely cause if there is one."""
     states = f" in state {' or '.join(filter.states)}" if filter.states else ""
-    hint = " --task expects the whole dotted path." if filter.task and "." not in filter.task else ""
-    terminal.note(f"No matching jobs{states}.{hint}")
+    hint = inputs.corrected(filter)[1]
+    if not hint and filter.task and "." not in filter.task:
+        hint = "--task expects the whole dotted path."
+    terminal.note(f"No matching jobs{states}. {hint}".strip())
 
 
 def has_filter(options: Options) -> bool:
@@ -94,8 +95,8 @@ def has_filter(options: Options) -> bool:
 def job_filter(options: Options, *, allowed: Sequence[str] = tuple(STATES), default: Sequence[str] = ()) -> JobFilter:
     """Return the filter that the options describe."""
     states = _states(options["state"], allowed) or tuple(default)
-    values = {name: string(options, name) for name in ("task", "queue", "error", "search", "group")}
-    since, until = _past(options, "since"), _past(options, "until")
+    values = {name: string(options, name).strip() for name in ("task", "queue", "error", "search", "group")}
+    since, until = parsed(options, "since", inputs.parse_time), parsed(options, "until", inputs.parse_time)
     if since and until and since > until:
         raise UsageError(
             f"--since must be before --until, got {console.timestamp(since)} and {console.timestamp(until)}."
@@ -112,7 +113,7 @@ def job_filter(options: Options, *, allowed: Sequence[str] = tuple(STATES), defa
             error_group=values["group"],
             since=since,
             until=until,
-            worker=_worker(string(options, "worker")),
+            worker=parsed(options, "worker", _worker),
         )
     except ValueError as error:
         raise UsageError(str(error)) from error
@@ -150,48 +151,35 @@ def job_id(value: Any) -> int:
     )
 
 
-def future(options: Options, name: str) -> datetime | timedelta | None:
-    """Return an option that is a duration from now or a time."""
-    if not (value := string(options, name)):
-        return None
-    if match := DURATION.fullmatch(value):
-        return timedelta(seconds=int(match[1]) * UNIT_SECONDS[match[2]])
-    try:
-        return aware(datetime.fromisoformat(value))
-    except ValueError:
-        raise UsageError(
-            f"--{name.replace('_', '-')} must be a duration such as 30s, 10m, 2h or 1d, or an ISO 8601 time, "
-            f"got {short_repr(value)}."
-        ) from None
-
-
-def _past(options: Options, name: str) -> datetime | None:
+def parsed(options: Options, name: str, parse: Callable[[str], T]) -> T | None:
+    """Return an option as a function of `reporting.inputs` reads it, or None if it was not given."""
     value = string(options, name)
     try:
-        return parse_time(value) if value else None
+        return parse(value) if value else None
     except ValueError as error:
-        raise UsageError(f"--{name}: {error}") from error
+        raise UsageError(f"--{name.replace('_', '-')}: {error}") from error
+
+
+def future(options: Options, name: str) -> datetime | timedelta | None:
+    """Return an option that is a duration from now or a time."""
+    return parsed(options, name, inputs.parse_future)
 
 
 def _states(given: str | Sequence[str] | None, allowed: Sequence[str]) -> tuple[str, ...]:
     if given is None:
         return ()
-    states = [state.strip() for state in (given if isinstance(given, str) else ",".join(given)).split(",")]
+    states = [state.strip().lower() for state in (given if isinstance(given, str) else ",".join(given)).split(",")]
     for state in states:
         if state not in allowed:
             raise UsageError(f"--state must be one of {', '.join(allowed)}, got {short_repr(state)}.")
     return tuple(dict.fromkeys(states))
 
 
-def _worker(given: str) -> UUID | None:
-    if not given:
-        return None
-    try:
-        return UUID(given)
-    except ValueError:
-        ids = [worker.id for worker in worker_stats.workers() if worker.name == given]
-    if len(ids) != 1:
-        raise UsageError(
-            f"Expected one worker named {short_repr(given)}, found {len(ids)}. Pass an id from `pgbus workers --json`."
-        )
+def _worker(given: str) -> UUID:
+    with suppress(ValueError):
+        return UUID(given.strip())
+    workers = worker_stats.workers()
+    name = inputs.resolve_name(given, (worker.name for worker in workers))
+    if len(ids := [worker.id for worker in workers if worker.name == name]) > 1:
+        raise ValueError(f"{len(ids)} workers are named {short_repr(name)}. Pass an id from `pgbus workers --json`.")
     return ids[0]
