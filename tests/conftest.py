@@ -118,6 +118,14 @@ def restart_stream_positions(alias):
 
 
 @pytest.fixture(scope="session", autouse=True)
+def _whole_menu():
+    """List every admin page. Otherwise the number of a page's queries would depend on the age of the menu's cache."""
+    from django_pgbus.admin.common import menu
+
+    menu.usage.expires = float("inf")
+
+
+@pytest.fixture(scope="session", autouse=True)
 def _cheap_flush():
     enter_atomics = TestCase._enter_atomics.__func__
     pre_setup = TransactionTestCase._pre_setup.__func__

@@ -114,7 +114,7 @@ def overview(app_list: Sequence[dict[str, Any]]) -> dict[str, Any]:
     pages = {
         listed["model"]: listed["admin_url"]
         for app in app_list
-        for listed in app["models"]
+        for listed in app.get("pgbus_pages", app["models"])
         if listed.get("admin_url") and listed["model"]._meta.app_label == "pgbus"
     }
     names = [name for name, part in PARTS.items() if any(model in pages for model in part.pages)]

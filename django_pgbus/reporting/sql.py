@@ -410,3 +410,17 @@ BY_WORKER = Statement(
     LIMIT %(limit)s::int
     """
 )
+
+# Name the optional features that have no rows, each by the model of its admin page.
+EMPTY_FEATURES = Statement(
+    sql="""
+    SELECT feature.model
+    FROM (
+        VALUES ('Batch', EXISTS (SELECT FROM pgbus_batches)),
+               ('Schedule', EXISTS (SELECT FROM pgbus_schedules)),
+               ('StreamLog', EXISTS (SELECT FROM pgbus_streams)),
+               ('Subscription', EXISTS (SELECT FROM pgbus_subscriptions) OR EXISTS (SELECT FROM pgbus_event_counts))
+    ) AS feature (model, has_rows)
+    WHERE NOT feature.has_rows
+    """
+)

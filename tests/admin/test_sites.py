@@ -187,7 +187,7 @@ def test_the_index_opens_without_the_numbers(admin_client: Client, monkeypatch: 
     monkeypatch.setattr("django_pgbus.queues.stats.queues", away)
     text = index(admin_client)
     assert "Currently unavailable: queues." in text
-    assert "Dead letters" in text
+    assert "Parked jobs" in text
 
 
 def test_the_class_of_a_registered_page_can_be_subclassed():

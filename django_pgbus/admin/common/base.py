@@ -22,6 +22,7 @@ from django.template.response import TemplateResponse
 from django.urls import NoReverseMatch, URLPattern, path, reverse
 from django.utils.translation import gettext as _
 
+from django_pgbus.admin.common import menu
 from django_pgbus.admin.common.limits import MAX_SCANNED_ROWS, BoundedPaginator, PageTimeoutError, bounded
 from django_pgbus.admin.common.lists import NEW_ADMIN_MARKUP, BoundedChangeList
 from django_pgbus.conf import database
@@ -85,6 +86,10 @@ class PgbusAdmin(ModelAdmin):
 
     class Media:
         css: ClassVar[dict[str, Sequence[str]]] = {"all": ["pgbus/admin.css"]}
+
+    def __init__(self, model: Any, admin_site: admin.AdminSite) -> None:
+        super().__init__(model, admin_site)
+        menu.install(admin_site)
 
     def has_add_permission(self, request: HttpRequest) -> bool:
         """Return False: rows cannot be added in the admin."""

@@ -1,0 +1,121 @@
+"""
+The pgbus entries on the admin's index, in its sidebar and on the app's page.
+
+Django sorts an app's entries by name, and the only hook is `AdminSite.get_app_list()`, which belongs to the project. So
+each site that has a pgbus page gets a wrapper around its own method. The project's override sees Django's complete list,
+and if it changes the order of the pgbus entries, the wrapper leaves them alone.
+"""
+
+from __future__ import annotations
+
+import threading
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from time import monotonic
+from typing import Any, Final
+
+from django.contrib.admin.sites import AdminSite
+from django.db import connections
+from django.http import HttpRequest
+from django.utils.translation import gettext
+
+from django_pgbus.admin.common.limits import bounded
+from django_pgbus.conf import database
+from django_pgbus.events.handlers import handlers
+from django_pgbus.reporting import sql
+from django_pgbus.schedules import registry as schedules
+from django_pgbus.streams.stream import streams
+from django_pgbus.tasks.lookup import autodiscover
+
+# The entries by model name. Pages that a project adds to the app come last.
+ORDER: Final = (
+    *("Message", "Semaphore", "BlockedExecution", "Delayed", "DeadLetter", "Archived", "Error", "QueueState", "Worker"),
+    *("Schedule", "Batch", "Subscription", "StreamLog", "InboxState", "RunCount"),
+)
+JOB_STATES: Final = frozenset({"Delayed", "DeadLetter", "Archived"})  # The job list has a filter for each.
+CACHE_SECONDS: Final = 10
+TIMEOUT_MS: Final = 300
+
+
+@dataclass(slots=True)
+class Usage:
+    """This process's cache of which features the project uses. While that is unknown, every page is listed."""
+
+    unused: frozenset[str] = frozenset()
+    expires: float = 0.0
+    reader: threading.Thread | None = None
+
+    def unused_pages(self) -> frozenset[str]:
+        """Return the model names of the features that have no rows and no declaration in code."""
+        if monotonic() >= self.expires and not (self.reader and self.reader.is_alive()):
+            self.expires = monotonic() + CACHE_SECONDS
+            autodiscover(send_signal=False)
+            schedules.autodiscover(send_signal=False)
+            if connections[database()].connection is not None:
+                self._read()
+            else:
+                # Connecting to a database that does not answer can take minutes, and this page may not need it at all.
+                self.reader = threading.Thread(target=self._read_and_close, name="pgbus-menu", daemon=True)
+                self.reader.start()
+                self.reader.join(TIMEOUT_MS / 1000)
+        return self.unused
+
+    def _read(self) -> None:
+        declared = {"Schedule": schedules.registry.declarations, "Subscription": handlers, "StreamLog": streams}
+        try:
+            with bounded(TIMEOUT_MS):
+                self.unused = frozenset(row.model for row in sql.EMPTY_FEATURES.rows() if not declared.get(row.model))
+        except Exception:  # Not only DatabaseError: a project's test case may forbid queries to this database.
+            self.unused = frozenset()
+
+    def _read_and_close(self) -> None:
+        self._read()
+        with suppress(Exception):
+            connections.close_all()
+
+
+usage: Final = Usage()
+
+
+def install(site: Any) -> None:
+    """Make the site arrange its pgbus entries. Calling this again does nothing."""
+    own = vars(site).get("get_app_list")
+    if getattr(own, "func", None) is not _get_app_list:
+        site.get_app_list = partial(_get_app_list, site, own)
+
+
+def _get_app_list(site: AdminSite, own: Any, request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
+    # Look the class's method up on each call, because some projects replace it in their URLconf.
+    app_list = (own or partial(type(site).get_app_list, site))(request, *args, **kwargs)
+    if not isinstance(app_list, list):
+        return app_list
+    return [_arranged(app, request) if app.get("app_label") == "pgbus" else app for app in app_list]
+
+
+def _arranged(app: dict[str, Any], request: HttpRequest) -> dict[str, Any]:
+    """Return the app with its menu in `models`. `pgbus_pages` has every page that the user may open."""
+    pages = list(app["models"])
+    if not pages or "pgbus_pages" in app or pages != sorted(pages, key=lambda page: page["name"]):
+        return app
+    rank = {name: index for index, name in enumerate(ORDER)}
+    listed = sorted(pages, key=lambda page: rank.get(page.get("object_name"), len(ORDER)))
+    if listed[0].get("object_name") == "Message":
+        listed = [page for page in listed if page.get("object_name") not in JOB_STATES]
+    names = usage.unused_pages()
+    unused = [
+        page for page in listed if page.get("object_name") in names and str(page["admin_url"]) not in request.path
+    ]
+    if unused == listed:  # The user would have no page left.
+        unused = []
+    overview = {
+        **listed[0],
+        "name": gettext("Overview"),
+        "object_name": "Overview",
+        # Django highlights each entry whose URL is part of the current path. Without the fragment, this one always is.
+        "admin_url": f"{app.get('app_url', '')}#top",
+        "add_url": None,
+        "view_only": True,
+    }
+    menu = [overview, *(page for page in listed if page not in unused)]
+    return {**app, "models": menu, "pgbus_pages": pages, "pgbus_unused": unused}
