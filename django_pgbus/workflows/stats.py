@@ -14,6 +14,7 @@ from django_pgbus.workflows.mailbox import RESERVED_PREFIX
 
 WAITING_KINDS: Final = ("sleep", "receive", "gather")
 MAX_POSITION: Final = 2**31 - 1
+MAX_PAYLOAD_BYTES_READ: Final = 8 * 1024 * 1024
 MIN_STEPS_READ: Final = 100_000  # A job may have more steps than MAX_WORKFLOW_STEPS, if that setting was lowered.
 
 
@@ -51,6 +52,31 @@ class WorkflowCounts:
     waiting: dict[str, Count]
     unread: Count
     expiring: Count
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AtStake:
+    """
+    What cancelling some jobs would cut short. If `partial` is true, the counts are lower bounds.
+
+    workflows, compensated: the jobs that have stored a step, without and with a job registered by on_cancel().
+    members: the jobs that a batch or a gather still waits for.
+    links: the jobs that other links of a chain follow.
+    keys: the different keys for which the parked jobs wait.
+    """
+
+    workflows: int
+    compensated: int
+    members: int
+    links: int
+    keys: int
+    partial: bool
+
+
+def at_stake(ids: Sequence[int]) -> AtStake:
+    """Return what is at stake among the first `MAX_COUNT` of these jobs, using one query."""
+    row = stats_sql.AT_STAKE.row(ids=list(ids[:MAX_COUNT]), max_bytes=MAX_PAYLOAD_BYTES_READ)
+    return AtStake(**row._asdict() | {"partial": row.partial or len(ids) > MAX_COUNT})
 
 
 def page(job: int, *, start: int | None, limit: int, max_bytes: int) -> list[ListedStep]:

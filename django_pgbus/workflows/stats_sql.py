@@ -103,3 +103,34 @@ COUNTS = Statement(
     ) AS messages
     """
 )
+
+# Counts what cancelling these jobs would cut short. A batch has already counted its dead letters. Only a payload tells
+# whether links follow a job (see `links.py`), so payloads are read until their stored sizes add up to `max_bytes`.
+AT_STAKE = Statement(
+    sql="""
+    WITH job AS MATERIALIZED (
+        SELECT *, sum(pg_column_size(payload)) OVER (ORDER BY id) > %(max_bytes)s::bigint AS unread
+        FROM (
+            SELECT id, batch_id, payload, NULL AS key FROM pgbus_messages WHERE id = ANY (%(ids)s::bigint[])
+            UNION ALL
+            SELECT id, batch_id, payload, NULL FROM pgbus_delayed WHERE id = ANY (%(ids)s::bigint[])
+            UNION ALL
+            SELECT id, batch_id, payload, key FROM pgbus_blocked_executions WHERE id = ANY (%(ids)s::bigint[])
+            UNION ALL
+            SELECT id, NULL, payload, NULL FROM pgbus_dead_letters WHERE id = ANY (%(ids)s::bigint[])
+        ) AS stored
+    )
+    SELECT count(*) FILTER (WHERE step.found AND undo.found IS NULL) AS workflows,
+           count(undo.found) AS compensated,
+           count(job.batch_id) AS members,
+           count(*) FILTER (
+               WHERE CASE WHEN job.unread THEN false ELSE job.payload::text
+                   ~ '^[{](?:"options":[^}]*[}],)?"chain":[{]"ids":[[][0-9,]+[]],"next":[[][{]' END
+           ) AS links,
+           count(DISTINCT job.key) AS keys,
+           coalesce(bool_or(job.unread), false) AS partial
+    FROM job
+    LEFT JOIN LATERAL (SELECT true AS found FROM pgbus_steps WHERE job_id = job.id LIMIT 1) AS step ON true
+    LEFT JOIN LATERAL (SELECT true AS found FROM pgbus_compensations WHERE job_id = job.id LIMIT 1) AS undo ON true
+    """
+)

@@ -6,13 +6,17 @@ from datetime import timedelta
 
 import pytest
 
+from django_pgbus import workflows
+from django_pgbus.actions.jobs import losses
 from django_pgbus.jobs import operations
 from django_pgbus.management.cli import changes
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.tasks import lifecycle
+from django_pgbus.workflows import stats as workflow_stats
 from tests import jobs, queueing
 from tests.cli.terminal import Keyboard, Screen, dead, document, listed, pgbus
 from tests.limits import constrained
+from tests.workflows.families import echo, script, start  # noqa: F401
 
 pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
 
@@ -60,7 +64,7 @@ def test_retry_reports_a_job_whose_key_is_held():
 
 
 @pytest.mark.parametrize(("verb", "state"), [("retry", "ready"), ("cancel", "discarded")])
-def test_an_error_group_can_be_changed(verb, state):
+def test_on_call_change_all_jobs_of_one_error(verb, state):
     ids, other = [dead(jobs.fails), dead(jobs.fails)], dead(jobs.fails_once)
     group = document("errors")["groups"][0]
     assert document(verb, "--group", group["id"], "--yes")["matched"] == group["count"] == 2
@@ -73,6 +77,57 @@ def test_cancel_asks_running_jobs_to_stop_and_keeps_dead_letters():
     result = document("cancel", "--all", "--yes")
     assert (result["discarded"], result["stop_requested"]) == (1, 1)
     assert [queueing.state(id) for id in (letter, running, ready)] == ["dead", "running", "discarded"]
+
+
+def test_run_makes_delayed_jobs_due_and_leaves_dead_letters():
+    letter, id = dead(jobs.fails), int(jobs.noop.using(run_after=timedelta(hours=1)).enqueue().id)
+    assert document("run", "--group", document("errors")["groups"][0]["id"], "--yes")["matched"] == 0
+    assert document("run", letter, code=1)["unchanged"] == 1
+    assert document("run", "--all", "--yes")["made_due"] == 1
+    assert (queueing.state(id), queueing.state(letter)) == ("ready", "dead")
+
+
+@pytest.mark.parametrize("verb", ["run", "retry"])
+@pytest.mark.usefixtures("script")
+def test_a_sleeping_workflow_is_not_reported_as_due(verb):
+    result = document(verb, start(lambda: workflows.sleep("nap", 900)).id)
+    assert (result["made_due"], result["rechecked"]) == (0, 1)
+
+
+def test_requeue_leaves_a_run_that_began_during_the_question(monkeypatch):
+    first, second = queueing.put(2)
+    queueing.claim()
+
+    def reclaim():
+        operations.requeue_running([second])
+        queueing.claim()
+
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n", reclaim))
+    assert document("requeue", "--all", code=1)["requeued"] == 1
+    assert (queueing.state(first), queueing.state(second)) == ("ready", "running")
+
+
+def test_on_call_stop_a_running_job():
+    (id,) = queueing.put()
+    queueing.claim()
+    for flags, interrupted in (([], set()), (["--force"], {id})):
+        assert document("cancel", id, *flags)["stop_requested"] == 1
+        assert queue_stats.interrupted_ids([id]) == interrupted
+        assert document("cancel", id, *flags, code=1)["stop_requested"] == 0, "a repeated request changes nothing"
+
+
+@pytest.mark.usefixtures("script")
+def test_cancel_says_what_is_lost():
+    start(lambda: workflows.sleep("nap", 900))
+    start(lambda: (workflows.on_cancel("undo", echo), workflows.sleep("nap", 900)))
+    start([echo, echo, echo])
+    workflows.chain(echo.using(max_attempts=2), echo).enqueue()
+    workflows.chain(echo, echo).enqueue()
+    echo.enqueue({"chain": {"ids": [1], "next": [{}]}})
+    found = workflow_stats.at_stake(listed())
+    assert (found.workflows, found.compensated, found.members, found.links, found.partial) == (2, 1, 3, 2, False)
+    assert pgbus("cancel", "--all", "--dry-run").err.splitlines() == losses(listed())
+    assert len(losses(listed())) == 4
 
 
 def test_purge_reports_what_remains():

@@ -1,5 +1,5 @@
 """
-`pgbus retry` and `cancel`: change the jobs that are given by id or selected by filters.
+`pgbus retry`, `run`, `cancel` and `requeue`: change the jobs that are given by id or selected by filters.
 
 The ids are collected before the question is asked. The count is therefore exact, and jobs that arrive while the operator
 reads the question are not affected.
@@ -8,163 +8,82 @@ reads the question are not affected.
 from __future__ import annotations
 
 from argparse import ArgumentParser
-from collections import Counter
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
+from itertools import islice
 from typing import Final
 
 from django.core.management.base import CommandError
 
-from django_pgbus.jobs import create, operations, stats
-from django_pgbus.jobs.outcomes import KeyConflict
+from django_pgbus.actions import jobs as actions
+from django_pgbus.actions.jobs import JobAction, Tally, Terms
+from django_pgbus.jobs import operations
 from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal, reporting_progress
-from django_pgbus.queues.stats import Count
+from django_pgbus.queues.stats import Count, pauses
 from django_pgbus.reporting import errors
+from django_pgbus.reporting.formatting import counted
 from django_pgbus.reporting.search import JobFilter, matching_ids
 from django_pgbus.tasks.lookup import autodiscover
 
 JOBS_PER_TRANSACTION: Final = 500
 MAX_LISTED_UNCHANGED: Final = 20
-UNFINISHED: Final = ("ready", "running", "delayed", "parked")
+# With --force, waiting jobs are cancelled too, and the running children of a workflow are interrupted.
+FORCED: Final = replace(actions.FORCE_CANCEL, permissions=actions.CANCEL.permissions)
 
 
-@dataclass(slots=True)
-class ChangeTally:
-    """How many jobs had each outcome, and why the first few of the others were left unchanged."""
+def _subcommand(name: str, help: str, action: JobAction, default_states: tuple[str, ...]) -> Subcommand:
+    def declare(parser: ArgumentParser) -> None:
+        parser.add_argument("ids", nargs="*", metavar="ID", help="The ids of the jobs. Give either ids or filters.")
+        shared.add_filters(parser, states=tuple(action.permissions), default=", ".join(default_states))
+        parser.add_argument("--all", action="store_true", help="Select every job in the default states.")
+        shared.add_confirmation(parser)
+        if action is actions.CANCEL:
+            parser.add_argument("--force", action="store_true", help="Also interrupt sync tasks that are running.")
 
-    outcomes: Counter[str] = field(default_factory=Counter)
-    problems: list[Document] = field(default_factory=list)
-
-    def leave(self, id: int, reason: str) -> None:
-        """Record that a job was left unchanged."""
-        self.outcomes["unchanged"] += 1
-        if len(self.problems) < MAX_LISTED_UNCHANGED:
-            self.problems.append({"id": id, "reason": reason})
+    return Subcommand(name=name, help=help, declare=declare, run=partial(_run, name, action, default_states))
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class BulkChange:
-    """
-    What distinguishes `retry` from `cancel`.
-
-    states, default_states: the states that it can change, and those that a filter without --state selects.
-    outcomes: {JSON field: sentence}, where `{}` stands for the number of jobs.
-    apply: changes one batch, given the ids of its dead letters and of its other jobs.
-    """
-
-    verb: str
-    states: tuple[str, ...]
-    default_states: tuple[str, ...]
-    outcomes: dict[str, str]
-    apply: Callable[[list[int], list[int], ChangeTally, Options], None]
-
-
-def _retry(dead: list[int], waiting: list[int], tally: ChangeTally, options: Options) -> None:
-    if dead:
-        redriven = create.redrive(dead, bulk=not options["ids"])
-        tally.outcomes["requeued"] += len(redriven.ids)
-        for id in sorted(set(dead) - set(redriven.ids)):
-            if (parent := redriven.skipped.get(id)) is not None:
-                tally.leave(id, f"its workflow {parent} has ended or moved on; to run it anyway, use `retry {id}`")
-            elif (refusal := redriven.refused.get(id)) is None:
-                tally.leave(id, "it is no longer a dead letter")
-            elif isinstance(refusal, KeyConflict):
-                holder = "another job" if refusal.holder is None else f"job or batch {refusal.holder}"
-                tally.leave(id, f"{holder} holds its uniqueness key")
-            else:
-                tally.leave(id, "its concurrency limit is reached")
-    if waiting:
-        moved = operations.run_now(waiting)
-        tally.outcomes["made_due"] += len(moved.in_line | moved.parked)
-        for id in sorted(moved.left):
-            tally.leave(id, "it is already due")
-
-
-def _cancel(dead: list[int], unfinished: list[int], tally: ChangeTally, options: Options) -> None:
-    if dead:
-        discarded = operations.discard_dead(dead)
-        tally.outcomes["discarded"] += len(discarded)
-        for id in sorted(set(dead) - set(discarded)):
-            tally.leave(id, "it is no longer a dead letter")
-    if unfinished:
-        outcome = operations.cancel(unfinished, force=options["force"])
-        tally.outcomes["discarded"] += len(outcome.settled)
-        tally.outcomes["stop_requested"] += len(outcome.marked)
-        for id in sorted(outcome.gone):
-            tally.leave(id, "it has already ended")
-
-
-RETRYING: Final = BulkChange(
-    verb="retry",
-    states=("dead", "delayed", "parked"),
-    default_states=("dead",),
-    outcomes={"requeued": "Requeued {}.", "made_due": "Made {} due now."},
-    apply=_retry,
-)
-CANCELLING: Final = BulkChange(
-    verb="cancel",
-    states=(*UNFINISHED, "dead"),
-    default_states=UNFINISHED,
-    outcomes={"discarded": "Discarded {}.", "stop_requested": "Asked the workers to stop {}."},
-    apply=_cancel,
-)
-
-
-def _declare(change: BulkChange, parser: ArgumentParser) -> None:
-    parser.add_argument("ids", nargs="*", metavar="ID", help="The ids of the jobs. Give either ids or filters.")
-    shared.add_filters(parser, states=change.states, default=", ".join(change.default_states))
-    parser.add_argument("--all", action="store_true", help="Select every job in the default states.")
-    shared.add_confirmation(parser)
-
-
-def _declare_cancel(parser: ArgumentParser) -> None:
-    _declare(CANCELLING, parser)
-    parser.add_argument("--force", action="store_true", help="Also interrupt sync tasks that are running.")
-
-
-def _run(change: BulkChange, terminal: Terminal, options: Options) -> None:
+def _run(verb: str, action: JobAction, default_states: tuple[str, ...], terminal: Terminal, options: Options) -> None:
     by_id = bool(options["ids"])
     if by_id == bool(shared.has_filter(options) or options["all"]):
         raise UsageError(f"Expected either job ids, or filters or --all, got {'both' if by_id else 'neither'}.")
-    tally = ChangeTally()
+    action = FORCED if options.get("force") else action
+    tally, terms = Tally(), Terms(states=tuple(action.permissions), bulk=not by_id)
     if by_id:
-        given = sorted({shared.job_id(id) for id in options["ids"]})
-        states = change.states
-        ids = [id for batch in _batches(given) for id in _in_states(batch, states, tally, follow=change is CANCELLING)]
+        given = _current(action, [shared.job_id(id) for id in options["ids"]])
+        ids = sorted(job.id for job in action.select(given, terms, tally))
     else:
-        filter = _filter(change, options)
-        states, ids = tuple(filter.states), _matching(terminal, filter)
-    selection = console.counted(len(ids), "job") + ("" if by_id else f" ({', '.join(states)})")
+        filter = shared.job_filter(options, allowed=tuple(terms.states), default=default_states)
+        if options["state"] is None and (state := errors.job_state_of(filter.error_group)) in terms.states:
+            filter = replace(filter, states=(str(state),))
+        terms, ids = replace(terms, states=filter.states), _matching(terminal, filter)
+    terms = replace(terms, seen=pauses().now)
+    selection = console.counted(len(ids), "job") + ("" if by_id else f" ({', '.join(terms.states)})")
+    asks = not options["yes"] and (len(ids) > 1 or not by_id)
+    for note in action.notes(ids) if ids and (asks or options["dry_run"]) else ():
+        terminal.note(note)
     if ids and not options["dry_run"]:
-        if not options["yes"] and (len(ids) > 1 or not by_id):
-            terminal.confirm(f"{change.verb.capitalize()} {selection}?")
+        if asks:
+            terminal.confirm(f"{verb.capitalize()} {selection}?")
         with reporting_progress(terminal, Count(len(ids))) as advance:
-            for batch in _batches(ids):
-                # Read the states again: a job may have started or ended while the question was open.
-                current = _in_states(batch, states, tally, follow=change is CANCELLING)
-                dead = [id for id, state in current.items() if state == "dead"]
-                change.apply(dead, [id for id, state in current.items() if state != "dead"], tally, options)
+            for start in range(0, len(ids), JOBS_PER_TRANSACTION):
+                batch = ids[start : start + JOBS_PER_TRANSACTION]
+                action.carry_out(_current(action, batch), terms, tally)
                 advance(len(batch))
     document = {
         "dry_run": bool(options["dry_run"]),
         "matched": len(ids),
-        **{name: tally.outcomes[name] for name in (*change.outcomes, "unchanged")},
-        "problems": tally.problems,
+        **{name: tally.count(name) for name in action.fields},
+        "unchanged": len(tally.unchanged),
+        "problems": [{"id": id, "reason": why} for id, why in islice(tally.unchanged.items(), MAX_LISTED_UNCHANGED)],
     }
-    terminal.result(document, partial(_render, change, selection))
-    if unchanged := tally.outcomes["unchanged"]:
-        raise CommandError(f"Could not {change.verb} {console.counted(unchanged, 'job')}.")
-
-
-def _filter(change: BulkChange, options: Options) -> JobFilter:
-    filter = shared.job_filter(options, allowed=change.states, default=change.default_states)
-    if filter.error_group and options["state"] is None:
-        return replace(filter, states=(errors.JOB_STATES[errors.state_of(filter.error_group)],))
-    return filter
+    terminal.result(document, partial(_render, f"{verb} {selection}", tally))
+    if tally.unchanged:
+        raise CommandError(f"Could not {verb} {console.counted(len(tally.unchanged), 'job')}.")
 
 
 def _matching(terminal: Terminal, filter: JobFilter) -> list[int]:
@@ -178,47 +97,26 @@ def _matching(terminal: Terminal, filter: JobFilter) -> list[int]:
     return sorted(ids)  # Oldest first, so that retried jobs keep their order.
 
 
-def _batches(ids: Sequence[int]) -> list[Sequence[int]]:
-    return [ids[start : start + JOBS_PER_TRANSACTION] for start in range(0, len(ids), JOBS_PER_TRANSACTION)]
+def _current(action: JobAction, ids: Sequence[int]) -> set[int]:
+    """Return the ids to act on. To cancel a job that has restarted means to cancel the latest job of its series."""
+    later = operations.successors(ids) if action in (actions.CANCEL, FORCED) else {}
+    return {later.get(id, id) for id in ids}
 
 
-def _in_states(ids: Sequence[int], states: Sequence[str], tally: ChangeTally, *, follow: bool) -> dict[int, str]:
-    """
-    Return {id: state} of the jobs that are in one of `states`, and record the others as unchanged.
-
-    With `follow`, a job that has restarted is replaced by the latest job of its series.
-    """
-    found = {job.id: job.state for job in stats.jobs(ids)}
-    for _ in range(operations.MAX_CANCEL_TRIES if follow else 0):
-        if not (later := operations.successors([id for id, state in found.items() if state == "succeeded"])):
-            break
-        ids = sorted({later.get(id, id) for id in ids})
-        found = {job.id: job.state for job in stats.jobs(ids)}
-    for id in ids:
-        if found.get(id) not in states:
-            tally.leave(id, f"its state is {found[id]}" if id in found else "it does not exist")
-    return {id: found[id] for id in ids if found.get(id) in states}
-
-
-def _render(change: BulkChange, selection: str, terminal: Terminal, result: Document) -> None:
+def _render(what: str, tally: Tally, terminal: Terminal, result: Document) -> None:
     if result["dry_run"]:
-        terminal.line(f"Would {change.verb} {selection}. Nothing was changed.")
-    for name, sentence in change.outcomes.items():
-        if result[name]:
-            terminal.line(sentence.format(console.counted(result[name], "job")))
+        terminal.line(f"Would {what}. Nothing was changed.")
+    for effect, number in tally.effects.items():
+        terminal.line(counted(effect.message)(number))
     for problem in result["problems"]:
         terminal.line(f"Job {problem['id']} was left unchanged: {problem['reason']}.")
 
 
-RETRY: Final = Subcommand(
-    name="retry",
-    help="Requeue dead letters, or make delayed jobs due now.",
-    declare=partial(_declare, RETRYING),
-    run=partial(_run, RETRYING),
+RETRY: Final = _subcommand("retry", "Retry dead letters, or make delayed jobs due.", actions.RETRY_OR_RUN, ("dead",))
+RUN: Final = _subcommand("run", "Run delayed jobs now.", actions.RUN_NOW, ("delayed",))
+CANCEL: Final = _subcommand(
+    "cancel", "Cancel waiting jobs or dead letters, and ask running jobs to stop.", actions.CANCEL, actions.UNFINISHED
 )
-CANCEL: Final = Subcommand(
-    name="cancel",
-    help="Discard waiting jobs or dead letters, and ask running jobs to stop.",
-    declare=_declare_cancel,
-    run=partial(_run, CANCELLING),
+REQUEUE: Final = _subcommand(
+    "requeue", "Take running jobs from their workers and queue them again.", actions.REQUEUE, ("running",)
 )
