@@ -22,8 +22,9 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.objects import AdminLog, ObjectAction, ObjectActionAdmin, UserMessage
 from django_pgbus.admin.common.params import clean_parameter
-from django_pgbus.admin.jobs.event_copies import copy_rows, parse_event_id, visible
+from django_pgbus.admin.jobs.event_copies import copy_rows, visible
 from django_pgbus.admin.jobs.labels import last_error, why_skipped
+from django_pgbus.admin.jobs.search_form import parse_event_id
 from django_pgbus.conf import database
 from django_pgbus.events import stats, subscriptions
 from django_pgbus.events.handlers import handler_at

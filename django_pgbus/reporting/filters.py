@@ -33,6 +33,11 @@ class JobFilter:
         matches only its own jobs.
     name: part of the task path or topic. Ignores case and, unlike `text`, reads no payloads.
     error_group: the id of an error group.
+    reason: why the job is delayed or dead, as stored, or "cancelled" or "expired" for a discarded job. Several
+        reasons are separated by commas.
+    waits_for, key: what a parked job waits for, and the stored key. A secret key must not come from a user's guess.
+    batch, event: the id of the job's batch, or of the event that it delivers.
+    kind: "events" for jobs that deliver an event, or "workflows" for jobs that have stored a step.
     """
 
     states: Sequence[str] = ()
@@ -45,10 +50,18 @@ class JobFilter:
     text: str = field(default="", repr=False)  # An operator may paste a secret, and error trackers send reprs.
     name: str = ""
     error_group: str = ""
+    reason: str = ""
+    waits_for: str = ""
+    key: str = field(default="", repr=False)
+    batch: int | None = None
+    event: UUID | None = None
+    kind: str = ""
 
     def __post_init__(self) -> None:
-        for name in ("task", "queue", "exception", "text", "name", "error_group"):
+        for name in ("task", "queue", "exception", "text", "name", "error_group", "reason", "waits_for", "key"):
             _check_string(name, getattr(self, name))
+        if self.kind not in ("", "events", "workflows"):
+            raise ValueError(f"kind must be 'events' or 'workflows', got {short_repr(self.kind)}.")
         since, until = _in_utc("since", self.since), _in_utc("until", self.until)
         if since and until and since > until:
             raise ValueError(f"since must not be later than until, got {since.isoformat()} and {until.isoformat()}.")

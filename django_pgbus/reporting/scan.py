@@ -2,7 +2,7 @@
 Read the job tables from the highest id down, in steps that are bounded by rows, bytes and time.
 
 No index covers the filters, because every job would pay for it. Where an existing index can name all possible matches in
-a table (the running jobs, or a period of the archive, dead letters or parked jobs), the scan reads only those rows.
+a table (the running jobs, a period, a batch, an event or a key, for example), the scan reads only those rows.
 """
 
 from __future__ import annotations
@@ -16,7 +16,9 @@ from typing import Any, Final
 from django.db import OperationalError, transaction
 
 from django_pgbus.conf import database
-from django_pgbus.jobs.stats import DEAD, DELAYED, DONE, MAX_JOB_ID, MESSAGES, PARKED, STATES
+from django_pgbus.jobs import constraints
+from django_pgbus.jobs.outcomes import EXPIRED
+from django_pgbus.jobs.stats import DEAD, DELAYED, DONE, MAX_JOB_ID, MESSAGES, PARKED, PLACES, STATES
 from django_pgbus.postgres.timeouts import CANCELED, time_limited
 from django_pgbus.postgres.values import first_missing
 from django_pgbus.queues import stats as queue_stats
@@ -27,10 +29,11 @@ from django_pgbus.reporting.search_text import Matcher
 FIRST_STEP_ROWS: Final = 2_000
 MAX_STEP_ROWS: Final = 100_000
 MIN_STEP_ROWS: Final = 20
-STEP_SECONDS: Final = 0.15  # Steps grow or shrink to take about this long, so that a scan ends close to its deadline.
+STEP_SECONDS: Final = 0.1  # Steps grow or shrink to take about this long, so that a scan ends close to its deadline.
 MAX_FETCHED_ROWS: Final = 1_000  # per step of a text search
 MAX_FETCHED_BYTES: Final = 4 * 1024 * 1024
 MAX_INDEXED_ROWS: Final = 200_000  # A table with this many jobs in the period is scanned by id instead.
+MAX_LINKED_ROWS: Final = 50_000  # the same for a batch, an event, a key, a queue or a kind of job
 STEP_TIMEOUT_MS: Final = 1_000
 SMALLEST_STEP_TIMEOUT_MS: Final = 3_000
 COMMIT_MARGIN: Final = timedelta(seconds=1)  # how long before its commit a job may have been given its timestamp
@@ -57,9 +60,12 @@ class Scan:
             self.states = [state for state in self.states if state not in ("ready", DELAYED, PARKED)]
         if filter.error_group:
             self.states = [state for state in self.states if state == errors.job_state_of(filter.error_group)]
+        if filter.key or filter.waits_for:
+            self.states = [state for state in self.states if state == PARKED]
         self.places = sorted({STATES[state] for state in self.states})
         # No row can contain a character that the database's encoding lacks, and sending one would be an error.
         exact = filter.task + filter.queue + filter.exception + filter.name + filter.error_group
+        exact += filter.reason + filter.waits_for + filter.key
         self.complete = self._impossible = not self.places or first_missing(exact) is not None
         self._reach = FIRST_STEP_ROWS
         self._among: dict[str, list[int]] | None = None  # by table, the only ids that can match, in ascending order
@@ -162,6 +168,13 @@ class Scan:
             until=filter.until,
             exception=filter.exception,
             name=filter.name,
+            reason=filter.reason,
+            expired=EXPIRED,
+            waits_for=filter.waits_for,
+            key=filter.key,
+            batch=filter.batch,
+            event=filter.event,
+            kind=filter.kind,
             pattern=matcher.pattern if matcher else "",
             id=matcher.id if matcher else None,
             plain=[key for key, code in codes if code.plain],
@@ -174,7 +187,10 @@ class Scan:
     def _indexed_ids(self) -> dict[str, list[int]]:
         """Return, for each table in which an index finds them, the ids of all jobs that can match."""
         if self._among is None:
-            among = {}
+            linked = self._linked_ids()
+            among = (
+                {} if linked is None or len(linked) >= MAX_LINKED_ROWS else dict.fromkeys(self.places, sorted(linked))
+            )
             if "running" in self.states and "ready" not in self.states:
                 # Running jobs are usually the oldest in their queue, so a scan by id would reach them last.
                 running = queue_stats.running_ids()
@@ -195,6 +211,24 @@ class Scan:
                     self._among[place] = sorted({*self._among[place], *arrived[place]})
         return self._among
 
+    def _linked_ids(self) -> list[int] | None:
+        """Return the ids that the index of the most selective filter finds, or None if no filter has an index."""
+        filter, limit = self.filter, MAX_LINKED_ROWS
+        found = None
+        if filter.event or filter.batch:
+            statement = sql.OF_EVENT if filter.event else sql.OF_BATCH
+            found = statement.row(places=self.places, value=filter.event or filter.batch, limit=limit)
+        elif filter.key or filter.waits_for:
+            kinds = [filter.waits_for] if filter.waits_for else list(constraints.waits())
+            found = sql.OF_WAIT.row(kinds=kinds, key=filter.key, limit=limit)
+        elif filter.kind == "events":
+            found = sql.OF_EVENTS.row(places=self.places, limit=limit)
+        elif filter.kind:
+            found = sql.OF_WORKFLOWS.row(limit=limit)
+        elif filter.queue and {PARKED, DONE}.isdisjoint(self.places):
+            found = sql.OF_QUEUE.row(places=self.places, value=filter.queue, limit=limit)
+        return None if found is None else found.ids
+
     def _in_period(self, since: datetime | None, places: Sequence[str]) -> dict[str, list[int]]:
         places = [place for place in places if place in INDEXED_BY_TIME]
         if not places:
@@ -205,7 +239,7 @@ class Scan:
 
     def _restrictions(self, among: dict[str, list[int]], reach: int) -> dict[str, str | None]:
         """Return the next `reach` possible ids of each restricted table, as the array parameters of the statements."""
-        arrays: dict[str, str | None] = {f"{place}_ids": None for place in (MESSAGES, *INDEXED_BY_TIME)}
+        arrays: dict[str, str | None] = {f"{place}_ids": None for place in PLACES}
         for place, ids in among.items():
             end = bisect_left(ids, self.before)
             arrays[f"{place}_ids"] = f"{{{','.join(map(str, ids[max(0, end - reach) : end]))}}}"

@@ -8,8 +8,8 @@ from django_pgbus.postgres import Statement
 # All job ids come from one sequence, so the primary keys order jobs across all tables. `WINDOW` chooses a range of ids,
 # and `CANDIDATES` reads that range from all tables in one snapshot, so a job that moves between tables is found once.
 #
-# `places` names the tables to read. `line_ids`, `parked_ids`, `done_ids` and `dead_ids` restrict a table to the ids that
-# another index has found; NULL means no restriction.
+# `places` names the tables to read. `line_ids`, `delayed_ids` and so on restrict a table to the ids that another index
+# has found; NULL means no restriction.
 
 NOW = Statement(sql="SELECT extract(epoch FROM statement_timestamp())::float8 AS epoch")
 
@@ -65,6 +65,46 @@ IN_PERIOD = Statement(
     """
 )
 
+_TABLES = {
+    "line": "pgbus_messages",
+    "delayed": "pgbus_delayed",
+    "parked": "pgbus_blocked_executions",
+    "done": "pgbus_archive",
+    "dead": "pgbus_dead_letters",
+}
+
+
+def _indexed(condition: str, order: str) -> Statement:
+    """Return a statement for the ids of up to `limit` jobs per table that meet the condition. `order` picks the index."""
+    parts = (
+        f"""ARRAY(SELECT id FROM {table} WHERE '{place}' = ANY (%(places)s::text[]) AND {condition}
+                  ORDER BY {order} LIMIT %(limit)s::int)"""
+        for place, table in _TABLES.items()
+    )
+    return Statement(sql=f"SELECT {' || '.join(parts)} AS ids")
+
+
+# Each of these returns all jobs that can match one filter, unless there are `limit` or more. They compare with a range
+# instead of using equality, so that only the intended index can provide the sort order (see `batches/sql.py`).
+OF_BATCH = _indexed("batch_id BETWEEN %(value)s::bigint AND %(value)s::bigint", "batch_id, id")
+OF_EVENT = _indexed("event_id BETWEEN %(value)s::uuid AND %(value)s::uuid", "event_id, id")
+OF_EVENTS = _indexed("event_id IS NOT NULL", "event_id")
+OF_QUEUE = _indexed("queue BETWEEN %(value)s::text AND %(value)s::text", "queue")  # not for parked or finished jobs
+OF_WORKFLOWS = Statement(
+    sql="SELECT ARRAY(SELECT DISTINCT job_id FROM pgbus_steps ORDER BY job_id LIMIT %(limit)s::int) AS ids"
+)
+OF_WAIT = Statement(
+    sql="""
+    SELECT ARRAY(
+        SELECT id
+        FROM pgbus_blocked_executions
+        WHERE waits_for = ANY (%(kinds)s::text[]) AND (%(key)s::text = '' OR key = %(key)s::text)
+        ORDER BY waits_for, key
+        LIMIT %(limit)s::int
+    ) AS ids
+    """
+)
+
 # Counts the newest `reach` jobs with `low` <= id < `before`, and returns the id and the enqueue time of the oldest.
 WINDOW = Statement(
     sql="""
@@ -94,6 +134,7 @@ WINDOW = Statement(
                 FROM pgbus_delayed
                 WHERE 'delayed' = ANY (%(places)s::text[])
                   AND id >= %(low)s::bigint AND id < %(before)s::bigint
+                  AND (%(delayed_ids)s::bigint[] IS NULL OR id = ANY (%(delayed_ids)s::bigint[]))
                 ORDER BY id DESC
                 LIMIT %(reach)s::int
             )
@@ -158,25 +199,27 @@ CANDIDATES = Statement(
                        CASE WHEN leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
                        CASE WHEN leased_until IS NOT NULL THEN worker END AS worker,
                        CASE WHEN leased_until IS NULL THEN ready_at ELSE claimed_at END AS since,
-                       %(line_ids)s::bigint[] AS among
+                       %(line_ids)s::bigint[] AS among, batch_id, '' AS reason, '' AS waits_for
                 FROM pgbus_messages
                 UNION ALL
                 SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'delayed', '', 'delayed', NULL::uuid,
                        coalesce((jsonb_path_query_first(errors, '$[last].failed_at.datetime()', '{}', true)
                                  #>> '{}')::timestamptz, enqueued_at),
-                       NULL::bigint[]
+                       %(delayed_ids)s::bigint[], batch_id, reason::text, ''
                 FROM pgbus_delayed
                 UNION ALL
                 SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'parked', key, 'parked', NULL::uuid,
-                       parked_at, %(parked_ids)s::bigint[]
+                       parked_at, %(parked_ids)s::bigint[], batch_id, '', waits_for::text
                 FROM pgbus_blocked_executions
                 UNION ALL
                 SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'done', '', outcome::text, worker,
-                       finished_at, %(done_ids)s::bigint[]
+                       finished_at, %(done_ids)s::bigint[], batch_id,
+                       CASE WHEN outcome <> 'discarded' THEN '' WHEN note = '' THEN 'cancelled'
+                            WHEN note = %(expired)s::text THEN 'expired' ELSE '' END, ''
                 FROM pgbus_archive
                 UNION ALL
                 SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'dead', '', 'dead', worker,
-                       died_at, %(dead_ids)s::bigint[]
+                       died_at, %(dead_ids)s::bigint[], batch_id, reason::text, ''
                 FROM pgbus_dead_letters
             ) AS job
             WHERE job.place = ANY (%(places)s::text[])
@@ -186,6 +229,14 @@ CANDIDATES = Statement(
               AND (%(task)s::text = '' OR job.task = %(task)s::text)
               AND (%(queue)s::text = '' OR job.queue = %(queue)s::text)
               AND (%(worker)s::uuid IS NULL OR job.worker = %(worker)s::uuid)
+              AND (%(reason)s::text = '' OR job.reason = ANY (array_remove(string_to_array(%(reason)s::text, ','), '')))
+              AND (%(waits_for)s::text = '' OR job.waits_for = %(waits_for)s::text)
+              AND (%(key)s::text = '' OR job.key = %(key)s::text)
+              AND (%(batch)s::bigint IS NULL OR job.batch_id = %(batch)s::bigint)
+              AND (%(event)s::uuid IS NULL OR job.event_id = %(event)s::uuid)
+              AND (%(kind)s::text <> 'events' OR job.event_id IS NOT NULL)
+              AND (%(kind)s::text <> 'workflows'
+                   OR (SELECT true FROM pgbus_steps WHERE job_id = job.id ORDER BY job_id LIMIT 1))
               AND (%(since)s::timestamptz IS NULL OR job.since >= %(since)s::timestamptz)
               AND (%(until)s::timestamptz IS NULL OR job.since < %(until)s::timestamptz)
               AND (%(exception)s::text = '' OR %(exception)s::text IN (

@@ -23,7 +23,7 @@ from django.urls import NoReverseMatch, URLPattern, path, reverse
 from django.utils.translation import gettext as _
 
 from django_pgbus.admin.common import menu
-from django_pgbus.admin.common.limits import MAX_SCANNED_ROWS, BoundedPaginator, PageTimeoutError, bounded
+from django_pgbus.admin.common.limits import BoundedPaginator, PageTimeoutError, bounded
 from django_pgbus.admin.common.lists import NEW_ADMIN_MARKUP, BoundedChangeList
 from django_pgbus.conf import database
 from django_pgbus.postgres.keys import key_problem
@@ -72,7 +72,6 @@ class PgbusAdmin(ModelAdmin):
     """A read-only ModelAdmin for a pgbus table, with size and time limits on its queries."""
 
     heavy: ClassVar[tuple[str, ...]] = ()  # Large columns that the change list does not load.
-    reach: ClassVar[str] = "id"  # The indexed column that orders rows from oldest to newest.
 
     # Keep the action bar above the list: without it Django renders an inline style, which a strict Content Security Policy
     # blocks.
@@ -126,18 +125,6 @@ class PgbusAdmin(ModelAdmin):
 
     def attach_display_data(self, rows: Sequence[Any]) -> None:
         """Set extra attributes for display on the rows of one list page. Overrides must use a fixed number of queries."""
-
-    def searches_text(self, term: str) -> bool:
-        """Return whether searching for `term` requires an unindexed text scan."""
-        return False
-
-    def restrict_to_newest(self, queryset: QuerySet[Any]) -> tuple[QuerySet[Any], bool]:
-        """Restrict the queryset to the table's newest `MAX_SCANNED_ROWS` rows, and return whether older rows exist."""
-        newest: QuerySet[Any] = self.model._default_manager.using(database()).order_by(f"-{self.reach}")
-        oldest = newest.values_list(self.reach, flat=True)[MAX_SCANNED_ROWS : MAX_SCANNED_ROWS + 1].first()
-        if oldest is None:
-            return queryset, False
-        return queryset.filter(**{f"{self.reach}__gte": oldest}), True
 
     @with_statement_timeout
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
@@ -203,6 +190,8 @@ class PgbusAdmin(ModelAdmin):
             address = reverse(path, args=args, current_app=self.admin_site.name)
         except (NoReverseMatch, NotRegistered):
             return ""
+        if query and name == "changelist" and hasattr(other, "search_url"):  # The job tables share one list.
+            return str(other.search_url(urlencode(query)))
         return f"{address}?{urlencode(query)}" if query else address
 
 

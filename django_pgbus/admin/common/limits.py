@@ -2,8 +2,7 @@
 Limits that keep admin queries fast regardless of table size.
 
 Reads run with a statement timeout. Lists count at most `MAX_COUNT` rows and show an estimate above that. Only those rows
-can be paged through; operators find others by ID, with a filter or by reversing the order. Filters that have no index
-search only the newest `MAX_SCANNED_ROWS` rows.
+can be paged through; operators find others by ID, with a filter or by reversing the order.
 """
 
 from __future__ import annotations
@@ -29,7 +28,6 @@ if TYPE_CHECKING:
 else:
     AnyPaginator = Paginator
 
-MAX_SCANNED_ROWS: Final = 100_000
 STATEMENT_TIMEOUT_MS: Final = 5_000
 
 ESTIMATE = Statement(
@@ -67,10 +65,7 @@ class BoundedPaginator(AnyPaginator):
     def found(self) -> int:
         """Return the number of rows, capped at `MAX_COUNT` + 1."""
         rows: Any = self.object_list
-        # Keep the order of the index on event ids. Without it PostgreSQL scans the table, expecting to meet enough event
-        # copies early, and reads all of it if they are at its end.
-        ordering = ["-event_id"] if "-event_id" in rows.query.order_by[:1] else []
-        return int(rows.order_by(*ordering).values("pk")[: MAX_COUNT + 1].count())
+        return int(rows.order_by().values("pk")[: MAX_COUNT + 1].count())
 
     @cached_property
     def count(self) -> int:

@@ -263,5 +263,5 @@ def job_filter(chosen: Mapping[str, str], *, states: tuple[str, ...] = (), group
         raise ValueError(gettext("Enter a time such as 30m, 1h, 7d or 2025-01-31 14:00.")) from None
     if since and until and since > until:
         raise ValueError(gettext("The start of the time range must not be after its end."))
-    exact = {name: chosen.get(name, "") for name in ("task", "queue", "exception")}
+    exact: dict[str, Any] = {name: chosen.get(name, "") for name in ("task", "queue", "exception")}
     return JobFilter(states=states, since=since, until=until, error_group=group, **exact)

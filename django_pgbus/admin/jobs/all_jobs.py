@@ -1,33 +1,46 @@
 """
-The combined list of jobs in all states, with the reason why each job is waiting.
+The list of jobs in all states, with the reason why each job is waiting.
 
 Without a search it shows unfinished jobs and dead letters, which are loaded by id (see `jobs/stats.py`). If the query for
 one table times out, the page names that table and shows the others. A search or filter also covers finished jobs (see
 `django_pgbus.reporting.search`). It stops at a time limit, and the page then says how far it got and offers to continue.
+
+Jobs are listed newest first, except where an index gives a more useful order for one state (see `ordering.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Sequence
 from dataclasses import dataclass, field
 from time import monotonic
 from typing import Any, Final
 
+from asgiref.sync import sync_to_async
 from django.contrib.admin.utils import quote
-from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed
+from django.core.exceptions import PermissionDenied
+from django.core.handlers.asgi import ASGIRequest
+from django.http import (
+    HttpRequest,
+    HttpResponseBase,
+    HttpResponseNotAllowed,
+    HttpResponseRedirect,
+    QueryDict,
+    StreamingHttpResponse,
+)
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import viewing
+from django_pgbus.admin.common.actions import jobs_page
+from django_pgbus.admin.common.base import with_statement_timeout
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.jobs import labels as job_labels
-from django_pgbus.admin.jobs.event_copies import parse_event_id
-from django_pgbus.admin.jobs.labels import MODELS, arguments_html, progress_bar
-from django_pgbus.admin.jobs.search_form import InvalidSearchError, JobSearch, is_for_combined_list, task_hint
+from django_pgbus.admin.jobs.labels import MODELS, Cells, arguments_html, progress_bar
+from django_pgbus.admin.jobs.ordering import ordered_ids
+from django_pgbus.admin.jobs.search_form import InvalidSearchError, JobSearch, parse_event_id, task_hint
 from django_pgbus.admin.jobs.selection import ACTION_LABELS, MATCHING_LABELS, SelectionAdmin, count_matches
-from django_pgbus.admin.jobs.tabs import ALL, QUICK_TIMEOUT_MS, tabs
+from django_pgbus.admin.jobs.tabs import QUICK_TIMEOUT_MS, tab_of, tabs
 from django_pgbus.batches.models import Batch
 from django_pgbus.events import stats as event_stats
 from django_pgbus.events.models import Subscription
@@ -37,13 +50,15 @@ from django_pgbus.limits import secret_keys
 from django_pgbus.limits.concurrency.models import Semaphore
 from django_pgbus.postgres.keys import stored
 from django_pgbus.progress import reporting as progress
-from django_pgbus.queues.models import BlockedExecution
-from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import external, job_status, keys
+from django_pgbus.queues import stats as queue_stats
+from django_pgbus.queues.models import BlockedExecution, Message
+from django_pgbus.queues.stats import MAX_COUNT, Count
+from django_pgbus.reporting import export, external, job_status, keys
 from django_pgbus.reporting.job_status import SystemSnapshot, Text
 from django_pgbus.reporting.masking import listed_contents
 from django_pgbus.reporting.search import Found, JobFilter, find
 from django_pgbus.tasks.results import parsed_id
+from django_pgbus.worker.models import Worker
 
 TABLE_LABELS: Final[dict[str, Text]] = {
     stats.MESSAGES: _("ready and running jobs"),
@@ -52,14 +67,15 @@ TABLE_LABELS: Final[dict[str, Text]] = {
     stats.DEAD: _("dead letters"),
 }
 PER_PAGE: Final = 50
+MAX_SUGGESTED_QUEUES: Final = 100
 # If the query over all job tables times out, each table is queried separately with this timeout.
 PER_TABLE_TIMEOUT_MS: Final = 1_000
 # A search stops this long after the page began, so that slow tab counts do not add to its time. It always gets the minimum.
-SEARCH_SECONDS: Final = 1.3
-MIN_SEARCH_SECONDS: Final = 0.3
+SEARCH_SECONDS: Final = 0.6
+MIN_SEARCH_SECONDS: Final = 0.2
 SEARCH_STEPS: Final = 30  # Limits the number of queries, however fast the steps are.
 # The list counts matches only briefly, and shows "N+" if that is not enough. A confirmation page counts them all.
-COUNT_SECONDS: Final = 0.3
+COUNT_SECONDS: Final = 0.15
 COUNT_STEPS: Final = 10
 
 
@@ -73,7 +89,7 @@ class JobPage:
     One page of jobs, and the notices to show.
 
     `following` holds the query parameters of the next page, if there is one. `coverage` says how far a search got, and
-    `cut_short` is true if it reached its limit before the page was full.
+    `cut_short` is true if it reached its limit before the page was full. `order` is empty if the newest job is first.
     """
 
     jobs: Sequence[ListedJob] = ()
@@ -83,55 +99,85 @@ class JobPage:
     coverage: str = ""
     cut_short: bool = False
     matches: Count | None = None
+    order: Text = ""
 
 
 class AllJobsAdmin(SelectionAdmin):
-    """Replace the unfiltered change list with the combined list of jobs in all states."""
+    """Serve the job list. The list URLs of the other job tables lead to the one of `Message`."""
 
+    @with_statement_timeout
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
-        """Render the combined list or, if a filter is set, Django's change list of ready and running jobs."""
-        combined = is_for_combined_list(request.GET)
-        return self.all_jobs(request) if combined else super().changelist_view(request, extra_context)
-
-    @viewing
-    def all_jobs(self, request: HttpRequest) -> HttpResponse:
-        """Render the combined list on GET, and handle an action on the selected jobs on POST."""
+        """Render or export the list on GET, and handle an action on the selected jobs on POST."""
+        is_own = self.list_url() == self.url("changelist")
+        if not (self.visible_places(request) if is_own else self.has_view_permission(request)):
+            raise PermissionDenied
+        # A site without the page of `Message` has the list here, where a state in the query string is a choice.
+        search = JobSearch.of(request.GET, "" if is_own and "state" in request.GET else self.place)
         match request.method:
+            case "GET" | "HEAD" if not is_own:
+                return HttpResponseRedirect(self.list_url() + search.query_string())
             case "GET" | "HEAD":
-                return self._list(request)
+                return self._list(request, search, extra_context or {})
             case "POST" if request.POST.get("select_across") == "1":
                 return self._handle_matching(request, request.POST.get("action", ""))
             case "POST":
                 return self._handle_selection(request, request.POST.get("action", ""))
         return HttpResponseNotAllowed(["GET", "HEAD", "POST"])
 
+    def list_url(self) -> str:
+        """Return the URL of the job list."""
+        return (jobs_page(self, Message) or self).url("changelist")
+
+    def search_url(self, query: str) -> str:
+        """Return the URL to which this table's list URL with this query string leads."""
+        return self.list_url() + JobSearch.of(QueryDict(query), self.place).query_string()
+
+    def visible_places(self, request: HttpRequest) -> list[str]:
+        """Return the job tables that the user may view."""
+        return [place for place, model in MODELS.items() if self.link(request, model)]
+
     # --- the list -----------------------------------------------------------------------------------------
 
-    def _list(self, request: HttpRequest) -> HttpResponse:
-        """Render one page of the combined list: the newest jobs, or those that match the search."""
+    def _list(self, request: HttpRequest, search: JobSearch, extra_context: dict[str, Any]) -> HttpResponseBase:
+        """Render one page of the newest jobs or of those that match the search, or export them all."""
         deadline = monotonic() + SEARCH_SECONDS
-        search = JobSearch.of(request.GET)
-        places = self.visible_places(request)
-        tab_links = tabs(self, request, "" if search.is_active else ALL)
+        places, url = self.visible_places(request), self.list_url()
+        # Without a search, finished jobs are listed only for a user who may view no others.
+        unsearched = [place for place in places if place in stats.OPEN] or places
         snapshot = job_status.read_snapshot()
         below = parsed_id(request.GET.get("below", ""))
         cursor = clean_parameter(request.GET, "cursor") or str(below or "")
+        number = parsed_id(request.GET.get("p", "")) or 1
         found, wanted, problem = JobPage(), None, ""
         try:
+            wanted = search.job_filter(places if search.is_active else unsearched, snapshot)
+            if wanted and request.GET.get("export") == "csv":
+                return _download(request, wanted)
+            tab_links = tabs(self, request, tab_of(search), url)
             if not search.is_active:
-                found = self._newest([place for place in places if place in stats.OPEN], below or stats.MAX_JOB_ID)
-            elif wanted := search.job_filter(places, snapshot):
-                found = self._searched(request, search, wanted, cursor, deadline)
+                found, wanted = self._newest(unsearched, below or stats.MAX_JOB_ID), None
+            elif wanted:
+                found = _ordered(search, wanted, number) or self._searched(request, search, wanted, cursor, deadline)
         except InvalidSearchError as error:
-            wanted, problem = None, str(error)
+            wanted, problem, tab_links = None, str(error), tabs(self, request, "", url)
+        is_first = not cursor and number == 1
         following = search.query_string(**found.following) if found.following else ""
-        offered = self._matching_actions(request, wanted, found.jobs if not following and not cursor else None)
+        offered = self._matching_actions(request, wanted, found.jobs if is_first and not following else None)
         # Repeating a scan every few seconds would burden the database, so only lists that are cheap refresh themselves.
         refreshes = not (search.text or problem or found.cut_short)
         context = {
             "title": _("Jobs"),
             "tabs": tab_links,
-            "form": self.search_form(request, search, found.jobs, snapshot),
+            "form": search.form(
+                url,
+                places,
+                tasks=(job.task for job in found.jobs),
+                queues=queue_stats.names(MAX_SUGGESTED_QUEUES),
+                exceptions=(job.exception for job in found.jobs),
+                workers=snapshot.workers if self.link(request, Worker) else (),
+            ),
+            "order": found.order,
+            "export_url": search.query_string(export="csv") if found.jobs or found.cut_short else "",
             "clear_url": self.url("changelist") if search.is_active else "",
             "problem": problem,
             "task_hint": task_hint(search.values.get("task", "")),
@@ -145,11 +191,11 @@ class AllJobsAdmin(SelectionAdmin):
             ],
             "now": formatting.clock(snapshot.pauses.now) if refreshes else "",
             "first_url": self.url("changelist") + (search.query_string() if search.values else ""),
-            "is_first": not cursor,
+            "is_first": is_first,
             "older_url": "" if found.cut_short else following,
             "continue_url": following if found.cut_short else "",
         }
-        return self.page(request, "jobs.html", context)
+        return self.page(request, "jobs.html", context | extra_context)
 
     def _newest(self, places: Sequence[str], below: int) -> JobPage:
         ids, notes = _newest_ids(places, below)
@@ -181,6 +227,8 @@ class AllJobsAdmin(SelectionAdmin):
             page.matches = Count(max(counted.number, len(found.jobs)), counted.more)
         if search.text and not search.has_filters and not cursor:
             self._add_exact_matches(request, search.text, page)
+        elif not page.jobs and (pk := parsed_id(search.text)) and (url := self.current_url(request, pk)):
+            page.notes.append({"text": gettext("Job %(id)s does not match the filters.") % {"id": pk}, "url": url})
         return page
 
     def _add_exact_matches(self, request: HttpRequest, text: str, page: JobPage) -> None:
@@ -243,7 +291,8 @@ class AllJobsAdmin(SelectionAdmin):
         """Yield a template row for each job on the page, with its status and the reason for it."""
         jobs = found.jobs
         now = now.with_waits(jobs)
-        cells = self.cells(request, search)
+        cells = Cells(search=search, jobs_url=self.list_url(), workers_url=self.link(request, Worker))
+        may_cancel = self.has_all(request, "pgbus.discard_job")
         listed = listed_contents(jobs)
         reported = progress.read(job.id for job in jobs)
         for job in jobs:
@@ -273,8 +322,43 @@ class AllJobsAdmin(SelectionAdmin):
                 "attempts": formatting.number(job.attempts),
                 "when": when,
                 "moment": moment,
+                "cancel_url": self.link(request, Message, "discard", quote(job.id))
+                if may_cancel and job.state == "running" and not job.discard_requested
+                else "",
                 "selectable": job.place != stats.DONE,
             }
+
+
+def _ordered(search: JobSearch, wanted: JobFilter, number: int) -> JobPage | None:
+    """Return page `number` in the order that suits the jobs' state, or None if no index gives one for this search."""
+    offset = min((number - 1) * PER_PAGE, MAX_COUNT - PER_PAGE)
+    order, ids = ordered_ids(search, wanted, offset, PER_PAGE + 1)
+    if not order:
+        return None
+    jobs = {job.id: job for job in _load(ids, [stats.STATES[wanted.states[0]]])}
+    page = JobPage(jobs=[jobs[id] for id in ids[:PER_PAGE] if id in jobs], order=order)
+    counted = count_matches(wanted, COUNT_SECONDS, COUNT_STEPS)
+    page.matches = Count(max(counted.number, len(ids)), counted.more)
+    if len(ids) > PER_PAGE and offset + PER_PAGE < MAX_COUNT:
+        page.following = {"p": number + 1}
+    elif len(ids) > PER_PAGE or counted.more or counted.number > offset + len(ids):
+        page.coverage = gettext("More jobs may match. Add a filter, or download the list to get them all.")
+    return page
+
+
+def _download(request: HttpRequest, wanted: JobFilter) -> StreamingHttpResponse:
+    """Stream the matching jobs as CSV. An error aborts the response, so that the browser reports a failed download."""
+    chunks = export.csv_chunks(wanted)
+
+    async def under_asgi() -> AsyncIterator[str]:  # Django would read all of a synchronous iterator into memory.
+        while (chunk := await sync_to_async(lambda: next(chunks, None))()) is not None:
+            yield chunk
+
+    return StreamingHttpResponse(
+        under_asgi() if isinstance(request, ASGIRequest) else chunks,
+        content_type="text/csv; charset=utf-8",
+        headers={"Content-Disposition": 'attachment; filename="jobs.csv"'},
+    )
 
 
 def _load(ids: Sequence[int], places: Sequence[str]) -> list[ListedJob]:

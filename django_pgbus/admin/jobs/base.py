@@ -10,47 +10,77 @@ from __future__ import annotations
 from typing import Any, ClassVar, Final
 from uuid import UUID
 
-from django.contrib import admin
-from django.contrib.admin.utils import quote
-from django.db.models import Subquery
+from django.contrib import admin, messages
+from django.contrib.admin.utils import quote, unquote
+from django.db.models import Model, Subquery
 from django.db.models.functions import Left
-from django.http import HttpRequest
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.jobs.labels import is_event_copy, progress_bar
-from django_pgbus.admin.jobs.list_base import JobListAdmin
+from django_pgbus.admin.jobs.event_copies import EventCopiesAdmin
+from django_pgbus.admin.jobs.labels import TABLES, is_event_copy, progress_bar
 from django_pgbus.admin.jobs.sections import chain_context, first_step, lock_rows, steps_context, timeline
 from django_pgbus.batches.models import Batch
 from django_pgbus.conf import database
 from django_pgbus.events.models import Subscription
+from django_pgbus.jobs import operations, stats
 from django_pgbus.jobs.constraints import Bound
-from django_pgbus.queues.models import BlockedExecution
+from django_pgbus.progress import reporting
+from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
+from django_pgbus.reporting import keys
 from django_pgbus.reporting.job import JobView
+from django_pgbus.reporting.job_status import DisplayStatus, Text
+from django_pgbus.tasks.results import parsed_id
 from django_pgbus.worker.models import Worker
 from django_pgbus.workflows import stats as step_stats
 from django_pgbus.workflows.models import StoredStep
 
 MAX_DESCRIPTION_CHARACTERS: Final = 200
+MOVED_MESSAGES: Final[dict[type[Model], Text]] = {
+    Message: _("Job %(id)s is ready or running."),
+    Delayed: _("Job %(id)s is delayed."),
+    BlockedExecution: _("Job %(id)s is parked, waiting for a concurrency slot or a uniqueness key."),
+    Archived: _("Job %(id)s is finished."),
+    DeadLetter: _("Job %(id)s is a dead letter."),
+}
+HELP_TEXTS: Final = {
+    "attempts": _("Runs that count towards the job's limit on attempts."),
+    "delivery": _("How often a worker has claimed the job, including runs that did not count as an attempt."),
+    "suspicion": _("A job is a suspect if a worker process exited while running it."),
+    "lease": _("The worker keeps extending this time. If it passes, the job is requeued."),
+    "priority": _("Jobs with a higher priority run first."),
+    "limited_by": _("The concurrency key for which the job needs a free slot."),
+}
 
 
-class BaseJobAdmin(JobListAdmin):
-    """The admin page for one job table. This class adds the detail page to the list."""
+class BaseJobAdmin(EventCopiesAdmin):
+    """The page of a job in one table. The URL of a job that has moved to another table redirects there."""
 
-    # Whether jobs in this table can hold concurrency slots or uniqueness keys. False for jobs that have ended.
-    may_hold_locks: ClassVar[bool] = True
+    place: ClassVar[str]  # the table, as `jobs.stats` names it
+
+    def standing(self, row: Any) -> DisplayStatus:
+        """Return the status of a job of this table."""
+        raise NotImplementedError
+
+    def get_form(self, request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
+        """Add the texts that explain the fields."""
+        return super().get_form(request, *args, **{"help_texts": HELP_TEXTS, **kwargs})
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
         """Return the job with its display data attached."""
         obj = super().get_object(request, object_id, from_field)
         if obj is not None:
-            self.attach_display_data([obj])
+            masked = keys.masked_constraints([(obj.pk, obj.task, obj.constraints)])
+            obj.constraints = masked.get(obj.pk, obj.constraints)
+            obj.view = JobView(obj, first_step(request))
+            obj.code, obj.situation = obj.view.code, obj.view.snapshot
+            obj.standing = self.standing(obj)
             obj.batch_shown, obj.parent_id = self._batch(request, obj.batch_id)
             obj.parent_url = self.current_url(request, obj.parent_id) if obj.parent_id else ""
-            obj.view = JobView(obj, first_step(request))
             obj.workers_url = self.link(request, Worker)
             obj.event_url = obj.event_id and self.link(request, Subscription, q=obj.event_id)
         return obj
@@ -59,17 +89,20 @@ class BaseJobAdmin(JobListAdmin):
         """Add the job's status, action buttons, failed attempts, timeline and locks to the context."""
         super().extend_detail_context(request, context)
         job: Any = context["original"]
+        unfinished = self.place not in {stats.DEAD, stats.DONE}
+        progress = None if self.place in {stats.DELAYED, stats.PARKED} else reporting.read([job.pk]).get(job.pk)
         context |= {
             "title": gettext("Job %(id)s") % {"id": job.pk},
             "subtitle": formatting.printable(job.task if job.topic is None else f"{job.topic} → {job.task}"),
             "pgbus_is_job": True,
             "pgbus_standing": job.standing,
-            "pgbus_progress": progress_bar(job.pk, job.progress, job.standing, job.view),
+            "pgbus_progress": progress_bar(job.pk, progress, job.standing, job.view),
             "pgbus_buttons": self.buttons(request, job.pk, job),
             "pgbus_attempts": self._attempts(job),
             "pgbus_steps": steps_context(self, request, job),
             "pgbus_timeline": timeline(job),
-            "pgbus_held": lock_rows(self, request, job) if self.may_hold_locks else [],
+            "pgbus_held": lock_rows(self, request, job) if unfinished else [],
+            "pgbus_now": formatting.clock(job.situation.pauses.now) if unfinished else "",
             "pgbus_waits": isinstance(job, BlockedExecution),
             "pgbus_chain": chain_context(self, request, job),
         }
@@ -102,6 +135,16 @@ class BaseJobAdmin(JobListAdmin):
             found = [(name, {**task, "fields": (*task["fields"], *parent, "member_of")}), *others]
         fields = tuple(map(_rule_field, obj.view.keys.rules)) if obj is not None else ()
         return [*found, (_("Constraints"), {"fields": fields})] if fields else found
+
+    @admin.display(description=_("task"))
+    def task_path(self, obj: Any) -> SafeString:
+        """Return the task's path, with a warning if it cannot be imported."""
+        return self.handler_path(obj)
+
+    @admin.display(description=_("enqueued at"))
+    def enqueued(self, obj: Any) -> str:
+        """Return when the job was first enqueued."""
+        return formatting.timestamp(obj.enqueued_at)
 
     @admin.display(description=_("external ID"))
     def external_id(self, obj: Any) -> str:
@@ -158,6 +201,32 @@ class BaseJobAdmin(JobListAdmin):
             return deleted, step_stats.parent_of(id)
         described = formatting.shortened(found[0][0], MAX_DESCRIPTION_CHARACTERS)
         return format_html('<a href="{}">{}</a> <span class="pgbus-quiet">{}</span>', url, id, described), found[0][1]
+
+    # --- jobs in other tables -----------------------------------------------------------------------------
+
+    def _get_obj_does_not_exist_redirect(
+        self, request: HttpRequest, opts: Any, object_id: str
+    ) -> HttpResponseRedirect | HttpResponse:
+        """Redirect to the job's current page. Jobs move between tables as their state changes."""
+        pk = parsed_id(unquote(object_id))
+        if pk is not None and (found := self._moved_notice(request, pk)):
+            if "X-Pgbus-Refresh" not in request.headers:  # A page that refreshes itself follows the job silently.
+                self.message_user(request, found["text"], messages.INFO)
+            return HttpResponseRedirect(found["url"] + (f"?{request.GET.urlencode()}" if request.GET else ""))
+        missing: HttpResponse = super()._get_obj_does_not_exist_redirect(request, opts, object_id)  # type: ignore[misc]
+        return missing
+
+    def current_url(self, request: HttpRequest, pk: Any) -> str:
+        """Return the URL of the job's page, which changes with its state, or "" if the user cannot view one."""
+        found = operations.find(pk)
+        return self.link(request, TABLES[found.state], "change", quote(pk)) if found else ""
+
+    def _moved_notice(self, request: HttpRequest, pk: int) -> dict[str, str]:
+        found = operations.find(pk)
+        if found is None or TABLES[found.state] is self.model:
+            return {}
+        url = self.link(request, TABLES[found.state], "change", quote(pk))
+        return {"url": url, "text": MOVED_MESSAGES[TABLES[found.state]] % {"id": pk}} if url else {}
 
 
 def _worker_link(job: Any, worker: UUID | str) -> str:

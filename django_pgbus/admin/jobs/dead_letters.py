@@ -9,23 +9,18 @@ from functools import partial
 from typing import Any, Final
 
 from django.contrib import admin, messages
-from django.utils.html import format_html
-from django.utils.safestring import SafeString
 from django.utils.translation import gettext, ngettext, ngettext_lazy, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.actions import ActionOutcome, JobAction
-from django_pgbus.admin.common.lists import QueueFilter, field_filter
-from django_pgbus.admin.jobs import labels as job_labels
-from django_pgbus.admin.jobs.base import BaseJobAdmin
-from django_pgbus.admin.jobs.event_copies import EventFilter, EventsFilter
-from django_pgbus.admin.jobs.list_base import BatchFilter
+from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
 from django_pgbus.jobs import create, operations
 from django_pgbus.jobs.outcomes import AdmissionResult, KeyConflict, LimitReached
+from django_pgbus.jobs.stats import DEAD
 from django_pgbus.postgres.keys import stored
 from django_pgbus.reporting import job_status, keys
-from django_pgbus.reporting.formatting import counted, dead_letter_summary
+from django_pgbus.reporting.formatting import counted
 from django_pgbus.reporting.job_status import DisplayStatus
 
 # The most error messages shown for dead letters that could not be requeued, one each. The rest are only counted.
@@ -176,19 +171,12 @@ DISCARD: Final = JobAction(
 )
 
 
-class DeadLetterAdmin(BaseJobAdmin):
+class DeadLetterAdmin(AllJobsAdmin):
     """The admin page for jobs that failed permanently."""
 
+    place = DEAD
     job_actions = (REDRIVE, DISCARD)
-    may_hold_locks = False
-    reach = "died_at"
     arrival_field = "died_at"
-    listed_states = ("dead",)
-    heavy = ("payload", "errors")
-    list_display = ("job", "task_and_arguments", "queue_link", "died", "why")
-    list_filter = (field_filter("reason", _("reason")), EventsFilter, EventFilter, BatchFilter, QueueFilter)
-    ordering = ("-died_at",)
-    sortable_by = ("job", "died")
     fieldsets = (
         (_("Task"), {"fields": ("task_path", "arguments")}),
         (_("Failure"), {"fields": ("died", "reason_text", "attempts", "delivery")}),
@@ -204,21 +192,11 @@ class DeadLetterAdmin(BaseJobAdmin):
         return job_status.describe_dead(row, row.situation, text % {"reason": row.get_reason_display()})
 
     @admin.display(description=_("reason"))
-    def why(self, obj: Any) -> SafeString:
-        """Return the job's last error and the reason why it became a dead letter."""
-        return format_html(
-            '<span class="pgbus-error">{}</span><br><span class="pgbus-quiet">{}</span>',
-            obj.cells.error(obj.exception, job_labels.last_error(obj.contents)),
-            dead_letter_summary(obj.reason, obj.attempts)
-            + (f". {job_status.HALTS_ITS_KEY}" if obj.situation.halted_by(obj) else ""),
-        )
-
-    @admin.display(description=_("reason"))
     def reason_text(self, obj: Any) -> str:
         """Return the reason why the job became a dead letter."""
         return str(obj.get_reason_display())
 
-    @admin.display(description=_("failed at"), ordering="died_at")
+    @admin.display(description=_("failed at"))
     def died(self, obj: Any) -> str:
         """Return when the job became a dead letter."""
         return formatting.timestamp(obj.died_at)

@@ -1,4 +1,4 @@
-"""The texts and cells that the job lists and pages share, such as a job's status, last error, key and progress."""
+"""The texts and cells that the job list and pages share, such as a job's status, last error, key and progress."""
 
 from __future__ import annotations
 
@@ -24,6 +24,7 @@ from django_pgbus.limits import secret_keys
 from django_pgbus.progress.reporting import JobProgress
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.reporting import job_status
+from django_pgbus.reporting.export import last_traceback
 from django_pgbus.reporting.formatting import dead_letter_summary, path_html
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
 from django_pgbus.reporting.masking import Code, Contents, exception_class
@@ -123,7 +124,7 @@ def error(job: ListedJob, contents: Contents) -> str:
     """Return a masked summary of the job's last error, or "" if the job has not failed or is finished."""
     if job.place == stats.DONE or not job.exception:
         return ""
-    return formatting.error_summary(exception_class(job.exception), contents.text(job.traceback or ""))
+    return formatting.error_summary(exception_class(job.exception), last_traceback(job, contents))
 
 
 def topic(job: Any) -> Text:
@@ -186,7 +187,7 @@ def key_reference(key: str, job: Any) -> str:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cells:
-    """Render the cells of one list. A URL is empty if the user may not view its page, and the cell then has no link."""
+    """Render the cells of one list. `workers_url` is empty if the user may not view that page."""
 
     search: JobSearch
     jobs_url: str
@@ -217,8 +218,6 @@ class Cells:
         return formatting.link(self.workers_url and f"{self.workers_url}#worker-{id}", name)
 
     def _filter_link(self, content: SafeString | str, **change: str) -> SafeString | str:
-        if not self.jobs_url:
-            return content
         url = self.jobs_url + self.search.query_string(**change)
         title = gettext("Filter by this value")
         return format_html('<a class="pgbus-filter-link" href="{}" title="{}">{}</a>', url, title, content)

@@ -1,4 +1,4 @@
-"""The search box and filters above every job list: read them from the query string, and build the form's context."""
+"""The search box and filters above the job list: read them from the query string, and build the form's context."""
 
 from __future__ import annotations
 
@@ -15,14 +15,45 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.params import clean_parameter
-from django_pgbus.jobs import stats
+from django_pgbus.conf import database
+from django_pgbus.jobs import constraints, stats
+from django_pgbus.limits import secret_keys
+from django_pgbus.postgres.values import first_missing
+from django_pgbus.queues.models import BlockedExecution, DeadLetter, Delayed
+from django_pgbus.reporting import keys
 from django_pgbus.reporting.job_status import SystemSnapshot, Text
 from django_pgbus.reporting.search import JobFilter, parse_time
+from django_pgbus.tasks.masking import MASK
+from django_pgbus.tasks.results import parsed_id
 
 ALL_STATES: Final = "all"
 FINISHED: Final = "finished"
-FIELDS: Final = ("q", "state", "task", "queue", "exception", "worker", "since", "until", "error_group")
-PAGING: Final = ("below", "cursor")
+FILTER_LABELS: Final[dict[str, Text]] = {
+    "q": _("Search"),
+    "state": _("State"),
+    "kind": _("Kind"),
+    "task": _("Task"),
+    "queue": _("Queue"),
+    "exception": _("Exception"),
+    "worker": _("Worker"),
+    "since": _("From"),
+    "until": _("To"),
+    "error_group": _("Error group"),
+    "reason": _("Reason"),
+    "waits_for": _("Waits for"),
+    "key": _("Key"),
+    "batch": _("Batch"),
+    "event": _("Event"),
+}
+LINKED: Final = ("error_group", "reason", "waits_for", "key", "batch", "event")  # set by links; the form has no field
+KIND_LABELS: Final[dict[str, Text]] = {"": _("Any kind"), "workflows": _("Workflows"), "events": _("Events")}
+REASON_LABELS: Final[dict[str, Text]] = {
+    **dict(Delayed.Reason.choices),
+    **dict(DeadLetter.Reason.choices),
+    "cancelled": _("cancelled"),
+    "expired": _("expired"),
+}
+MAX_SAMPLED_JOBS: Final = 50  # How many jobs of a key are read to tell whether the key contains a secret.
 STATE_LABELS: Final[dict[str, Text]] = {
     ALL_STATES: _("Any state"),
     "ready": _("Ready"),
@@ -52,21 +83,6 @@ class InvalidSearchError(Exception):
     """A search parameter is invalid. The message is translated, for display above the list."""
 
 
-def is_for_combined_list(query: QueryDict) -> bool:
-    """
-    Return whether a request to the Jobs page asks for the list of jobs in all states.
-
-    `?state=ready`, `?state=running` and `?queue=` without another filter select Django's list of ready and running jobs,
-    as do all parameters that the combined list does not have.
-    """
-    if not query.keys() <= {*FIELDS, *PAGING}:
-        return False
-    if query.keys() - {"q", "state", "queue"} or query.keys() <= {"q"}:
-        return True
-    states = _state_names(query)
-    return len(states) > 1 or bool({*states} & (STATE_GROUPS.keys() - {"ready", "running"}))
-
-
 @dataclass(frozen=True, slots=True)
 class JobSearch:
     """The search parameters that are set, as the user typed them."""
@@ -74,9 +90,28 @@ class JobSearch:
     values: Mapping[str, str]
 
     @classmethod
-    def of(cls, query: QueryDict) -> JobSearch:
-        """Read the parameters. Several states may be given, separated by commas or as repeated parameters."""
-        values = {name: clean_parameter(query, name) for name in FIELDS} | {"state": ",".join(_state_names(query))}
+    def of(cls, query: QueryDict, place: str = "") -> JobSearch:
+        """
+        Read the parameters. Several states may be given, separated by commas or as repeated parameters.
+
+        `place` is the table whose list URL was requested. Each table once had a list of its own, and such a URL still
+        selects only that table's jobs.
+        """
+        values = {name: clean_parameter(query, name) for name in FILTER_LABELS}
+        values["state"] = ",".join(_state_names(query))
+        if place == stats.DONE:
+            outcome = clean_parameter(query, "outcome")
+            values |= (
+                {"state": "discarded", "reason": outcome}
+                if outcome in REASON_LABELS
+                else {"state": outcome or FINISHED}
+            )
+        elif place == stats.MESSAGES:
+            was_own_list = query.keys() - {"q"} and query.keys() <= {"q", "queue", "batch", "event", "kind", "o", "p"}
+            if was_own_list and values["kind"] != "workflows":
+                values["state"] = "ready,running"
+        elif place:
+            values["state"] = place
         return cls({name: value for name, value in values.items() if value})
 
     @property
@@ -95,11 +130,10 @@ class JobSearch:
         return bool(self.text) or self.has_filters
 
     def query_string(self, **changes: Any) -> str:
-        """Return the query string of this search in the combined list. An empty value removes a parameter."""
+        """Return the query string of this search. An empty value removes a parameter."""
         values = {name: value for name, value in {**self.values, **changes}.items() if value}
-        if values.keys() & {"state", "queue"}:
-            # An empty parameter is enough to tell the combined list from Django's (see `is_for_combined_list`).
-            values.setdefault("task", "")
+        if values.keys() & {"queue", "batch", "event", "kind"}:
+            values.setdefault("state", ALL_STATES)  # Without a state, these select ready and running jobs (see `of()`).
         return f"?{urlencode(values)}"
 
     def job_filter(self, places: Sequence[str], snapshot: SystemSnapshot) -> JobFilter | None:
@@ -112,13 +146,31 @@ class JobSearch:
         if since and until and since > until:
             raise InvalidSearchError(gettext("The start of the time range must be before its end."))
         exact = {name: self.values.get(name, "") for name in ("task", "queue", "exception", "error_group")}
+        exact |= {name: self.values.get(name, "") for name in ("reason", "waits_for", "kind")}
+        key = _stored_key(self.values["key"]) if "key" in self.values else ""
+        batch, event = parsed_id(self.values.get("batch", "")), parse_event_id(self.values.get("event", ""))
+        for name, value in {"batch": batch, "event": event}.items():
+            if name in self.values and value is None:
+                raise InvalidSearchError(
+                    gettext("Expected an ID, got %(text)s.") % {"text": _quoted(self.values[name])}
+                )
         worker = _worker(self.values.get("worker", ""), snapshot)
         try:
-            found = JobFilter(states=tuple(states), text=self.text, worker=worker, since=since, until=until, **exact)
+            found = JobFilter(
+                states=tuple(states),
+                text=self.text,
+                worker=worker,
+                since=since,
+                until=until,
+                key=key or "",
+                batch=batch,
+                event=event,
+                **exact,
+            )
         except ValueError as error:
             text = gettext("This search is not valid: %(reason)s") % {"reason": formatting.printable(str(error), 300)}
             raise InvalidSearchError(text) from error
-        return found if states else None
+        return found if states and key is not None else None
 
     def form(
         self,
@@ -150,6 +202,8 @@ class JobSearch:
             "url": url,
             "text": self.text,
             "states": [{"name": name, "label": label, "chosen": name == chosen} for name, label in states.items()],
+            "kinds": KIND_LABELS.items(),
+            "kind": self.values.get("kind", ""),
             "fields": [
                 {"name": name, "label": label, "value": self.values.get(name, ""), "options": options}
                 for name, label, options in fields
@@ -162,9 +216,50 @@ class JobSearch:
                 }
                 for since, label in PRESETS.items()
             ],
-            "error_group": self.values.get("error_group", ""),
-            "without_group_url": url + self.query_string(error_group=""),
+            "hidden": [(name, self.values[name]) for name in LINKED if name in self.values],
+            "active": [
+                {
+                    "label": FILTER_LABELS[name],
+                    "value": _label(name, value, states),
+                    "url": url + self.query_string(**{name: ""}),
+                }
+                for name, value in self.values.items()
+                if (name, value) != ("state", ALL_STATES)
+            ],
         }
+
+
+def parse_event_id(text: str) -> UUID | None:
+    """Return the string as an event id, or None if it is not a UUID."""
+    try:
+        return UUID(text.strip())
+    except ValueError:
+        return None
+
+
+def awaited(waits_for: str) -> str:
+    """Return what a parked job waits for, such as "a slot"."""
+    labels = dict(BlockedExecution.WaitsFor.choices)
+    return str(labels.get(waits_for) or constraints.texts_for(waits_for).title or waits_for)
+
+
+def _label(name: str, value: str, states: Mapping[str, Text]) -> str:
+    """Return a filter's value for display. A key that contains a secret is given as an encrypted reference."""
+    if name == "key" and secret_keys.resolve(value) != value:
+        return MASK
+    labels = {"state": states, "kind": KIND_LABELS, "reason": REASON_LABELS}.get(name, {})
+    return formatting.shortened(awaited(value) if name == "waits_for" else str(labels.get(value, value)), 100)
+
+
+def _stored_key(text: str) -> str | None:
+    """Return the key that a link names, or None if listing its jobs would confirm a guessed secret."""
+    if (key := secret_keys.resolve(text)) != text:
+        return key
+    if first_missing(key) is not None:
+        return None
+    waiting = BlockedExecution.objects.using(database()).filter(waits_for__in=constraints.waits(), key=key)
+    names = keys.names_of(list(waiting.values_list("pk", flat=True)[:MAX_SAMPLED_JOBS]))
+    return None if keys.confirms_guess(text, names.get(key, "")) else key
 
 
 def task_hint(task: str) -> str:

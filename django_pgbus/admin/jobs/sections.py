@@ -22,7 +22,6 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.labels import TABLES
-from django_pgbus.admin.jobs.list_base import JobListAdmin
 from django_pgbus.batches.models import Batch
 from django_pgbus.batches.stats import BatchStats
 from django_pgbus.conf import database
@@ -378,7 +377,7 @@ def _waiting(page: PgbusAdmin, request: HttpRequest, step: ShownStep) -> dict[st
     }
 
 
-def chain_context(admin: JobListAdmin, request: HttpRequest, job: Any) -> dict[str, Any] | None:
+def chain_context(admin: PgbusAdmin, request: HttpRequest, job: Any) -> dict[str, Any] | None:
     """Return the section's heading and rows, or None if the job is not a link or its chain is malformed."""
     links, total = job.view.chain()
     if not links:

@@ -161,7 +161,11 @@ class SelectionAdmin(BaseJobAdmin):
         if not actions:
             raise PermissionDenied
         confirmed = request.POST.get("post") == "yes"
-        search = JobSearch.of(QueryDict(clean_parameter(request.POST, "search")) if confirmed else request.GET)
+        search = (
+            JobSearch.of(QueryDict(clean_parameter(request.POST, "search")))
+            if confirmed
+            else JobSearch.of(request.GET, self.place)
+        )
         snapshot = job_status.read_snapshot()
         try:
             wanted = search.job_filter(stats.PLACES, snapshot) if search.is_active else None

@@ -1,10 +1,9 @@
-"""The tabs above the job lists: "All", and one tab per state with its job count."""
+"""The tabs above the job list: "All", and one tab per state with its job count."""
 
 from __future__ import annotations
 
 from typing import Any, Final
 
-from django.contrib.admin import ModelAdmin
 from django.db.models import Model
 from django.http import HttpRequest
 from django.utils.translation import gettext_lazy as _
@@ -12,6 +11,7 @@ from django.utils.translation import gettext_lazy as _
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
 from django_pgbus.admin.errors.entry import Error
+from django_pgbus.admin.jobs.search_form import JobSearch
 from django_pgbus.jobs import stats
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.reporting.job_status import Text
@@ -22,23 +22,26 @@ TABS: Final[tuple[tuple[str, Text, type[Model], dict[str, str]], ...]] = (
     (ALL, _("All"), Message, {}),
     ("ready", _("Ready"), Message, {"state": "ready"}),
     ("running", _("Running"), Message, {"state": "running"}),
-    ("delayed", _("Delayed"), Delayed, {}),
-    ("retrying", _("Retrying"), Delayed, {"reason": "retry"}),
-    ("parked", _("Parked"), BlockedExecution, {}),
-    ("dead", _("Dead"), DeadLetter, {}),
+    ("delayed", _("Delayed"), Delayed, {"state": "delayed"}),
+    ("retrying", _("Retrying"), Delayed, {"state": "delayed", "reason": "retry"}),
+    ("parked", _("Parked"), BlockedExecution, {"state": "parked"}),
+    ("dead", _("Dead"), DeadLetter, {"state": "dead"}),
     ("errors", _("Errors"), Error, {}),
-    ("finished", _("Finished"), Archived, {}),
+    ("finished", _("Finished"), Archived, {"state": "finished"}),
 )
 
 
-def tabs(page: Any, request: HttpRequest, current: str) -> list[dict[str, Any]]:
-    """Return the tabs that the user may view. `current` is the name of the active tab."""
+def tabs(page: Any, request: HttpRequest, current: str, all_url: str = "") -> list[dict[str, Any]]:
+    """Return the tabs that the user may view. `current` names the active tab. The list itself passes its URL."""
     try:
         with bounded(QUICK_TIMEOUT_MS):
             counts = stats.counts()
     except PageTimeoutError:
         counts = None
-    found = [(name, label, page.link(request, model, **query)) for name, label, model, query in TABS]
+    found = [
+        (name, label, (name == ALL and all_url) or page.link(request, model, **query))
+        for name, label, model, query in TABS
+    ]
     return [
         {
             "label": label,
@@ -51,10 +54,9 @@ def tabs(page: Any, request: HttpRequest, current: str) -> list[dict[str, Any]]:
     ]
 
 
-def tab_of(page: ModelAdmin[Any], request: HttpRequest) -> str:
-    """Return the name of the tab that matches the page's model and filters, or "" if none does."""
-    asked = {name: request.GET.get(name) for name in ("state", "reason")}
-    for name, _label, model, query in TABS[1:]:
-        if page.model is model and {key: value for key, value in asked.items() if value} == query:
-            return name
-    return ""
+def tab_of(search: JobSearch) -> str:
+    """Return the name of the tab that has the search's state and reason, or "" if none does."""
+    asked = {name: search.values[name] for name in ("state", "reason") if name in search.values}
+    return next(
+        (name for name, _label, _model, query in TABS if query and query == asked), "" if search.is_active else ALL
+    )

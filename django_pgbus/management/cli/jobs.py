@@ -5,8 +5,10 @@ from __future__ import annotations
 import time
 from argparse import ArgumentParser
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
+from itertools import chain
 from typing import Final
 
 from django_pgbus.jobs import stats
@@ -15,11 +17,12 @@ from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
-from django_pgbus.reporting import job_status, search
+from django_pgbus.reporting import export, job_status, search
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import exception_class
 from django_pgbus.tasks.lookup import autodiscover
 
+DEFAULT_LIMIT: Final = 20
 PAGE_SIZE: Final = 2_000
 DELAYED: Final = ("delayed",)
 
@@ -27,7 +30,9 @@ DELAYED: Final = ("delayed",)
 def _declare(parser: ArgumentParser) -> None:
     shared.add_filters(parser, states=tuple(stats.STATES), default="all")
     parser.add_argument("--soonest", action="store_true", help="List only delayed jobs, sorted by due time.")
-    shared.add_limit(parser, "jobs", 20)
+    parser.add_argument("--workflows", action="store_true", help="Only jobs that have started a workflow step.")
+    parser.add_argument("--csv", action="store_true", help="Print all matching jobs as CSV, with their last error.")
+    shared.add_limit(parser, "jobs", DEFAULT_LIMIT)
     shared.add_scan_options(parser)
 
 
@@ -35,7 +40,14 @@ def _run(terminal: Terminal, options: Options) -> None:
     limit, deadline, cursor = shared.limit(options), shared.deadline(options), shared.string(options, "cursor")
     soonest = options["soonest"]
     filter = shared.job_filter(options, allowed=DELAYED, default=DELAYED) if soonest else shared.job_filter(options)
+    filter = replace(filter, kind="workflows" if options["workflows"] else "")
     autodiscover(send_signal=False)  # The entries of a consumer whose module is not imported would be masked.
+    if options["csv"]:
+        if terminal.as_json or soonest or cursor or options["limit"] != DEFAULT_LIMIT:
+            raise UsageError("--csv prints all matching jobs. Remove --json, --soonest, --cursor and --limit.")
+        for line in chain.from_iterable(map(str.splitlines, export.csv_chunks(filter))):
+            terminal.line(line)
+        return
     jobs: list[ListedJob] = []
     scanned = 0
     while True:

@@ -4,6 +4,7 @@
  *
  * Refreshing stops while the tab is hidden or the user has paused it; the pause is remembered per tab. A region with
  * selected text is not replaced, and nothing is replaced while the user is choosing jobs or an action.
+ * A job's page (`data-pgbus-follows`) follows the job to its new URL, and stops refreshing once the job has ended.
  * If the user prefers reduced motion, refreshing starts paused.
  */
 (() => {
@@ -13,7 +14,7 @@
   const TIMEOUT_MS = 20000;
   const KEY = "pgbus-refresh";
   const FOCUSABLE = "a[href], button, summary, input, select, textarea, [tabindex]";
-  const SCROLLING = ".pgbus-scroll, .results";
+  const SCROLLING = ".pgbus-scroll, .pgbus-pane, .results";
 
   const bar = document.querySelector("[data-pgbus-refresh]");
   if (!bar) return;
@@ -88,18 +89,23 @@
       mine.abort();
     }, TIMEOUT_MS);
     try {
-      const response = await fetch(location.href, { signal: mine.signal, cache: "no-store", credentials: "same-origin" });
-      if (response.redirected || response.status === 403 || response.status === 404) {
+      const response = await fetch(location.href, {
+        signal: mine.signal,
+        cache: "no-store",
+        credentials: "same-origin",
+        headers: { "X-Pgbus-Refresh": "1" },
+      });
+      const fresh = new DOMParser().parseFromString(await response.text(), "text/html");
+      const isJob = [document, fresh].every((page) => page.querySelector("[data-pgbus-follows]"));
+      if ((response.redirected && !isJob) || response.status === 403 || response.status === 404) {
         ended = true;
         say(bar.dataset.ended);
       } else if (!response.ok) {
         say(bar.dataset.failed);
-      } else {
-        const text = await response.text();
-        if (!mine.signal.aborted && !choosing()) {
-          take(new DOMParser().parseFromString(text, "text/html"));
-          say("");
-        }
+      } else if (!mine.signal.aborted && !choosing()) {
+        take(fresh);
+        say("");
+        if (isJob) follow(fresh, response.url);
       }
     } catch {
       if (late || !mine.signal.aborted) say(bar.dataset.failed);
@@ -119,6 +125,18 @@
       if (next && !selected(region) && !next.isEqualNode(without(region))) replace(region, next);
     }
     if (scrollX !== left || scrollY !== top) scrollTo({ left, top, behavior: "instant" });
+  }
+
+  /* Update the parts of a job's page that Django renders: its buttons, and the breadcrumbs that name its table. */
+  function follow(fresh, url) {
+    history.replaceState(history.state, "", url + location.hash);
+    for (const selector of [".object-tools", ".breadcrumbs"]) {
+      const [shown, next] = [document, fresh].map((page) => page.querySelector(selector));
+      if (shown && next && !next.isEqualNode(shown)) replace(shown, next);
+    }
+    // Selected text keeps a region from being replaced, so keep refreshing until the final state is shown.
+    ended = !fresh.querySelector("[data-pgbus-refresh]") && getSelection().isCollapsed;
+    if (ended) bar.remove();
   }
 
   /* Return a copy of the region with its <details> elements closed, for comparison with the fetched version. */

@@ -1,0 +1,66 @@
+"""
+Write the jobs that match a filter as CSV, for the admin and the command line.
+
+Jobs are read in batches, highest id first, and no transaction stays open between batches. The file is therefore not a
+snapshot: each job appears at most once, as it was when its batch was read.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from datetime import UTC, datetime
+from typing import Any, Final
+
+from django_pgbus.jobs import stats
+from django_pgbus.jobs.stats import ListedJob
+from django_pgbus.reporting.errors import message_in
+from django_pgbus.reporting.filters import JobFilter, aware
+from django_pgbus.reporting.masking import Contents, exception_class, listed_contents
+from django_pgbus.reporting.search import matching_ids
+from django_pgbus.reprs import escaped
+
+FIELDS: Final = (
+    *("id", "state", "task", "queue", "priority", "attempts", "enqueued_at", "since", "due_at", "reason", "waits_for"),
+    *("worker", "batch_id", "topic", "event_id"),
+)
+INCOMPLETE: Final = "ERROR: the export failed here, and this file is incomplete."
+# The places where a spreadsheet would start a formula. In many locales, it also splits a line at each semicolon.
+_FORMULA: Final = re.compile(r"""(?:^|(?<=;))(?=[\s"]*[-=+@\uff0d\uff1d\uff0b\uff20])""")
+
+
+def csv_chunks(filter: JobFilter) -> Iterator[str]:
+    """Yield the header, then the lines of one batch at a time. After an error, yield a line that says so, and raise."""
+    yield _line((*FIELDS, "arguments", "exception", "error"))
+    try:
+        for ids in matching_ids(filter):
+            # A job may have changed its state since the scan, even to one that the user may not view.
+            jobs = [job for job in stats.jobs(ids) if job.state in (filter.states or stats.STATES)]
+            contents = listed_contents(jobs)
+            yield "".join(_line(_values(job, contents[job.id])) for job in jobs)
+    except Exception:
+        yield _line([INCOMPLETE])
+        raise
+
+
+def last_traceback(job: ListedJob, contents: Contents) -> str:
+    """Return the masked end of the job's last traceback. That of a dead letter is shown even if its code is missing."""
+    return contents.attempts[0].traceback if job.place == stats.DEAD else contents.text(job.traceback or "")
+
+
+def _values(job: ListedJob, contents: Contents) -> list[Any]:
+    exception = exception_class(job.exception)
+    message = message_in(last_traceback(job, contents), exception)
+    return [*(getattr(job, name) for name in FIELDS), contents.preview, exception, message]
+
+
+def _line(values: Iterable[Any]) -> str:
+    return ",".join(map(_cell, values)) + "\r\n"
+
+
+def _cell(value: Any) -> str:
+    if isinstance(value, datetime):
+        return aware(value).astimezone(UTC).isoformat()
+    if isinstance(value, str) and value:
+        return '"{}"'.format(_FORMULA.sub("'", escaped(value)).replace('"', '""'))
+    return "" if value is None else str(value)
