@@ -149,7 +149,7 @@ def asked(client: Client) -> dict[str, list[str]]:
     for address in pages():
         ContentType.objects.clear_cache()
         with CaptureQueriesContext(connection) as queries:
-            assert client.get(address).status_code == 200, address
+            assert client.get(address, follow=True).status_code == 200, address
         found[re.sub(r"/\d+/", "/1/", address)] = [query["sql"] for query in queries.captured_queries]
     return found
 

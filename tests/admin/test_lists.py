@@ -23,25 +23,26 @@ pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 
 
 def listed(client: Client, model: str, **query: Any) -> Any:
+    """Return the context of the job list that a table's list URL leads to."""
     if model == "message" and query.keys() <= {"q"}:
-        query["o"] = "-1"  # the line by itself: without a filter the page is that of all jobs
-    response = client.get(reverse(f"admin:pgbus_{model}_changelist", query=query))
+        query["state"] = "ready,running"
+    response = client.get(reverse(f"admin:pgbus_{model}_changelist", query=query), follow=True)
     assert response.status_code == 200
-    return response.context["cl"]
+    assert response.request["PATH_INFO"] == reverse("admin:pgbus_message_changelist")
+    return response.context
 
 
 def found(client: Client, model: str, **query: Any) -> list[int]:
-    return [job.pk for job in listed(client, model, **query).result_list]
+    return list(states(client, model, **query))
 
 
 def states(client: Client, model: str, **query: Any) -> dict[int, str]:
-    return {job.pk: str(job.standing.state) for job in listed(client, model, **query).result_list}
+    return {int(row["id"]): str(row["standing"].state) for row in listed(client, model, **query)["rows"]}
 
 
 def test_jobs_are_listed_newest_first(admin_client: Client) -> None:
     jobs = [rows.a_message().pk for _ in range(3)]
     assert found(admin_client, "message") == jobs[::-1]
-    assert found(admin_client, "message", o="1") == jobs
     for make, model, field in (
         (rows.an_archived, "archived", "finished_at"),
         (rows.a_dead_letter, "deadletter", "died_at"),
@@ -66,8 +67,8 @@ def test_the_queue_filter_offers_the_known_queues(places: Places, admin_client: 
     for model, job in mail.items():
         assert found(admin_client, model, queue="mail") == [job.pk]
         assert found(admin_client, model, queue="no such") == []
-        spec = listed(admin_client, model).filter_specs[-1]
-        assert [value for value, _ in spec.lookup_choices] == ["default", "mail"]
+        field = next(one for one in listed(admin_client, model)["form"]["fields"] if one["name"] == "queue")
+        assert [value for value, _ in field["options"]] == ["default", "mail"]
 
 
 @pytest.mark.parametrize(
@@ -100,19 +101,17 @@ def test_a_search_for_the_id_of_a_job_in_another_state_links_to_it(
 ) -> None:
     path = reverse("admin:pgbus_message_changelist", query={"q": places.dead.pk, "state": "ready"})
     text = admin_client.get(path).content.decode()
-    assert f"Job {places.dead.pk} is a dead letter." in text
-    assert reverse("admin:pgbus_deadletter_change", args=[places.dead.pk]) in text
-    assert "is a dead letter" not in login("view_message").get(path).content.decode()
+    job_url = reverse("admin:pgbus_deadletter_change", args=[places.dead.pk])
+    assert job_url in text
+    assert job_url not in login("view_message").get(path).content.decode()
 
 
 @pytest.mark.parametrize(
     "query",
-    ["payload__contains=tok", "payload=1", "errors__0__traceback__contains=x", "task=x", "id__gt=1", "worker=x", "x=y"],
+    ["payload__contains=tok", "payload=1", "errors__0__traceback__contains=x", "id__gt=1", "x=y"],
 )
 def test_only_the_declared_filters_are_accepted(query: str, places: Places, admin_client: Client) -> None:
     for model in ("message", "delayed", "archived", "deadletter"):
-        if model == "message" and query in {"task=x", "worker=x"}:
-            continue  # The combined list has these filters.
         response = admin_client.get(reverse(f"admin:pgbus_{model}_changelist") + f"?{query}")
         assert response.status_code == 400
 
@@ -123,21 +122,6 @@ def test_only_the_declared_filters_are_accepted(query: str, places: Places, admi
 def test_invalid_query_parameters_cause_no_server_error(query: str, places: Places, admin_client: Client) -> None:
     response = admin_client.get(reverse("admin:pgbus_message_changelist") + f"?{query}", follow=True)
     assert response.status_code == 200
-
-
-def test_unindexed_columns_are_not_sortable(places: Places, admin_client: Client) -> None:
-    for model in ("message", "delayed", "archived", "deadletter"):
-        columns = listed(admin_client, model).list_display
-        for index in range(1, len(columns)):
-            ordering = listed(admin_client, model, o=str(index)).queryset.query.order_by
-            indexed = {"id", "-pk", "-id", "-finished_at", "finished_at", "-died_at", "died_at", "due_at"}
-            assert set(ordering) <= indexed, columns[index]
-
-
-def test_large_columns_are_not_fetched(places: Places, admin_client: Client) -> None:
-    for model in ("message", "delayed", "archived", "deadletter"):
-        for job in listed(admin_client, model).result_list:
-            assert {"payload", "errors"} <= job.get_deferred_fields()
 
 
 def test_a_queued_job_shows_its_status(admin_client: Client) -> None:
@@ -208,25 +192,9 @@ def test_a_delayed_job_shows_what_it_waits_for(admin_client: Client) -> None:
 
 def test_a_dead_letter_shows_its_last_error(admin_client: Client) -> None:
     rows.a_dead_letter()
-    text = admin_client.get(reverse("admin:pgbus_deadletter_changelist")).content.decode()
+    text = admin_client.get(reverse("admin:pgbus_deadletter_changelist"), follow=True).content.decode()
     assert "BrokenRow: line 1043: placed_on &#x27;1997-02-30&#x27; is not a date" in strip_tags(text)
     assert "5 attempts" in text
-
-
-def test_an_unindexed_filter_scans_only_the_newest_rows_and_shows_a_notice(
-    admin_client: Client, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("django_pgbus.admin.common.base.MAX_SCANNED_ROWS", 3)
-    monkeypatch.setattr("django_pgbus.admin.common.lists.MAX_SCANNED_ROWS", 3)
-    jobs = [
-        rows.an_archived(outcome="discarded", finished_at=rows.now() - timedelta(minutes=ago)).pk for ago in range(6)
-    ]
-    assert found(admin_client, "archived", outcome="discarded") == jobs[:4]
-    assert found(admin_client, "archived", q=str(jobs[-1])) == jobs[-1:]
-    text = admin_client.get(reverse("admin:pgbus_archived_changelist", query={"q": "order"})).content.decode()
-    assert "newest 3 " in text
-    text = admin_client.get(reverse("admin:pgbus_archived_changelist")).content.decode()
-    assert "Searched are" not in text
 
 
 def test_beyond_the_limit_counts_are_estimated_and_paging_stops(
@@ -234,8 +202,8 @@ def test_beyond_the_limit_counts_are_estimated_and_paging_stops(
 ) -> None:
     monkeypatch.setattr(limits, "MAX_COUNT", 120)
     for number in range(130):
-        rows.a_message(payload=rows.payload(number))
-    listing = listed(admin_client, "message")
+        rows.a_batch(number)
+    listing = admin_client.get(reverse("admin:pgbus_batch_changelist")).context["cl"]
     assert listing.result_count == 120
     # What the planner believes, if autovacuum has just counted what another test left for a moment.
     assert listing.shown == "120+" or listing.shown.startswith("about ")
@@ -248,5 +216,5 @@ def test_beyond_the_limit_counts_are_estimated_and_paging_stops(
 def test_empty_lists_show_a_notice(admin_client: Client) -> None:
     for model in ("message", "delayed", "archived", "deadletter"):
         path = reverse(f"admin:pgbus_{model}_changelist")
-        assert "There is nothing here." in admin_client.get(path).content.decode()
-        assert "Nothing matches." in admin_client.get(path + "?q=x").content.decode()
+        assert "pgbus-empty" in admin_client.get(path, follow=True).content.decode()
+        assert "Nothing matches." in admin_client.get(path + "?q=x", follow=True).content.decode()

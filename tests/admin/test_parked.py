@@ -34,7 +34,6 @@ def page(client: Client, job: Any) -> str:
 def test_the_longest_waiting_job_is_listed_first(admin_client: Client) -> None:
     ids = [rows.a_parked(parked_at=rows.now() - timedelta(minutes=ago)).pk for ago in (2, 9, 5)]
     assert found(admin_client, MODEL) == [ids[1], ids[2], ids[0]]
-    assert found(admin_client, MODEL, o="1") == ids
 
 
 def test_jobs_of_one_key_are_listed_in_promotion_order(admin_client: Client) -> None:
@@ -54,8 +53,9 @@ def test_a_key_and_a_queue_narrow_the_list(admin_client: Client) -> None:
     assert found(admin_client, MODEL, waits_for="key") == [key]
     assert found(admin_client, MODEL, queue="mail") == [key]
     assert found(admin_client, MODEL, key="no such") == []
-    names = [spec.title for spec in listed(admin_client, MODEL, key="a").filter_specs]
-    assert [str(name) for name in names] == ["reason for waiting", "key", "queue"]
+    active = listed(admin_client, MODEL, key="a")["form"]["active"]
+    assert [(str(one["label"]), one["value"]) for one in active] == [("State", "Parked"), ("Key", "a")]
+    assert len(admin_client.get(active[1]["url"]).context["rows"]) == 3
 
 
 def test_invalid_query_parameters_cause_no_server_error(admin_client: Client) -> None:
@@ -64,12 +64,6 @@ def test_invalid_query_parameters_cause_no_server_error(admin_client: Client) ->
         assert response.status_code == 200
     for query in ("semaphore=a", "constraints__contains=a", "parked_at__gt=1"):
         assert admin_client.get(reverse(f"admin:pgbus_{MODEL}_changelist") + f"?{query}").status_code == 400
-
-
-def test_unindexed_columns_are_not_sortable(places: Places, admin_client: Client) -> None:
-    for index in range(1, 9):
-        ordering = listed(admin_client, MODEL, o=str(index)).queryset.query.order_by
-        assert set(ordering) <= {"id", "-pk", "parked_at"}
 
 
 def test_a_parked_job_shows_what_it_waits_for(admin_client: Client) -> None:
@@ -139,7 +133,7 @@ def test_a_job_that_is_parked_is_found_from_the_other_pages(places: Places, admi
     text = admin_client.get(
         reverse("admin:pgbus_message_changelist", query={"q": pk, "state": "ready"})
     ).content.decode()
-    assert f"Job {pk} is parked" in text
+    assert reverse("admin:pgbus_blockedexecution_change", args=[pk]) in text
 
 
 def test_the_index_counts_parked_jobs_and_links_to_them(places: Places, admin_client: Client) -> None:
@@ -207,20 +201,19 @@ def test_a_holder_with_an_unresponsive_worker_is_not_shown_as_healthy(admin_clie
 def test_the_kind_filter_lists_all_jobs_of_a_rare_or_a_common_kind(
     admin_client: Client, monkeypatch, most: int
 ) -> None:
-    monkeypatch.setattr("django_pgbus.admin.jobs.parked.MAX_SCANNED_ROWS", most)
+    monkeypatch.setattr("django_pgbus.reporting.scan.MAX_LINKED_ROWS", most)
     rows.a_parked("a")
     waiting = [
         rows.a_parked(key, waits_for="key", parked_at=rows.now() - timedelta(minutes=ago)).pk
         for key, ago in (("c", 3), ("b", 2), ("a", 1))
     ]
-    assert found(admin_client, MODEL, waits_for="key") == waiting
+    assert found(admin_client, MODEL, waits_for="key") == waiting[::-1]
 
 
-def test_a_search_for_an_event_reads_only_the_newest_parked_jobs(admin_client: Client, monkeypatch) -> None:
-    monkeypatch.setattr("django_pgbus.admin.common.base.MAX_SCANNED_ROWS", 1)
+def test_a_search_for_an_event_finds_parked_jobs(admin_client: Client) -> None:
     event = "0192b3f4-aaaa-7000-8000-0123456789ab"
     jobs = [
         rows.a_parked(event_id=event, topic="orders.paid", parked_at=rows.now() - timedelta(minutes=ago)).pk
         for ago in (3, 2, 1)
     ]
-    assert found(admin_client, MODEL, q=event) == jobs[1:]
+    assert found(admin_client, MODEL, q=event) == jobs[::-1]

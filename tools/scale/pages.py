@@ -20,7 +20,7 @@ from django.http import QueryDict
 from django.test import RequestFactory
 from django.urls import URLPattern, get_resolver
 
-from django_pgbus.admin.jobs.search_form import JobSearch, is_for_combined_list
+from django_pgbus.admin.jobs.search_form import STATE_LABELS, JobSearch
 from django_pgbus.models import (
     Batch,
     BlockedExecution,
@@ -37,20 +37,21 @@ from django_pgbus.reporting.search import JobFilter
 
 OURS: Final = "admin/pgbus/"
 CHOICES: Final = 2  # of a filter that are asked for
-# Only schedules are added or deleted in our pages; an address without its end, and a queue, lead to another page.
+# Only schedules are added or deleted in our pages; an address without its end, a queue and a job table's list redirect.
 STATUS: Final = {
     "add": 403,
     "delete": 403,
     "moved": 302,
     "pgbus_queuestate_change": 302,
+    **{f"pgbus_{name}_changelist": 302 for name in ("delayed", "blockedexecution", "deadletter", "archived")},
     "pgbus_schedule_add": 200,
     "pgbus_schedule_delete": 200,
 }
+ORDERED: Final = ("delayed", "parked", "dead", "finished")  # states whose list has an order of its own
 SEARCHES: Final = {"a path": "import", "nothing": "no such thing"}
 
 
 MONITORS: Final = "pgbus/"
-SEARCH: Final = 2000  # milliseconds that a job search may take
 SCRAPE: Final = 300  # milliseconds that the numbers for monitors may take
 
 
@@ -168,6 +169,17 @@ class Examples:
             "pgbus_inboxstate_changelist": {"": {}},
             "pgbus_worker_changelist": {"": {}},
             "pgbus_message_changelist": {
+                "": {},
+                **{f"of {state} jobs": {"state": state} for state in STATE_LABELS},
+                **{f"of {state} jobs, last page": {"state": state, "p": 200} for state in ORDERED},
+                **{f"of {state} jobs of a queue": {"state": state, "queue": "q001"} for state in ("ready", *ORDERED)},
+                **{f"of all jobs, with {name}": {"state": "all", name: value} for name, value in self.given().items()},
+                **{f"of {kind}": {"state": "all", "kind": kind} for kind in ("events", "workflows")},
+                **{f"of all jobs, searched for {label}": {"q": text} for label, text in SEARCHES.items()},
+                "of retries": {"state": "delayed", "reason": "retry"},
+                "of cancelled jobs": {"state": "discarded", "reason": "cancelled"},
+                "of jobs that wait for a slot": {"state": "parked", "waits_for": "semaphore"},
+                "of the jobs of a key": {"state": "parked", "waits_for": "semaphore", "key": self.parked.key},
                 "of all jobs, further down": {"below": self.middle},
                 "of all jobs, at a key": {"q": key["key"]},
                 "of all jobs, dead in the last hour": {"state": "dead", "since": "1h"},
@@ -251,13 +263,9 @@ def _of_pattern(route: str, pattern: URLPattern, examples: Examples) -> Iterator
         raise NoExample(f"{name}, at {route}")
     for label, query in asked.items():
         parameters = QueryDict(urlencode(query))
-        scans = (
-            name == "pgbus_message_changelist"
-            and is_for_combined_list(parameters)
-            and JobSearch.of(parameters).is_active
-        )
+        scans = name == "pgbus_message_changelist" and JobSearch.of(parameters).is_active
         address = f"/{route}?{urlencode(query)}".rstrip("?")
-        yield Page(f"{name} {label}".rstrip(), address, status, SEARCH if scans else 1000, scans)
+        yield Page(f"{name} {label}".rstrip(), address, status, scans=scans)
 
 
 def _model(route: str) -> Any:

@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from asgiref.sync import sync_to_async
 from django.contrib.admin.utils import quote
-from django.core.exceptions import PermissionDenied
+from django.core.exceptions import BadRequest, PermissionDenied
 from django.core.handlers.asgi import ASGIRequest
 from django.http import (
     HttpRequest,
@@ -38,7 +38,7 @@ from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.labels import MODELS, Cells, arguments_html, progress_bar
 from django_pgbus.admin.jobs.ordering import ordered_ids
-from django_pgbus.admin.jobs.search_form import InvalidSearchError, JobSearch, parse_event_id, task_hint
+from django_pgbus.admin.jobs.search_form import PARAMETERS, InvalidSearchError, JobSearch, parse_event_id, task_hint
 from django_pgbus.admin.jobs.selection import ACTION_LABELS, MATCHING_LABELS, SelectionAdmin, count_matches
 from django_pgbus.admin.jobs.tabs import QUICK_TIMEOUT_MS, tab_of, tabs
 from django_pgbus.batches.models import Batch
@@ -54,6 +54,7 @@ from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.models import BlockedExecution, Message
 from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.reporting import export, external, job_status, keys
+from django_pgbus.reporting.inputs import corrected
 from django_pgbus.reporting.job_status import SystemSnapshot, Text
 from django_pgbus.reporting.masking import listed_contents
 from django_pgbus.reporting.search import Found, JobFilter, find
@@ -111,6 +112,8 @@ class AllJobsAdmin(SelectionAdmin):
         is_own = self.list_url() == self.url("changelist")
         if not (self.visible_places(request) if is_own else self.has_view_permission(request)):
             raise PermissionDenied
+        if not request.GET.keys() <= PARAMETERS:  # Ignoring a mistyped filter would select more jobs than were meant.
+            raise BadRequest("The job list has no such filter.")
         # A site without the page of `Message` has the list here, where a state in the query string is a choice.
         search = JobSearch.of(request.GET, "" if is_own and "state" in request.GET else self.place)
         match request.method:
@@ -160,6 +163,13 @@ class AllJobsAdmin(SelectionAdmin):
                 found = _ordered(search, wanted, number) or self._searched(request, search, wanted, cursor, deadline)
         except InvalidSearchError as error:
             wanted, problem, tab_links = None, str(error), tabs(self, request, "", url)
+        hint = task_hint(search.values.get("task", ""))
+        if wanted and not found.jobs and not cursor and len(places) == len(MODELS):  # The names come from all tables.
+            spelled, suggestion = corrected(wanted)
+            hint = suggestion or hint
+            if spelled:  # The form and its chips then show the names as the jobs have them.
+                names = {name: getattr(spelled, name) for name in ("task", "queue", "exception")}
+                return HttpResponseRedirect(url + search.query_string(**names))
         is_first = not cursor and number == 1
         following = search.query_string(**found.following) if found.following else ""
         offered = self._matching_actions(request, wanted, found.jobs if is_first and not following else None)
@@ -180,7 +190,7 @@ class AllJobsAdmin(SelectionAdmin):
             "export_url": search.query_string(export="csv") if found.jobs or found.cut_short else "",
             "clear_url": self.url("changelist") if search.is_active else "",
             "problem": problem,
-            "task_hint": task_hint(search.values.get("task", "")),
+            "task_hint": hint,
             "rows": list(self._rows(request, search, found, snapshot)) if found.jobs else [],
             "notes": found.notes,
             "coverage": found.coverage,

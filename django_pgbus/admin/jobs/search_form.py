@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from typing import Any, Final
 from urllib.parse import urlencode
 from uuid import UUID
@@ -21,6 +20,7 @@ from django_pgbus.limits import secret_keys
 from django_pgbus.postgres.values import first_missing
 from django_pgbus.queues.models import BlockedExecution, DeadLetter, Delayed
 from django_pgbus.reporting import keys
+from django_pgbus.reporting.inputs import resolve_name
 from django_pgbus.reporting.job_status import SystemSnapshot, Text
 from django_pgbus.reporting.search import JobFilter, parse_time
 from django_pgbus.tasks.masking import MASK
@@ -46,6 +46,12 @@ FILTER_LABELS: Final[dict[str, Text]] = {
     "event": _("Event"),
 }
 LINKED: Final = ("error_group", "reason", "waits_for", "key", "batch", "event")  # set by links; the form has no field
+# All that a list URL may have. The last line holds the parameters of Django's change list, which are ignored.
+PARAMETERS: Final = {
+    *FILTER_LABELS,
+    *("outcome", "below", "cursor", "p", "export"),
+    *("o", "e", "all", "_facets", "_popup", "_to_field", "_changelist_filters"),
+}
 KIND_LABELS: Final[dict[str, Text]] = {"": _("Any kind"), "workflows": _("Workflows"), "events": _("Events")}
 REASON_LABELS: Final[dict[str, Text]] = {
     **dict(Delayed.Reason.choices),
@@ -142,7 +148,13 @@ class JobSearch:
         if unknown := [name for name in names if name not in STATE_GROUPS]:
             raise InvalidSearchError(gettext("There is no job state named %(name)s.") % {"name": _quoted(unknown[0])})
         states = {state: None for name in names for state in STATE_GROUPS[name] if stats.STATES[state] in places}
-        since, until = (_time(self.values.get(name, "")) for name in ("since", "until"))
+        try:
+            since, until = (
+                parse_time(self.values[name]) if name in self.values else None for name in ("since", "until")
+            )
+            worker = _worker(self.values.get("worker", ""), snapshot)
+        except ValueError as error:
+            raise InvalidSearchError(str(error)) from error
         if since and until and since > until:
             raise InvalidSearchError(gettext("The start of the time range must be before its end."))
         exact = {name: self.values.get(name, "") for name in ("task", "queue", "exception", "error_group")}
@@ -154,7 +166,6 @@ class JobSearch:
                 raise InvalidSearchError(
                     gettext("Expected an ID, got %(text)s.") % {"text": _quoted(self.values[name])}
                 )
-        worker = _worker(self.values.get("worker", ""), snapshot)
         try:
             found = JobFilter(
                 states=tuple(states),
@@ -270,7 +281,9 @@ def task_hint(task: str) -> str:
 
 
 def _state_names(query: QueryDict) -> list[str]:
-    names = (formatting.printable(name.strip()) for value in query.getlist("state") for name in value.split(","))
+    names = (
+        formatting.printable(name.strip().lower()) for value in query.getlist("state") for name in value.split(",")
+    )
     return list(dict.fromkeys(name for name in names if name))
 
 
@@ -282,25 +295,15 @@ def _quoted(text: str) -> str:
     return f"“{formatting.shortened(text, 60)}”"
 
 
-def _time(text: str) -> datetime | None:
-    """Parse an age or a timestamp. A timestamp without an offset is in the time zone in which the admin shows times."""
-    if not text:
-        return None
-    try:
-        return parse_time(text)
-    except ValueError as error:
-        message = gettext("Expected an age such as 30m, 1h or 7d, or a time such as 2026-03-01 14:30, got %(text)s.")
-        raise InvalidSearchError(message % {"text": _quoted(text)}) from error
-
-
 def _worker(text: str, snapshot: SystemSnapshot) -> UUID | None:
     """Return the id of the worker that is given by its id or, if only one worker has it, by its name."""
     if not text:
         return None
-    try:
-        return UUID(text)
-    except ValueError:
-        named = [one.id for one in snapshot.workers if one.name == text]
+    if id := parse_event_id(text):
+        return id
+    names = {name for one in snapshot.workers for name in (one.name, snapshot.name_of(one.id))}
+    name = resolve_name(text, names)
+    named = [one.id for one in snapshot.workers if name in {one.name, snapshot.name_of(one.id)}]
     if len(named) != 1:
         message = gettext("Expected the ID of a worker or a name that exactly one worker has, got %(text)s.")
         raise InvalidSearchError(message % {"text": _quoted(text)})
