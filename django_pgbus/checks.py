@@ -38,7 +38,7 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W011  models in other databases do not share a transaction with pgbus
     W012  a recurring task uses another backend
     W013  workers cannot import a recurring task
-    W014  SCHEDULABLE_TASKS lists an unknown task
+    W014  SCHEDULABLE_TASKS or ENQUEUEABLE_TASKS lists an unknown task
     W015  tasks that share a rate key have different limits
     W016  a transactional task uses workflow steps
     W017  an inbox allows a task that cannot be imported or a stream that is not declared

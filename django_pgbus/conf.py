@@ -152,6 +152,11 @@ class Settings:
         "Dotted paths of the tasks that can be scheduled in the admin: a list, or a comma-separated string.",
         kind="paths",
     )
+    ENQUEUEABLE_TASKS: tuple[str, ...] = _setting(
+        (),
+        "Dotted paths of the tasks that can be enqueued in the admin: a list, or a comma-separated string.",
+        kind="paths",
+    )
     MIDDLEWARE: tuple[str, ...] = _setting(
         (),
         "Dotted paths of the middleware classes that wrap tasks and event handlers, outermost first.",

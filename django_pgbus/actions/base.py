@@ -2,28 +2,32 @@
 
 from __future__ import annotations
 
+import json
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime, timedelta
 from typing import Any
 
 from django.db import transaction
 from django.db.models import Model
-from django.forms import Form
+from django.forms import CharField, Field, Form, Textarea, ValidationError
+from django.utils.translation import gettext
 
 from django_pgbus.conf import database
 from django_pgbus.postgres import retrying
+from django_pgbus.reporting import inputs
 from django_pgbus.reporting.job_status import Text
 
 Data = Mapping[str, Any]
 
 
 class RefusedError(Exception):
-    """An action changed nothing. The message is safe to show. `invalid` means that the operator's input was wrong."""
+    """An action changed nothing. The message is safe to show. `invalid` blames the input, and `failed` an error."""
 
-    def __init__(self, text: Text, *, invalid: bool = False) -> None:
+    def __init__(self, text: Text, *, invalid: bool = False, failed: bool = False) -> None:
         super().__init__(str(text))
-        self.invalid = invalid
+        self.invalid, self.failed = invalid, invalid or failed
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,7 +65,7 @@ class Operator:
 
     by: str
 
-    def __call__(self, about: Model, text: str) -> None:
+    def __call__(self, about: Model, text: str, *, deleted: bool = False) -> None:
         """Write one log entry about the object."""
 
     def change(self, about: Model, apply: Callable[[], int], text: str | Callable[[int], str]) -> int:
@@ -101,8 +105,12 @@ class Action(ABC):
         """Return the confirmation."""
 
     @abstractmethod
-    def carry_out(self, found: Any, data: Data, log: Operator) -> Result:
-        """Run and log the action. `data` has the confirmation's hidden values and the cleaned values of the form."""
+    def carry_out(self, found: Any, data: Data, log: Operator) -> Result | Confirmation:
+        """
+        Run and log the action. `data` has the confirmation's hidden values and the cleaned values of the form.
+
+        An action that takes several requests in the admin returns the page that continues it.
+        """
 
     def form(self, found: Any, data: Data | None) -> Form | None:
         """Return the form for the action's inputs, bound to `data`, or None if it has no inputs."""
@@ -117,3 +125,37 @@ class Action(ABC):
         if (found := self.find(query)) is None:
             raise RefusedError(self.gone)
         return found
+
+
+class FutureField(CharField):
+    """A duration from now, or a time."""
+
+    def clean(self, value: Any) -> datetime | timedelta | None:
+        """Return the duration or time, or None if the field is empty."""
+        try:
+            return inputs.parse_future(text) if (text := super().clean(value)) else None
+        except ValueError as error:
+            raise ValidationError(str(error)) from None
+
+
+class JSONField(Field):
+    """An optional JSON array, object or, if `kind` is None, any value. Errors do not quote it, since it may be sensitive."""
+
+    def __init__(self, kind: type | None, **options: Any) -> None:
+        super().__init__(required=False, widget=Textarea({"rows": 3}), **options)
+        self.kind = kind
+
+    def to_python(self, value: Any) -> Any:
+        """Parse the text. `call_command()` may pass a value that is parsed already."""
+        if value is None or (isinstance(value, str) and not value.strip()):
+            return self.kind and self.kind()
+        try:
+            value = json.loads(value) if isinstance(value, str) else value
+        except (ValueError, RecursionError) as error:
+            text = gettext("Expected JSON, in which text needs double quotation marks: %(error)s.")
+            raise ValidationError(text % {"error": error}) from None
+        if self.kind and not isinstance(value, self.kind):
+            raise ValidationError(
+                gettext("Enter a JSON array.") if self.kind is list else gettext("Enter a JSON object.")
+            )
+        return value

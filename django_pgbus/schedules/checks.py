@@ -45,13 +45,14 @@ def check_recurring() -> Iterator[CheckMessage]:
 
 
 def check_schedulable_tasks() -> Iterator[CheckMessage]:
-    """Yield a warning for each entry of SCHEDULABLE_TASKS that is not a task. This imports the listed modules."""
-    for path in get_settings().SCHEDULABLE_TASKS:
+    """Yield a warning for each entry of the admin's allow-lists that is not a task. This imports the listed modules."""
+    lists = ("SCHEDULABLE_TASKS", "ENQUEUEABLE_TASKS")
+    for name, path in [(key, entry) for key in lists for entry in getattr(get_settings(), key)]:
         try:
             find_task(path)
         except (Exception, SystemExit) as error:  # Importing runs the project's code, which may raise anything.
             yield Warning(
-                f"PGBUS['SCHEDULABLE_TASKS'] lists {path!r}, which cannot be imported as a task: {error}",
+                f"PGBUS[{name!r}] lists {path!r}, which cannot be imported as a task: {error}",
                 hint="Use the dotted path of a function that is decorated with @task, or remove the entry.",
                 id="pgbus.W014",
             )

@@ -6,6 +6,8 @@ from typing import Any
 
 from django import template
 
+from django_pgbus.conf import get_settings
+
 register = template.Library()
 
 
@@ -18,4 +20,5 @@ def pgbus_overview(context: dict[str, Any]) -> dict[str, Any]:
 
     user = getattr(context.get("request"), "user", None) or context.get("user")
     may_purge = user is not None and user.has_perm(PURGE_PERMISSION)
-    return {**overview(context.get("app_list") or []), "may_purge": may_purge}
+    may_enqueue = bool(user and get_settings().ENQUEUEABLE_TASKS and user.has_perm("pgbus.enqueue_task"))
+    return {**overview(context.get("app_list") or []), "may_purge": may_purge, "may_enqueue": may_enqueue}

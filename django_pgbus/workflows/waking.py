@@ -44,6 +44,12 @@ def _wake_for(sent: Counter[str]) -> None:
     _wake(_choose(wanted)[0][: mailbox.MAX_ROWS])
 
 
+def first_waiting(key: str) -> int | None:
+    """Return the id of the sleeping job that the next message with this key would wake, or None."""
+    waits = mailbox_sql.FIND_WAITS.tuples(keys=[key], limits=[1 + SPARE_WAITS])
+    return min((id for id, _, _, is_asleep in waits if is_asleep), default=None)
+
+
 def record_waits(snoozes: Sequence[Rescheduled]) -> None:
     """Store what suspended workflows wait for. After the commit, wake those whose message is already there."""
     waits = [(one.delivery, one.wait) for one in snoozes if one.wait is not None]

@@ -16,14 +16,16 @@ from html.parser import HTMLParser
 from typing import Any, Final
 
 import pytest
+from django.conf import settings
 from django.contrib import admin
 from django.contrib.auth import get_user_model
 from django.contrib.auth.models import Permission
 from django.db import connection, transaction
-from django.test import Client
+from django.test import Client, override_settings
 from django.urls import get_resolver, path
 
-from django_pgbus.models import Archived, BlockedExecution, Message, Schedule
+from django_pgbus.models import Archived, BlockedExecution, Delayed, Message, Schedule
+from django_pgbus.workflows.models import StoredStep, WorkflowWait
 from tests.admin.permissions import DECISIONS, EDITORS, VIEWS
 from tests.admin.rows import now
 from tools.scale import pages
@@ -124,6 +126,7 @@ def _of_monitor(kind: Kind, who: Who, method: str) -> int:
     return 401 if who is Who.ANONYMOUS else 403
 
 
+NOOP: Final = "tests.jobs.noop"
 RESTARTED: Final = 0  # the id of a job that has restarted, which must be lower than its successor's
 KINDS: Final = {
     "changelist": Kind.LIST,
@@ -177,7 +180,7 @@ def _page(route: str, pattern: Any, address: str) -> Page:
         raise NoExample(f"{name}: say in `KINDS`, or in `DECISIONS`, what kind of page it is")
     return Page(
         name=name,
-        address=address,
+        address=f"{address}?step=1" if view == "send" else address,
         kind=SPECIAL.get(name, KINDS[view]),
         view=OTHER_PERMISSION.get((model, view), VIEWS[model]),
         decides=(DECISIONS | EDITORS).get((model, view), "discard_job"),
@@ -227,11 +230,19 @@ def contents() -> dict[str, str]:
 @pytest.fixture(scope="module")
 def seeded(django_db_setup: None, django_db_blocker: Any) -> Iterator[list[Page]]:
     """Fill the database for all tests here, as a shop has it, and yield the pages."""
-    with django_db_blocker.unblock(), transaction.atomic():
+    allowed = override_settings(PGBUS={**getattr(settings, "PGBUS", {}), "ENQUEUEABLE_TASKS": [NOOP]})
+    with django_db_blocker.unblock(), transaction.atomic(), allowed:
         seed(ROWS)
         get_user_model().objects.create_superuser("ann")
         for_its_time = BlockedExecution.objects.filter(pk=Examples().parked.pk)
         for_its_time.update(due_at=now() + timedelta(hours=1))  # only such a one can run earlier
+        for model in (Delayed, BlockedExecution):  # Only a waiting workflow can be sent a message.
+            model.objects.filter(pk=(job := model.objects.earliest("pk")).pk).update(due_at=now() + timedelta(hours=1))
+            wait = {"job_id": job.pk, "delivery": job.delivery, "key": "paid"}
+            WorkflowWait.objects.update_or_create(wait | {"step": "paid"}, job_id=job.pk)
+            StoredStep.objects.create(
+                **wait, name="paid", kind="receive", number=0, state="waiting", atomic=False, started_at=now()
+            )
         successor = Message.objects.filter(leased_until__isnull=True).latest("pk")
         Archived.objects.create(
             id=RESTARTED,
@@ -380,6 +391,7 @@ def decisions(every: list[Page]) -> list[Page]:
         "pgbus_schedule_resume": lambda address: re.sub(r"/\d+/", f"/{paused}/", address),
         "pgbus_message_hand_back": lambda address: re.sub(r"/\d+/", f"/{running}/", address),
         "pgbus_archived_discard": lambda address: re.sub(r"/\d+/", f"/{RESTARTED}/", address),
+        "pgbus_queuestate_pause": lambda address: address.replace("q007", "q001"),
         "pgbus_streamlog_rewind": lambda address: f"{address}&to=beginning",
     }
     return [replace(page, address=to.get(page.name, str)(page.address)) for page in found]
@@ -389,7 +401,7 @@ def confirmation(client: Client, page: Page) -> dict[str, str]:
     """Return what the form of a confirmation sends."""
     form = Hidden.of(client.get(page.address).content.decode())
     assert form.get("post") == "yes", page
-    return form
+    return form | {"number_typed": form.get("number_shown", "")} | ({"task": NOOP} if "enqueue" in page.name else {})
 
 
 class Hidden(HTMLParser):

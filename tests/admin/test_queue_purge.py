@@ -18,7 +18,9 @@ NEEDED = ("view_queuestate", "discard_job")
 
 
 def submit(client, page, url=PURGE):
-    return client.post(url, {**dict(page.context["hidden"]), "post": "yes"})
+    number = page.context["type_number"]
+    typed = {"number_shown": number, "number_typed": number} if number else {}
+    return client.post(url, {**dict(page.context["hidden"]), **typed, "post": "yes"})
 
 
 def test_one_confirmation_purges_logs_and_counts_the_parked_jobs(admin_client, admin_user):
@@ -71,9 +73,12 @@ def test_the_parked_count_needs_its_view_permission(login):
     assert "1" not in login(*NEEDED).get(PURGE).context["aside"]
 
 
-def test_nothing_is_purged_without_the_time_of_the_confirmation_or_with_a_bad_name(admin_client):
+def test_nothing_is_purged_without_the_time_and_the_typed_number_or_with_a_bad_name(admin_client):
     rows.a_message()
     fields = {**dict(admin_client.get(PURGE).context["hidden"]), "post": "yes"}
-    assert admin_client.post(PURGE, {**fields, "seen": "soon"}).status_code == 200
+    assert admin_client.post(PURGE, fields).status_code == 200
+    fields |= {"number_shown": 1, "number_typed": 1}
+    for wrong in ({"seen": "soon"}, {"number_typed": 2}, {"number_typed": ""}):
+        assert admin_client.post(PURGE, fields | wrong).status_code == 200
     assert admin_client.post(PURGE.replace("default", "a%00"), fields).status_code == 302
     assert Message.objects.exists()

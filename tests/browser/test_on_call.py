@@ -188,6 +188,7 @@ def test_purge_a_queue(operator: Operator, incident: Incident) -> None:
     operator.click(page.locator("a.button[href$='/newsletters/purge/']"))
     assert "2 parked jobs" in page.locator("#content").inner_text()
     assert not Archived.objects.exists()
+    page.locator("#id_number_typed").fill(str(len(incident.newsletters)))
     operator.confirm()
     assert ids(Archived.objects.filter(outcome="discarded")) == ids(incident.newsletters)
     assert ids(BlockedExecution.objects.all()) == ids(incident.parked)

@@ -51,9 +51,10 @@ def test_a_recurring_task_must_be_importable_at_its_path(monkeypatch):
     assert warnings() == ["pgbus.W013"]
 
 
-def test_schedulable_tasks_must_be_tasks(settings):
+@pytest.mark.parametrize("name", ["SCHEDULABLE_TASKS", "ENQUEUEABLE_TASKS"])
+def test_the_allow_lists_of_the_admin_must_name_tasks(name, settings):
     paths = [noop.module_path, "tests.jobs.gone", "tests.jobs.calls", "tests.admin.exits.on_import"]
-    settings.PGBUS = {"SCHEDULABLE_TASKS": paths}
+    settings.PGBUS = {name: paths}
     assert warnings() == ["pgbus.W014"] * 3
 
 

@@ -44,6 +44,8 @@ STATUS: Final = {
     "moved": 302,
     "pgbus_queuestate_change": 302,
     **{f"pgbus_{name}_changelist": 302 for name in ("delayed", "blockedexecution", "deadletter", "archived")},
+    "pgbus_message_enqueue": 302,  # No task is allowed.
+    "send": 302,  # No step is named.
     "pgbus_schedule_add": 200,
     "pgbus_schedule_delete": 200,
 }

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, fields
 from functools import partial
 from typing import Any, ClassVar
 from urllib.parse import urlencode
 
 from django.contrib import messages
-from django.contrib.admin.models import CHANGE, LogEntry
+from django.contrib.admin.models import CHANGE, DELETION, LogEntry
 from django.core.exceptions import PermissionDenied
 from django.db.models import Model
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect, QueryDict
 from django.urls import URLPattern
 from django.utils.translation import gettext
 
-from django_pgbus.actions.base import Action, Data, Operator, RefusedError
+from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import METHODS, PgbusAdmin, SinglePageAdmin, with_statement_timeout
 from django_pgbus.reporting.job_status import Text
@@ -37,9 +37,9 @@ class AdminLog(Operator):
         """Return the log of the request's user."""
         return cls(request.user.get_username(), request.user)
 
-    def __call__(self, about: Model, text: str) -> None:
+    def __call__(self, about: Model, text: str, *, deleted: bool = False) -> None:
         """Write one log entry about the object."""
-        LogEntry.objects.log_actions(self.user.pk, [about], CHANGE, text)
+        LogEntry.objects.log_actions(self.user.pk, [about], DELETION if deleted else CHANGE, text)
 
 
 def wrong_number(data: Data) -> str:
@@ -49,8 +49,19 @@ def wrong_number(data: Data) -> str:
 
 
 @with_statement_timeout
-def action_view(admin: PgbusAdmin, request: HttpRequest, action: Action, query: Data, back: str) -> HttpResponse:
-    """Show the confirmation page of an action on the object that `query` names, or carry it out and go `back`."""
+def action_view(
+    admin: PgbusAdmin,
+    request: HttpRequest,
+    action: Action,
+    query: Data,
+    back: str,
+    then: Callable[[Data], str] | None = None,
+) -> HttpResponse:
+    """
+    Show the confirmation page of an action on the object that `query` names, or carry it out and go `back`.
+
+    `then` takes the result's document, and returns another address to go to.
+    """
     if not admin.has_all(request, *action.permissions):
         raise PermissionDenied
     if request.method not in METHODS:
@@ -59,19 +70,26 @@ def action_view(admin: PgbusAdmin, request: HttpRequest, action: Action, query: 
     try:
         found = action.get(query)
         form, error = action.form(found, posted), wrong_number(posted or {})
-        if posted is None or error or (form and not form.is_valid()):
-            asked = action.ask(found)
-            context = {field.name: getattr(asked, field.name) for field in fields(asked)}
-            context |= {"crumb": action.label, "back": back, "form": form, "error": error, **asked.context}
-            return admin.page(request, asked.template, context)
-        result = action.carry_out(found, posted | (form.cleaned_data if form else {}), AdminLog.of(request))
+        outcome: Result | Confirmation | None = None
+        if posted is not None and not error and (form is None or form.is_valid()):
+            try:
+                outcome = action.carry_out(found, posted | (form.cleaned_data if form else {}), AdminLog.of(request))
+            except RefusedError as refusal:
+                if not (form and refusal.invalid):
+                    raise
+                error = str(refusal)  # Show the form again, so that the input is not lost.
+        outcome = outcome or action.ask(found)
     except RefusedError as refusal:
-        admin.message_user(request, str(refusal), messages.ERROR if refusal.invalid else messages.WARNING)
-    else:
-        admin.message_user(request, str(result.text), messages.SUCCESS if result.changed else messages.WARNING)
-        for note in result.notes:
-            admin.message_user(request, str(note), messages.WARNING)
-    return HttpResponseRedirect(back)
+        admin.message_user(request, str(refusal), messages.ERROR if refusal.failed else messages.WARNING)
+        return HttpResponseRedirect(back)
+    if isinstance(outcome, Confirmation):
+        context = {field.name: getattr(outcome, field.name) for field in fields(outcome)}
+        context |= {"crumb": action.label, "back": back, "form": form, "error": error, **outcome.context}
+        return admin.page(request, outcome.template, context)
+    admin.message_user(request, str(outcome.text), messages.SUCCESS if outcome.changed else messages.WARNING)
+    for note in outcome.notes:
+        admin.message_user(request, str(note), messages.WARNING)
+    return HttpResponseRedirect(then(outcome.document) if then else back)
 
 
 class ObjectAction(ABC):

@@ -15,12 +15,14 @@ from django.contrib.admin.utils import quote, unquote
 from django.db.models import Model, Subquery
 from django.db.models.functions import Left
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.urls import URLPattern
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
+from django_pgbus.admin.jobs import by_hand
 from django_pgbus.admin.jobs.event_copies import EventCopiesAdmin
 from django_pgbus.admin.jobs.labels import TABLES, is_event_copy, progress_bar
 from django_pgbus.admin.jobs.sections import chain_context, first_step, lock_rows, steps_context, timeline
@@ -65,6 +67,10 @@ class BaseJobAdmin(EventCopiesAdmin):
     def standing(self, row: Any) -> DisplayStatus:
         """Return the status of a job of this table."""
         raise NotImplementedError
+
+    def get_urls(self) -> list[URLPattern]:
+        """Add the pages that enqueue a task and send a message."""
+        return by_hand.routes(self) + super().get_urls()
 
     def get_form(self, request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
         """Add the texts that explain the fields."""

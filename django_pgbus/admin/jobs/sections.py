@@ -18,6 +18,7 @@ from django.utils.timezone import is_aware, make_naive
 from django.utils.translation import gettext, ngettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
+from django_pgbus.actions.workflows import SEND
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.jobs import labels as job_labels
@@ -293,7 +294,7 @@ def steps_context(page: PgbusAdmin, request: HttpRequest, job: Any) -> dict[str,
     numbers = {"first": first, "last": last, "total": found.total}
     return {
         "rows": [_step_row(page, request, job, step) for step in found.steps],
-        "awaited": [_waiting(page, request, step) for step in found.awaited if step.state == "waiting"],
+        "awaited": [_waiting(page, request, job, step) for step in found.awaited if step.state == "waiting"],
         "range": gettext("Steps %(first)s to %(last)s of %(total)s.")
         % {name: formatting.number(number) for name, number in numbers.items()},
         "links": links,
@@ -369,8 +370,10 @@ def _children(page: PgbusAdmin, request: HttpRequest, batch: BatchStats) -> Safe
     return formatting.link(page.link(request, Batch, "change", quote(batch.id)), text % counts)
 
 
-def _waiting(page: PgbusAdmin, request: HttpRequest, step: ShownStep) -> dict[str, str]:
+def _waiting(page: PgbusAdmin, request: HttpRequest, job: Any, step: ShownStep) -> dict[str, str]:
+    may_send = step.kind == "receive" and page.has_all(request, *SEND.permissions)
     return {
+        "send_url": page.link(request, type(job), "send", job.pk, step=step.number) if may_send else "",
         "number": formatting.number(step.number),
         "name": formatting.printable(step.name),
         "detail": _step_detail(page, request, step),

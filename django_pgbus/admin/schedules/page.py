@@ -20,9 +20,10 @@ from django.utils.translation import gettext, override
 from django.utils.translation import gettext_lazy as _
 from django.views.decorators.debug import sensitive_post_parameters, sensitive_variables
 
+from django_pgbus.actions.schedules import ACTIONS, RUN, ScheduleAction
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import METHODS, PgbusAdmin, viewing
-from django_pgbus.admin.schedules.actions import ACTIONS, action_view, has_permission
+from django_pgbus.admin.common.objects import action_view
 from django_pgbus.admin.schedules.forms import MISSED_CHOICES, OVERLAP_CHOICES, ScheduleForm, why_not_editable
 from django_pgbus.admin.schedules.states import (
     SOURCES,
@@ -44,6 +45,8 @@ from django_pgbus.schedules.missed import read_skips
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.lookup import task_at
+
+EDIT: Final = ("pgbus.view_schedule", "pgbus.change_schedule")
 
 
 class ScheduleAdmin(PgbusAdmin):
@@ -68,23 +71,23 @@ class ScheduleAdmin(PgbusAdmin):
             self.route("add", "add/", hide_arguments(self.add_view)),
             self.route("change", "<path:object_id>/change/", self.change_view),
             self.route("history", "<path:object_id>/history/", self.history_view),
-            self.route("edit", "<path:object_id>/edit/", hide_arguments(self._guard("change", form_view))),
+            self.route("edit", "<path:object_id>/edit/", hide_arguments(self._guard(EDIT, form_view))),
         ] + [
             self.route(
                 action.name,
                 f"<path:object_id>/{action.name}/",
-                self._guard(action.permission, partial(action_view, action=action)),
+                self._guard(action.permissions, partial(_action_view, action=action)),
             )
             for action in ACTIONS
         ]
 
     def has_view_permission(self, request: HttpRequest, obj: Any = None) -> bool:
         """Require `view_schedule`. Django would also accept `change_schedule`."""
-        return has_permission(request, "view")
+        return self.has_all(request, "pgbus.view_schedule")
 
     def has_add_permission(self, request: HttpRequest) -> bool:
         """Return whether the user may add schedules."""
-        return has_permission(request, "add")
+        return self.has_all(request, "pgbus.view_schedule", "pgbus.add_schedule")
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Any]:
         """Return the schedules, each with its `state`."""
@@ -115,11 +118,11 @@ class ScheduleAdmin(PgbusAdmin):
             return self.not_found(request, object_id)
         return self.page(request, "schedule/detail.html", detail_context(self, request, schedule))
 
-    def _guard(self, verb: str, view: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
+    def _guard(self, permissions: tuple[str, ...], view: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
         """Return a view that checks the permission and the method, and calls `view` with the schedule."""
 
         def guarded(request: HttpRequest, object_id: str) -> HttpResponse:
-            if not has_permission(request, verb):
+            if not self.has_all(request, *permissions):
                 raise PermissionDenied
             if request.method not in METHODS:
                 return HttpResponseNotAllowed(METHODS)
@@ -129,6 +132,15 @@ class ScheduleAdmin(PgbusAdmin):
         return guarded
 
     # --- the list -----------------------------------------------------------------------------------------
+
+    def get_list_display(self, request: HttpRequest) -> Any:
+        """Add a button to run each schedule, if the user may."""
+        return (*self.list_display, "run_now") if self.has_all(request, *RUN.permissions) else self.list_display
+
+    @admin.display(description=_("Actions"))
+    def run_now(self, obj: Any) -> SafeString:
+        """Return the button that runs the schedule."""
+        return format_html('<a class="button" href="{}">{}</a>', self.url("run", obj.pk), RUN.label)
 
     def get_search_results(
         self, request: HttpRequest, queryset: QuerySet[Any], search_term: str
@@ -178,6 +190,12 @@ class ScheduleAdmin(PgbusAdmin):
     def outcome(self, obj: Any) -> Any:
         """Return the outcome of the last run, which extend_list_context() attached to the row."""
         return obj.last_outcome
+
+
+def _action_view(admin: PgbusAdmin, request: HttpRequest, schedule: Schedule, action: ScheduleAction) -> HttpResponse:
+    back = admin.url("change", schedule.pk)
+    then = admin.url("changelist") if action.destroys else back
+    return action_view(admin, request, action, {"name": schedule.name}, back, lambda document: then)
 
 
 # --- The page of one schedule -------------------------------------------------------------------------------
@@ -249,9 +267,9 @@ def _buttons(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> list[dic
     buttons: list[dict[str, Any]] = [
         {"label": action.label, "url": admin.url(action.name, schedule.pk), "destroys": action.destroys}
         for action in ACTIONS
-        if has_permission(request, action.permission) and action.applies_to(schedule)
+        if admin.has_all(request, *action.permissions) and action.applies_to(schedule)
     ]
-    if has_permission(request, "change") and not why_not_editable(schedule):
+    if admin.has_all(request, *EDIT) and not why_not_editable(schedule):
         buttons.insert(0, {"label": gettext("Edit"), "url": admin.url("edit", schedule.pk)})
     return buttons
 

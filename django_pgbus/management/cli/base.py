@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from django.core.management.base import CommandError
 
-from django_pgbus.actions.base import Action, Data, Operator, RefusedError
+from django_pgbus.actions.base import Action, Data, Operator, RefusedError, Result
 
 if TYPE_CHECKING:
     from django_pgbus.management.cli.console import Terminal
@@ -55,7 +55,7 @@ def run_action(terminal: Terminal, action: Action, given: Data, *, ask: bool = F
         found = action.get(given)
         form = action.form(found, given)
         if form and not form.is_valid():
-            raise UsageError(" ".join(str(error) for errors in form.errors.values() for error in errors))
+            raise UsageError(" ".join(f"{field.label}: {error}" for field in form for error in field.errors))
         asked = action.ask(found)
         if ask and asked.button:
             terminal.confirm(
@@ -65,7 +65,10 @@ def run_action(terminal: Terminal, action: Action, given: Data, *, ask: bool = F
         result = action.carry_out(found, {**seen, **given, **(form.cleaned_data if form else {})}, operator())
     except RefusedError as refusal:
         raise CommandError(str(refusal), returncode=EXIT_USAGE if refusal.invalid else 1) from None
+    assert isinstance(result, Result)
     lines = [str(text) for text in (result.text, *result.notes)]
     if not (result.changed or result.idempotent):
         raise CommandError(" ".join(lines))
     terminal.result(result.document, lambda out, document: out.line(" ".join(lines)))
+    if terminal.as_json and result.notes:
+        terminal.note(" ".join(lines[1:]))

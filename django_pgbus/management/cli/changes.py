@@ -17,11 +17,12 @@ from typing import Final
 from django.core.management.base import CommandError
 
 from django_pgbus.actions import jobs as actions
+from django_pgbus.actions import schedules
 from django_pgbus.actions.jobs import JobAction, Tally, Terms
 from django_pgbus.jobs import operations
 from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
-from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
+from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError, run_action
 from django_pgbus.management.cli.console import Terminal, reporting_progress
 from django_pgbus.queues.stats import Count, pauses
 from django_pgbus.reporting import errors
@@ -43,12 +44,19 @@ def _subcommand(name: str, help: str, action: JobAction, default_states: tuple[s
         shared.add_confirmation(parser)
         if action is actions.CANCEL:
             parser.add_argument("--force", action="store_true", help="Also interrupt sync tasks that are running.")
+        if action is actions.RUN_NOW:
+            parser.add_argument("--schedule", metavar="NAME", help="Enqueue one extra job of this schedule instead.")
 
     return Subcommand(name=name, help=help, declare=declare, run=partial(_run, name, action, default_states))
 
 
 def _run(verb: str, action: JobAction, default_states: tuple[str, ...], terminal: Terminal, options: Options) -> None:
     by_id = bool(options["ids"])
+    if name := shared.string(options, "schedule"):
+        if by_id or shared.has_filter(options) or options["all"] or options["dry_run"]:
+            raise UsageError("--schedule cannot be combined with job ids, filters, --all or --dry-run.")
+        run_action(terminal, schedules.RUN, {"name": name})
+        return
     if by_id == bool(shared.has_filter(options) or options["all"]):
         raise UsageError(f"Expected either job ids, or filters or --all, got {'both' if by_id else 'neither'}.")
     action = FORCED if options.get("force") else action

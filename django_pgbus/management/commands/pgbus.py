@@ -42,6 +42,7 @@ SUBCOMMANDS: Final = {
         show.SHOW,
         errors.ERRORS,
         enqueue.ENQUEUE,
+        enqueue.SEND,
         changes.RETRY,
         changes.RUN,
         changes.CANCEL,

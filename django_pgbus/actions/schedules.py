@@ -1,0 +1,138 @@
+"""Run, pause, resume and delete a schedule."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, Final
+
+from django.db import transaction
+from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
+from django_pgbus.actions.enqueue import masking_errors
+from django_pgbus.conf import database
+from django_pgbus.exceptions import InvalidSchedule, ScheduleDoesNotExist
+from django_pgbus.reporting import formatting, inputs
+from django_pgbus.reporting.job_status import Text
+from django_pgbus.schedules import operations
+from django_pgbus.schedules.models import Schedule
+from django_pgbus.tasks.lookup import task_at
+
+MAX_COMPARED_NAMES: Final = 10_000
+
+
+@dataclass(kw_only=True)
+class ScheduleAction(Action):
+    """An action on the schedule `name`. `perform` takes the operator's name, and returns the fields of the document."""
+
+    name: str
+    permissions: tuple[str, ...]
+    label: Text
+    question: Text
+    warning: Text
+    done: Text
+    logged: Text = ""
+    perform: Callable[[Schedule, str], dict[str, Any]]
+    applies_to: Callable[[Schedule], bool] = lambda schedule: True
+    destroys: bool = False
+
+    def find(self, query: Data) -> Schedule | None:
+        """Return the schedule. Its name may differ in case if no other schedule matches."""
+        schedules = Schedule.objects.using(database()).only("name", "task")
+        if found := schedules.filter(name=query["name"]).first():
+            return found
+        names = schedules.order_by("name").values_list("name", flat=True)[:MAX_COMPARED_NAMES]
+        try:
+            return schedules.filter(name=inputs.resolve_name(query["name"], names)).first()
+        except ValueError as error:
+            raise RefusedError(gettext("No such schedule: %(reason)s") % {"reason": error}) from None
+
+    def ask(self, found: Schedule) -> Confirmation:
+        """Return the confirmation."""
+        title = self.question % {"name": formatting.printable(found.name)}
+        return Confirmation(title=title, warning=self.warning, button=self.label, destroys=self.destroys)
+
+    def carry_out(self, found: Schedule, data: Data, log: Operator) -> Result:
+        """Change the schedule and write the log entry in one transaction."""
+        with masking_errors(f"{self.name} schedule {found.name!r}"), transaction.atomic(using=database()):
+            try:
+                document = {"schedule": found.name, **self.perform(found, log.by)}
+            except ScheduleDoesNotExist:
+                raise RefusedError(gettext("The schedule no longer exists.")) from None
+            log(found, self.logged % document, deleted=self.destroys)
+        return Result(self.done % {**document, "name": formatting.printable(found.name)}, document=document)
+
+
+def _pause(schedule: Schedule, by: str) -> dict[str, Any]:
+    if not operations.pause_schedule(schedule.name, by=by):
+        raise RefusedError(gettext("The schedule is already paused."))
+    return {"paused": True}
+
+
+def _resume(schedule: Schedule, by: str) -> dict[str, Any]:
+    if not operations.resume_schedule(schedule.name, by=by):
+        raise RefusedError(gettext("The schedule is not paused."))
+    return {"paused": False}
+
+
+def _run(schedule: Schedule, by: str) -> dict[str, Any]:
+    if task_at(schedule.task) is None:
+        raise RefusedError(gettext("No job was enqueued: this server cannot import the task."))
+    return {"id": int(operations.run_schedule(schedule.name).id)}
+
+
+def _delete(schedule: Schedule, by: str) -> dict[str, Any]:
+    try:
+        if operations.unschedule(schedule.name):
+            return {}
+    except InvalidSchedule:
+        raise RefusedError(gettext("This schedule is declared in code. Change it there, or pause it.")) from None
+    raise ScheduleDoesNotExist(schedule.name)
+
+
+PAUSE: Final = ScheduleAction(
+    name="pause",
+    permissions=("pgbus.view_schedule", "pgbus.pause_schedule"),
+    label=_("Pause"),
+    question=_("Pause schedule %(name)s?"),
+    warning=_("No jobs are enqueued until the schedule is resumed. Jobs that are already enqueued still run."),
+    done=_("Paused schedule %(name)s."),
+    logged=_("Paused."),
+    perform=_pause,
+    applies_to=lambda schedule: schedule.paused_at is None,
+)
+RESUME: Final = ScheduleAction(
+    name="resume",
+    permissions=PAUSE.permissions,
+    label=_("Resume"),
+    question=_("Resume schedule %(name)s?"),
+    warning=_("The schedule continues at its next scheduled time. Runs missed during the pause are skipped."),
+    done=_("Resumed schedule %(name)s."),
+    logged=_("Resumed."),
+    perform=_resume,
+    applies_to=lambda schedule: schedule.paused_at is not None,
+)
+RUN: Final = ScheduleAction(
+    name="run",
+    permissions=("pgbus.view_schedule", "pgbus.run_schedule"),
+    label=_("Run now"),
+    question=_("Run schedule %(name)s now?"),
+    warning=_("One extra job is enqueued, even if the schedule is paused or its previous job is unfinished."),
+    done=_("Enqueued job %(id)s of schedule %(name)s."),
+    logged=_("Enqueued job %(id)s."),
+    perform=_run,
+)
+DELETE: Final = ScheduleAction(
+    name="delete",
+    permissions=("pgbus.view_schedule", "pgbus.delete_schedule"),
+    label=_("Delete"),
+    question=_("Delete schedule %(name)s?"),
+    warning=_("This cannot be undone. Jobs that are already enqueued still run."),
+    done=_("Deleted schedule %(name)s."),
+    perform=_delete,
+    applies_to=lambda schedule: schedule.declared_by is None or schedule.removed_at is not None,
+    destroys=True,
+)
+ACTIONS: Final = (PAUSE, RESUME, RUN, DELETE)
