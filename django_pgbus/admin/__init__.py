@@ -12,14 +12,14 @@ Where each page is:
 - `locks.py`: uniqueness, concurrency and rate keys.
 - `schedules/`, `streams/`, `batches.py`, `brokers.py`, `events.py`, `insights.py`, `queues.py`, `workers.py`: the page of
   that name.
-- `common/`: base classes, query limits and formatting. Templates are in `templates/admin/pgbus/`.
+- `common/`: base classes, the menu, query limits and formatting. Templates are in `templates/admin/pgbus/`.
 
 Only schedules can be added and edited. Every other change is an admin action with a permission, a confirmation page and
 a log entry. To add an action:
 
 - On jobs: define a `JobAction` (see `common/actions.py`) in `jobs/actions.py`. List it in the ModelAdmin's `job_actions`.
   To offer it in the combined list, also add its name to `ACTION_LABELS` in `jobs/selection.py`.
-- On a key, subscription or consumer group: subclass `object_actions.ObjectAction` from `common/` (`admin/locks.py` has
+- On another object, such as a key: subclass `Action` from `django_pgbus/actions/base.py` (`actions/keys.py` has
   examples). List an instance in the page's `object_actions`, and link to it with `action_url`.
 
 Declare the action's permission in `Meta.permissions` of the model that it acts on, and add a migration. Permissions for

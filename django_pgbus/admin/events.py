@@ -8,19 +8,18 @@ claims (the records that keep a handler from processing an event twice).
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Any, ClassVar, Final
+from typing import Any, Final
 from uuid import UUID
 
-from django.contrib import messages
 from django.contrib.admin.utils import quote
-from django.db import transaction
 from django.db.models import Model
-from django.http import HttpRequest, QueryDict
+from django.http import HttpRequest
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
+from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.objects import AdminLog, ObjectAction, ObjectActionAdmin, UserMessage
+from django_pgbus.admin.common.objects import ObjectActionAdmin
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.jobs.event_copies import copy_rows, visible
 from django_pgbus.admin.jobs.labels import last_error, why_skipped
@@ -34,20 +33,20 @@ from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.formatting import path_html
-from django_pgbus.reporting.job_status import SystemSnapshot, Text
+from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import listed_contents
 from django_pgbus.worker import stats as worker_stats
 
 
-class Unbind(ObjectAction):
+class Unbind(Action):
     """Remove the subscription of one handler to one pattern."""
 
     name = "unbind"
     permissions = ("pgbus.view_subscription", "pgbus.unbind_subscription")
     label = _("Unbind")
-    gone: ClassVar[Text] = _("Nothing was changed: this handler is no longer subscribed to this pattern.")
+    gone = _("Nothing was changed: this handler is no longer subscribed to this pattern.")
 
-    def find(self, query: QueryDict) -> Subscription | None:
+    def find(self, query: Data) -> Subscription | None:
         """Return the subscription, or None if it no longer exists."""
         handler, pattern = query.get("handler", ""), query.get("pattern", "")
         if "\x00" in handler + pattern:
@@ -55,32 +54,28 @@ class Unbind(ObjectAction):
         rows = Subscription.objects.using(database())
         return rows.filter(handler=handler, pattern=pattern).first()
 
-    def ask(self, found: Subscription) -> dict[str, Any]:
-        """Return the context of the confirmation page."""
+    def ask(self, found: Subscription) -> Confirmation:
+        """Return the confirmation."""
         named = _named(found)
-        return {
-            "title": gettext("Unbind %(handler)s from %(pattern)s?") % named,
-            "warning": gettext(
+        return Confirmation(
+            title=gettext("Unbind %(handler)s from %(pattern)s?") % named,
+            warning=gettext(
                 "This handler will no longer receive new events through the pattern %(pattern)s. Events that were already "
                 "published are still delivered. Remove the subscription from your code too, or the next worker that "
                 "starts will create it again."
             )
             % named,
-            "button": _("Unbind"),
-            "destroys": True,
-        }
+            button=_("Unbind"),
+            destroys=True,
+        )
 
-    def carry_out(self, found: Subscription, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
+    def carry_out(self, found: Subscription, data: Data, log: Operator) -> Result:
         """Remove the subscription and write the admin log entry in one transaction."""
         named = _named(found)
-        with transaction.atomic(using=database()):
-            removed = subscriptions.unbind(found.handler, found.pattern, by=log.by)
-            if removed:
-                log(found, gettext("Unbound from %(pattern)s.") % named)
-        if removed:
-            yield gettext("Handler %(handler)s was unbound from %(pattern)s.") % named, messages.SUCCESS
-        else:
-            yield str(self.gone), messages.WARNING
+        text = gettext("Unbound from %(pattern)s.") % named
+        if not log.change(found, lambda: len(subscriptions.unbind(found.handler, found.pattern, by=log.by)), text):
+            raise RefusedError(self.gone)
+        return Result(gettext("Handler %(handler)s was unbound from %(pattern)s.") % named)
 
 
 UNBIND: Final = Unbind()

@@ -152,6 +152,11 @@ def started_workflows(waits_for: str, key: str) -> Count:
     return Count.capped(row.workflows, more=row.scanned > MAX_COUNT and row.workflows > 0)
 
 
+def preview_discard(waits_for: str, keys: Sequence[str]) -> list[int]:
+    """Return the ids that `discardable()` would return among the first `MAX_COUNT` jobs of these keys, without locking."""
+    return [id for (id,) in sql.DISCARDABLE_OF_KEYS.tuples(waits_for=waits_for, keys=list(keys), limit=MAX_COUNT)]
+
+
 def discardable(waits_for: str, key: str, up_to: int, limit: int, seen_at: str | None = None) -> list[int]:
     """
     Lock the jobs that wait for a key, except workflows that have stored a step, and return their ids.

@@ -288,6 +288,22 @@ PARKED_OF_KEY = Statement(
     locks=("blocked_executions",),
 )
 
+# List the first jobs that wait for these keys, except workflows that have stored a step.
+DISCARDABLE_OF_KEYS = Statement(
+    sql=f"""
+    SELECT blocked.id
+    FROM (
+        SELECT id
+        FROM pgbus_blocked_executions
+        WHERE waits_for = %(waits_for)s::text
+          AND key = ANY (%(keys)s::text[])
+        ORDER BY key, due_at, priority DESC, id
+        LIMIT %(limit)s::int
+    ) AS blocked
+    WHERE NOT {_HAS_STEPS.format("blocked")}
+    """
+)
+
 # Count the workflows with a stored step among the first `limit` jobs that wait for one key.
 STARTED_WORKFLOWS_OF_KEY = Statement(
     sql=f"""

@@ -184,7 +184,9 @@ def _free_slots(
     return atomically(transition)
 
 
-def release(key: str, *, even_running: bool = False, only: Collection[tuple[int, int]] | None = None) -> int:
+def release(
+    key: str, *, even_running: bool = False, only: Collection[tuple[int, int]] | None = None, seen_at: str | None = None
+) -> int:
     """
     Free the slots of a concurrency key, give them to waiting jobs, and return how many slots were freed.
 
@@ -192,11 +194,11 @@ def release(key: str, *, even_running: bool = False, only: Collection[tuple[int,
     loses its slot too. Its old run may continue until the worker finds out, so the limit can be exceeded for that time.
 
     `only` restricts `even_running` to the listed (job id, delivery number) pairs, normally those that the operator
-    confirmed.
+    confirmed. A slot that was taken after `seen_at` (by the database's clock) is not freed.
 
     Locks: messages (skipping), semaphore_slots, uniqueness_keys.
     """
-    return _free_slots(slots.of_key(stored(key), MAX_SLOTS_PER_RELEASE), even_running=even_running, only=only)
+    return _free_slots(slots.of_key(stored(key), MAX_SLOTS_PER_RELEASE, seen_at), even_running=even_running, only=only)
 
 
 class DiscardedCount(int):

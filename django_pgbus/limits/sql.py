@@ -558,6 +558,7 @@ OF_KEY = Statement(
     SELECT slot.message_id, slot.leased_until::text AS leased_until
     FROM pgbus_semaphore_slots AS slot
     WHERE slot.key = %(key)s::text
+      AND (%(seen_at)s::timestamptz IS NULL OR slot.taken_at <= %(seen_at)s::timestamptz)
     ORDER BY slot.message_id + 0 -- `+ 0` stops the planner from scanning all slots in primary key order
     LIMIT %(limit)s::int
     """

@@ -29,7 +29,7 @@ from django_pgbus.tasks.scrubbing import MASK
 
 MAX_EXAMINED_SLOTS: Final = 1_000_000
 HALTED: Final = _(
-    "The key is halted by dead letter %(job)s. Its other jobs wait until that job is redriven or discarded."
+    "The key is halted by dead letter %(job)s. Its other jobs wait until that job is retried or cancelled."
 )
 PAUSED: Final = {
     "semaphore": _("The key is paused: its concurrency limit is set to 0. Its jobs wait until the limit is changed."),

@@ -7,8 +7,9 @@ declared the argument sensitive, have no masked name. This module computes it fr
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection, Iterable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
@@ -32,6 +33,8 @@ from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.limits.uniqueness.stats import LockStats
 from django_pgbus.postgres.keys import StoredKey, key_problem, stored
 from django_pgbus.queues.stats import Count
+from django_pgbus.reporting import sql
+from django_pgbus.reprs import escaped
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK, secrets_of
@@ -114,23 +117,71 @@ def _masked(part: Any, secrets: list[Any] | None) -> Any:
 
 # --- The keys in use, as the admin, the command line and the MCP server show them ---------------------------
 
-# Each function takes the user's text: a key in its original or stored form, or its encrypted reference. Names are
-# masked, and only the reference finds a key that contains a sensitive value.
-
 K = TypeVar("K", bound=ListedKey)
 MAX_KEYS: Final = rate_stats.MAX_KEYS
+MAX_SEARCHED_KEYS: Final = 50_000  # of each kind, for a key that is not typed exactly
+MAX_SEARCH_LENGTH: Final = 2_000
+# What a page may show in place of other characters, and the characters that are special in a LIKE pattern.
+_INEXACT: Final = re.compile(rf"(?:\s|{re.escape(MASK)}|\\(?:x..|u.{{4}}|U.{{8}}|.?)|[%_…])+")
 
 
-def unique_keys(search: str = "", limit: int = MAX_KEYS) -> list[tuple[LockStats, Count]]:
-    """Return the uniqueness keys that have been held longest, each with the number of jobs that wait for it."""
-    locks = _masked_keys(uniqueness_stats.locks(secret_keys.resolve(search), limit), _holder, search)
+@dataclass(frozen=True, slots=True)
+class Search:
+    """
+    The keys to list. `text` is a key in its original or stored form, or its encrypted reference, or empty for all keys.
+
+    A key that contains a sensitive value is found only by its reference or its masked name, never by that value.
+    """
+
+    text: str = ""
+    similar: Sequence[str] = ()  # Stored keys, which match if their masked name reads like `text`.
+
+    @classmethod
+    def of(cls, text: str) -> Search:
+        """Also find the key in another case, with other spaces, or as a page shows it: masked, escaped or truncated."""
+        if not (plain := text.strip()) or key_problem(text) or len(text) > MAX_SEARCH_LENGTH:
+            return cls(text)
+        if secret_keys.resolve(plain) != plain:
+            return cls(plain)
+        pattern = _INEXACT.sub("%", f" {re.sub('[.]{3}$', '…', plain)} ")
+        rows = sql.SIMILAR_KEYS.rows(pattern=pattern, mask=MASK, reach=MAX_SEARCHED_KEYS, most=MAX_KEYS)
+        return cls(text, [plain, stored(plain), *(row.key for row in rows)])
+
+    @property
+    def keys(self) -> list[str] | None:
+        """Return the stored keys to read, or None for all."""
+        return sorted({*_stored_forms(self.text), *self.similar}) if self.text else None
+
+    def accepts(self, key: ListedKey) -> bool:
+        """Return whether to list a key that was read, once its name is masked."""
+        if not self.text or (key.key in _stored_forms(self.text) and not confirms_guess(self.text, key.name)):
+            return True
+        wanted, label = _folded(self.text), _folded(key.label)
+        start = re.sub("(…|[.]{3})$", "", wanted)
+        return label == wanted or (start != wanted and label.startswith(start))
+
+
+ALL: Final = Search()
+
+
+def _folded(text: str) -> str:
+    """Return text as a reader sees it, whether a page or a terminal has escaped its control characters."""
+    return " ".join(re.sub(r"\\[nrt]", " ", escaped(text)).split()).lower()
+
+
+def unique_keys(search: Search = ALL, limit: int = MAX_KEYS) -> list[tuple[LockStats, Count]]:
+    """Return the blocked uniqueness keys and then those held longest, each with the number of jobs that wait for it."""
+    if (wanted := search.keys) is None:
+        wanted = [*concurrency_stats.blocked_keys("key", limit), *uniqueness_stats.oldest(limit)]
+    held = {lock.key: lock for lock in uniqueness_stats.describe_keys(wanted)}
+    locks = _masked_keys([held[key] for key in dict.fromkeys(wanted) if key in held][:limit], _holder, search)
     waiting = concurrency_stats.waiting_for([lock.key for lock in locks])
     return [(lock, waiting.get(lock.key, Count(0))) for lock in locks]
 
 
-def concurrency_keys(search: str = "", limit: int = MAX_KEYS) -> list[KeyStats]:
-    """Return the busiest concurrency keys, followed by the idle keys that have an override."""
-    wanted = _stored_forms(search) if search else None
+def concurrency_keys(search: Search = ALL, limit: int = MAX_KEYS) -> list[KeyStats]:
+    """Return the blocked concurrency keys, the others in use, and then the idle keys that have an override."""
+    wanted = search.keys
     found = concurrency_stats.busiest(limit) if wanted is None else concurrency_stats.describe_keys(wanted)
     found = [key for key in found if key.slots or key.parked]
     overridden, listed = overrides("semaphore", wanted, limit), {key.key for key in found}
@@ -143,16 +194,20 @@ def concurrency_keys(search: str = "", limit: int = MAX_KEYS) -> list[KeyStats]:
     return _masked_keys(found, _first_and_last, search)
 
 
-def rate_keys(search: str = "") -> list[RateStats]:
-    """Return the rate keys with the most waiting jobs, followed by the other keys that have an override."""
-    wanted = _stored_forms(search) if search else None
+def rate_keys(search: Search = ALL) -> list[RateStats]:
+    """Return the blocked rate keys, the others in use, and then the idle keys that have an override."""
+    wanted = search.keys
     found = {key.key: key for key in rate_stats.keys(wanted)}
+    blocked = concurrency_stats.blocked_keys("rate") if wanted is None and len(found) > 1 else []
+    if missing := [key for key in blocked if key not in found]:
+        found |= {key.key: key for key in rate_stats.keys(missing)}
     overridden = overrides("rate", wanted, MAX_KEYS)
     if wanted is None and len(overridden) == MAX_KEYS:
         overridden |= overrides("rate", list(found), MAX_KEYS)
     if overridden:
         found |= _overridden_rates(overridden, found)
     used = [key for key in found.values() if key.rate or key.waiting or key.override]
+    used.sort(key=lambda key: blocked.index(key.key) if key.key in blocked else MAX_KEYS + (not key.waiting))
     return _masked_keys(used[:MAX_KEYS], lambda key: [key.sample], search)
 
 
@@ -182,7 +237,7 @@ def limited_key(kind: str, text: str) -> KeyStats | RateStats | None:
     """Return the concurrency ("semaphore") or rate key that `text` names, if it is in use or has an override."""
     if not text:
         return None
-    found: Sequence[KeyStats | RateStats] = rate_keys(text) if kind == "rate" else concurrency_keys(text)
+    found: Sequence[KeyStats | RateStats] = (rate_keys if kind == "rate" else concurrency_keys)(Search(text))
     return next((key for key in found if key.key == secret_keys.resolve(text)), next(iter(found), None))
 
 
@@ -200,9 +255,9 @@ def set_limit(kind: str, text: str, to: int | None, per: float | None = None) ->
             model.objects.using(database()).filter(kind=kind, key=known.key).update(name=known.label)
 
 
-def stopped_keys(search: str = "") -> list[tuple[StoppedKey, Count]]:
+def stopped_keys(search: Search = ALL) -> list[tuple[StoppedKey, Count]]:
     """Return the halted and paused keys and the open breakers, each with the number of jobs that wait for it."""
-    found = all_stopped_keys(_stored_forms(search) if search else None, MAX_KEYS)
+    found = all_stopped_keys(search.keys, MAX_KEYS)
     waiters = concurrency_stats.waiters([(key.waits_for, key.key) for key in found]) if found else {}
 
     def waiting(key: StoppedKey) -> tuple[Count, int | None]:
@@ -214,13 +269,20 @@ def stopped_keys(search: str = "") -> list[tuple[StoppedKey, Count]]:
 def unique_key(text: str) -> LockStats | None:
     """Return the uniqueness key with this stored form or reference, if it is held."""
     found = None if key_problem(key := secret_keys.resolve(text)) else uniqueness_stats.lock(key)
-    return next(iter(_masked_keys([found], _holder, text)), None) if found else None
+    return next(iter(_masked_keys([found], _holder, Search(text))), None) if found else None
 
 
 def concurrency_key(text: str) -> KeyStats | None:
     """Return the concurrency key with this stored form or reference, with all its slots, if it is in use."""
     found = None if key_problem(key := secret_keys.resolve(text)) else concurrency_stats.key(key)
-    return next(iter(_masked_keys([found], _first_and_last, text)), None) if found else None
+    return next(iter(_masked_keys([found], _first_and_last, Search(text))), None) if found else None
+
+
+def named_concurrency_keys(texts: Sequence[str]) -> list[KeyStats]:
+    """Return the concurrency keys with these stored forms or references, at most `MAX_KEYS`."""
+    named = {secret_keys.resolve(text): text for text in texts[:MAX_KEYS] if not key_problem(text)}
+    found = _masked_keys(concurrency_stats.describe_keys(list(named)), _first_and_last, ALL)
+    return [key for key in found if not confirms_guess(named[key.key], key.name)]
 
 
 def confirms_guess(search: str, name: str) -> bool:
@@ -228,11 +290,11 @@ def confirms_guess(search: str, name: str) -> bool:
     return bool(search) and MASK in name and secret_keys.resolve(search) == search
 
 
-def _masked_keys(keys: Sequence[K], jobs_of: Callable[[K], list[int | None]], search: str) -> list[K]:
+def _masked_keys(keys: Sequence[K], jobs_of: Callable[[K], list[int | None]], search: Search) -> list[K]:
     """Mask each key with the sensitive arguments of the jobs that `jobs_of` returns for it."""
     names = names_of([job for key in keys for job in jobs_of(key) if job])
     masked = [replace(key, name=names.get(key.key, key.name)) for key in keys]
-    return [key for key in masked if not confirms_guess(search, key.name)]
+    return [key for key in masked if search.accepts(key)]
 
 
 def _holder(lock: LockStats) -> list[int | None]:

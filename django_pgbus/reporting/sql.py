@@ -475,3 +475,25 @@ EMPTY_FEATURES = Statement(
     WHERE NOT feature.has_rows
     """
 )
+
+# Find the keys whose name matches a LIKE pattern in any case, among the first `reach` keys of each kind. Masked names
+# come first, because a pattern for one also matches many plain names.
+_NAMED_KEYS = " UNION ALL ".join(
+    f"(SELECT key, name FROM pgbus_{table} ORDER BY {order} LIMIT %(reach)s::int)"
+    for table, order in (
+        ("uniqueness_keys", "key"),
+        ("semaphores", "key"),
+        ("rate_limits", "key"),
+        ("breakers", "key"),
+        ("limit_overrides", "kind, key"),
+    )
+)
+SIMILAR_KEYS = Statement(
+    sql=f"""
+    SELECT named.key
+    FROM ({_NAMED_KEYS}) AS named
+    WHERE lower(coalesce(nullif(named.name, ''), named.key)) LIKE lower(%(pattern)s::text)
+    ORDER BY strpos(named.name, %(mask)s::text) = 0, named.key
+    LIMIT %(most)s::int
+    """
+)

@@ -11,7 +11,7 @@ from django.test import Client
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
-from django_pgbus.admin.locks import DISCARD_LOCK
+from django_pgbus.actions.keys import DISCARD_LOCK
 from django_pgbus.jobs import recover
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot, UniquenessKey
 from django_pgbus.postgres.keys import shown as shown_name
@@ -194,7 +194,7 @@ def test_the_query_count_does_not_grow_with_the_keys(admin_client: Client) -> No
         asked.append(len(queries))
     assert (len(found["unique"]["rows"]), len(found["limited"]["rows"])) == (100, 100)
     assert (found["unique"]["most"], found["limited"]["most"]) == ("100", "100")
-    assert asked[0] == asked[1] <= 22
+    assert asked[0] == asked[1] <= 23
 
 
 # --- release ------------------------------------------------------------------------------------------
@@ -204,8 +204,8 @@ def test_release_frees_the_slots_of_waiting_jobs_and_promotes_the_next(admin_cli
     first, second = enqueue(one, "a"), enqueue(one, "a")
     url = limited(admin_client)["a"]["release_url"]
     asked = ask(admin_client, url)
-    assert "hidden" not in asked.context
-    assert "stern" not in asked.context
+    assert dict(asked.context["hidden"])["running"] == ""
+    assert not asked.context["stern"]
     assert slots() == {first: 1}, "GET changes nothing"
     assert told(answer(admin_client, url, asked)) == ["1 slot was released."]
     assert slots() == {second: 1}
@@ -228,7 +228,7 @@ def test_releasing_a_running_holder_needs_the_force_confirmation(admin_client: C
     assert asked.context["stern"]
     assert "probably still running" in text
     assert asked.context["destroys"]
-    assert dict(asked.context["hidden"]) == {"running": f"{first}:{old.delivery}"}
+    assert dict(asked.context["hidden"])["running"] == f"{first}:{old.delivery}"
     assert told(answer(admin_client, url, asked)) == ["1 slot was released."]
     assert (state(first), state(second), slots()) == ("ready", "ready", {second: 1})
     assert complete(old) == set()
@@ -282,7 +282,7 @@ def test_an_unresponsive_holder_is_released_by_the_plain_confirmation(admin_clie
     old = run()
     expire_leases(first)
     url = address("release", key="a")
-    assert "stern" not in ask(admin_client, url).context
+    assert not ask(admin_client, url).context["stern"]
     confirm(admin_client, url)
     assert slots() == {second: 1}
     assert complete(old) == set()
@@ -329,10 +329,10 @@ def test_discard_lock_frees_the_key_and_leaves_the_job(admin_client: Client) -> 
     url = unique_rows(admin_client)["a"]["discard_url"]
     assert "it may exist twice" in ask(admin_client, url).content.decode()
     assert keys() == {"a": first}, "GET changes nothing"
-    assert told(confirm(admin_client, url)) == [f"The lock of job {first} was discarded."]
+    assert told(confirm(admin_client, url)) == [f"The lock of job {first} was released."]
     assert keys() == {}
     assert state(first) == "ready"
-    assert logged() == [("uniquenesskey", "a", f"The lock that job {first} held was discarded.")]
+    assert logged() == [("uniquenesskey", "a", f"The lock of job {first} was released.")]
     enqueue(unique, "a")
 
 

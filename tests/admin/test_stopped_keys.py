@@ -81,7 +81,7 @@ def test_release_is_refused_for_an_ordered_key(admin_client):
     dead, _ = halt()
 
     assert limited(admin_client)["a"]["release_url"] == ""
-    assert "button" not in admin_client.get(address("release", key="a")).context
+    assert not admin_client.get(address("release", key="a")).context["button"]
     admin_client.post(address("release", key="a"), {"post": "yes"})
     assert (Slot.objects.get().message_id, LogEntry.objects.count()) == (dead, 0)
 

@@ -538,14 +538,14 @@ def test_a_group_is_paused_and_resumed(admin_client: Client) -> None:
     a_group(stream)
     assert "Pause group totals" in text(admin_client, decision("pause", stream, group="totals"))
     response = confirm(admin_client, decision("pause", stream, group="totals"))
-    assert told(response) == ["Group totals is paused."]
+    assert told(response) == ["Group totals was paused."]
     assert response.redirect_chain[-1][0] == address(stream)
     assert ConsumerGroup.objects.get().paused_at is not None
     (row,) = shown(admin_client, stream)["groups"]["rows"]
     assert [str(one["label"]) for one in row["decisions"]] == ["Resume"], "it has claimed nothing yet"
     asked = ask(admin_client, decision("resume", stream, group="totals"))
     assert "2 entries" in asked.context["stands"]
-    assert told(confirm(admin_client, decision("resume", stream, group="totals"))) == ["Group totals has been resumed."]
+    assert told(confirm(admin_client, decision("resume", stream, group="totals"))) == ["Group totals was resumed."]
     assert ConsumerGroup.objects.get().paused_at is None
     about = ("streamlog", str(stream.pk))
     assert logged() == [(*about, "Group totals was paused."), (*about, "Group totals was resumed.")]
@@ -589,7 +589,7 @@ def test_a_rewind_asks_for_the_position_and_then_shows_the_count(admin_client: C
     a_failed(group, 40), a_dead(group, 50)
     a_lease(group, 45, 50)
     asked = ask(admin_client, decision("rewind", stream, group="totals"))
-    assert "hidden" not in asked.context
+    assert not asked.context["hidden"]
     assert ask(admin_client, decision("rewind", stream, group="totals")).context["claimed"] == "50"
     path = decision("rewind", stream, group="totals", to="position", position=20)
     asked = ask(admin_client, path)
@@ -708,15 +708,15 @@ def test_chosen_entries_are_redriven(admin_client: Client) -> None:
     dead, other, failed = a_dead(group, 3), a_dead(group, 4), a_failed(group, 5)
     path = f"{reverse('admin:pgbus_streamlog_redrive')}?stream={stream.pk}&entry={dead.pk}&entry={failed.pk}&entry=x"
     asked = ask(admin_client, path)
-    assert asked.context["title"] == "Redrive 1 dead letter?", "only the dead can be"
+    assert asked.context["title"] == "Retry 1 dead letter?", "only the dead can be"
     assert [str(row) for row in asked.context["rows"]] == ["entry 3 of group totals"]
     response = confirm(admin_client, path)
-    assert told(response) == ["1 dead letter was redriven."]
+    assert told(response) == ["1 dead letter will be retried."]
     dead.refresh_from_db(), other.refresh_from_db()
     assert (dead.status, dead.attempts, other.status) == ("ready", 0, "dead")
     ((model, id, change),) = logged()
     assert (model, id) == ("streamlog", str(stream.pk))
-    assert change.startswith("Redrove 1 ")
+    assert change.startswith("Retried 1 ")
     assert change.endswith("totals: 3.")
     assert "no failed entries were selected" in " ".join(
         told(admin_client.get(decision("redrive", stream), follow=True))

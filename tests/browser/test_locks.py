@@ -40,7 +40,7 @@ def test_a_running_holder_is_released_after_the_force_confirmation(shop: LockedS
 
 
 def test_an_action_works_for_a_key_with_newlines_and_markup(shop: LockedShop, opened: Any) -> None:
-    for decision, button in (("discard_parked", "Discard 2 parked jobs"), ("discard_lock", "Discard lock")):
+    for decision, button in (("discard_parked", "Discard 2 parked jobs"), ("discard_lock", "Release lock")):
         page = opened(locks(q=ODD))
         reach(page, f"a[href*='/{decision}/'][aria-label*='label']")
         page.keyboard.press("Enter")

@@ -11,17 +11,22 @@ from django.test.utils import CaptureQueriesContext
 from django_pgbus.limits.uniqueness import stats
 from django_pgbus.postgres.keys import stored
 from django_pgbus.queues.stats import Count
+from django_pgbus.reporting.keys import Search, unique_keys
 from tests.admin import rows
 
 pytestmark = pytest.mark.django_db
 
 
+def locks(search: str = "", most: int = 100) -> list[stats.LockStats]:
+    return [lock for lock, _ in unique_keys(Search(search), most)]
+
+
 def test_the_oldest_locks_are_listed_first() -> None:
     for minutes, key in ((1, "a"), (9, "b"), (5, "c")):
         rows.a_lock(rows.a_message().pk, key, created_at=rows.now() - timedelta(minutes=minutes))
-    assert [lock.key for lock in stats.locks()] == ["b", "c", "a"]
-    assert [lock.key for lock in stats.locks(most=1)] == ["b"]
-    assert stats.locks()[0].held_for == pytest.approx(9 * 60, abs=30)
+    assert [lock.key for lock in locks()] == ["b", "c", "a"]
+    assert [lock.key for lock in locks(most=1)] == ["b"]
+    assert locks()[0].held_for == pytest.approx(9 * 60, abs=30)
     assert stats.total() == Count(3)
 
 
@@ -35,18 +40,18 @@ def test_a_lock_reports_the_state_of_its_job() -> None:
     }
     for place, job in places.items():
         rows.a_lock(job.pk, f"key {place}", strategy="while_executing", queue="mail")
-    assert {lock.place: lock.message for lock in stats.locks()} == {place: job.pk for place, job in places.items()}
-    assert {(lock.strategy, lock.queue) for lock in stats.locks()} == {("while_executing", "mail")}
+    assert {lock.place: lock.message for lock in locks()} == {place: job.pk for place, job in places.items()}
+    assert {(lock.strategy, lock.queue) for lock in locks()} == {("while_executing", "mail")}
 
 
 def test_a_key_is_found_by_its_original_text_and_by_its_hash() -> None:
     long = "order " * 100
     rows.a_lock(1, "short")
     rows.a_lock(2, stored(long), name=long)
-    assert [lock.message for lock in stats.locks("short")] == [1]
-    assert [lock.message for lock in stats.locks(long)] == [2]
-    assert [lock.message for lock in stats.locks(stored(long))] == [2]
-    assert stats.locks("sho") == stats.locks("a\x00b") == []
+    assert [lock.message for lock in locks("short")] == [1]
+    assert [lock.message for lock in locks(long)] == [2]
+    assert [lock.message for lock in locks(stored(long))] == [2]
+    assert locks("sho") == locks("a\x00b") == []
 
 
 def test_one_lock_is_read_by_its_stored_key() -> None:
@@ -74,7 +79,7 @@ def test_the_query_count_does_not_grow_with_the_keys() -> None:
                 [str(number), number],
             )
         with CaptureQueriesContext(connection) as queries:
-            stats.locks()
+            stats.describe_keys(stats.oldest())
             stats.total()
         asked.append(len(queries))
     assert asked == [3, 3]

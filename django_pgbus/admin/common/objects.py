@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import re
-from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass, fields
 from functools import partial
 from typing import Any, ClassVar
@@ -14,16 +13,12 @@ from django.contrib import messages
 from django.contrib.admin.models import CHANGE, DELETION, LogEntry
 from django.core.exceptions import PermissionDenied
 from django.db.models import Model
-from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect, QueryDict
+from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect
 from django.urls import URLPattern
 from django.utils.translation import gettext
 
 from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
-from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import METHODS, PgbusAdmin, SinglePageAdmin, with_statement_timeout
-from django_pgbus.reporting.job_status import Text
-
-UserMessage = tuple[str, int]  # A message for the user, and its django.contrib.messages level.
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,48 +87,10 @@ def action_view(
     return HttpResponseRedirect(then(outcome.document) if then else back)
 
 
-class ObjectAction(ABC):
-    """
-    An admin action on an object that is identified by the query string, such as a key or a consumer group.
-
-    The view calls `find` to load the object and `ask` to build the confirmation page. When that page is submitted, the
-    view checks the form with `confirmed` and calls `carry_out`.
-    """
-
-    name: str
-    permissions: tuple[str, ...]
-    label: Text
-    gone: ClassVar[Text]  # The message shown when `find` returns None.
-
-    @abstractmethod
-    def find(self, query: QueryDict) -> Any:
-        """Return the object to act on, or None if it no longer exists."""
-
-    @abstractmethod
-    def ask(self, found: Any) -> dict[str, Any]:
-        """Return the template context of the confirmation page."""
-
-    @abstractmethod
-    def carry_out(self, found: Any, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
-        """Run the action, log it, and yield the messages for the user."""
-
-    def confirmed(self, form: QueryDict) -> bool:
-        """Return whether the form was submitted from the confirmation page."""
-        return form.get("post") == "yes"
-
-    def key(self, found: Any) -> str:
-        """Return a key to display on the confirmation page, if its title does not name the object."""
-        return ""
-
-    def template(self, found: Any) -> str:
-        """Return the template name of the confirmation page."""
-        return "confirm.html"
-
-
 class ObjectActionAdmin(SinglePageAdmin):
     """A single admin page with a confirmation view per action. The query string identifies the action's object."""
 
-    object_actions: ClassVar[tuple[Action | ObjectAction, ...]] = ()
+    object_actions: ClassVar[tuple[Action, ...]] = ()
 
     def get_urls(self) -> list[URLPattern]:
         """Return the URLs of the page and its actions. Keys may contain any character, so they are not part of the path."""
@@ -142,11 +99,11 @@ class ObjectActionAdmin(SinglePageAdmin):
             for action in self.object_actions
         ]
 
-    def may(self, request: HttpRequest, action: Action | ObjectAction) -> bool:
+    def may(self, request: HttpRequest, action: Action) -> bool:
         """Return whether the user has all permissions that the action requires, including the view permission."""
         return self.has_all(request, *action.permissions)
 
-    def action_url(self, action: Action | ObjectAction, **query: Any) -> str:
+    def action_url(self, action: Action, **query: Any) -> str:
         """Return the URL of an action's confirmation page."""
         return f"{self.url(action.name)}?{urlencode(query)}"
 
@@ -154,28 +111,5 @@ class ObjectActionAdmin(SinglePageAdmin):
         """Return the URL to redirect to after an action."""
         return self.url("changelist")
 
-    def _handle_action(self, request: HttpRequest, action: Action | ObjectAction) -> HttpResponse:
-        if isinstance(action, Action):
-            return action_view(self, request, action, request.GET, self.home(request))
-        return self._handle_object_action(request, action)
-
-    @with_statement_timeout
-    def _handle_object_action(self, request: HttpRequest, action: ObjectAction) -> HttpResponse:
-        if not self.may(request, action):
-            raise PermissionDenied
-        if request.method not in METHODS:
-            return HttpResponseNotAllowed(METHODS)
-        found = action.find(request.GET)
-        if found is None:
-            self.message_user(request, str(action.gone), messages.WARNING)
-        elif request.method == "POST" and action.confirmed(request.POST):
-            for text, level in action.carry_out(found, request.POST, AdminLog.of(request)):
-                self.message_user(request, text, level)
-        else:
-            context = {
-                "crumb": action.label,
-                "key": formatting.printable(action.key(found)),
-                "back": self.home(request),
-            }
-            return self.page(request, action.template(found), {**context, **action.ask(found)})
-        return HttpResponseRedirect(self.home(request))
+    def _handle_action(self, request: HttpRequest, action: Action) -> HttpResponse:
+        return action_view(self, request, action, request.GET, self.home(request))

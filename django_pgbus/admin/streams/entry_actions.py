@@ -1,25 +1,23 @@
 """
-Admin actions that retry (redrive) or discard failed stream entries.
+Admin actions that retry or discard failed stream entries.
 
 They apply either to a selection, or to all of a consumer group's dead letters: the entries that failed permanently.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from typing import Any, Final
 
-from django.contrib import messages
-from django.http import QueryDict
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
+from django_pgbus.actions.base import Action, Confirmation, Data, Operator, Result
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.actions import JOBS_PER_TRANSACTION, MAX_LISTED_JOBS, SelectedJob
-from django_pgbus.admin.common.objects import AdminLog, ObjectAction, UserMessage
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.admin.streams.group_actions import (
     VIEW,
@@ -49,7 +47,7 @@ class SelectedEntries:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EntryChange:
     """
-    Redriving or discarding, and its texts.
+    Retrying or discarding, and its texts.
 
     `apply` takes entry ids and the user's name, and returns how many entries it changed. `done` and `dead_log` take that
     number, and return the format of the user's message and of the log entry about a group's dead letters.
@@ -59,24 +57,24 @@ class EntryChange:
     permission: str
     apply: Callable[..., int]
     applies_to: Callable[[FailedEntryDetail], bool]
-    confirmation: Callable[[Count, str], dict[str, Any]]
+    confirmation: Callable[[Count, str], Confirmation]
     done: Callable[[int], str]
     selection_log: Text
     dead_log: Callable[[int], str]
 
     def run(
-        self, stream: StreamState, ids: Sequence[int], log: AdminLog, text: Callable[[Sequence[int], int], str]
-    ) -> UserMessage:
+        self, stream: StreamState, ids: Sequence[int], log: Operator, text: Callable[[Sequence[int], int], str]
+    ) -> Result:
         """Change the entries in batches, each with its own log entry, and return the message for the user."""
         done = 0
         for start in range(0, len(ids), JOBS_PER_TRANSACTION):
             batch = ids[start : start + JOBS_PER_TRANSACTION]
             done += log.change(logged_as(stream), partial(self.apply, batch, by=log.by), partial(text, batch))
-        return self.done(done) % {"number": formatting.number(done)}, messages.SUCCESS if done else messages.WARNING
+        return Result(self.done(done) % {"number": formatting.number(done)}, changed=bool(done))
 
 
-class SelectionAction(ObjectAction):
-    """Redrive or discard individually selected failed entries."""
+class SelectionAction(Action):
+    """Retry or discard individually selected failed entries."""
 
     gone = _("Nothing was changed: no failed entries were selected, or they no longer exist.")
 
@@ -84,7 +82,7 @@ class SelectionAction(ObjectAction):
         self.change, self.name, self.label = change, change.name, label
         self.permissions = (VIEW, change.permission)
 
-    def find(self, query: QueryDict) -> SelectedEntries | None:
+    def find(self, query: Any) -> SelectedEntries | None:
         """Return the selected entries that this action applies to, or None if there are none."""
         ids = [id for id in map(parsed_id, query.getlist("entry")[:MAX_SELECTED]) if id is not None]
         stream = find_stream(query.get("stream", "")) if ids else None
@@ -93,19 +91,19 @@ class SelectionAction(ObjectAction):
         entries = tuple(filter(self.change.applies_to, stats.failed(stream.id, ids)))
         return SelectedEntries(stream=stream, entries=entries) if entries else None
 
-    def ask(self, found: SelectedEntries) -> dict[str, Any]:
-        """Return the context of the confirmation page, which lists the first entries."""
+    def ask(self, found: SelectedEntries) -> Confirmation:
+        """Return the confirmation, which lists the first entries."""
         left = len(found.entries) - MAX_LISTED_JOBS
-        return {
-            **self.change.confirmation(Count(len(found.entries)), ""),
-            "rows": [_confirmation_row(entry) for entry in found.entries[:MAX_LISTED_JOBS]],
-            "not_listed": formatting.number(left) if left > 0 else "",
-        }
+        rows = [_confirmation_row(entry) for entry in found.entries[:MAX_LISTED_JOBS]]
+        return replace(
+            self.change.confirmation(Count(len(found.entries)), ""),
+            context={"rows": rows, "not_listed": formatting.number(left) if left > 0 else ""},
+        )
 
-    def carry_out(self, found: SelectedEntries, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
-        """Change the entries and yield a message with their number."""
+    def carry_out(self, found: SelectedEntries, data: Data, log: Operator) -> Result:
+        """Change the entries and report their number."""
         entries = {entry.id: entry for entry in found.entries}
-        yield self.change.run(
+        return self.change.run(
             found.stream,
             list(entries),
             log,
@@ -113,8 +111,8 @@ class SelectionAction(ObjectAction):
         )
 
 
-class DeadLettersAction(ObjectAction):
-    """Redrive or discard all dead letters that a group had when the confirmation page was shown."""
+class DeadLettersAction(Action):
+    """Retry or discard all dead letters that a group had when the confirmation page was shown."""
 
     gone = _("Nothing was changed: this group no longer has any dead letters.")
 
@@ -122,28 +120,28 @@ class DeadLettersAction(ObjectAction):
         self.change, self.name, self.label = change, f"{change.name}_dead", label
         self.permissions = (VIEW, change.permission)
 
-    def find(self, query: QueryDict) -> SelectedGroup | None:
+    def find(self, query: Data) -> SelectedGroup | None:
         """Return the group, or None if it does not exist or has no dead letters."""
         found = find_group(query)
         return found if found and found.state.dead else None
 
-    def confirmed(self, form: QueryDict) -> bool:
-        """Also require the form to carry the time at which the confirmation page was shown."""
-        return super().confirmed(form) and _shown_at(form) is not None
+    def confirmed(self, data: Data) -> bool:
+        """Require the form to carry the time at which the confirmation page was shown."""
+        return _shown_at(data) is not None
 
-    def ask(self, found: SelectedGroup) -> dict[str, Any]:
-        """Return the context of the confirmation page. It names the limit if the group has more dead letters than that."""
-        return {
-            **self.change.confirmation(found.state.dead, found.names["group"]),
-            "hidden": [("seen", found.stream.now.isoformat())],
-            "most": formatting.number(MAX_COUNT) if found.state.dead.more else "",
-        }
+    def ask(self, found: SelectedGroup) -> Confirmation:
+        """Return the confirmation. It names the limit if the group has more dead letters than that."""
+        return replace(
+            self.change.confirmation(found.state.dead, found.names["group"]),
+            hidden=[("seen", found.stream.now.isoformat())],
+            context={"most": formatting.number(MAX_COUNT) if found.state.dead.more else ""},
+        )
 
-    def carry_out(self, found: SelectedGroup, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
-        """Change the dead letters and yield a message with their number."""
-        seen = _shown_at(form)
+    def carry_out(self, found: SelectedGroup, data: Data, log: Operator) -> Result:
+        """Change the dead letters and report their number."""
+        seen = _shown_at(data)
         assert seen is not None
-        yield self.change.run(
+        return self.change.run(
             found.stream,
             stats.dead_ids(found.state.id, seen),
             log,
@@ -151,9 +149,9 @@ class DeadLettersAction(ObjectAction):
         )
 
 
-def _shown_at(form: QueryDict) -> datetime | None:
+def _shown_at(data: Data) -> datetime | None:
     """Return the time at which the confirmation page was shown, or None if the form has no timezone-aware timestamp."""
-    seen = parse_timestamp(form.get("seen", ""))
+    seen = parse_timestamp(data.get("seen", ""))
     return seen if seen is not None and seen.tzinfo is not None else None
 
 
@@ -163,28 +161,28 @@ def _confirmation_row(entry: FailedEntryDetail) -> SelectedJob:
     return SelectedJob(gettext("entry %(position)s of group %(group)s") % params, found_task=True, preview="")
 
 
-def _redrive_confirmation(count: Count, group: str) -> dict[str, Any]:
+def _redrive_confirmation(count: Count, group: str) -> Confirmation:
     number = {"number": formatting.count(count), "group": group}
-    title = ngettext("Redrive %(number)s dead letter?", "Redrive %(number)s dead letters?", count.number)
+    title = ngettext("Retry %(number)s dead letter?", "Retry %(number)s dead letters?", count.number)
     if group:
         title = ngettext(
-            "Redrive %(number)s dead letter of group %(group)s?",
-            "Redrive %(number)s dead letters of group %(group)s?",
+            "Retry %(number)s dead letter of group %(group)s?",
+            "Retry %(number)s dead letters of group %(group)s?",
             count.number,
         )
-    button = ngettext("Redrive %(number)s dead letter", "Redrive %(number)s dead letters", count.number)
-    return {
-        "title": title % number,
-        "warning": _(
-            "Redriven entries are retried individually and immediately, and their attempt counts are reset. If the "
+    button = ngettext("Retry %(number)s dead letter", "Retry %(number)s dead letters", count.number)
+    return Confirmation(
+        title=title % number,
+        warning=_(
+            "Retryn entries are retried individually and immediately, and their attempt counts are reset. If the "
             "group orders entries by key, later entries with the same key may already have been handled, so a "
-            "redriven entry runs out of order."
+            "retried entry runs out of order."
         ),
-        "button": button % number,
-    }
+        button=button % number,
+    )
 
 
-def _discard_confirmation(count: Count, group: str) -> dict[str, Any]:
+def _discard_confirmation(count: Count, group: str) -> Confirmation:
     """Return the confirmation texts for discarding selected entries or, with `group`, that group's dead letters."""
     number = {"number": formatting.count(count), "group": group}
     title = ngettext("Discard %(number)s failed entry?", "Discard %(number)s failed entries?", count.number)
@@ -195,16 +193,16 @@ def _discard_confirmation(count: Count, group: str) -> dict[str, Any]:
             count.number,
         )
     button = ngettext("Discard %(number)s failed entry", "Discard %(number)s failed entries", count.number)
-    return {
-        "title": title % number,
-        "warning": _(
+    return Confirmation(
+        title=title % number,
+        warning=_(
             "The group treats a discarded entry as handled. Its handler will not receive the entry again unless the "
             "group is rewound. The entry stays in the stream until retention removes it. Entries that are currently "
             "running are not discarded."
         ),
-        "button": button % number,
-        "destroys": True,
-    }
+        button=button % number,
+        destroys=True,
+    )
 
 
 def _log_params(entries: Sequence[FailedEntryDetail], done: int) -> dict[str, str]:
@@ -225,10 +223,10 @@ REDRIVING: Final = EntryChange(
     apply=retry_entries.redrive,
     applies_to=lambda entry: entry.status == "dead",
     confirmation=_redrive_confirmation,
-    done=lambda n: ngettext("%(number)s dead letter was redriven.", "%(number)s dead letters were redriven.", n),
-    selection_log=_("Redrove %(number)s of %(groups)s: %(positions)s."),
+    done=lambda n: ngettext("%(number)s dead letter will be retried.", "%(number)s dead letters will be retried.", n),
+    selection_log=_("Retried %(number)s of %(groups)s: %(positions)s."),
     dead_log=lambda n: ngettext(
-        "Redrove %(number)s dead letter of group %(group)s.", "Redrove %(number)s dead letters of group %(group)s.", n
+        "Retried %(number)s dead letter of group %(group)s.", "Retried %(number)s dead letters of group %(group)s.", n
     ),
 )
 DISCARDING: Final = EntryChange(
@@ -245,7 +243,7 @@ DISCARDING: Final = EntryChange(
         n,
     ),
 )
-REDRIVE: Final = SelectionAction(REDRIVING, _("Redrive"))
+REDRIVE: Final = SelectionAction(REDRIVING, _("Retry"))
 DISCARD: Final = SelectionAction(DISCARDING, _("Discard"))
-REDRIVE_DEAD: Final = DeadLettersAction(REDRIVING, _("Redrive dead letters"))
+REDRIVE_DEAD: Final = DeadLettersAction(REDRIVING, _("Retry dead letters"))
 DISCARD_DEAD: Final = DeadLettersAction(DISCARDING, _("Discard dead letters"))

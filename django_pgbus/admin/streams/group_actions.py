@@ -7,19 +7,17 @@ Every action is logged against the stream, so the stream's history page lists th
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, ClassVar, Final
+from typing import Any, Final
 
-from django.contrib import messages
 from django.db import transaction
-from django.http import QueryDict
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
+from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.objects import AdminLog, ObjectAction, UserMessage
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.conf import database
 from django_pgbus.exceptions import StreamDoesNotExist
@@ -47,12 +45,12 @@ class SelectedGroup:
         return {"stream": formatting.printable(self.stream.name), "group": formatting.printable(self.state.name)}
 
 
-class GroupAction(ObjectAction):
+class GroupAction(Action):
     """Base class for actions on a consumer group."""
 
-    gone: ClassVar[Text] = _("Nothing was changed: this consumer group no longer exists.")
+    gone = _("Nothing was changed: this consumer group no longer exists.")
 
-    def find(self, query: QueryDict) -> Any:
+    def find(self, query: Data) -> Any:
         """Return the group, or None if it no longer exists."""
         return find_group(query)
 
@@ -61,20 +59,19 @@ class SwitchGroup(GroupAction):
     """Base class for pausing and resuming."""
 
     permissions = (VIEW, "pgbus.pause_group")
-    logged: Text
     done: Text
+    unchanged: Text
 
-    def carry_out(self, found: SelectedGroup, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
+    def carry_out(self, found: SelectedGroup, data: Data, log: Operator) -> Result:
         """Switch the group and write the admin log entry in one transaction."""
         switch = partial(
             groups.pause if self is PAUSE else groups.resume, found.stream.name, found.state.name, by=log.by
         )
         try:
-            log.change(logged_as(found.stream), switch, self.logged % found.names)
+            changed = log.change(logged_as(found.stream), switch, self.done % found.names)
         except StreamDoesNotExist:
-            yield str(self.gone), messages.WARNING
-        else:
-            yield self.done % found.names, messages.SUCCESS
+            raise RefusedError(self.gone) from None
+        return Result((self.done if changed else self.unchanged) % found.names, changed=bool(changed))
 
 
 class PauseGroup(SwitchGroup):
@@ -82,19 +79,19 @@ class PauseGroup(SwitchGroup):
 
     name = "pause"
     label = _("Pause")
-    logged = _("Group %(group)s was paused.")
-    done = _("Group %(group)s is paused.")
+    done = _("Group %(group)s was paused.")
+    unchanged = _("Nothing was changed: group %(group)s is already paused.")
 
-    def ask(self, found: SelectedGroup) -> dict[str, Any]:
-        """Return the context of the confirmation page."""
-        return {
-            "title": gettext("Pause group %(group)s of stream %(stream)s?") % found.names,
-            "warning": _(
+    def ask(self, found: SelectedGroup) -> Confirmation:
+        """Return the confirmation."""
+        return Confirmation(
+            title=gettext("Pause group %(group)s of stream %(stream)s?") % found.names,
+            warning=_(
                 "Workers stop taking entries for this group within a second, and finish the entries they have already "
                 "taken. New entries wait until the group is resumed, and retention keeps them until then."
             ),
-            "button": _("Pause group"),
-        }
+            button=_("Pause group"),
+        )
 
 
 class ResumeGroup(SwitchGroup):
@@ -102,22 +99,22 @@ class ResumeGroup(SwitchGroup):
 
     name = "resume"
     label = _("Resume")
-    logged = _("Group %(group)s was resumed.")
-    done = _("Group %(group)s has been resumed.")
+    done = _("Group %(group)s was resumed.")
+    unchanged = _("Nothing was changed: group %(group)s is not paused.")
 
-    def ask(self, found: SelectedGroup) -> dict[str, Any]:
-        """Return the context of the confirmation page."""
-        return {
-            "title": gettext("Resume group %(group)s of stream %(stream)s?") % found.names,
-            "warning": _("Workers try again immediately. If the service is still down, the group backs off again.")
+    def ask(self, found: SelectedGroup) -> Confirmation:
+        """Return the confirmation."""
+        return Confirmation(
+            title=gettext("Resume group %(group)s of stream %(stream)s?") % found.names,
+            warning=_("Workers try again immediately. If the service is still down, the group backs off again.")
             if found.state.backoff and not found.state.paused
             else _("Workers continue immediately, from where the group was paused."),
-            "stands": gettext("The group is behind by %(entries)s.") % {"entries": stream_labels.lag(found.state)},
-            "button": _("Resume group"),
-        }
+            stands=gettext("The group is behind by %(entries)s.") % {"entries": stream_labels.lag(found.state)},
+            button=_("Resume group"),
+        )
 
 
-class OverrideRetention(ObjectAction):
+class OverrideRetention(Action):
     """Toggle whether expired stream entries may be deleted even if a consumer group has not handled them."""
 
     name = "override"
@@ -125,56 +122,54 @@ class OverrideRetention(ObjectAction):
     label = _("Retention")
     gone = _("Nothing was changed: this stream no longer exists.")
 
-    def find(self, query: QueryDict) -> StreamState | None:
+    def find(self, query: Data) -> StreamState | None:
         """Return the stream, or None if it no longer exists."""
         return find_stream(query.get("stream", ""))
 
-    def ask(self, found: StreamState) -> dict[str, Any]:
-        """Return the context of the confirmation page. When allowing deletion, list the groups that could lose entries."""
+    def ask(self, found: StreamState) -> Confirmation:
+        """Return the confirmation. When allowing deletion, list the groups that could lose entries."""
         named = {"stream": formatting.printable(found.name)}
         if found.drops_unhandled:
-            return {
-                "title": gettext("Keep unhandled entries in stream %(stream)s?") % named,
-                "warning": _(
+            return Confirmation(
+                title=gettext("Keep unhandled entries in stream %(stream)s?") % named,
+                warning=_(
                     "Retention will drop an entry only after every group has handled it, however old the entry is."
                 ),
-                "button": _("Keep unhandled entries"),
-                "hidden": [("drops", "no")],
-            }
+                button=_("Keep unhandled entries"),
+                hidden=[("drops", "no")],
+            )
         lagging = [group for group in found.groups if group.lag]
         warning = gettext(
             "Retention will drop the expired entries of stream %(stream)s even if some groups have not handled them. "
             "A group that is behind will never receive those entries. This cannot be undone."
         )
-        return {
-            "title": gettext("Drop expired entries in stream %(stream)s even if they are unhandled?") % named,
-            "warning": warning % named,
-            "stern": True,
-            "stands": _lagging_groups_text(lagging),
-            "button": _("Drop expired entries"),
-            "destroys": True,
-            "hidden": [("drops", "yes")],
-        }
+        return Confirmation(
+            title=gettext("Drop expired entries in stream %(stream)s even if they are unhandled?") % named,
+            warning=warning % named,
+            stern=True,
+            stands=_lagging_groups_text(lagging),
+            button=_("Drop expired entries"),
+            destroys=True,
+            hidden=[("drops", "yes")],
+        )
 
-    def confirmed(self, form: QueryDict) -> bool:
-        """Also require the form to state whether unhandled entries are dropped or kept."""
-        return super().confirmed(form) and form.get("drops") in {"yes", "no"}
+    def confirmed(self, data: Data) -> bool:
+        """Require the form to state whether unhandled entries are dropped or kept."""
+        return data.get("drops") in {"yes", "no"}
 
-    def carry_out(self, found: StreamState, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
+    def carry_out(self, found: StreamState, data: Data, log: Operator) -> Result:
         """Save the setting and write the admin log entry in one transaction."""
-        drops = form["drops"] == "yes"
+        drops = data["drops"] == "yes"
         text = gettext("Retention now keeps unhandled entries.")
         if drops:
             text = gettext("Retention now drops expired entries even if they are unhandled.")
         with transaction.atomic(using=database()):
-            if (
-                StreamLog.objects.using(database())
-                .filter(pk=found.id, drops_unhandled=not drops)
-                .update(drops_unhandled=drops)
-            ):
-                partitions.keep_entries(found.id)
-                log(logged_as(found), text)
-        yield text, messages.SUCCESS
+            stream = StreamLog.objects.using(database()).filter(pk=found.id, drops_unhandled=not drops)
+            if not stream.update(drops_unhandled=drops):
+                raise RefusedError(_("Nothing was changed: retention already works this way."))
+            partitions.keep_entries(found.id)
+            log(logged_as(found), text)
+        return Result(text)
 
 
 PAUSE: Final = PauseGroup()
@@ -188,7 +183,7 @@ def find_stream(given: str) -> StreamState | None:
     return None if id is None else stats.stream(id)
 
 
-def find_group(query: QueryDict) -> SelectedGroup | None:
+def find_group(query: Data) -> SelectedGroup | None:
     """Return the group named in the query string, or None if it does not exist."""
     id, name = parsed_id(query.get("stream", "")), query.get("group", "")
     stream = None if id is None or "\x00" in name else stats.stream(id, name)
@@ -234,7 +229,7 @@ class Rewind(GroupAction):
     permissions = (VIEW, "pgbus.rewind_group")
     label = _("Rewind")
 
-    def find(self, query: QueryDict) -> RewindRequest | None:
+    def find(self, query: Data) -> RewindRequest | None:
         """Return the group and any position chosen so far, or None if the group does not exist or has not started."""
         group = find_group(query)
         if group is None or not group.state.begun:
@@ -253,30 +248,29 @@ class Rewind(GroupAction):
                 given, position = str(position), None
         return RewindRequest(group=group, position=position, given=given, error=error, needs_force=needs_force)
 
-    def template(self, found: RewindRequest) -> str:
-        """Return the position form until a position is chosen, then the confirmation page."""
-        return "streams/rewind.html" if found.position is None else "confirm.html"
+    def confirmed(self, data: Data) -> bool:
+        """Require the form to carry the position that the user confirmed."""
+        return _parse_int(data.get("after", "")) is not None
 
-    def confirmed(self, form: QueryDict) -> bool:
-        """Also require the form to carry the position that the user confirmed."""
-        return super().confirmed(form) and _parse_int(form.get("after", "")) is not None
-
-    def ask(self, found: RewindRequest) -> dict[str, Any]:
-        """Return the context of the position form or of the confirmation page."""
+    def ask(self, found: RewindRequest) -> Confirmation:
+        """Return the position form until a position is chosen, then the confirmation."""
         group = found.group
         if found.position is None:
-            return {
-                "title": gettext("Rewind group %(group)s of stream %(stream)s") % group.names,
-                "stream": group.stream.id,
-                "group": group.names["group"],
-                "given": formatting.printable(found.given),
-                "error": found.error,
-                "needs_force": found.needs_force,
-                "claimed": formatting.number(group.state.claimed),
-                "most": group.state.claimed - 1,
-                "first": formatting.number(group.stream.oldest) if group.stream.oldest else "",
-                "can_rewind": group.state.claimed > 0,
-            }
+            return Confirmation(
+                title=gettext("Rewind group %(group)s of stream %(stream)s") % group.names,
+                template="streams/rewind.html",
+                context={
+                    "stream": group.stream.id,
+                    "group": group.names["group"],
+                    "given": formatting.printable(found.given),
+                    "error": found.error,
+                    "needs_force": found.needs_force,
+                    "claimed": formatting.number(group.state.claimed),
+                    "most": group.state.claimed - 1,
+                    "first": formatting.number(group.stream.oldest) if group.stream.oldest else "",
+                    "can_rewind": group.state.claimed > 0,
+                },
+            )
         again = stats.handled_again(group.stream, group.state, found.position)
         number = stream_labels.estimate(again.number) if again.more else formatting.number(again.number)
         entries = ngettext("%(number)s entry", "%(number)s entries", again.number) % {"number": number}
@@ -288,24 +282,23 @@ class Rewind(GroupAction):
             "position are deleted, because their entries will be delivered again."
         )
         forced = gettext("This rewind is forced. The receivers may run old jobs a second time.")
-        return {
-            "aside": forced if found.needs_force else "",
-            "title": gettext("Handle %(entries)s of stream %(stream)s again with group %(group)s?") % params,
-            "warning": warning % params,
-            "stern": True,
-            "stands": _dropped_entries_notice(group.stream, found.position),
-            "button": gettext("Rewind, and handle %(entries)s again") % params,
-            "destroys": True,
-            "hidden": [("after", found.position)],
-        }
+        return Confirmation(
+            aside=forced if found.needs_force else "",
+            title=gettext("Handle %(entries)s of stream %(stream)s again with group %(group)s?") % params,
+            warning=warning % params,
+            stern=True,
+            stands=_dropped_entries_notice(group.stream, found.position),
+            button=gettext("Rewind, and handle %(entries)s again") % params,
+            destroys=True,
+            hidden=[("after", found.position)],
+        )
 
-    def carry_out(self, found: RewindRequest, form: QueryDict, log: AdminLog) -> Iterator[UserMessage]:
+    def carry_out(self, found: RewindRequest, data: Data, log: Operator) -> Result:
         """Rewind the group and write the admin log entry in one transaction."""
-        group, position = found.group, _parse_int(form.get("after", ""))
+        group, position = found.group, _parse_int(data.get("after", ""))
         if position is None or position != found.position:
             # The confirmed position is no longer valid, for example because another user has rewound the group further.
-            yield gettext("Nothing was changed: the group has not reached that position."), messages.WARNING
-            return
+            raise RefusedError(_("Nothing was changed: the group has not reached that position."))
         params = {**group.names, "position": formatting.number(position)}
         if found.needs_force:
             change = gettext("Group %(group)s was rewound by force to position %(position)s.")
@@ -317,26 +310,23 @@ class Rewind(GroupAction):
         try:
             done = log.change(logged_as(group.stream), rewind, change % params)
         except (StreamDoesNotExist, ValueError) as error:
-            yield formatting.printable(str(error)), messages.ERROR
-            return
+            raise RefusedError(formatting.printable(str(error)), invalid=True) from error
         if not done:
-            yield (
-                gettext("Nothing was changed: group %(group)s has not read any entries after that position.") % params,
-                messages.WARNING,
+            raise RefusedError(
+                gettext("Nothing was changed: group %(group)s has not read any entries after that position.") % params
             )
-            return
         text = ngettext(
             "Group %(group)s was rewound to position %(position)s: %(number)s position will be handled again.",
             "Group %(group)s was rewound to position %(position)s: %(number)s positions will be handled again.",
             done,
         )
-        yield text % {**params, "number": formatting.number(done)}, messages.SUCCESS
+        return Result(text % {**params, "number": formatting.number(done)})
 
 
 REWIND: Final = Rewind()
 
 
-def _position(query: QueryDict, group: GroupState) -> tuple[int | None, str]:
+def _position(query: Data, group: GroupState) -> tuple[int | None, str]:
     """Return (position, error message). The position is None if the user chose none or an invalid one."""
     match query.get("to", ""):
         case "beginning":

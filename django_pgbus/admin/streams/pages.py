@@ -16,9 +16,10 @@ from django.urls import URLPattern
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
+from django_pgbus.actions.base import Action
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import viewing
-from django_pgbus.admin.common.objects import ObjectAction, ObjectActionAdmin
+from django_pgbus.admin.common.objects import ObjectActionAdmin
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.admin.streams.entry_actions import DISCARD, DISCARD_DEAD, REDRIVE, REDRIVE_DEAD
@@ -172,7 +173,7 @@ class StreamsAdmin(ObjectActionAdmin):
     def _group_buttons(self, request: HttpRequest, stream: StreamState, group: GroupState) -> Iterator[dict[str, Any]]:
         about = {"stream": stream.id, "group": group.name}
         switches = [RESUME] if group.paused else [RESUME, PAUSE] if group.backoff else [PAUSE]
-        offered: list[ObjectAction] = [*switches, *([REWIND] if group.begun and group.claimed else [])]
+        offered: list[Action] = [*switches, *([REWIND] if group.begun and group.claimed else [])]
         if group.dead:
             offered += [REDRIVE_DEAD, DISCARD_DEAD]
         for action in offered:
@@ -189,7 +190,7 @@ class StreamsAdmin(ObjectActionAdmin):
         ]
         decisions = [
             {"label": text, "url": self.url(action.name), "destroys": action is DISCARD}
-            for action, text in ((REDRIVE, _("Redrive selected")), (DISCARD, _("Discard selected")))
+            for action, text in ((REDRIVE, _("Retry selected")), (DISCARD, _("Discard selected")))
             if self.may(request, action)
         ]
         return {

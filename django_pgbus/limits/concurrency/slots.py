@@ -335,9 +335,9 @@ def expired(limit: int) -> list[SlotSnapshot]:
     return [SlotSnapshot(*row) for row in sql.FIND_EXPIRED.tuples(lease=lease, limit=limit)]
 
 
-def of_key(key: str, limit: int) -> list[SlotSnapshot]:
-    """Return up to `limit` held slots of a key."""
-    return [SlotSnapshot(*row) for row in sql.OF_KEY.tuples(key=key, limit=limit)]
+def of_key(key: str, limit: int, seen_at: str | None = None) -> list[SlotSnapshot]:
+    """Return up to `limit` held slots of a key, except those taken after the database time `seen_at`."""
+    return [SlotSnapshot(*row) for row in sql.OF_KEY.tuples(key=key, limit=limit, seen_at=seen_at)]
 
 
 # --- Periodic cleanup of semaphores and slots ---------------------------------------------------------------

@@ -27,6 +27,7 @@ MAX_COUNT: Final = 1_000_000
 # At most this many waiting jobs are read to find the longest wait. By default, `parked()` also stops counting here.
 MAX_SCAN_ROWS: Final = 100_000
 MAX_KEYS: Final = 100
+MAX_STEPPED_KEYS: Final = 5_000  # the most blocked keys that are found without a job among the oldest `MAX_SCAN_ROWS`
 # The most slots, and the most waiting jobs, that are read in detail for each concurrency key in a list of keys.
 MAX_INSPECTED_PER_KEY: Final = 1_000
 MAX_HOLDERS: Final = 20  # the most slot-holding jobs that are listed for one concurrency key
@@ -159,13 +160,16 @@ def totals() -> ConcurrencyTotals:
     )
 
 
-def busiest(most: int = MAX_KEYS) -> list[KeyStats]:
-    """
-    Return the concurrency keys with the most jobs waiting for a slot. Ties go to the key with more held slots.
+def blocked_keys(waits_for: str, most: int = MAX_KEYS) -> list[str]:
+    """Return the keys that jobs with this `waits_for` value are parked for, longest wait first."""
+    rows = stats_sql.BLOCKED.rows(waits_for=waits_for, reach=MAX_SCAN_ROWS, steps=MAX_STEPPED_KEYS, most=most)
+    return [row.key for row in rows]
 
-    If more than one million jobs are waiting, only the first million in key order are considered.
-    """
-    return describe_keys([row.key for row in stats_sql.BUSIEST.rows(limit=MAX_COUNT, most=most)])
+
+def busiest(most: int = MAX_KEYS) -> list[KeyStats]:
+    """Return the concurrency keys that have parked jobs, longest wait first, and then those with the most held slots."""
+    rows = stats_sql.BUSIEST.rows(waits_for="semaphore", reach=MAX_SCAN_ROWS, steps=MAX_STEPPED_KEYS, most=most)
+    return describe_keys([row.key for row in rows])
 
 
 def key(stored: str) -> KeyStats | None:

@@ -76,32 +76,75 @@ SLOTS = Statement(
     """
 )
 
-BUSIEST = Statement(
-    sql="""
-    WITH parked AS (
-        SELECT counted.key, count(*) AS number
-        FROM (
+# List the keys that jobs of one kind of wait are parked for, longest wait first. Keys whose jobs are not due come last.
+# The `reach` oldest parked jobs give the exact order. One key can own all of those, so the statement also steps through
+# the first `steps` keys in the index, and takes the wait of the job that is next in line for each.
+_BLOCKED = """
+    RECURSIVE stepped (key, nth) AS (
+        SELECT ''::text, 0
+        UNION ALL
+        SELECT following.key, stepped.nth + 1
+        FROM stepped
+        CROSS JOIN LATERAL (
             SELECT blocked.key
             FROM pgbus_blocked_executions AS blocked
-            WHERE blocked.waits_for = 'semaphore'
+            WHERE blocked.waits_for = %(waits_for)s::text
+              AND blocked.key > stepped.key
             ORDER BY blocked.key, blocked.due_at, blocked.priority DESC, blocked.id
-            LIMIT %(limit)s::int
-        ) AS counted
-        GROUP BY counted.key
-    ), held AS (
+            LIMIT 1
+        ) AS following
+        WHERE stepped.nth < %(steps)s::int
+    ), waits AS (
+        SELECT stepped.key,
+               (
+                   SELECT blocked.parked_at
+                   FROM pgbus_blocked_executions AS blocked
+                   WHERE blocked.waits_for = %(waits_for)s::text
+                     AND blocked.key = stepped.key
+                     AND blocked.due_at IS NULL
+                   ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
+                   LIMIT 1
+               ) AS since
+        FROM stepped
+        WHERE stepped.nth > 0
+        UNION ALL
+        SELECT oldest.key, oldest.parked_at
+        FROM (
+            SELECT blocked.waits_for, blocked.key, blocked.due_at, blocked.parked_at
+            FROM pgbus_blocked_executions AS blocked
+            ORDER BY blocked.parked_at
+            LIMIT %(reach)s::int
+        ) AS oldest
+        WHERE oldest.waits_for = %(waits_for)s::text
+          AND oldest.due_at IS NULL
+          AND EXISTS (SELECT FROM stepped WHERE stepped.nth > 0)
+    ), blocked_keys AS (
+        SELECT waits.key, min(waits.since) AS since
+        FROM waits
+        GROUP BY waits.key
+        ORDER BY min(waits.since), waits.key
+        LIMIT %(most)s::int
+    )
+"""
+BLOCKED = Statement(sql=f"WITH {_BLOCKED} SELECT key FROM blocked_keys ORDER BY since, key")
+
+# List the blocked concurrency keys, followed by those with the most held slots.
+BUSIEST = Statement(
+    sql=f"""
+    WITH {_BLOCKED}, held AS (
         SELECT counted.key, count(*) AS number
         FROM (
             SELECT slot.key
             FROM pgbus_semaphore_slots AS slot
             ORDER BY slot.key, slot.ordinal
-            LIMIT %(limit)s::int
+            LIMIT %(reach)s::int
         ) AS counted
         GROUP BY counted.key
     )
-    SELECT coalesce(parked.key, held.key) AS key
-    FROM parked
-    FULL JOIN held ON held.key = parked.key
-    ORDER BY coalesce(parked.number, 0) DESC, coalesce(held.number, 0) DESC, coalesce(parked.key, held.key)
+    SELECT coalesce(blocked_keys.key, held.key) AS key
+    FROM blocked_keys
+    FULL JOIN held ON held.key = blocked_keys.key
+    ORDER BY blocked_keys.key IS NULL, blocked_keys.since, held.number DESC NULLS LAST, coalesce(blocked_keys.key, held.key)
     LIMIT %(most)s::int
     """
 )

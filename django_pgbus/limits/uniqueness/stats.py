@@ -7,13 +7,13 @@ number of queries.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
 
 from django_pgbus.limits.secret_keys import ListedKey
 from django_pgbus.limits.uniqueness import sql
-from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.queues.stats import Count
 
 MAX_COUNT: Final = 1_000_000
@@ -52,18 +52,19 @@ def total(limit: int | None = None) -> Count:
     return Count.capped(sql.TOTAL.row(limit=most).number, most)
 
 
-def locks(search: str = "", most: int = MAX_KEYS) -> list[LockStats]:
-    """Return the keys that have been held longest, or only the key whose original or stored form equals `search`."""
-    if not search:
-        wanted = [row.key for row in sql.OLDEST.rows(most=most)]
-    else:
-        wanted = [] if key_problem(search) else [search, stored(search)]
-    return [_lock(row) for row in sql.KEYS.rows(keys=wanted)]
+def oldest(most: int = MAX_KEYS) -> list[str]:
+    """Return the stored keys that have been held longest."""
+    return [row.key for row in sql.OLDEST.rows(most=most)]
+
+
+def describe_keys(keys: Sequence[str]) -> list[LockStats]:
+    """Return those of these stored keys that are held."""
+    return [_lock(row) for row in sql.KEYS.rows(keys=list(keys))]
 
 
 def lock(key: str) -> LockStats | None:
     """Return the details of a uniqueness key, or None if it is not held. Pass the key as stored, which may be a hash."""
-    return next((_lock(row) for row in sql.KEYS.rows(keys=[key])), None)
+    return next(iter(describe_keys([key])), None)
 
 
 def _lock(row: Any) -> LockStats:

@@ -1,4 +1,4 @@
-"""`pgbus locks` and `pgbus limit`: list the keys that are in use, and change the limit of one."""
+"""`pgbus locks`, `release` and `limit`, and the --key option of `pause` and `resume`: list the keys and act on one."""
 
 from __future__ import annotations
 
@@ -6,29 +6,33 @@ from argparse import ArgumentParser
 from typing import Final
 
 from django.core.management.base import CommandError
-from django.db import transaction
 
-from django_pgbus.conf import database
+from django_pgbus.actions import keys as actions
+from django_pgbus.actions.base import Action
 from django_pgbus.limits import secret_keys
 from django_pgbus.limits.rate.policy import MAX_TO
+from django_pgbus.limits.secret_keys import ListedKey
 from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
-from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
+from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError, run_action
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.postgres.keys import MAX_KEY_BYTES, stored
+from django_pgbus.reporting import inputs
 from django_pgbus.reporting import keys as key_names
-from django_pgbus.reporting.keys import MAX_KEYS
+from django_pgbus.reporting.keys import MAX_KEYS, Search
 from django_pgbus.tasks.masking import MASK
 
 HOLDERS_SHOWN: Final = 5
 
 
 def _declare(parser: ArgumentParser) -> None:
-    parser.add_argument("--key", help="Only this key. A key with a sensitive argument needs its `masked:` reference.")
+    parser.add_argument(
+        "--key", help="Only this key, in any case. End it with ... to find the keys that start with it."
+    )
 
 
 def _run(terminal: Terminal, options: Options) -> None:
-    search = shared.string(options, "key")
+    search = Search.of(shared.string(options, "key"))
     found: dict[str, list[Document]] = {
         "stopped": [
             {
@@ -44,6 +48,7 @@ def _run(terminal: Terminal, options: Options) -> None:
         "unique": [
             {
                 "key": lock.label,
+                "reference": lock.reference,
                 "strategy": lock.strategy,
                 "job": None if lock.of_batch else lock.message,
                 "batch": lock.message if lock.of_batch else None,
@@ -82,6 +87,11 @@ def _run(terminal: Terminal, options: Options) -> None:
         ],
     }
     terminal.result({**found, "more": any(len(rows) >= MAX_KEYS for rows in found.values())}, _render)
+    if search.text and not any(found.values()):
+        terminal.note(
+            "Give the whole key, or its beginning followed by three dots. A key that contains a sensitive argument is "
+            "found by its masked name, not by the value."
+        )
 
 
 def _render(terminal: Terminal, locks: Document) -> None:
@@ -142,10 +152,57 @@ def _terms(to: int | None, per: float | None) -> str:
     return "" if to is None else f"{to:,} per {per:g} s" if per else f"{to:,}"
 
 
+def _in_use(search: Search) -> list[ListedKey]:
+    counted = [*key_names.stopped_keys(search), *key_names.unique_keys(search)]
+    return [*(key for key, _ in counted), *key_names.concurrency_keys(search), *key_names.rate_keys(search)]
+
+
 def _reference(options: Options) -> str:
     """Return a reference to the given key. Unlike a search, a change must also find a key that is shown masked."""
-    key = secret_keys.resolve(shared.string(options, "key"))
-    return secret_keys.reference(stored(key) if len(key.encode()) > MAX_KEY_BYTES else key, MASK)
+    text = shared.string(options, "key")
+    for key in map(secret_keys.resolve, dict.fromkeys([text, text.strip()])):
+        reference = secret_keys.reference(stored(key) if len(key.encode()) > MAX_KEY_BYTES else key, MASK)
+        if _in_use(Search(reference)):
+            return reference
+    if options.get("force"):
+        return reference
+    # A misspelt key must fail, or the operator would believe that the real key changed.
+    hint = inputs.suggestion(text, (key.reference for key in _in_use(Search.of(text))))
+    raise CommandError(
+        f"This key is not in use. {hint or '`pgbus locks --json` lists the keys and their references.'}"
+        + (" Pass --force to change it anyway." if "force" in options else "")
+    )
+
+
+def _declare_release(parser: ArgumentParser) -> None:
+    parser.add_argument("key", metavar="KEY", help="The key, or its `masked:` reference.")
+    parser.add_argument(
+        "--kind", choices=("concurrency", "uniqueness"), help="Needed if keys of both kinds have this name."
+    )
+    parser.add_argument(
+        "--discard-parked",
+        action="store_true",
+        help="Discard the parked jobs of a concurrency key, and release nothing.",
+    )
+    shared.add_confirmation(parser)
+
+
+def _release(terminal: Terminal, options: Options) -> None:
+    given, kind = {"key": _reference(options)}, options["kind"]
+    action: Action = actions.DISCARD_PARKED if options["discard_parked"] else actions.RELEASE
+    if kind == "uniqueness" and options["discard_parked"]:
+        raise UsageError("--discard-parked needs a concurrency key. Use `pgbus cancel` for other parked jobs.")
+    lock = None if kind == "concurrency" or options["discard_parked"] else key_names.unique_key(given["key"])
+    if lock and not kind and actions.RELEASE.find(given):
+        raise UsageError("A concurrency key and a uniqueness key have this name. Choose one with --kind.")
+    if lock or kind == "uniqueness":
+        action, given["job"] = actions.DISCARD_LOCK, str(lock and lock.message)
+    if options["dry_run"] and (found := action.find(given)):
+        asked = action.ask(found)
+        text = " ".join(str(text) for text in (asked.title, asked.warning, asked.stands, asked.aside) if text)
+        terminal.result({"key": asked.key, "dry_run": True}, lambda out, _: out.line(f"{text} Nothing was changed."))
+    else:
+        run_action(terminal, action, given, ask=not options["yes"])
 
 
 def _declare_limit(parser: ArgumentParser) -> None:
@@ -157,50 +214,36 @@ def _declare_limit(parser: ArgumentParser) -> None:
 
 
 def _set_limit(terminal: Terminal, options: Options) -> None:
-    kind, text, per = (
-        "rate" if options["kind"] == "rate" else "semaphore",
-        _reference(options),
-        options["per"],
-    )
-    words = {"pause": 0, "restore": None}
-    to = words[options["to"]] if options["to"] in words else shared.integer(options["to"], "LIMIT", 0, MAX_TO)
-    if (per is not None) != (kind == "rate" and bool(to)):
+    choice = str(options["to"]).strip().lower()
+    to = actions.CHOICES[choice] if choice in actions.CHOICES else shared.integer(choice, "LIMIT", 0, MAX_TO)
+    if (options["per"] is not None) != (options["kind"] == "rate" and bool(to)):
         raise UsageError("--per is required for a rate limit above 0, and is not allowed otherwise.")
-    # A misspelt key must fail, or the operator would believe that the real key changed.
-    if not (options["force"] or key_names.limited_key(kind, text)):
-        raise CommandError(
-            f"This {options['kind']} key is not in use. `pgbus locks --json` lists the keys and their references. "
-            "Pass --force to change it anyway."
+    given = {**options, "key": _reference(options), "choice": "pause" if to == 0 else choice}
+    run_action(terminal, actions.SET_LIMIT, given)
+
+
+def pause_key(terminal: Terminal, options: Options) -> None:
+    """Set the concurrency or rate limit of a key to 0."""
+    key = _reference(options)
+    kinds = [kind for kind in ("concurrency", "rate") if key_names.limited_key(kind, key)]
+    if len(kinds) > 1 or (options["force"] and not kinds):
+        raise UsageError(
+            "Cannot tell whether this is a concurrency key or a rate key. Use `pgbus limit KIND KEY pause`."
         )
-    try:
-        key_names.set_limit(kind, text, to, per)
-    except ValueError as error:
-        raise UsageError(str(error)) from error
-    terminal.result({"kind": options["kind"], "limit": to, "per_seconds": per}, _render_limit)
-
-
-def _render_limit(terminal: Terminal, limit: Document) -> None:
-    if limit["limit"]:
-        terminal.line(f"The {limit['kind']} limit of the key is now {_terms(limit['limit'], limit['per_seconds'])}.")
-    elif limit["limit"] == 0:
-        terminal.line("The key is paused. Running jobs will finish.")
-    else:
-        terminal.line(f"The key has its declared {limit['kind']} limit.")
+    run_action(terminal, actions.SET_LIMIT, {"kind": "".join(kinds), "key": key, "choice": "pause"})
 
 
 def resume_key(terminal: Terminal, options: Options) -> None:
     """End the pause of a key, and close its breaker."""
-    if not (found := [key for key, _ in key_names.stopped_keys(_reference(options))]):
-        raise CommandError("This key is not stopped. `pgbus locks --json` lists the stopped keys and their references.")
-    if halted := next((key for key in found if not key.resume), None):
-        if len(found) == 1:
-            raise CommandError(halted.explain())
-        terminal.note(halted.explain())
-    with transaction.atomic(using=database()):
-        ended = [key.cause for key in found if key.resume and key.resume()]
-    terminal.result({"key": found[0].label, "ended": ended}, lambda out, key: out.line(f"Resumed key {key['key']}."))
+    run_action(terminal, actions.RESUME, {"key": _reference(options)})
 
 
+RELEASE: Final = Subcommand(
+    name="release",
+    help="Free the slots of a concurrency key or a uniqueness key, or discard a key's parked jobs.",
+    declare=_declare_release,
+    run=_release,
+)
 LIMIT: Final = Subcommand(
     name="limit",
     help="Override, pause or restore the concurrency or rate limit of one key.",

@@ -19,8 +19,9 @@ def _declare_switch(parser: ArgumentParser, *, pauses: bool) -> None:
     add = parser.add_argument
     add("name", metavar="QUEUE", nargs="?", help="The name of the queue.")
     add("--schedule", metavar="NAME", help="A schedule, instead of a queue.")
-    if not pauses:
-        add("--key", help="Resume this paused key, or close its circuit breaker.")
+    add(
+        "--key", help="A concurrency or rate key." if pauses else "A paused key, or the key of an open circuit breaker."
+    )
     if pauses:
         add("--until", "--for", metavar="TIME", help="Resume the queue after `30s`, `10min` or `2h`, or at a time.")
         add("--force", action="store_true", help="Pause the queue even if it has never been used.")
@@ -37,7 +38,7 @@ def _switch(of_queue: Action, of_schedule: Action, terminal: Terminal, options: 
     elif options["schedule"] is not None:
         run_action(terminal, of_schedule, {"name": shared.string(options, "schedule")})
     else:
-        locks.resume_key(terminal, options)
+        (locks.pause_key if of_queue is queues.PAUSE else locks.resume_key)(terminal, options)
 
 
 class _Purge(queues.Purge):

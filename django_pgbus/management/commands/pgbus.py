@@ -51,6 +51,7 @@ SUBCOMMANDS: Final = {
         queues.PAUSE,
         queues.RESUME,
         locks.LOCKS,
+        locks.RELEASE,
         locks.LIMIT,
         workers.WORKERS,
         schedules.SCHEDULES,

@@ -123,7 +123,7 @@ class Stopped:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Concurrency:
-    """Totals for all concurrency keys, the busiest keys (by waiting jobs, then slots held) and the stopped keys."""
+    """Totals for all concurrency keys, the keys in use (longest wait first, then by slots held) and the stopped keys."""
 
     parked_total: Count
     oldest_parked_seconds: float | None
@@ -136,7 +136,8 @@ class Concurrency:
 
 def pgbus_locks(key: Key = "", limit: inputs.Limit = 50) -> Locks:
     """List the uniqueness keys that are held: by which job or batch, since when, and how many jobs wait for each."""
-    return Locks(total=uniqueness_stats.total(), locks=[lock_of(*one) for one in key_names.unique_keys(key, limit)])
+    locks = key_names.unique_keys(key_names.Search.of(key), limit)
+    return Locks(total=uniqueness_stats.total(), locks=[lock_of(*one) for one in locks])
 
 
 def pgbus_concurrency(key: Key = "", limit: inputs.Limit = 50) -> Concurrency:
@@ -146,14 +147,14 @@ def pgbus_concurrency(key: Key = "", limit: inputs.Limit = 50) -> Concurrency:
     For each busy key, include its limit, the jobs that hold its slots and their state, and the number and age of
     waiting jobs. Also list the halted and paused keys and the open circuit breakers.
     """
-    totals = concurrency_stats.totals()
+    totals, search = concurrency_stats.totals(), key_names.Search.of(key)
     return Concurrency(
         parked_total=totals.parked.number,
         oldest_parked_seconds=formatting.rounded(totals.parked.oldest),
         parked_for_uniqueness_keys=totals.parked_for_keys.number,
         slots_held=totals.slots,
         keys_at_limit=totals.at_limit,
-        keys=[limited_key(one) for one in key_names.concurrency_keys(key, limit)],
+        keys=[limited_key(one) for one in key_names.concurrency_keys(search, limit)],
         stopped=[
             Stopped(
                 key=formatting.name(one.label),
@@ -164,7 +165,7 @@ def pgbus_concurrency(key: Key = "", limit: inputs.Limit = 50) -> Concurrency:
                 until=formatting.utc(one.until),
                 parked=parked,
             )
-            for one, parked in key_names.stopped_keys(key)[:limit]
+            for one, parked in key_names.stopped_keys(search)[:limit]
         ],
     )
 

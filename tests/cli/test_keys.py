@@ -1,0 +1,167 @@
+"""Find keys and act on them, on the command line and on the Locks page."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+from django.contrib.admin.models import LogEntry
+
+from django_pgbus.limits.concurrency import stats
+from django_pgbus.models import LimitOverride
+from django_pgbus.reporting import keys as key_names
+from django_pgbus.tasks.masking import MASK
+from tests.admin import rows
+from tests.admin.test_locks import address, answer, ask, levels, shown
+from tests.admin.test_stopped_keys import TOKEN, call, secretive
+from tests.cli.terminal import Keyboard, document, pgbus
+from tests.limits.constrained import enqueue, keys, one, parked, run, slots, unique
+from tests.queueing import complete, state
+
+pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.extended]
+
+
+def found(text):
+    locks = document("locks", "--key", text)
+    return [key["key"] for kind in ("unique", "concurrency") for key in locks[kind]]
+
+
+def test_on_call_free_a_stuck_lock():
+    stuck, waiting = enqueue(one, "a"), enqueue(one, "a")
+    run()
+
+    assert pgbus("release", "a").code == 2
+    assert pgbus("release", "a", "--dry-run").code == 0
+    assert slots() == {stuck: 1}
+    assert document("release", "a ", "--yes") == {"key": "a", "kind": "concurrency", "released": 1}
+    assert slots() == {waiting: 1}
+
+
+@pytest.mark.parametrize("starts", [True, False])
+def test_a_slot_that_changes_hands_during_the_question_is_kept(monkeypatch, starts):
+    _, second, _ = (enqueue(one, "a") for _ in range(3))
+    first = run()
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n", lambda: (complete(first), starts and run())))
+
+    assert pgbus("release", "a").code == 1
+    assert slots() == {second: 1}
+
+
+def test_submitting_a_release_twice_frees_one_slot(admin_client):
+    _, second, _ = (enqueue(one, "a") for _ in range(3))
+    url = address("release", key="a")
+    asked = ask(admin_client, url)
+
+    assert [levels(answer(admin_client, url, asked)) for _ in range(2)] == [["success"], ["warning"]]
+    assert (slots(), LogEntry.objects.count()) == ({second: 1}, 1)
+
+
+def test_release_needs_the_kind_if_two_keys_have_the_name():
+    holder = enqueue(one, "a")
+    enqueue(unique, "a")
+
+    assert pgbus("release", "a", "--yes").code == 2
+    assert document("release", "a", "--kind", "uniqueness", "--yes")["kind"] == "uniqueness"
+    assert pgbus("release", "a", "--kind", "uniqueness", "--yes").code == 1
+    assert (keys(), slots()) == ({}, {holder: 1})
+
+
+def test_an_action_on_a_key_in_another_case_only_suggests_it():
+    holder = enqueue(one, "printer")
+
+    ran = pgbus("release", "Printer", "--yes")
+
+    assert (ran.code, "'printer'" in ran.err, slots()) == (1, True, {holder: 1})
+
+
+def test_a_masked_key_is_released_by_its_reference():
+    secretive.enqueue(TOKEN)
+    (key,) = document("locks")["concurrency"]
+
+    ran = pgbus("release", key["reference"], "--yes", "--json")
+
+    assert (ran.code, TOKEN in ran.out + ran.err) == (0, False)
+
+
+def test_the_command_discards_parked_jobs():
+    holder, second = enqueue(one, "a"), enqueue(one, "a")
+
+    assert document("release", "a", "--discard-parked", "--yes")["discarded"] == 1
+    assert pgbus("release", "a", "--discard-parked", "--yes").code == 1
+    assert (state(holder), state(second)) == ("ready", "discarded")
+
+
+def test_discarding_for_several_keys_needs_the_typed_number(admin_client):
+    ids = [enqueue(one, key) for key in "abcabc"]
+    url = f"{shown(admin_client)['limited']['discard_url']}?key=a&key=b"
+    asked = ask(admin_client, url).context
+    posted = {"post": "yes", **dict(asked["hidden"]), "number_shown": asked["type_number"]}
+
+    admin_client.post(url, {**posted, "number_typed": "3"})
+    assert parked() == ids[3:]
+    admin_client.post(url, {**posted, "number_typed": "2"})
+    assert parked() == ids[5:]
+    assert ask(admin_client, address("discard_parked", key="c")).context["type_number"] is None
+
+
+@pytest.mark.parametrize(("task", "kind"), [(one, "semaphore"), (call, "rate")])
+def test_a_key_is_paused_and_resumed(task, kind):
+    task.enqueue("a")
+    if kind == "rate":
+        document("limit", "rate", "a", 5, "--per", 1, "--force")
+
+    assert document("pause", "--key", "a")["limit"] == 0
+    assert list(LimitOverride.objects.values_list("kind", "value")) == [(kind, 0)]
+    assert document("resume", "--key", "a")["ended"] == ["paused"]
+    assert pgbus("resume", "--key", "a").code == 1
+
+
+def test_a_limit_that_is_set_already_is_no_success(admin_client):
+    enqueue(one, "a")
+    url = address("set_limit", key="a", kind="semaphore")
+
+    told = [levels(admin_client.post(url, {"post": "yes", "to": 3}, follow=True)) for _ in range(2)]
+
+    assert (told, LogEntry.objects.count()) == ([["success"], ["warning"]], 1)
+
+
+def test_the_search_accepts_a_key_as_it_is_typed_or_shown():
+    long = "k" * 300
+    for key in ("Invoice-7", "x\ny\x1b", "100%_", long):
+        enqueue(unique, key)
+    enqueue(one, "printer")
+
+    for text, key in [
+        (" invoice-7 ", "Invoice-7"),
+        ("PRINTER", "printer"),
+        ("x y\\x1b", "x\ny\x1b"),
+        ("x\\ny\\x1b", "x\ny\x1b"),
+        ("100%_ ", "100%_"),
+        (f"{long[:120]}…", long),
+        ("inv...", "Invoice-7"),
+    ]:
+        assert found(text) == [key], text
+    assert found("%") == found("invoice") == found("\\") == []
+
+
+def test_the_search_finds_a_masked_name_and_confirms_no_guess():
+    secretive.enqueue(TOKEN)
+
+    assert found(f"API-{MASK} ") == found("api-...") == [f"api-{MASK}"]
+    for guess in (f"api-{TOKEN}", f" api-{TOKEN} ", f"API-{TOKEN}", "api-s3...", f"api-s{MASK}"):
+        assert pgbus("locks", "--key", guess) == pgbus("locks", "--key", "no such")
+
+
+def test_blocked_keys_come_first_by_their_longest_wait(admin_client, monkeypatch):
+    monkeypatch.setattr(stats, "MAX_SCAN_ROWS", 3)  # The key "hot" owns all of the oldest jobs.
+    for key, minutes in [("hot", 60)] * 3 + [("z", 30)] + [("b", 1)] * 5:
+        rows.a_parked(key, parked_at=rows.now() - timedelta(minutes=minutes))
+    rows.a_slot(rows.a_message().pk, "a")
+    for key in ("old", "awaited"):
+        rows.a_lock(rows.a_message().pk, key=key)
+    rows.a_parked("awaited", waits_for="key", semaphore=None, parked_at=rows.now() - timedelta(hours=2))
+
+    assert [key.key for key in key_names.concurrency_keys()] == ["hot", "z", "b", "a"]
+    assert [key.key for key in key_names.concurrency_keys(limit=2)] == ["hot", "z"]
+    assert [lock.key for lock, _ in key_names.unique_keys(limit=1)] == ["awaited"]
+    assert "uniqueness" in shown(admin_client)["sections"][0]
