@@ -172,7 +172,7 @@ class JobView(Contents):
         if not rows:
             return JobSteps()
         hidden = SensitiveSteps.of(self.code.sensitive)
-        of_steps = _step_secrets(self.job.id, hidden) if hidden else ()
+        of_steps = step_secrets(self.job.id, hidden)
         secrets = None if of_steps is None or self.secrets is None else [*self.secrets, *of_steps]
         batches = {row.batch_id for row in rows if row.batch_id is not None}
         children = batch_stats.progress_by_id(batches) if batches else {}
@@ -245,8 +245,9 @@ def _link_arguments(link: links.Link, secrets: list[Any] | None) -> str:
     return f"({', '.join(args + kwargs)})"
 
 
-def _step_secrets(id: int, hidden: SensitiveSteps) -> tuple[Any, ...] | None:
-    stored = stats.values(id, names=hidden.names, prefixes=hidden.prefixes, max_bytes=MAX_SECRET_BYTES)
+def step_secrets(id: int, hidden: SensitiveSteps) -> tuple[Any, ...] | None:
+    """Return the values of a job's sensitive steps, or None if they are too large to search for."""
+    stored = stats.values(id, names=hidden.names, prefixes=hidden.prefixes, max_bytes=MAX_SECRET_BYTES) if hidden else []
     return None if stored is None else tuple(map(decode_result, stored))
 
 

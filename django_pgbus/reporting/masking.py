@@ -23,6 +23,7 @@ from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.jobs.document import options_in
 from django_pgbus.reporting import external, sql
 from django_pgbus.reporting.filters import aware
+from django_pgbus.reprs import escaped
 from django_pgbus.streams.consumers import consumer_of
 from django_pgbus.tasks import masking
 from django_pgbus.tasks.execution.runnable import kind_of
@@ -55,6 +56,12 @@ class Code:
             return policy_of(self.found).sensitive
         names: tuple[str, ...] = self.found.policy.sensitive if self.kind == "handler" else self.found.sensitive
         return names
+
+    @property
+    def parameters(self) -> list[str]:
+        """Return the names of the parameters that a task takes by position."""
+        is_task = self.kind == "task" and self.found is not None
+        return masking.parameters_of(self.found.func, self.found.takes_context)[0] if is_task else []
 
     @property
     def importable(self) -> bool:
@@ -249,7 +256,7 @@ def one_line(args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
     """Return masked arguments as a short line such as `42, user="ann", token=********`, escaping unprintable characters."""
     most = MAX_PREVIEW_CHARACTERS
     parts = [*map(as_json, args[:most]), *(f"{name}={as_json(kwargs[name])}" for name in list(kwargs)[:most])]
-    line = "".join(one if one.isprintable() else ascii(one)[1:-1] for one in ", ".join(parts)[: most + 1])
+    line = escaped(", ".join(parts)[: most + 1])
     return line if len(line) <= most else line[: most - 1] + ELLIPSIS
 
 

@@ -1,7 +1,7 @@
 """
 Decide whether a job contains the search text.
 
-The decision is made here, on masked values, and never by SQL. `Matcher.pattern` lets PostgreSQL skip the jobs that cannot
+The decision is made here, on masked values, and never by SQL. `Matcher.patterns` let PostgreSQL skip the jobs that cannot
 match, but only for code that declares nothing sensitive. Every job of other code is fetched and masked whatever the text
 is, so the work that a search does, and therefore how far it gets in its time, does not depend on a secret.
 """
@@ -11,19 +11,22 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
-from typing import Any, Final
+from typing import Any, Final, TypeGuard
 from uuid import UUID
 
 from django_pgbus.jobs import constraints
 from django_pgbus.postgres.keys import key_problem
 from django_pgbus.postgres.values import first_missing
-from django_pgbus.reporting.masking import Codes, arguments_of, masked_payload, stored_attempts
-from django_pgbus.tasks.masking import MASK
+from django_pgbus.reporting.job import step_secrets
+from django_pgbus.reporting.masking import ELLIPSIS, Codes, arguments_of, masked_payload, stored_attempts
+from django_pgbus.tasks.masking import MASK, has_injected_arguments
 from django_pgbus.tasks.results import parsed_id
-from django_pgbus.tasks.scrubbing import Scrubber, masked_key
+from django_pgbus.tasks.scrubbing import Scrubber, key_masker, masked_key
+from django_pgbus.tasks.policy import SensitiveSteps
 
 MIN_EVENT_ID_PART: Final = 8  # A shorter text, such as "42", would match many event ids by chance.
 MAX_PRESELECTED_CHARACTERS: Final = 64  # keeps the regular expression that PostgreSQL compiles small
+MAX_PRESELECTED_WORDS: Final = 4  # the longest ones
 TRACE_HEADERS: Final = frozenset({"traceparent", "tracestate", "baggage"})
 
 # A stack frame with its source lines, or a traceback's heading. Line numbers and `*args` would match almost every job.
@@ -37,25 +40,84 @@ _ENDS_WITH_VALUE: Final = re.compile(r'(?:\w ?=|":) ?[^\s=]*\w$')
 # Inside a longer string, a name or value ends where its word or number does: "id=42" is not in "id=42.5" or "old_id=42".
 _NAME_START: Final = r"(?<!\w)"
 _VALUE_END: Final = r"(?![.@-]?\w)"
+# A word, a phrase in quotation marks, or a name with either.
+_WORD: Final = re.compile(r"""(?:[\w.-]+ ?= ?)?(?:"(?:[^"\\]|\\.)+",?(?!\S)|'[^']+',?(?!\S)|\S+)""")
+_SHOWN_ESCAPE: Final = re.compile(r"\\(?:[nrt]|x[0-9a-f]{2}|u[0-9a-f]{4})")
 
 
 class Matcher:
-    """A search text. `id` is the job id that it spells, if any, and `pattern` the regular expression for SQL."""
+    """
+    A search text. A job matches if it contains the whole text, or each of its words.
+
+    `id` is the job id that the text spells, if any. `patterns` are the regular expressions for SQL, which must all match.
+    """
 
     def __init__(self, text: str) -> None:
-        forms = [text, str(UUID(text))] if _UUID_WITHOUT_HYPHENS.fullmatch(text) else [text]
-        if value := copied_value(text):
-            forms = list(dict.fromkeys([*forms, value]))
-        pairs = pairs_in(text)
         self.id = parsed_id(text.removeprefix("#"))
         self.codes = Codes()
-        # Any one of the pairs is enough to preselect. The spacing inside a stored list or dict is unknown.
-        first = [
-            name if isinstance(value, (list, dict)) else f"{name}={_scalar(value)}"
-            for name, value in list(pairs.items())[:1]
-        ]
-        preselected = dict.fromkeys(form[:MAX_PRESELECTED_CHARACTERS] for form in (*forms, *first))
-        self.pattern = "|".join("".join(map(_as_stored, form)) for form in preselected)
+        self._whole = _Term(text)
+        is_json = text[0] in '"{' and pairs_in(text)
+        words = sorted(dict.fromkeys([] if is_json else _WORD.findall(text)), key=len, reverse=True)
+        self._words = [_Term(word) for word in words if word != text]
+        either = [f"{self._whole.pattern}|{word.pattern}" for word in self._words[:MAX_PRESELECTED_WORDS]]
+        self.patterns = either or [self._whole.pattern]
+
+    def matches(self, job: Any) -> bool:
+        """Return whether a row of `sql.CANDIDATES` contains the text."""
+        if job.id == self.id:
+            return True
+        texts = list(self._texts(job))
+        return self._whole.is_in(texts) or (bool(self._words) and all(word.is_in(texts) for word in self._words))
+
+    def _texts(self, job: Any) -> Iterator[Any]:
+        """Yield the searchable strings and event ids of a job and the (name, value) pairs of its arguments, masked."""
+        code = self.codes.of(job.task, job.topic, job.event_id)
+        yield from (job.task, job.topic or "", job.event_id or "")
+        attempts = stored_attempts(job.errors)
+        yield from (str(attempt.get("exception") or "") for attempt in attempts)
+        shown = masked_payload(code, job.payload)
+        if shown is None and not code.plain:
+            return  # The secrets are unknown, and the keys and error messages may quote them.
+        secrets = [] if shown is None else shown.secrets
+        if shown is not None:
+            args, kwargs = arguments_of(code, shown)
+            yield from _strings([args, kwargs])
+            if code.kind == "task" and not has_injected_arguments(code.found, args, kwargs):
+                yield from zip(code.parameters, args, strict=False)
+            if code.kind == "handler":
+                headers = [value for name, value in shown.document["headers"].items() if name not in TRACE_HEADERS]
+                # The correlation and causation headers usually hold event ids.
+                yield from (UUID(one) if _is_uuid(one) else one for one in _strings(headers))
+        bound = constraints.readable(job.constraints)
+        keys = {rule.label for rule in bound.rules}
+        yield from (masked_key(key, secrets) for key in {*keys, bound.name_of(job.key)} if key)
+        if job.message_keys and (of_steps := step_secrets(job.id, SensitiveSteps.of(code.sensitive))) is not None:
+            yield from map(key_masker([*secrets, *of_steps]), job.message_keys)
+        if attempts:
+            scrub = Scrubber(secrets)
+            # Mask before removing the frames: a secret of several lines may itself look like one.
+            yield from (_FRAMES.sub("", scrub(str(attempt.get("traceback") or ""))) for attempt in attempts)
+
+
+class _Term:
+    """A phrase, or names with their values. `pattern` matches the stored text of every job that contains it."""
+
+    def __init__(self, text: str) -> None:
+        # Pages escape control characters, and end a shortened text with an ellipsis.
+        stored = _SHOWN_ESCAPE.sub(lambda found: found[0].encode().decode("unicode_escape"), text.rstrip(ELLIPSIS))
+        forms = [text, "" if key_problem(stored) else stored, copied_value(text)]
+        forms += [str(UUID(text))] if _UUID_WITHOUT_HYPHENS.fullmatch(text) else []
+        forms = list(filter(None, dict.fromkeys(forms)))
+        pairs = pairs_in(text)
+        patterns = list(map(_preselecting, forms))
+        for name, value in list(pairs.items())[:1]:  # Any one of the pairs is enough to preselect.
+            if isinstance(value, (list, dict)):  # The spacing inside the stored value is unknown.
+                patterns.append(_preselecting(name))
+            else:
+                end = '"?[],]' if len(_scalar(value)) <= MAX_PRESELECTED_CHARACTERS else ""
+                by_position = f'[[,] ?"?{_preselecting(_scalar(value))}{end}'
+                patterns += [_preselecting(f"{name}={_scalar(value)}"), by_position]
+        self.pattern = "|".join(dict.fromkeys(patterns))
         self._pairs = {_folded(name, value) for name, value in pairs.items()}
         start = _NAME_START if pairs and text[0] not in '"{' else ""
         end = _VALUE_END if _ENDS_WITH_VALUE.search(text) or (pairs and text[-1].isalnum()) else ""
@@ -63,14 +125,11 @@ class Matcher:
         self._search = re.compile(f"{start}(?:{phrase}){end}").search
         self._reads_event_id = len(text) >= MIN_EVENT_ID_PART
 
-    def matches(self, job: Any) -> bool:
-        """Return whether a row of `sql.CANDIDATES` contains the text."""
-        if job.id == self.id:
-            return True
+    def is_in(self, texts: list[Any]) -> bool:
         missing = set(self._pairs)
-        for found in self._texts(job):
-            if isinstance(found, str):
-                if self._search(found):
+        for found in texts:
+            if not isinstance(found, tuple):
+                if (isinstance(found, str) or self._reads_event_id) and self._search(str(found)):
                     return True
             elif not self._pairs:
                 if any(map(self._search, _spellings(*found))):
@@ -81,34 +140,12 @@ class Matcher:
                     return True
         return False
 
-    def _texts(self, job: Any) -> Iterator[str | tuple[str, Any]]:
-        """Yield the searchable strings of a job and the (name, value) pairs of its arguments, masked."""
-        code = self.codes.of(job.task, job.topic, job.event_id)
-        yield from (job.task, job.topic or "")
-        if job.event_id is not None and self._reads_event_id:
-            yield str(job.event_id)
-        attempts = stored_attempts(job.errors)
-        yield from (str(attempt.get("exception") or "") for attempt in attempts)
-        shown = masked_payload(code, job.payload)
-        if shown is None and not code.plain:
-            return  # The secrets are unknown, and the keys and error messages may quote them.
-        secrets = [] if shown is None else shown.secrets
-        if shown is not None:
-            yield from _strings(list(arguments_of(code, shown)))
-            if code.kind == "handler":
-                headers = [value for name, value in shown.document["headers"].items() if name not in TRACE_HEADERS]
-                # The correlation and causation headers usually hold event ids.
-                yield from (one for one in _strings(headers) if self._reads_event_id or not _is_uuid(one))
-        bound = constraints.readable(job.constraints)
-        keys = {rule.label for rule in bound.rules}
-        yield from (masked_key(key, secrets) for key in {*keys, bound.name_of(job.key)} if key)
-        if attempts:
-            scrub = Scrubber(secrets)
-            # Mask before removing the frames: a secret of several lines may itself look like one.
-            yield from (_FRAMES.sub("", scrub(str(attempt.get("traceback") or ""))) for attempt in attempts)
+
+def _preselecting(text: str) -> str:
+    return "".join(map(_as_stored, text[:MAX_PRESELECTED_CHARACTERS]))
 
 
-def _is_uuid(found: object) -> bool:
+def _is_uuid(found: object) -> TypeGuard[str]:
     return isinstance(found, str) and _UUID.fullmatch(found) is not None
 
 

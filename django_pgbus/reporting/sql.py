@@ -177,23 +177,27 @@ WINDOW = Statement(
 
 # The newest `limit` jobs with `low` <= id < `before` that meet the exact filters and may contain the search text.
 #
-# `pattern` only preselects, and is never applied to a value that may be secret. It reads the arguments, keys and errors
-# only of the code listed in `plain`, which declares nothing sensitive, and it never reads the middleware context. For
-# `hidden` code, which cannot be imported, it reads the exception classes. All other jobs are returned whatever the text
-# is. So are jobs whose JSON has \u escapes, which the pattern would miss and which can make the JSON operators fail.
+# `patterns` only preselect, and are never applied to a value that may be secret. They read the arguments, keys and errors
+# only of the code listed in `plain`, which declares nothing sensitive, and never the middleware context. For
+# `hidden` code, which cannot be imported, they read the exception classes. All other jobs are returned whatever the text
+# is. So are jobs whose JSON has \u escapes, which the pattern would miss and which can make the JSON operators fail,
+# and jobs with sensitive arguments of their own. `parameters` has the parameter names of each code in `plain`.
 #
 # The contents are returned only for a text search. `bytes` is their running total; the result ends with the row that
 # reaches `max_bytes`. The jsonpath filter ignores a `failed_at` that is not a valid time.
 CANDIDATES = Statement(
     sql=r"""
-    SELECT id, task, topic, event_id, payload, constraints, key, errors, bytes
+    SELECT id, task, topic, event_id, payload, constraints, key, message_keys, errors, bytes
     FROM (
         SELECT chosen.*, size.own, sum(size.own) OVER (ORDER BY chosen.id DESC ROWS UNBOUNDED PRECEDING) AS bytes
         FROM (
             SELECT job.id, job.task, job.topic, job.event_id, job.key,
-                   CASE WHEN %(pattern)s::text <> '' THEN job.payload::text END AS payload,
-                   CASE WHEN %(pattern)s::text <> '' THEN job.constraints::text END AS constraints,
-                   CASE WHEN %(pattern)s::text <> '' THEN job.errors::text END AS errors
+                   CASE WHEN %(patterns)s::text[] <> '{}' THEN job.payload::text END AS payload,
+                   CASE WHEN %(patterns)s::text[] <> '{}' THEN job.constraints::text END AS constraints,
+                   CASE WHEN %(patterns)s::text[] <> '{}' THEN job.errors::text END AS errors,
+                   CASE WHEN %(patterns)s::text[] <> '{}'
+                        THEN (SELECT array_agg(key) FROM pgbus_steps WHERE job_id = job.id AND kind = 'receive' AND key <> '')
+                   END AS message_keys
             FROM (
                 SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'line' AS place, '' AS key,
                        CASE WHEN leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
@@ -222,6 +226,10 @@ CANDIDATES = Statement(
                        died_at, %(dead_ids)s::bigint[], batch_id, reason::text, ''
                 FROM pgbus_dead_letters
             ) AS job
+            CROSS JOIN LATERAL (
+                SELECT concat(CASE WHEN job.topic LIKE '%%/%%' THEN job.topic || ' '
+                                   WHEN job.topic IS NOT NULL OR job.event_id IS NOT NULL THEN ' ' END, job.task) AS key
+            ) AS code
             WHERE job.place = ANY (%(places)s::text[])
               AND job.id >= %(low)s::bigint AND job.id < %(before)s::bigint
               AND (job.among IS NULL OR job.id = ANY (job.among))
@@ -244,27 +252,30 @@ CANDIDATES = Statement(
               AND (%(name)s::text = '' OR strpos(lower(job.task), lower(%(name)s::text)) > 0
                    OR strpos(lower(job.topic), lower(%(name)s::text)) > 0)
               AND CASE
-                  WHEN %(pattern)s::text = '' OR job.id = %(id)s::bigint THEN true
-                  WHEN concat(CASE WHEN job.topic LIKE '%%/%%' THEN job.topic || ' ' WHEN job.topic IS NOT NULL
-                                   OR job.event_id IS NOT NULL THEN ' ' END, job.task) = ANY (%(plain)s::text[])
+                  WHEN %(patterns)s::text[] = '{}' OR job.id = %(id)s::bigint THEN true
+                  WHEN code.key = ANY (%(plain)s::text[])
                   THEN CASE
-                      WHEN strpos(concat(job.payload, job.constraints), E'\\u') > 0 THEN true
+                      WHEN strpos(concat(job.payload, job.constraints), E'\\u') > 0
+                           OR strpos(job.payload::text, '"sensitive":') > 0 THEN true
                       ELSE concat(job.task, job.topic, job.event_id, job.key, job.constraints, job.errors,
+                                  (%(parameters)s::text[])[array_position(%(plain)s::text[], code.key)],
                                   CASE WHEN job.topic IS NULL AND job.event_id IS NULL
                                        THEN concat(job.payload -> 'args', job.payload -> 'kwargs')
-                                       ELSE concat(job.payload -> 'payload', job.payload -> 'headers') END
-                           ) ~ %(pattern)s::text
+                                       ELSE concat(job.payload -> 'payload', job.payload -> 'headers') END,
+                                  CASE WHEN (SELECT min(job_id) FROM pgbus_steps WHERE job_id >= %(low)s::bigint) <= job.id
+                                       THEN (SELECT string_agg(key, ' ') FROM pgbus_steps
+                                             WHERE job_id = job.id AND kind = 'receive') END
+                           ) ~ ALL (%(patterns)s::text[])
                       END
-                  WHEN concat(CASE WHEN job.topic LIKE '%%/%%' THEN job.topic || ' ' WHEN job.topic IS NOT NULL
-                                   OR job.event_id IS NOT NULL THEN ' ' END, job.task) = ANY (%(hidden)s::text[])
+                  WHEN code.key = ANY (%(hidden)s::text[])
                   THEN concat(job.task, job.topic, job.event_id, jsonb_path_query_array(job.errors, '$[*].exception'))
-                       ~ %(pattern)s::text
+                       ~ ALL (%(patterns)s::text[])
                   ELSE true
               END
             ORDER BY job.id DESC
             LIMIT %(limit)s::int
         ) AS chosen
-        CROSS JOIN LATERAL (SELECT coalesce(octet_length(payload), 0) + coalesce(octet_length(errors), 0) AS own) AS size
+        CROSS JOIN LATERAL (SELECT octet_length(concat(payload, errors, message_keys)) AS own) AS size
     ) AS sized
     WHERE bytes - own < %(max_bytes)s::bigint
     ORDER BY id DESC

@@ -50,9 +50,9 @@ def masked(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tup
     hidden = policy_of(task).sensitive
     if not hidden:
         return list(args), dict(kwargs)
-    positional, rest, named, others = _parameters(task.func, task.takes_context)
+    positional, rest, named, others = parameters_of(task.func, task.takes_context)
     names = [*positional[: len(args)], *[rest] * (len(args) - len(positional))]
-    if _has_injected_arguments(task, args, kwargs):
+    if has_injected_arguments(task, args, kwargs):
         # Mask all positional arguments, because any of them may be the sensitive one.
         names = [next(iter(hidden))] * len(args)
     return (
@@ -77,7 +77,7 @@ def receiving_secrets(
     task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str, Any], scrub: Callable[[str], str]
 ) -> tuple[str, ...]:
     """Return the parameters whose values contain something that `scrub` masks. "*" stands for those of unknown name."""
-    positional, rest = ([], "") if task is None else _parameters(task.func, task.takes_context)[:2]
+    positional, rest = ([], "") if task is None else parameters_of(task.func, task.takes_context)[:2]
     named = [*zip(chain(positional, repeat(rest or "*")), args, strict=False), *kwargs.items()]
     return tuple(dict.fromkeys(name for name, value in named if value_without(value, scrub) != value))
 
@@ -110,7 +110,7 @@ class Masked(Exception):
     """The base class of the masked exception copies that are logged for jobs with sensitive arguments."""
 
 
-def _has_injected_arguments(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
+def has_injected_arguments(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
     """Return whether a decorator changes the arguments, so that a position does not identify a parameter."""
     if not hasattr(task.func, "__wrapped__"):
         return False
@@ -122,7 +122,7 @@ def _has_injected_arguments(task: AnyTask, args: Sequence[Any], kwargs: Mapping[
 
 
 @lru_cache(maxsize=512)
-def _parameters(func: Callable[..., Any], takes_context: bool) -> tuple[list[str], str, set[str], str]:  # noqa: FBT001
+def parameters_of(func: Callable[..., Any], takes_context: bool) -> tuple[list[str], str, set[str], str]:  # noqa: FBT001
     """Return the positional parameter names, the name of *args, all parameter names, and the name of **kwargs."""
     parameters = list(inspect.signature(func).parameters.values())[1 if takes_context else 0 :]
     by_position = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)

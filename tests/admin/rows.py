@@ -7,6 +7,7 @@ import uuid
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+from django_pgbus.workflows.models import StoredStep
 from django_pgbus.events.topics import compiled
 from django_pgbus.insights.recording import BUCKETS, bucket
 from django_pgbus.models import (
@@ -222,3 +223,9 @@ def a_run_count(minutes_ago: int = 2, seconds: float = 0.04, waited: float = 0.2
     run[bucket(seconds)], wait[bucket(waited)] = number, number
     sums = {"run_seconds": number * seconds, "wait_seconds": number * waited, "longest": seconds}
     return RunCount.objects.create(**{**sums, "run": run, "wait": wait, **counted})
+
+
+def a_receive(job_id: int, key: str, **given: Any) -> StoredStep:
+    """Return a step in which the job waits for a message."""
+    step = {"name": "wait", "kind": "receive", "number": 1, "state": "waiting", "atomic": False, "delivery": 1}
+    return StoredStep.objects.create(job_id=job_id, key=key, started_at=now(), **step | given)

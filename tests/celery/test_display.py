@@ -85,3 +85,12 @@ class Unpicklable:
 def test_a_pickled_body_is_shown_by_its_reprs():
     id = tasks.echo.apply_async([Unpicklable()], serializer="pickle").id
     assert pgbus("show", id)["arguments"]["kwargs"] == {"argsrepr": "[<order>]", "kwargsrepr": "{}"}
+
+
+def test_a_positional_argument_is_found_by_its_name_unless_it_is_hidden():
+    log_in.delay("ada", "hunter2")
+    log_in.delay("bob", "ada")
+    log_in.apply_async(("ada", "hunter2"), argsrepr="(hidden)")
+    first = min(int(job.id) for job in enqueued())
+    for text in ("user=ada", "password=hunter2"):
+        assert [job.id for job in search.find(JobFilter(text=text)).jobs] == [first]

@@ -14,14 +14,23 @@ from django_pgbus.jobs import stats
 from django_pgbus.reporting import scan
 from django_pgbus.reporting.search import Count, JobFilter, argument_previews, count, find, matching_ids, parse_time
 from django_pgbus.tasks import payload
+from django_pgbus import task
+from django_pgbus.admin.common import formatting
 from tests.admin import rows
+from tests.cli.terminal import document
 
 pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
 
 MAKERS = (rows.a_message, rows.a_running, rows.a_delayed, rows.a_parked, rows.an_archived, rows.a_dead_letter)
 NOOP = "tests.jobs.noop"
+SHIP = f"{__name__}.ship"
 NO_RESTRICTIONS = dict.fromkeys(["line_ids", "parked_ids", "done_ids", "dead_ids"])
 ORDER = UUID("0192b3f4-aaaa-7000-8000-0123456789ab")
+
+
+@task
+def ship(order_id, note=None):
+    pass
 
 
 def job(*args, make=rows.a_message, **kwargs):
@@ -341,3 +350,54 @@ def test_a_name_with_a_value_is_found_in_messages_too():
     assert ids(text="order_id=42") == ids(text="no order_id=42") == [wanted.pk]
     for odd in ('"a": "\\ud800"', '"\\u0000"', '""', "{}", '"a": ' + "[" * 990):
         assert ids(text=odd) == []
+
+
+def fetched(searched):
+    """Return the ids that PostgreSQL preselects once the tasks are known."""
+    running = scan.Scan(JobFilter(text=searched))
+    running.run(50, 60)
+    return [row.id for row in running._candidates(0, stats.MAX_JOB_ID, 50, NO_RESTRICTIONS)]
+
+
+@pytest.mark.usefixtures("small_steps")
+def test_a_positional_argument_is_found_by_its_name():
+    def ship(*args, **kwargs):
+        return rows.a_message(task=SHIP, payload=payload.encode(args, kwargs)).pk
+
+    wanted = [ship(4711), ship(order_id=4711), ship("4711", "x")][::-1]
+    by_uuid, as_note = ship(ORDER, ["a", "b"]), ship(1, 4711)
+    ship(47110), ship(-4711), ship(2), ship(3)
+    assert ids(text="order_id=4711") == ids(text='"order_id": 4711') == wanted
+    assert ids(text=f"order_id={ORDER}") == ids(text='note=["a", "b"]') == [by_uuid]
+    assert ids(text="note 4711") == [as_note, wanted[0]]
+    assert fetched("order_id=4711") == [as_note, *wanted]
+
+
+@pytest.mark.usefixtures("small_steps")
+def test_all_words_must_match_in_any_order_and_quotes_make_a_phrase():
+    error = [rows.error(traceback="OSError: card was refused")]
+    both = rows.a_dead_letter(task=NOOP, payload=payload.encode([], {"user": "Ann Lee", "n": 7}), errors=error).pk
+    apart = job("Lee", "Ann", n=70).pk
+    job("Ann"), job("Lee"), job("other")
+    assert ids(text="lee  ann") == fetched("lee ann") == [apart, both]
+    for searched in ('"ann lee"', "refused n=7 card", 'noop "was refused"', "user=Ann Lee", 'n = 7, user="Ann Lee"'):
+        assert ids(text=searched) == [both], searched
+    assert ids(text='"lee ann"') == ids(text="ann refused nowhere") == []
+
+
+@pytest.mark.usefixtures("small_steps")
+@pytest.mark.parametrize("key", ["tenant=7, eu", "a\x1b[2J\u202eb\nc", "long-" * 60])
+def test_a_key_is_found_as_a_page_shows_it(key):
+    wanted = rows.a_message(task=NOOP, constraints=rows.constraints(unique=key))
+    waiting = job(make=rows.a_delayed)
+    rows.a_receive(waiting.pk, key)
+    job("other"), job("other")
+    assert ids(text=formatting.shortened(key, 80)) == [waiting.pk, wanted.pk]
+
+
+def test_on_call_find_why_order_4711_has_not_run():
+    waiting = ship.using(run_after=timezone.now() + timedelta(days=1)).enqueue(4711)
+    ship.enqueue(47110)
+    (found,) = document("jobs", "--search", "order_id=4711")["jobs"]
+    assert (found["id"], found["state"]) == (int(waiting.id), "delayed")
+    assert found["reason"]

@@ -15,6 +15,7 @@ pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
 
 SECRET, WRONG = "hunter2-Zoë-9c41", "hunter3-Zoë-9c41"
 CHARGE, RECEIPT = "tests.admin.tasks.charge", "tests.admin.handlers.receipt"
+FULFIL, SHIP = "tests.admin.workflow_jobs.fulfil", "tests.reporting.test_search.ship"
 
 
 def stored(**document):
@@ -47,6 +48,14 @@ def jobs(monkeypatch):
         ]
     made.append(rows.a_parked(task=CHARGE, payload=call, **{**leaky, "key": f"shop:{SECRET[:9]}"}))
     made.append(rows.an_archived(task=CHARGE, payload=call, result=json.dumps(SECRET)))
+    # The message keys quote an argument, and the value of a sensitive step.
+    for args in (["visible", SECRET], ["visible"]):
+        made.append(rows.a_delayed(task=FULFIL, payload=stored(args=args, kwargs={})))
+        rows.a_receive(made[-1].pk, f"paid:{SECRET}")
+    rows.a_receive(made[-1].pk, "", name="login", kind="step", state="done", value=json.dumps(SECRET))
+    # The task declares nothing sensitive, but its parent has passed it a secret.
+    call = stored(args=[SECRET], kwargs={})
+    made.append(rows.a_message(task=SHIP, payload=f'{{"options":{{"sensitive":["*"]}},{call[1:]}'))
     return made
 
 
@@ -62,7 +71,7 @@ def observed(searched, monkeypatch):
         return pages, count(filter, seconds=0), count(filter, seconds=60), list(matching_ids(filter)), fetched
 
 
-@pytest.mark.parametrize("form", [str, str.upper, lambda value: value[:7], "card:{}".format, "token={}".format])
+@pytest.mark.parametrize("form", [str, str.upper, lambda value: value[:7], "card:{}".format, "token={}".format, "paid: {}".format])
 @pytest.mark.usefixtures("jobs")
 def test_a_right_guess_looks_like_a_wrong_one(form, monkeypatch):
     right, wrong = observed(form(SECRET), monkeypatch), observed(form(WRONG), monkeypatch)
@@ -75,7 +84,8 @@ def test_what_is_not_sensitive_in_the_same_jobs_is_found(jobs):
         return {one.id for one in find(JobFilter(text=searched), seconds=60).jobs}
 
     readable = {one.pk for one in jobs if one.task not in (GONE, GONE_HANDLER) and "malformed" not in one.payload}
-    assert found("visible") == readable
+    assert found("visible") == readable - {jobs[-1].pk}
+    assert found("paid:********") == {one.pk for one in jobs if one.task == FULFIL}
     assert found("at the till") == found("card:") == {one.pk for one in jobs if one.pk in readable and one.constraints}
     assert found("renamed_last_week") == {one.pk for one in jobs if one.task in (GONE, GONE_HANDLER)}
     assert found("BrokenRow") == {one.pk for one in jobs if one.errors}
