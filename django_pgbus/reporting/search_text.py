@@ -20,9 +20,9 @@ from django_pgbus.postgres.values import first_missing
 from django_pgbus.reporting.job import step_secrets
 from django_pgbus.reporting.masking import ELLIPSIS, Codes, arguments_of, masked_payload, stored_attempts
 from django_pgbus.tasks.masking import MASK, has_injected_arguments
+from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.tasks.scrubbing import Scrubber, key_masker, masked_key
-from django_pgbus.tasks.policy import SensitiveSteps
 
 MIN_EVENT_ID_PART: Final = 8  # A shorter text, such as "42", would match many event ids by chance.
 MAX_PRESELECTED_CHARACTERS: Final = 64  # keeps the regular expression that PostgreSQL compiles small
@@ -42,6 +42,7 @@ _NAME_START: Final = r"(?<!\w)"
 _VALUE_END: Final = r"(?![.@-]?\w)"
 # A word, a phrase in quotation marks, or a name with either.
 _WORD: Final = re.compile(r"""(?:[\w.-]+ ?= ?)?(?:"(?:[^"\\]|\\.)+",?(?!\S)|'[^']+',?(?!\S)|\S+)""")
+_ENDING: Final = re.compile(r"[0-9A-Za-z]{1,5}\Z")
 _SHOWN_ESCAPE: Final = re.compile(r"\\(?:[nrt]|x[0-9a-f]{2}|u[0-9a-f]{4})")
 
 
@@ -59,8 +60,10 @@ class Matcher:
         is_json = text[0] in '"{' and pairs_in(text)
         words = sorted(dict.fromkeys([] if is_json else _WORD.findall(text)), key=len, reverse=True)
         self._words = [_Term(word) for word in words if word != text]
+        # A short pattern without alternatives rules out most jobs, and costs PostgreSQL about half as much.
+        ending = [] if is_json or "\\" in text else list(map(_preselecting, _ENDING.findall(text)))
         either = [f"{self._whole.pattern}|{word.pattern}" for word in self._words[:MAX_PRESELECTED_WORDS]]
-        self.patterns = either or [self._whole.pattern]
+        self.patterns = ending + (either or [self._whole.pattern])
 
     def matches(self, job: Any) -> bool:
         """Return whether a row of `sql.CANDIDATES` contains the text."""

@@ -196,7 +196,8 @@ CANDIDATES = Statement(
                    CASE WHEN %(patterns)s::text[] <> '{}' THEN job.constraints::text END AS constraints,
                    CASE WHEN %(patterns)s::text[] <> '{}' THEN job.errors::text END AS errors,
                    CASE WHEN %(patterns)s::text[] <> '{}'
-                        THEN (SELECT array_agg(key) FROM pgbus_steps WHERE job_id = job.id AND kind = 'receive' AND key <> '')
+                        THEN (SELECT array_agg(key) FROM pgbus_steps
+                              WHERE job_id = job.id AND kind = 'receive' AND key <> '')
                    END AS message_keys
             FROM (
                 SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'line' AS place, '' AS key,

@@ -10,12 +10,12 @@ import pytest
 from django.db import OperationalError, connection
 from django.utils import timezone
 
+from django_pgbus import task
+from django_pgbus.admin.common import formatting
 from django_pgbus.jobs import stats
 from django_pgbus.reporting import scan
 from django_pgbus.reporting.search import Count, JobFilter, argument_previews, count, find, matching_ids, parse_time
 from django_pgbus.tasks import payload
-from django_pgbus import task
-from django_pgbus.admin.common import formatting
 from tests.admin import rows
 from tests.cli.terminal import document
 
@@ -356,7 +356,7 @@ def fetched(searched):
     """Return the ids that PostgreSQL preselects once the tasks are known."""
     running = scan.Scan(JobFilter(text=searched))
     running.run(50, 60)
-    return [row.id for row in running._candidates(0, stats.MAX_JOB_ID, 50, NO_RESTRICTIONS)]
+    return [row.id for row in running._candidates(0, stats.MAX_JOB_ID, 50, running._restrictions({}, 0))]
 
 
 @pytest.mark.usefixtures("small_steps")

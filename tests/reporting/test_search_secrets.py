@@ -71,7 +71,9 @@ def observed(searched, monkeypatch):
         return pages, count(filter, seconds=0), count(filter, seconds=60), list(matching_ids(filter)), fetched
 
 
-@pytest.mark.parametrize("form", [str, str.upper, lambda value: value[:7], "card:{}".format, "token={}".format, "paid: {}".format])
+@pytest.mark.parametrize(
+    "form", [str, str.upper, lambda value: value[:7], "card:{}".format, "token={}".format, "paid: {}".format]
+)
 @pytest.mark.usefixtures("jobs")
 def test_a_right_guess_looks_like_a_wrong_one(form, monkeypatch):
     right, wrong = observed(form(SECRET), monkeypatch), observed(form(WRONG), monkeypatch)
