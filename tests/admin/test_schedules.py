@@ -183,6 +183,22 @@ def test_a_schedule_is_previewed_and_then_added(login):
     assert client.post(url("edit", one), SAVE).status_code == 403
 
 
+def test_ordinary_spellings_are_accepted(admin_client):
+    for typed, field, stored in (
+        ({"timezone": " america/new_york"}, "timezone", "America/New_York"),
+        ({"cron": "0 8 * January - june MON, Wednesday"}, "cron", "0 8 * Jan-jun MON,Wed"),
+        ({"cron": "@daily"}, "cron", "0 0 * * *"),
+        ({"cron": "", "every": " 300 "}, "every", timedelta(minutes=5)),
+        ({"cron": "", "every": "1h 30 Min"}, "every", timedelta(minutes=90)),
+    ):
+        assert admin_client.post(url("add"), {**SAVE, **typed}).status_code == 302, typed
+        assert getattr(Schedule.objects.get(), field) == stored
+        operations.unschedule(SAVE["name"])
+    errors = admin_client.post(url("add"), {**SAVE, "timezone": "Berlin", "args": "[7 8]"}).context["form"].errors
+    assert "Europe/Berlin" in errors["timezone"][0]
+    assert "column 4" in errors["args"][0]
+
+
 def test_errors_are_shown_at_their_field(admin_client):
     for field, changes in (
         ("name", {"name": "a\tb"}),

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import json
-from typing import Any, Final
+import re
+from collections.abc import Callable
+from datetime import timedelta
+from typing import Any, Final, TypeVar
 
 from django import forms
 from django.conf import settings
@@ -12,6 +15,8 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidSchedule
+from django_pgbus.reporting import inputs
+from django_pgbus.reprs import escaped
 from django_pgbus.schedules import definition, jobs, store
 from django_pgbus.schedules.definition import Target
 from django_pgbus.schedules.models import Schedule
@@ -22,6 +27,13 @@ from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK, masked
 from django_pgbus.tasks.typed_values import PARSE_ERRORS, TYPED, from_text, to_text
 
+T = TypeVar("T")
+
+# Spaces around a comma or a dash, and the rest of an English weekday or month after its first three letters.
+CRON_FILLER: Final = re.compile(
+    r"\s+(?=[,-])|(?<=[,-])\s+|(?<=(?<![@a-z])[a-z]{3})(?:(?:s|nes|rs|ur)?day|r?uary|ch|il|e|y|ust|t?ember|ober)\b",
+    re.IGNORECASE,
+)
 MISSED_CHOICES: Final = {"latest": _("Run the latest one"), "skip": _("Skip them"), "all": _("Run all of them")}
 OVERLAP_CHOICES: Final = {"allow": _("Allow"), "skip": _("Skip while the previous job is unfinished")}
 
@@ -35,6 +47,24 @@ def why_not_editable(schedule: Schedule) -> str:
     if task_at(schedule.task) is None:
         return gettext("This server cannot import the task.")
     return ""
+
+
+class IntervalField(forms.DurationField):
+    """A duration in one of Django's formats, or with units."""
+
+    def to_python(self, value: Any) -> timedelta | None:
+        """Return the duration, or None if the field is empty."""
+        try:
+            return super().to_python(value.strip() if isinstance(value, str) else value)
+        except forms.ValidationError:
+            return _parsed_with(inputs.parse_duration, value)
+
+
+def _parsed_with(parse: Callable[[str], T], text: str) -> T:
+    try:
+        return parse(text)
+    except ValueError as error:
+        raise forms.ValidationError(str(error)) from None
 
 
 class ScheduleForm(forms.Form):
@@ -58,10 +88,10 @@ class ScheduleForm(forms.Form):
             "Minute, hour, day of the month, month and weekday. For example, 30 2 * * * is every day at 02:30."
         ),
     )
-    every = forms.DurationField(
+    every = IntervalField(
         label=_("Interval"),
         required=False,
-        help_text=_("Instead of a cron expression. Enter seconds, or a duration such as 01:30:00."),
+        help_text=_("Instead of a cron expression. Enter seconds, or a duration such as 10min or 01:30:00."),
     )
     timezone = forms.CharField(
         label=_("Time zone"),
@@ -121,9 +151,18 @@ class ScheduleForm(forms.Form):
         self._stored, self._shown = {"args": args, "kwargs": kwargs}, {"args": shown_args, "kwargs": shown_kwargs}
         self.has_secrets = (shown_args, shown_kwargs) != plain
         for name, value in self._shown.items():
-            # Replace lone surrogates, which cannot be encoded as UTF-8, with backslash escapes. The result is valid
-            # JSON.
-            self.initial[name] = json.dumps(value, ensure_ascii=False).encode(errors="backslashreplace").decode()
+            # Write control characters and lone surrogates as JSON escapes, which the browser sends back unchanged.
+            text = json.dumps(value, ensure_ascii=False)
+            self.initial[name] = "".join(one if escaped(one) == one else json.dumps(one)[1:-1] for one in text)
+
+    def clean_cron(self) -> str | None:
+        """Return the expression as cron reads it: "Mon,Wed" for "Monday, Wednesday"."""
+        return CRON_FILLER.sub("", self.cleaned_data["cron"] or "") or None
+
+    def clean_timezone(self) -> str | None:
+        """Return the time zone's name in its proper case."""
+        name: str | None = self.cleaned_data["timezone"]
+        return name if name is None or name == self.initial["timezone"] else _parsed_with(inputs.time_zone, name)
 
     def clean_args(self) -> list[Any]:
         """Return the positional arguments, restoring masked secrets and types such as UUID from the stored arguments."""
@@ -142,6 +181,12 @@ class ScheduleForm(forms.Form):
         text = self.cleaned_data[field]
         try:
             value = json.loads(text) if text else kind()
+        except json.JSONDecodeError as error:
+            cause = gettext(
+                "The text is not valid JSON at line %(line)d, column %(column)d. JSON needs double quotation marks, "
+                "writes true, false and null in lower case, and has no comma after the last item."
+            )
+            raise forms.ValidationError(f"{message} {cause % {'line': error.lineno, 'column': error.colno}}") from None
         except (ValueError, RecursionError):
             raise forms.ValidationError(message) from None
         if not isinstance(value, kind):
