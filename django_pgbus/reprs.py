@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import reprlib
 import unicodedata
 from collections.abc import Sequence
@@ -12,6 +13,9 @@ MAX_LENGTH: Final = 100
 # line and paragraph separators.
 ESCAPED_CATEGORIES: Final = frozenset({"Cc", "Cf", "Cs", "Zl", "Zp"})
 JOINERS: Final = "\u200c\u200d"  # Persian text and emoji need these two format characters, which move nothing.
+_LAYOUT: Final = re.compile(r"(\r?\n|\t)")  # The control characters that tracebacks and JSON need.
+# A line break before a time or a level, with which log records start.
+_LIKE_A_RECORD: Final = re.compile(r"\n(?=[^\w\n|]{0,8}(?:\d+[-/:]\d|(?:DEBUG|INFO|WARNING|ERROR|CRITICAL)\b))")
 
 # Formats lists, dicts and other containers. Unlike repr(), reprlib truncates large or deeply nested ones, and tolerates
 # a __repr__() that raises.
@@ -38,16 +42,27 @@ def shorten(text: str, max_length: int = MAX_LENGTH) -> str:
     return text if len(text) <= max_length else f"{text[:max_length]}..."
 
 
-def escaped(text: str) -> str:
-    """Return `text` as one line, with each character that could control a terminal or reorder text escaped."""
+def escaped(text: str, *, keep_layout: bool = False) -> str:
+    """
+    Return `text` with each character that could control a terminal or reorder text escaped.
+
+    The result is one line, unless `keep_layout` keeps its line breaks and tabs.
+    """
     if text.isprintable():
         return text
+    if keep_layout:
+        return "".join(part if index % 2 else escaped(part) for index, part in enumerate(_LAYOUT.split(text)))
     return "".join(
         char.encode("unicode_escape").decode("ascii")
         if unicodedata.category(char) in ESCAPED_CATEGORIES and char not in JOINERS
         else char
         for char in text
     )
+
+
+def for_log(text: str) -> str:
+    """Escape a message or a traceback, and put "  | " before each later line that could pass for a log record."""
+    return _LIKE_A_RECORD.sub("\n  | ", escaped(text, keep_layout=True))
 
 
 def first_few(names: Sequence[str], most: int = 3) -> str:

@@ -23,6 +23,8 @@ from typing import Any, Final
 from asgiref.sync import async_to_sync, sync_to_async
 from django import dispatch
 
+from django_pgbus.reprs import for_log
+
 RECEIVER: Final = "receiver of a signal"  # the `part` argument of `loop_failed` when a receiver raises SystemExit
 
 Responses = list[tuple[Any, Any]]
@@ -76,7 +78,7 @@ async def asend_to_each(signal: Any, /, sender: Any, **named: Any) -> Responses:
 def write_to_stderr(event: str, error: BaseException) -> None:
     """Report an error that cannot be logged. Its causes are omitted, because they may hold a job's secrets."""
     with contextlib.suppress(Exception):  # Standard error is closed, so there is nowhere left to report to.
-        sys.stderr.write(f"{event}\n{''.join(traceback.format_exception(error, chain=False))}")
+        sys.stderr.write(for_log(f"{event}\n{''.join(traceback.format_exception(error, chain=False))}"))
 
 
 def _call_each(receivers: list[Any], named: dict[str, Any]) -> Responses:

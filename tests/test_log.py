@@ -13,6 +13,7 @@ from django.dispatch import Signal
 
 from django_pgbus import log, signals
 from django_pgbus.events import log as events_log
+from django_pgbus.tasks.compat import task_signals
 
 
 def test_every_signal_has_a_log_message():
@@ -40,6 +41,15 @@ def test_a_failure_names_the_event_and_shows_the_masked_traceback(caplog):
     ]
     assert caplog.text.count(traceback) == 2
     assert "secret" not in caplog.text
+
+
+@pytest.mark.parametrize("logger", ["django_pgbus", "django.dispatch", task_signals.logger.name])
+def test_control_characters_are_escaped_and_no_line_can_be_forged(caplog, logger):
+    evil = "\x1b[2J\x9b\u202e\rx\n2030-01-01 10:00:00,000 INFO Worker stopped.\nERROR forged"
+    logging.getLogger(logger).error("Job of %s failed.", evil, exc_info=ValueError(evil))
+    signals.event_failed.send(None, delivery=COPY, exception=ValueError(), delay=None, traceback=f"ValueError: {evil}")
+    assert caplog.text.count(r"\x1b[2J\x9b\u202e\rx") == 3
+    assert len(re.findall(r"^(?:ERROR|2030)", caplog.text, re.MULTILINE)) == 2
 
 
 def test_a_dead_letter_that_did_not_run_logs_its_earlier_attempts(caplog):

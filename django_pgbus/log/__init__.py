@@ -14,6 +14,7 @@ import logging
 import re
 import sys
 from collections.abc import Callable, MutableMapping
+from contextlib import suppress
 from contextvars import ContextVar
 from functools import partial
 from typing import Any, Final
@@ -24,6 +25,7 @@ from django.dispatch import Signal
 
 from django_pgbus import signals
 from django_pgbus.log.isolation import handlers_of, isolate
+from django_pgbus.reprs import for_log
 from django_pgbus.tasks.compat import task_signals
 from django_pgbus.tasks.listeners import asks_for_debug
 
@@ -169,6 +171,21 @@ def _use_stored_traceback(record: logging.LogRecord) -> bool:
     return True
 
 
+def escape_record(record: logging.LogRecord) -> bool:
+    """
+    Escape the control characters in a record's message and traceback, which may quote a job's arguments.
+
+    A record without any stays as it is, so that error trackers group it by its template and formatters render its traceback.
+    """
+    with suppress(TypeError, ValueError):  # The arguments do not fit the message, which the handler will report.
+        if (safe := for_log(message := record.getMessage())) != message:
+            record.msg, record.args = safe, ()
+    text = record.exc_text or (logging.Formatter().formatException(record.exc_info) if record.exc_info else "")
+    if (safe := for_log(text)) != text:
+        record.exc_text = safe
+    return True
+
+
 def _masked_receiver_error(error: BaseException, named: dict[str, Any]) -> BaseException:
     from django_pgbus.tasks.execution.reporting import masked_receiver_error
 
@@ -185,4 +202,5 @@ logging.getLogger("django_pgbus").addFilter(_use_stored_traceback)
 signals.receiver_error_masks.append(_masked_receiver_error)
 signals.on_receiver_error.append(_receiver_failed)
 for _name in ("django_pgbus", "django.dispatch", task_signals.logger.name):
+    logging.getLogger(_name).addFilter(escape_record)
     isolate(logging.getLogger(_name))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 from itertools import groupby
@@ -29,7 +28,6 @@ EMPTY_VALUE: Final = "–"  # noqa: RUF001  (a dash, not a minus)
 MIN_SHOWN_FRACTION: Final = 0.0005
 MAX_CHARACTERS: Final = 20_000  # of a payload or a traceback
 MAX_SUMMARY_CHARACTERS: Final = 300
-LAYOUT: Final = re.compile(r"(\r?\n|\t)")  # The control characters that tracebacks and JSON need.
 
 
 def number(value: int) -> str:
@@ -184,7 +182,7 @@ def printable(text: str, most: int | None = None) -> str:
     if most is not None and len(text) > most:
         left_out = gettext("… truncated (%(number)s characters in total)") % {"number": number(len(text))}
         text = f"{text[:most]}\n{left_out}"
-    return "".join(part if index % 2 else escaped(part) for index, part in enumerate(LAYOUT.split(text)))
+    return escaped(text, keep_layout=True)
 
 
 # --- HTML fragments and labels shared by several admin pages ------------------------------------------------

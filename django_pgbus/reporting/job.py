@@ -247,7 +247,9 @@ def _link_arguments(link: links.Link, secrets: list[Any] | None) -> str:
 
 def step_secrets(id: int, hidden: SensitiveSteps) -> tuple[Any, ...] | None:
     """Return the values of a job's sensitive steps, or None if they are too large to search for."""
-    stored = stats.values(id, names=hidden.names, prefixes=hidden.prefixes, max_bytes=MAX_SECRET_BYTES) if hidden else []
+    stored = (
+        stats.values(id, names=hidden.names, prefixes=hidden.prefixes, max_bytes=MAX_SECRET_BYTES) if hidden else []
+    )
     return None if stored is None else tuple(map(decode_result, stored))
 
 

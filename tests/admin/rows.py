@@ -7,7 +7,6 @@ import uuid
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from django_pgbus.workflows.models import StoredStep
 from django_pgbus.events.topics import compiled
 from django_pgbus.insights.recording import BUCKETS, bucket
 from django_pgbus.models import (
@@ -27,6 +26,7 @@ from django_pgbus.models import (
     UniquenessKey,
     Worker,
 )
+from django_pgbus.workflows.models import StoredStep
 
 TASK = "tests.admin.tasks.import_order"
 HANDLER = "tests.admin.handlers.audit"

@@ -1,5 +1,5 @@
 """
-Markup is escaped on every page, in every text that a user or a project can write.
+Markup and control characters are escaped on every page, in every text that a user or a project can write.
 
 The columns are read from the database and the pages from the URL patterns, so new ones are covered automatically.
 `test_markup.py` covers the special cases of single pages and actions.
@@ -8,6 +8,7 @@ The columns are read from the database and the pages from the URL patterns, so n
 from __future__ import annotations
 
 import json
+import re
 from typing import Any, Final
 from urllib.parse import urlencode
 
@@ -29,7 +30,9 @@ pytestmark = [pytest.mark.django_db, pytest.mark.timeout(300), pytest.mark.exten
 
 ROWS: Final = 200
 ANN: Final = """<b title="'a&b">"""  # a person, who is named on every page
-EVIL: Final = """"'><script>alert(1)</script><img src=x onerror=alert(2)>&amp"""
+CONTROLS: Final = "\x1b\x9b\u202e"  # C0, C1 and a bidirectional override
+EVIL: Final = CONTROLS + """"'><script>alert(1)</script><img src=x onerror=alert(2)>&amp"""
+SENT_BACK: Final = re.compile(r'<(?:input|option|button)\b[^>]*? value="[^"]*"')  # A form must not change a key.
 HALF: Final = {"task", "handler"}  # the others can be imported, so that their arguments are shown
 WITHOUT_ID: Final = {"pgbus_processed_events", "pgbus_compensations"}
 # Words of ours, which the code chooses and compares.
@@ -179,6 +182,7 @@ def assert_escaped(client: Client, visited: list[Page]) -> None:
     for page in visited:
         text = harmless(client, page.address)
         assert ANN not in text, page.name
+        assert not {*CONTROLS} & {*SENT_BACK.sub("", text)}, page.name
         assert "&amp;lt;" not in text, f"{page.name} escapes twice"
         told[page.name] = ESCAPED in text
     may_be = ("searched", "history", "index")  # finds nothing, or nobody has done anything yet
@@ -223,4 +227,4 @@ def test_markup_is_escaped_in_action_messages_and_the_admin_log(client: Client) 
         assert response.status_code in {200, 302}, page
         if response.status_code == 302:
             harmless(client, response["Location"])
-    harmless(client, "/admin/")  # recent actions
+    assert not {*CONTROLS} & {*harmless(client, "/admin/")}  # recent actions

@@ -8,6 +8,7 @@ Pages are read-only by default, and a GET request never changes anything. Change
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from functools import wraps
 from typing import TYPE_CHECKING, Any, ClassVar, Concatenate, ParamSpec, TypeVar, cast
@@ -27,6 +28,7 @@ from django_pgbus.admin.common.limits import BoundedPaginator, PageTimeoutError,
 from django_pgbus.admin.common.lists import NEW_ADMIN_MARKUP, BoundedChangeList
 from django_pgbus.conf import database
 from django_pgbus.postgres.keys import key_problem
+from django_pgbus.reprs import escaped
 
 if TYPE_CHECKING:
     ModelAdmin = admin.ModelAdmin[Any]
@@ -34,6 +36,10 @@ else:
     ModelAdmin = admin.ModelAdmin
 
 METHODS = ("GET", "HEAD", "POST")  # The methods that confirmation pages and forms accept.
+# Control characters and bidirectional overrides, outside the values that a form must send back unchanged.
+CONTROLS = re.compile(
+    r'(<textarea\b[^<]*| value="[^"]*")|[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]|\r(?!\n)'
+)
 
 P = ParamSpec("P")
 Self = TypeVar("Self", bound="PgbusAdmin")
@@ -68,6 +74,22 @@ def viewing(view: View[Self, P]) -> View[Self, P]:
     return with_statement_timeout(cast("View[Self, P]", wrapper))
 
 
+def escaping_controls(view: Callable[..., Any]) -> Callable[..., Any]:
+    """Escape the control characters on a view's page, including those in the titles and messages that Django renders."""
+
+    def escape(response: Any) -> None:
+        html = response.content.decode(response.charset)
+        response.content = CONTROLS.sub(lambda found: found[1] or escaped(found[0]), html)
+
+    @wraps(view)
+    def wrapper(*args: Any, **kwargs: Any) -> Any:
+        if isinstance(response := view(*args, **kwargs), TemplateResponse):
+            response.add_post_render_callback(escape)
+        return response
+
+    return wrapper
+
+
 class PgbusAdmin(ModelAdmin):
     """A read-only ModelAdmin for a pgbus table, with size and time limits on its queries."""
 
@@ -89,6 +111,14 @@ class PgbusAdmin(ModelAdmin):
     def __init__(self, model: Any, admin_site: admin.AdminSite) -> None:
         super().__init__(model, admin_site)
         menu.install(admin_site)
+
+    @property
+    def urls(self) -> list[URLPattern]:
+        """Return the URL patterns of all views, whichever class added them."""
+        patterns = self.get_urls()
+        for pattern in patterns:
+            pattern.callback = escaping_controls(pattern.callback)
+        return patterns
 
     def has_add_permission(self, request: HttpRequest) -> bool:
         """Return False: rows cannot be added in the admin."""

@@ -17,6 +17,7 @@ from celery.fixups.django import DjangoWorkerFixup
 from django_pgbus.conf import get_settings
 from django_pgbus.contrib.celery import sending
 from django_pgbus.contrib.celery.lookup import celery_app, node_name
+from django_pgbus.log import escape_record
 
 SLEEP_SLICE_SECONDS: Final = 0.1
 _sleep: Final = time.sleep
@@ -74,6 +75,7 @@ def _set_up_logging() -> None:
     """Let Celery add its handlers where the project has none. Task loggers get the level of the worker's own logger."""
     own, tasks = logging.getLogger("django_pgbus"), logging.getLogger("celery.task")
     level, had_handlers, had_level = logging.root.level or logging.DEBUG, bool(logging.root.handlers), tasks.level
+    trace.logger.addFilter(escape_record)
     worker.app.conf.worker_hijack_root_logger = False  # Native tasks use the project's handlers too.
     if not worker.app.log.setup_logging_subsystem(level, colorize=False) and tasks.level == level:
         tasks.setLevel(had_level or min(level, own.getEffectiveLevel()))
