@@ -5,7 +5,7 @@ Importing this package registers the pages with the default admin site. Call `re
 
 Where each page is:
 
-- `overview.py`: the dashboard on the app's index page. `alerts.py` words its warnings.
+- `overview.py`: the dashboard on the app's index page.
 - `jobs/`: the combined list (`all_jobs.py`), ready, running, delayed and finished jobs (`pages.py`), jobs that
   wait for a concurrency slot or a uniqueness key (`parked.py`) and dead letters (`dead_letters.py`).
 - `errors/`: failed jobs grouped by task, exception class and failing line.

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from django.http import HttpRequest
-from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
@@ -21,6 +21,7 @@ from django_pgbus.conf import get_settings
 from django_pgbus.queues.models import DeadLetter
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.formatting import path_html
+from django_pgbus.reporting.health import dropped_text
 from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot, Text
 from django_pgbus.reporting.streams import GroupStatus
 from django_pgbus.streams.models import StreamLog
@@ -135,16 +136,3 @@ def _inbox_details(inbox: InboxStats) -> Iterator[str]:
         yield gettext("Last contact: %(age)s ago.") % {"age": formatting.age(inbox.contact_age)}
     if inbox.message_age is not None:
         yield gettext("Last message: %(age)s ago.") % {"age": formatting.age(inbox.message_age)}
-
-
-def dropped_text(inbox: InboxStats) -> str:
-    """Return the warning that the broker has deleted messages before the inbox read them."""
-    if inbox.lost:
-        return gettext(
-            "The broker has lost data, so inbox %(name)s may have missed messages. Rewind the sending relays."
-        ) % {"name": inbox.name}
-    return ngettext(
-        "The broker may have deleted %(number)s message before inbox %(name)s read it.",
-        "The broker may have deleted %(number)s messages before inbox %(name)s read them.",
-        inbox.dropped,
-    ) % {"number": formatting.number(inbox.dropped), "name": inbox.name}

@@ -93,6 +93,17 @@ class InsightsAdmin(SinglePageAdmin):
             "all_url": filters.url(task="", queue=""),
             "cards": list(_cards(overall, filters.window)),
             "charts": _charts(points, filters.window) if overall.number else [],
+            "slower": [
+                {
+                    "path": path_html(one.task),
+                    "url": filters.url(task=one.task),
+                    "factor": formatting.decimal(round(one.now / one.before, 1)),
+                    "now": formatting.age(one.now),
+                    "before": formatting.age(one.before),
+                    "runs": formatting.number(one.runs),
+                }
+                for one in stats.slowdowns(filters.window, task=filters.task, queue=filters.queue)
+            ],
             "nothing": not overall.number,
             "orders": {name: filters.url(order=name) for name in stats.ORDERS},
             "tasks": formatting.first_rows([_row(runs, filters, "task", errors_url) for runs in tasks], MAX_TASKS),

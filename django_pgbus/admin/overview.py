@@ -9,52 +9,40 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 
 from django.db import DatabaseError
-from django.db.models import Model
 from django.utils import timezone
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
+from django_pgbus.actions.queues import Pause, Purge
 from django_pgbus.admin import insights as charts
-from django_pgbus.admin.alerts import Pages, warnings
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
-from django_pgbus.admin.errors.entry import Error
 from django_pgbus.admin.queues import state_of, to_segment
-from django_pgbus.admin.schedules.states import count_problems
 from django_pgbus.admin.streams import labels as stream_labels
 from django_pgbus.admin.workers import worker_row
-from django_pgbus.brokers import stats as broker_stats
-from django_pgbus.brokers.models import InboxState
-from django_pgbus.events import stats as event_stats
-from django_pgbus.events.models import Subscription
+from django_pgbus.conf import get_settings
 from django_pgbus.insights import stats as insights
-from django_pgbus.insights.models import RunCount
 from django_pgbus.insights.stats import Point, Window
-from django_pgbus.limits.concurrency import stats as concurrency_stats
-from django_pgbus.limits.concurrency.models import Semaphore
 from django_pgbus.limits.concurrency.stats import Parked
-from django_pgbus.limits.stats import stopped_counts
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues import stats
-from django_pgbus.queues.models import BlockedExecution, DeadLetter, Delayed, Message, QueueState
 from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import health, job_status
-from django_pgbus.reporting.health import OpenTransaction
-from django_pgbus.reporting.job_status import SystemSnapshot, Text
+from django_pgbus.reporting import health
+from django_pgbus.reporting.health import OpenTransaction, Part
+from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.queues import QueueView, queue_views
-from django_pgbus.schedules.models import Schedule
 from django_pgbus.streams import stats as stream_stats
-from django_pgbus.streams.models import StreamLog
 from django_pgbus.streams.stats import StreamState
-from django_pgbus.worker.models import Worker
 from django_pgbus.worker.stats import Health
 
+Pages = Mapping[str, str]  # The URL of each page that the user may view, by the name of its model.
+
+MAX_WARNINGS_PER_CODE: Final = 4  # The linked pages show the rest.
 MAX_STREAMS: Final = 20
 MAX_ROWS: Final = 15  # The most rows in each summary table. The linked page lists every row.
 WORST_FIRST: Final = (Health.SILENT, Health.DEAF, Health.DRAINING, Health.BEATING)
@@ -64,72 +52,56 @@ STATEMENT_TIMEOUT_MS: Final = 2_000
 logger = logging.getLogger("django_pgbus")
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class OverviewQuery:
-    """One query of the overview. It runs only if the user may view at least one of the models in `pages`."""
-
-    label: Text
-    ask: Callable[[], Any]
-    pages: tuple[type[Model], ...]
-
-
-PARTS: Final[dict[str, OverviewQuery]] = {
-    "queues": OverviewQuery(
-        label=_("queues"), ask=lambda: stats.queues(), pages=(Message, Delayed, DeadLetter, QueueState)
-    ),
-    "situation": OverviewQuery(
-        label=_("workers"),
-        ask=lambda: job_status.read_snapshot(),
-        pages=(Worker, QueueState, StreamLog, Subscription),
-    ),
-    "parked": OverviewQuery(label=_("parked jobs"), ask=lambda: concurrency_stats.parked(), pages=(BlockedExecution,)),
-    "stopped": OverviewQuery(label=_("halted keys"), ask=lambda: stopped_counts(), pages=(Semaphore,)),
-    "delays": OverviewQuery(label=_("retrying jobs"), ask=lambda: stats.delays(), pages=(Delayed,)),
-    "died": OverviewQuery(
-        label=_("dead letters in the last hour"),
-        ask=lambda: stats.recent_dead_letters(formatting.HOUR),
-        pages=(DeadLetter,),
-    ),
-    "subscriptions": OverviewQuery(
-        label=_("subscriptions"), ask=lambda: event_stats.subscriptions(), pages=(Subscription,)
-    ),
-    "streams": OverviewQuery(
-        label=_("streams"), ask=lambda: stream_stats.overview(MAX_STREAMS + 1), pages=(StreamLog,)
-    ),
-    "alarms": OverviewQuery(label=_("stream alerts"), ask=lambda: stream_stats.alarms(), pages=(StreamLog,)),
-    "inboxes": OverviewQuery(label=_("inboxes"), ask=lambda: broker_stats.inboxes(), pages=(InboxState,)),
-    "schedules": OverviewQuery(label=_("schedules"), ask=count_problems, pages=(Schedule,)),
-    "unknown": OverviewQuery(label=_("tasks of waiting jobs"), ask=lambda: health.unknown_tasks(), pages=(Message,)),
-    "series": OverviewQuery(
-        label=_("runs in the last hour"), ask=lambda: insights.series(Window.HOUR), pages=(RunCount,)
-    ),
-    "rates": OverviewQuery(label=_("queue throughput"), ask=lambda: insights.rates(), pages=(RunCount,)),
-    "tables": OverviewQuery(label=_("tables"), ask=lambda: health.tables(), pages=(Worker,)),
-    "held": OverviewQuery(label=_("open transactions"), ask=lambda: health.long_transactions(), pages=(Worker,)),
+PARTS: Final[dict[str, Part]] = {
+    **health.PARTS,
+    "delays": Part(_("retrying jobs"), stats.delays, ("delayed",)),
+    "streams": Part(_("streams"), partial(stream_stats.overview, MAX_STREAMS + 1), ("streamlog",)),
+    "series": Part(_("runs in the last hour"), partial(insights.series, Window.HOUR), ("runcount",)),
+    "rates": Part(_("queue throughput"), insights.current_rates, ("runcount",)),
 }
 
 
-def overview(app_list: Sequence[dict[str, Any]]) -> dict[str, Any]:
+def overview(app_list: Sequence[dict[str, Any]], user: Any) -> dict[str, Any]:
     """Return the overview's template context. `app_list` is the admin's list of the models that the user may view."""
     pages = {
-        listed["model"]: listed["admin_url"]
+        listed["model"]._meta.model_name: listed["admin_url"]
         for app in app_list
         for listed in app.get("pgbus_pages", app["models"])
         if listed.get("admin_url") and listed["model"]._meta.app_label == "pgbus"
     }
-    names = [name for name, part in PARTS.items() if any(model in pages for model in part.pages)]
+    if locks := pages.pop("semaphore", ""):  # The Locks page has a section, and a permission, for each kind of key.
+        pages |= {name: locks for name in ("semaphore", "uniquenesskey") if user.has_perm(f"pgbus.view_{name}")}
+    names = [name for name, part in PARTS.items() if any(page in pages for page in part.pages)]
     if not names:
         return {}
     found, unread = _read(names)
     return {
         "now": formatting.clock(timezone.now()),
-        "search_url": pages.get(Message, ""),
+        "pages": pages,
         "unread": unread,
-        "warnings": warnings(pages, found),
+        "warnings": _warnings(pages, found),
         "cards": list(cards(pages, found)),
         "hour": hour(found),
+        "may_pause": user.has_perms(Pause.permissions),
+        "may_purge": user.has_perms(Purge.permissions),
+        "may_enqueue": get_settings().ENQUEUEABLE_TASKS and user.has_perm("pgbus.enqueue_task"),
         **dict(_tables(pages, found)),
     }
+
+
+def _warnings(pages: Pages, found: Mapping[str, Any]) -> list[dict[str, str]]:
+    """Return the problems whose pages the user may view, each with the link to its page."""
+    urls = {
+        **pages,
+        "deadletter": "deadletter" in pages and pages.get("error", pages["deadletter"]),
+        "database": "worker" in pages and "#pgbus-database",
+    }
+    shown: list[dict[str, str]] = []
+    for one in health.find_problems(found, name_workers="worker" in pages):
+        if (url := urls.get(one.page)) and sum(other["code"] == one.code for other in shown) < MAX_WARNINGS_PER_CODE:
+            text, kind = formatting.printable(one.text), "lost" if one.code in health.SERIOUS else "waiting"
+            shown.append({"code": one.code, "url": url + one.query, "text": text, "kind": kind})
+    return shown
 
 
 def _read(left: list[str]) -> tuple[dict[str, Any], list[str]]:
@@ -163,14 +135,12 @@ def _read(left: list[str]) -> tuple[dict[str, Any], list[str]]:
 
 Card = dict[str, Any]
 
-RATE_WINDOW_MINUTES: Final = 5
-
 
 def cards(pages: Pages, found: Mapping[str, Any]) -> Iterator[Card]:
     """Yield the cards for the pages that the user may view. A card whose query failed has no number."""
     queues = found.get("queues")
     totals = None if queues is None else stats.totals(queues)
-    if url := pages.get(Message):
+    if url := pages.get("message"):
         oldest = formatting.age_or_dash(totals.oldest_ready) if totals else None
         yield _count_card(
             f"{url}?state=ready", lambda n: ngettext("ready", "ready", n), totals.ready if totals else None
@@ -182,25 +152,25 @@ def cards(pages: Pages, found: Mapping[str, Any]) -> Iterator[Card]:
         yield _count_card(
             f"{url}?state=running", lambda n: ngettext("running", "running", n), totals.running if totals else None
         )
-    if url := pages.get(Delayed):
+    if url := pages.get("delayed"):
         delays = found.get("delays")
         retrying = None if delays is None else sum((of_queue.retrying for of_queue in delays.values()), Count(0))
         yield _count_card(url, lambda n: ngettext("delayed", "delayed", n), totals.delayed if totals else None)
         yield _count_card(f"{url}?reason=retry", lambda n: ngettext("retrying", "retrying", n), retrying)
-    if url := pages.get(BlockedExecution):
+    if url := pages.get("blockedexecution"):
         # The card for jobs that wait for a concurrency slot or a uniqueness key. It links to the Locks page, which lists
         # the keys.
-        yield _parked(pages.get(Semaphore, url), found.get("parked"))
-    if url := pages.get(DeadLetter):
+        yield _parked(pages.get("semaphore", url), found.get("parked"))
+    if url := pages.get("deadletter"):
         died = found.get("died")
         note = gettext("%(number)s in the last hour") % {"number": formatting.count(died)} if died else ""
         dead = totals.dead if totals else None
-        card = _count_card(pages.get(Error, url), lambda n: ngettext("dead letter", "dead letters", n), dead, note)
+        card = _count_card(pages.get("error", url), lambda n: ngettext("dead letter", "dead letters", n), dead, note)
         yield {**card, "alarm": bool(dead)}
-    if url := pages.get(Worker):
+    if url := pages.get("worker"):
         yield _workers(url, found.get("situation"))
-    if url := pages.get(RunCount):
-        yield from _runs(url, found.get("series"))
+    if url := pages.get("runcount"):
+        yield from _runs(url, found.get("series"), found.get("rates"))
 
 
 def _parked(url: str, kinds: Mapping[str, Parked] | None) -> Card:
@@ -227,18 +197,17 @@ def _workers(url: str, situation: SystemSnapshot | None) -> Card:
     return {**card, "alarm": not working}
 
 
-def _runs(url: str, points: Sequence[Point] | None) -> Iterator[Card]:
-    """Yield the cards for finished runs per minute and for the failure rate. `points` is None if the query failed."""
-    if points is None:
+def _runs(url: str, points: Sequence[Point] | None, rates: Mapping[str, float] | None) -> Iterator[Card]:
+    """Yield the cards for finished runs per minute and for the failure rate. A failed query's result is None."""
+    if points is None or rates is None:
         yield _card(url, gettext("finished per minute"), None)
         yield _card(url, gettext("failures"), None)
         return
     complete_minutes = points[:-1]  # Leave out the current minute, whose counts are still growing.
     finished = [point.succeeded + point.failed + point.dead for point in complete_minutes]
-    rate = sum(finished[-RATE_WINDOW_MINUTES:]) / RATE_WINDOW_MINUTES
-    over = gettext("over the last five minutes")
+    rate = sum(rates.values()) * formatting.MINUTE
     line = {"line": charts.sparkline(finished), "kind": "good"}
-    yield {**_card(url, gettext("finished per minute"), formatting.decimal(rate), over), **line}
+    yield {**_card(url, gettext("finished per minute"), formatting.decimal(rate), gettext("right now")), **line}
     failed = sum(point.failed + point.dead for point in points)
     number = failed + sum(point.succeeded for point in points)
     params = {"failed": formatting.number(failed), "number": formatting.number(number)}
@@ -287,7 +256,7 @@ def _tables(pages: Pages, found: Mapping[str, Any]) -> Iterator[tuple[str, dict[
     """Yield the name and context of each table that the user may view. One whose query failed is marked `unread`."""
     situation: Any = found.get("situation")
     queues, streams = found.get("queues"), found.get("streams")
-    if url := pages.get(QueueState):
+    if url := pages.get("queuestate"):
         rates = found.get("rates")
         views = (
             None
@@ -296,11 +265,11 @@ def _tables(pages: Pages, found: Mapping[str, Any]) -> Iterator[tuple[str, dict[
         )
         table = _table(url, views, lambda view: _queue(pages, view, rates or {}), lambda view: view.stats.name)
         yield "queues", {**table, "has_rates": rates is not None}
-    if url := pages.get(Worker):
+    if url := pages.get("worker"):
         workers = situation and sorted(situation.workers, key=lambda worker: WORST_FIRST.index(worker.health))
         yield "workers", _table(url, workers, partial(worker_row, most_characters=80), lambda worker: 0)
         yield "database", _database(found.get("tables"), found.get("held"))
-    if url := pages.get(StreamLog):
+    if url := pages.get("streamlog"):
         worst = None if streams is None or situation is None else sorted(streams, key=_lag_seconds, reverse=True)
         yield "streams", _table(url, worst, partial(_stream, url, situation=situation), lambda stream: stream.name)
 
@@ -329,19 +298,25 @@ def _lag_seconds(stream: StreamState) -> float:
 
 
 def _queue(pages: Pages, view: QueueView, rates: Mapping[str, float]) -> dict[str, Any]:
-    queue, jobs = view.stats, pages.get(Message)
+    queue, jobs = view.stats, pages.get("message")
+    actions = f"{pages['queuestate']}{quote(to_segment(queue.name), safe='*')}"
+    left = view.drain_seconds(rates)
     return {
         "name": formatting.printable(queue.name),
         **state_of(view),
         "ready": formatting.count(queue.ready),
         "ready_url": f"{jobs}?{urlencode({'queue': queue.name, 'state': 'ready'})}" if jobs and queue.ready else "",
         "rate": formatting.decimal(rates.get(queue.name, 0.0) * formatting.MINUTE),
+        "left": "" if left is None else formatting.age(left) + ("+" if queue.ready.more else ""),
         "oldest": "" if queue.oldest_ready is None else formatting.age(queue.oldest_ready),
         "running": formatting.count(queue.running),
-        "workers": formatting.number(len(view.workers)),
-        "purge_url": f"{pages[QueueState]}{quote(to_segment(queue.name), safe='*')}/purge/"
-        if queue.ready or queue.delayed
+        "running_url": f"{jobs}?{urlencode({'queue': queue.name, 'state': 'running'})}"
+        if jobs and queue.running
         else "",
+        "workers": formatting.number(len(view.workers)),
+        "paused": queue.paused,
+        "switch_url": f"{actions}/{'resume' if queue.paused else 'pause'}/",
+        "purge_url": f"{actions}/purge/" if queue.ready or queue.delayed else "",
     }
 
 
@@ -365,7 +340,7 @@ def _database(tables: Sequence[TableStats] | None, held: Sequence[OpenTransactio
     return {
         "unread": tables is None and held is None,
         "tables": None if tables is None else [_health(table) for table in tables],
-        "held": None if held is None else [transaction(one) for one in held[:MAX_ROWS]],
+        "held": None if held is None else [transaction(one) for one in held[:MAX_ROWS] if health.is_long(one)],
     }
 
 

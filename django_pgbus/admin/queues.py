@@ -35,7 +35,6 @@ from django_pgbus.reporting.job_status import Text
 from django_pgbus.reporting.queues import QueueStatus, QueueView, queue_views
 from django_pgbus.worker import stats as worker_stats
 
-PURGE_PERMISSION: Final = "pgbus.discard_job"
 TRANSACTIONS_PER_REQUEST: Final = 10
 # The colour, label and explanation of each status.
 STATUS_LABELS: Final[dict[QueueStatus, tuple[str, Text, Text]]] = {

@@ -44,7 +44,11 @@ class WorkerAdmin(SinglePageAdmin):
         now, held = job_status.read_snapshot(), running_jobs()
         jobs_url = self.link(request, Message)
         rows = [_row(worker, held.get(worker.id, NO_JOBS), now, jobs_url) for worker in now.workers]
-        return {"title": _("Workers"), **formatting.table(rows, stats.MAX_WORKERS)}
+        return {
+            "title": _("Workers"),
+            "now": formatting.clock(now.pauses.now),
+            **formatting.table(rows, stats.MAX_WORKERS),
+        }
 
 
 def worker_row(worker: WorkerStats, most_characters: int | None = None) -> dict[str, Any]:
@@ -53,7 +57,7 @@ def worker_row(worker: WorkerStats, most_characters: int | None = None) -> dict[
     host = formatting.printable(worker.host)
     return {
         "id": str(worker.id),
-        "name": formatting.printable(worker.name),
+        "name": formatting.printable(worker.label),
         "host": host,
         "process": gettext("process %(pid)s on %(host)s") % {"pid": worker.pid, "host": host},
         "kind": kind,

@@ -1,8 +1,8 @@
 """
 Run statistics: how often each task ran, how long it took, and how long its jobs waited in the queue.
 
-Each worker process sums its runs in memory and inserts the sums as rows. It writes at most once per heartbeat, and only
-if something ran. Workers only insert, so they never wait for each other.
+Each worker process sums its runs in memory and inserts the sums as rows. It writes every two seconds, and only if
+something ran. Workers only insert, so they never wait for each other.
 
 A periodic maintenance step, or sweep, merges these rows into one row per minute, and in the same statement adds them to a
 total for each task and queue. Older rows are merged into ten-minute rows and then hourly rows, which are deleted after

@@ -15,6 +15,7 @@ from django_pgbus.tasks.execution.executor import Committed, Outcome, Requeued, 
 
 PART: Final = "counting of runs"
 FIRST_WRITE_SECONDS: Final = 1.0  # delay between the first run after an idle period and the write that records it
+MAX_WRITE_INTERVAL_SECONDS: Final = 2.0  # so that the current rates follow a change within seconds
 RETRY_SECONDS: Final = 60.0  # delay after a failed write; the table may not have been migrated yet
 
 RUN_OUTCOMES: Final = {
@@ -32,8 +33,8 @@ class Counter:
     """This process's unwritten run statistics. The thread that stores job outcomes writes them on its connection."""
 
     def __init__(self, interval: float) -> None:
-        """`interval` is the minimum number of seconds between two writes."""
-        self._interval = max(interval, FIRST_WRITE_SECONDS)
+        """`interval` is the time between two writes, within the limits above."""
+        self._interval = min(max(interval, FIRST_WRITE_SECONDS), MAX_WRITE_INTERVAL_SECONDS)
         self._tally = Tally()
         self._due = 0.0  # monotonic time of the next write
         self._written_at = float("-inf")

@@ -310,3 +310,50 @@ RATES = Statement(
     LIMIT %(most)s::int
     """
 )
+
+# Compute each queue's runs per second from the rows that are not merged yet. Ten seconds follow a drain closely, but hold
+# too few runs of a quiet queue.
+CURRENT_RATES = Statement(
+    sql="""
+    SELECT queue,
+           CASE WHEN sum(runs) < 30 THEN sum(runs) / 60
+                ELSE coalesce(sum(runs) FILTER (WHERE bucket > statement_timestamp() - interval '10 seconds'), 0) / 10
+           END::float8 AS rate
+    FROM (
+        SELECT queue, bucket, succeeded + failed + dead + snoozed AS runs
+        FROM pgbus_run_counts
+        WHERE resolution = 'raw' AND bucket > statement_timestamp() - interval '1 minute'
+    ) AS recent
+    GROUP BY queue
+    ORDER BY queue
+    LIMIT %(most)s::int
+    """
+)
+
+_AVERAGES = """
+        SELECT task, sum(succeeded + failed + dead + snoozed)::bigint AS runs,
+               sum(run_seconds) / sum(succeeded + failed + dead + snoozed)::float8 AS seconds
+        FROM pgbus_run_counts
+        WHERE resolution IN ('raw', 'minute', 'ten_minutes', 'hour')
+          AND {}
+          AND task <> '' AND %(task)s::text IN ('', task) AND %(queue)s::text IN ('', queue)
+        GROUP BY task
+        HAVING sum(succeeded + failed + dead + snoozed) >= %(runs)s::int"""
+_RECENT = "bucket >= statement_timestamp() - %(recent)s::interval"
+_DAY_BEFORE = """bucket >= statement_timestamp() - %(until)s::interval - interval '24 hours'
+          AND bucket < statement_timestamp() - %(until)s::interval"""
+
+# Compare each task's average run time in a recent period with that of the 24 hours that ended `until` ago.
+SLOWDOWNS = Statement(
+    sql=f"""
+    SELECT task, recent.seconds AS now, earlier.seconds AS before, recent.runs
+    FROM ({_AVERAGES.format(_RECENT)}
+    ) AS recent
+    JOIN ({_AVERAGES.format(_DAY_BEFORE)}
+    ) AS earlier USING (task)
+    WHERE earlier.seconds > 0
+      AND recent.seconds >= greatest(earlier.seconds * %(factor)s::float8, earlier.seconds + %(seconds)s::float8)
+    ORDER BY recent.seconds / nullif(earlier.seconds, 0) DESC, task
+    LIMIT %(most)s::int
+    """
+)

@@ -2,7 +2,7 @@
 Read-only statistics about job runs, for your own code, the admin, the metrics and the MCP tools.
 
 Each function runs one query, on a table whose size depends on the number of tasks and not on the number of jobs. Workers
-write their counts once per heartbeat, so the last few seconds may be missing.
+write their counts every two seconds, so the last few seconds may be missing.
 """
 
 from __future__ import annotations
@@ -21,12 +21,15 @@ __all__ = [
     "ORDERS",
     "Point",
     "Runs",
+    "Slowdown",
     "Window",
     "by_queue",
     "by_task",
+    "current_rates",
     "overall",
     "rates",
     "series",
+    "slowdowns",
     "totals",
 ]
 
@@ -36,6 +39,10 @@ MAX_QUEUES: Final = 1000
 MAX_TOTAL_ROWS: Final = 100_000
 # `by_task(order="slowest")` ranks only this many tasks by their 95th percentile: those with the highest average run time.
 SLOWEST_CANDIDATES: Final = 1000
+# `slowdowns()` ignores a task with fewer runs in either period, and an average that grew by less than these amounts.
+MIN_COMPARED_RUNS: Final = 5
+MIN_SLOWDOWN_FACTOR: Final = 1.2
+MIN_SLOWDOWN_SECONDS: Final = 0.01
 ORDERS: Final = ("run_seconds", "slowest", "failures", "number")
 
 
@@ -127,6 +134,16 @@ class Point:
     wait_p95: float | None
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Slowdown:
+    """A task's average run time in seconds, `now` and on the day `before`. `runs` is the number of its recent runs."""
+
+    task: str
+    now: float
+    before: float
+    runs: int
+
+
 NO_RUNS: Final = Runs(
     task="",
     queue="",
@@ -198,6 +215,24 @@ def series(window: Window, task: str = "", queue: str = "") -> list[Point]:
 def rates(seconds: int = 300) -> dict[str, float]:
     """Return each queue's runs per second over the last `seconds`. The start is rounded down to a whole minute."""
     return {row.queue: row.rate for row in sql.RATES.rows(span=f"{seconds} seconds", most=MAX_QUEUES)}
+
+
+def current_rates() -> dict[str, float]:
+    """Return each queue's runs per second in the last ten seconds, or in the last minute if it had fewer than 30 runs."""
+    return dict(sql.CURRENT_RATES.tuples(most=MAX_QUEUES))
+
+
+def slowdowns(window: Window, most: int = 10, task: str = "", queue: str = "") -> list[Slowdown]:
+    """
+    Return the tasks whose average run time is longer than on the day before, by the largest factor first.
+
+    The last hour is compared with the 24 hours that end with the same hour yesterday. For a longer window, the last 24
+    hours are compared with the 24 hours before them.
+    """
+    recent, until = ("1 hour", "23 hours") if window is Window.HOUR else ("24 hours", "24 hours")
+    least = {"runs": MIN_COMPARED_RUNS, "factor": MIN_SLOWDOWN_FACTOR, "seconds": MIN_SLOWDOWN_SECONDS}
+    rows = sql.SLOWDOWNS.rows(recent=recent, until=until, task=task, queue=queue, most=most, **least)
+    return [Slowdown(**row._asdict()) for row in rows]
 
 
 def _grouped(

@@ -19,9 +19,9 @@ def sum_written() -> int:
     """
     Merge the rows that workers inserted into one-minute rows and the all-time totals. Return the number of rows merged.
 
-    A minute is merged only after it has ended. Locks: run_counts (SKIP LOCKED).
+    The last minute stays unmerged, for `stats.current_rates()`. Locks: run_counts (SKIP LOCKED).
     """
-    return _roll_up("raw", "minute", span="1 minute", age="0 seconds")
+    return _roll_up("raw", "minute", span="1 minute", age="1 minute")
 
 
 def sum_minutes() -> int:

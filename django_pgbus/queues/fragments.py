@@ -71,7 +71,22 @@ def is_ordered(constraints: str) -> str:
     return f"""({constraints}::text ~ '^[[][[][^]]*"ordered"')"""
 
 
+def first_failure(errors: str, error: str) -> str:
+    """Return, as JSON, when the history `errors` first had the exception class of the JSON object `error`."""
+    path = "'$[*] ? (@.exception == $exception).{}'"
+    first = (
+        f"jsonb_path_query_first({errors}, {path.format(key)}, {error}, true)" for key in ("first_at", "failed_at")
+    )
+    return f"coalesce({', '.join(first)})"
+
+
 def errors_with(error: str) -> str:
-    """Return the error history of `message` with the JSON object `error` appended. The last ten errors are kept."""
-    appended = f"coalesce(message.errors, '[]'::jsonb) || jsonb_build_array({error})"
+    """
+    Return the error history of `message` with the JSON object `error` appended. The last ten errors are kept.
+
+    Once errors are dropped, each new one has the time of the first failure with its exception class, as `first_at`.
+    """
+    first = f"jsonb_strip_nulls(jsonb_build_object('first_at', {first_failure('message.errors', 'new')}))"
+    entry = f"SELECT new || CASE WHEN message.errors -> 9 IS NULL THEN '{{}}' ELSE {first} END FROM (SELECT {error}) e (new)"
+    appended = f"coalesce(message.errors, '[]'::jsonb) || jsonb_build_array(({entry}))"
     return f"jsonb_path_query_array({appended}, '$[last - 9 to last]')"

@@ -46,7 +46,7 @@ class ErrorGroup:
 
     location: the failing line, such as "shop/tasks.py:42 in send_invoice"; empty if the error has no traceback.
     message: the masked exception message of the job `sample_id`, which is the one that failed last.
-    first, last: the earliest and the latest of the jobs' last failures.
+    first, last: when one of the jobs first failed with this exception class, and when one last failed.
     """
 
     id: str

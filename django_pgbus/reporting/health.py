@@ -5,17 +5,23 @@ STALLED means that jobs are waiting and no worker can be expected to run them. D
 but something needs an operator's attention now or soon. A backlog alone is not STALLED: the jobs may have just been
 enqueued, or all workers may be busy.
 
-The health report and the admin's overview both call `find_problems()`, each with the statistics that it has read.
+This is the only list of problems: `pgbus status`, the MCP server and the admin's overview all read `PARTS` and show what
+`find_problems()` makes of them. The overview leaves out the parts and problems whose pages the user may not view.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import timedelta
 from enum import StrEnum
-from typing import Any, Final, Literal, TypeVar
+from typing import Any, Final
+from urllib.parse import urlencode
 
 from django.db import DatabaseError, transaction
+from django.utils.formats import number_format
+from django.utils.translation import get_language, gettext, ngettext, override
+from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.brokers import stats as broker_stats
 from django_pgbus.brokers.stats import InboxHealth, InboxStats, RelayStats
@@ -23,58 +29,52 @@ from django_pgbus.conf import database
 from django_pgbus.doctor import sql
 from django_pgbus.doctor.vacuum import DEAD_ROWS_THRESHOLD, MAX_TRANSACTION_AGE_SECONDS
 from django_pgbus.events import stats as event_stats
-from django_pgbus.events.stats import SubscriptionStats
 from django_pgbus.limits.concurrency import stats as concurrency_stats
-from django_pgbus.limits.concurrency.stats import Parked
-from django_pgbus.limits.stats import StoppedCounts, stopped_counts
+from django_pgbus.limits.secret_keys import ListedKey
+from django_pgbus.limits.stats import stopped_counts
 from django_pgbus.postgres import stats as database_stats
 from django_pgbus.postgres.retrying import is_connection_loss
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count, QueueStats, QueueTotals
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting.keys import names_of
 from django_pgbus.reporting.queues import QueueView, queue_views
+from django_pgbus.reporting.sql import STUCK_KEYS
+from django_pgbus.schedules import stats as schedule_stats
 from django_pgbus.streams import stats as stream_stats
 from django_pgbus.streams.stats import Alarms
 from django_pgbus.tasks.execution.runnable import kind_of, load_path
 from django_pgbus.worker import stats as worker_stats
 from django_pgbus.worker.stats import Health, WorkerStats
 
-T = TypeVar("T")
-ProblemCode = Literal[
-    "unreadable",
+STALLING: Final = frozenset({"jobs_without_workers", "overdue_jobs", "idle_workers"})
+# The problems that follow the stalling ones. The overview shows both kinds in red.
+SERIOUS: Final = STALLING | {
     "no_workers",
-    "jobs_without_workers",
-    "unresponsive_workers",
-    "polling_workers",
-    "no_dispatcher",
-    "dead_letters",
-    "paused_queue",
     "unserved_queue",
-    "overdue_jobs",
-    "idle_workers",
-    "queue_behind",
-    "unserved_subscriptions",
-    "missing_feature",
+    "unresponsive_workers",
+    "recent_dead_letters",
+    "failing_schedules",
+    "late_schedules",
     "halted_keys",
     "halted_groups",
-    "paused_groups",
-    "groups_backing_off",
-    "dead_entries",
-    "unserved_relays",
     "unserved_inbox",
     "failing_inbox",
-    "lost_messages",
     "dropped_messages",
-    "long_transaction",
-]
-
-STALLING: Final = frozenset({"jobs_without_workers", "overdue_jobs", "idle_workers"})
+}
 MAX_IDLE_WAIT_SECONDS: Final = 60.0  # A queue is stalled if a job waits this long while its workers are idle.
 MAX_BUSY_WAIT_SECONDS: Final = 300.0  # A queue is behind if a job waits this long while its workers are busy.
 # A queue is stalled if a delayed job is still not queued this long after its due time.
 MAX_OVERDUE_SECONDS: Final = 60.0
+STUCK_AFTER: Final = timedelta(minutes=15)  # A lock is stuck if jobs wait this long, and none gets it.
+MAX_STUCK_KEYS: Final = 4
+MAX_SCANNED_LOCKS: Final = 20_000
+# Dead rows are a problem only this long after the last vacuum, because every large drain leaves many for a moment.
+MAX_UNVACUUMED_SECONDS: Final = 600.0
 MAX_REASONS: Final = 50
 MAX_LISTED_NAMES: Final = 3  # The most names that one message lists. The rest are only counted.
+MAX_NAME_CHARACTERS: Final = 200
 HOT_TABLES: Final = ("pgbus_messages", "pgbus_delayed", "pgbus_workers", "pgbus_levels")
 # How many of the oldest rows of pgbus_messages, and of pgbus_delayed, are checked for tasks that cannot be imported.
 TASK_SAMPLE_ROWS: Final = 500
@@ -93,15 +93,32 @@ class Status(StrEnum):
 @dataclass(frozen=True, slots=True)
 class Problem:
     """
-    Something that needs attention, with an English sentence that describes it.
+    Something that needs attention, with a sentence in the active language.
 
-    `subject` lets the admin write its own, translated sentence. Depending on `code`, it is the statistics of one queue or
-    inbox, a list of names, or a count.
+    `page` is the name of the model whose admin page deals with it, and `query` is appended to that page's URL.
     """
 
-    code: ProblemCode
+    code: str
     text: str
-    subject: Any = None
+    page: str = ""
+    query: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """One statistic. The admin reads it only for a user who may view one of the models named in `pages`."""
+
+    label: job_status.Text
+    ask: Callable[[], Any]
+    pages: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StuckKey(ListedKey):
+    """A concurrency or uniqueness key that none of its parked jobs has got for `seconds`."""
+
+    unique: bool
+    seconds: float
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -152,184 +169,263 @@ class HealthReport:
         return None if self.queues is None else queue_stats.totals(self.queues)
 
 
+PARTS: Final[dict[str, Part]] = {
+    "queues": Part(_("queues"), lambda: queue_stats.queues(), ("message", "delayed", "deadletter", "queuestate")),
+    "situation": Part(_("workers"), job_status.read_snapshot, ("worker", "queuestate", "streamlog", "subscription")),
+    "parked": Part(_("parked jobs"), concurrency_stats.parked, ("blockedexecution",)),
+    "stopped": Part(_("halted keys"), stopped_counts, ("semaphore",)),
+    "stuck": Part(_("stuck locks"), lambda: stuck_keys(), ("semaphore", "uniquenesskey")),
+    "died": Part(_("dead letters in the last hour"), lambda: queue_stats.recent_dead_letters(HOUR), ("deadletter",)),
+    "subscriptions": Part(_("subscriptions"), event_stats.subscriptions, ("subscription",)),
+    "alarms": Part(_("stream alerts"), stream_stats.alarms, ("streamlog",)),
+    "relays": Part(_("relays"), broker_stats.relays, ("streamlog",)),
+    "inboxes": Part(_("inboxes"), broker_stats.inboxes, ("inboxstate",)),
+    "schedules": Part(_("schedules"), lambda: schedule_stats.troubled(MAX_LISTED_NAMES), ("schedule",)),
+    "unknown": Part(_("tasks of waiting jobs"), lambda: unknown_tasks(), ("message",)),
+    "tables": Part(_("tables"), lambda: tables(), ("worker",)),
+    "held": Part(_("open transactions"), lambda: long_transactions(0.0), ("worker",)),
+}
+
+
+@override(None)
 def health_report() -> HealthReport:
-    """Return the health report. The number of queries is fixed, and a failed query does not prevent the others."""
-    found: list[Problem] = []
-    workers = _try_query(found, "The workers", worker_stats.workers)
-    queues = _try_query(found, "The queues", queue_stats.queues)
-    parked = _try_query(found, "The parked jobs", concurrency_stats.parked)
-    stopped = _try_query(found, "The halted keys", stopped_counts)
-    alarms = _try_query(found, "The streams", stream_stats.alarms)
-    subscriptions = _try_query(found, "The subscriptions", event_stats.subscriptions)
-    oldest = _try_query(found, "The open transactions", lambda: database_stats.transactions().oldest)
-    relays = _try_query(found, "The relays", broker_stats.relays) if broker_stats.declared_relays() else []
-    inboxes = _try_query(found, "The inboxes", broker_stats.inboxes) if broker_stats.has_inboxes() else []
-    found += find_problems(
-        workers=workers,
-        queues=queues or (),
-        parked=parked,
-        stopped=stopped,
-        alarms=alarms,
-        subscriptions=subscriptions or (),
-        relays=relays or (),
-        inboxes=inboxes or (),
-    )
-    if oldest is not None and oldest > MAX_TRANSACTION_AGE_SECONDS:
-        text = f"A transaction has been open for {age(oldest)} and prevents vacuum from removing dead rows."
-        found.append(Problem("long_transaction", text))
+    """Return the health report in English. The number of queries is fixed, and a failed one does not prevent the others."""
+    found: dict[str, Any] = {}
+    unread = []
+    for name, part in PARTS.items():
+        try:
+            with transaction.atomic(using=database()):  # A savepoint, so that the caller's transaction survives.
+                found[name] = part.ask()
+        except DatabaseError as error:
+            if is_connection_loss(error):
+                raise
+            unread.append(Problem("unreadable", f"The {part.label} could not be read ({type(error).__name__})."))
+    parked, held = found.get("parked"), found.get("held")
     return HealthReport(
-        problems=sorted(found, key=lambda problem: problem.code not in STALLING),
-        queues=queues,
-        workers=workers,
+        problems=[*find_problems(found), *unread],
+        queues=found.get("queues"),
+        workers=found["situation"].workers if "situation" in found else None,
         parked=None if parked is None else sum((of_kind.number for of_kind in parked.values()), Count(0)),
-        oldest_transaction=oldest,
-        relays=relays,
-        inboxes=inboxes,
+        oldest_transaction=None if held is None else max((one.seconds for one in held), default=0.0),
+        relays=found.get("relays"),
+        inboxes=found.get("inboxes"),
     )
-
-
-def _try_query(found: list[Problem], subject: str, query: Callable[[], T]) -> T | None:
-    try:
-        # The savepoint keeps a failure from aborting the caller's transaction.
-        with transaction.atomic(using=database()):
-            return query()
-    except DatabaseError as error:
-        if is_connection_loss(error):
-            raise
-        found.append(Problem("unreadable", f"{subject} could not be read ({type(error).__name__})."))
-        return None
 
 
 # --- Problems -----------------------------------------------------------------------------------------------
 
 
-def find_problems(
-    *,
-    workers: Sequence[WorkerStats] | None,
-    queues: Sequence[QueueStats] = (),
-    parked: Mapping[str, Parked] | None = None,
-    stopped: StoppedCounts | None = None,
-    alarms: Alarms | None = None,
-    subscriptions: Sequence[SubscriptionStats] = (),
-    relays: Sequence[RelayStats] = (),
-    inboxes: Sequence[InboxStats] = (),
-) -> Iterator[Problem]:
-    """Yield the problems that these statistics show, without a query. `workers` is None if they are unknown."""
-    if workers is not None:
-        yield from _worker_problems(workers)
-    if dead := queue_stats.totals(queues).dead:
-        yield Problem("dead_letters", f"{count_with_noun(dead, 'dead letter needs', 'dead letters need')} attention.")
-    for queue in queues:
-        if queue.paused and (queue.ready or queue.delayed):
-            by = f" by {queue.paused_by}" if queue.paused_by else ""
-            yield Problem("paused_queue", f"Queue {queue.name} is paused{by}: {_backlog(queue)}.", queue)
-    if workers is not None:
-        yield from _serving_problems(queues, {one.queue for one in subscriptions}, workers)
-        # A relay's other problems are those of any consumer group.
-        if names := [one.name for one in relays if one.lag and not worker_stats.is_consumed(one.name, workers)]:
-            yield Problem(
-                "unserved_relays", f"Entries are waiting, and no running worker relays them: {listed(names)}."
-            )
-    if parked is not None and (jobs := parked["feature"].number):
-        yield Problem(
-            "missing_feature", f"{jobs} job(s) require a feature that a worker lacks. Upgrade the workers.", jobs
-        )
-    if stopped is not None and (halted := stopped.halted):
-        count = count_with_noun(halted, "key is halted by a dead letter", "keys are halted by dead letters")
-        yield Problem("halted_keys", f"{count}. `pgbus locks` lists the jobs to redrive or discard.", halted)
-    if alarms is not None:
-        yield from _stream_problems(alarms)
-    for inbox in inboxes:
-        yield from _inbox_problems(inbox)
+def find_problems(found: Mapping[str, Any], *, name_workers: bool = True) -> list[Problem]:
+    """
+    Return the problems that the results of `PARTS` show, worst first, without a query. Any part may be missing.
+
+    Without `name_workers`, only the problems of the Workers page name a worker.
+    """
+    problems = [
+        *(_worker_problems(found, name_workers=name_workers) if found.get("situation") else ()),
+        *_job_problems(found),
+        *_lock_problems(found),
+        *_schedule_problems(found.get("schedules") or {}),
+        *(_stream_problems(found["alarms"]) if found.get("alarms") else ()),
+        *(problem for inbox in found.get("inboxes") or () for problem in _inbox_problems(inbox)),
+        *_database_problems(found),
+    ]
+    return sorted(problems, key=lambda one: (one.code not in STALLING, one.code not in SERIOUS))
 
 
-def _worker_problems(workers: Sequence[WorkerStats]) -> Iterator[Problem]:
-    if silent := [worker for worker in workers if worker.health is Health.SILENT]:
-        names, since = [worker.name for worker in silent], age(min(worker.silent_for for worker in silent))
-        count = count_with_noun(len(names), "worker is", "workers are")
-        yield Problem(
-            "unresponsive_workers", f"{count} unresponsive (last heartbeat {since} ago): {listed(names)}.", names
-        )
-    if names := [worker.name for worker in workers if worker.health is Health.DEAF]:
-        count = count_with_noun(len(names), "worker is", "workers are")
-        yield Problem("polling_workers", f"{count} not receiving notifications (polling only): {listed(names)}.", names)
-    if any(worker.takes_jobs for worker in workers) and not any(worker.dispatcher for worker in workers):
-        yield Problem("no_dispatcher", "No worker is the dispatcher: sweeps and repairs wait until one is elected.")
-
-
-def _serving_problems(
-    queues: Sequence[QueueStats], subscribed: set[str], workers: Sequence[WorkerStats]
-) -> Iterator[Problem]:
-    """Yield the queues that lack a worker or are slow. If no worker serves any queue, that is reported once for all."""
-    waiting = [queue for queue in queues if not queue.paused and (queue.ready or _is_overdue(queue))]
+def _worker_problems(found: Mapping[str, Any], *, name_workers: bool) -> Iterator[Problem]:
+    """Yield the problems of workers, and the work that lacks one. If no worker serves any queue, that is said once."""
+    workers: Sequence[WorkerStats] = found["situation"].workers
+    waiting = [queue for queue in found.get("queues") or () if not queue.paused and (queue.ready or _is_overdue(queue))]
     if any(worker.takes_jobs and worker.queues for worker in workers):
-        for queue in queue_views(waiting, workers):
-            yield from _queue_problems(queue)
-        if names := [name for name in sorted(subscribed) if not worker_stats.serving(name, workers)]:
-            text = f"Handlers are subscribed, and no running worker serves their queue: {listed(names)}."
-            yield Problem("unserved_subscriptions", text, names)
-    elif names := [queue.name for queue in waiting]:
-        oldest = queue_stats.totals(waiting).oldest_ready
-        since = "" if oldest is None else f" (the oldest for {age(oldest)})"
-        text = f"No running worker serves any queue, and jobs are waiting in {listed(names)}{since}."
-        yield Problem("jobs_without_workers", text, names)
+        for view in queue_views(waiting, workers):
+            yield from _queue_problems(view, workers if name_workers else ())
+        subscribed = sorted({one.queue for one in found.get("subscriptions") or ()})
+        if names := [name for name in subscribed if not worker_stats.serving(name, workers)]:
+            text = gettext("Handlers are subscribed, and no running worker serves their queue: %(names)s.")
+            yield Problem("unserved_subscriptions", text % _named(names), "subscription")
     else:
-        yield Problem("no_workers", "No running worker serves any queue. Enqueued jobs will not run.")
+        if names := [queue.name for queue in waiting]:
+            text = gettext(
+                "No running worker serves any queue, and jobs are waiting in %(names)s (the oldest for %(age)s)."
+            )
+            oldest = max(queue.oldest_ready or -(queue.next_due or 0.0) for queue in waiting)
+            text %= {**_named(names), "age": age(oldest)}
+        else:
+            text = gettext("No running worker serves any queue. Enqueued jobs will not run.")
+        yield Problem(
+            "jobs_without_workers" if names else "no_workers", text, "worker" if name_workers else "queuestate"
+        )
+    if silent := [worker for worker in workers if worker.health is Health.SILENT]:
+        text = ngettext(
+            "%(number)s worker is unresponsive (last heartbeat %(age)s ago): %(names)s.",
+            "%(number)s workers are unresponsive (last heartbeat %(age)s ago): %(names)s.",
+            len(silent),
+        ) % {**_named([worker.label for worker in silent]), "age": age(min(worker.silent_for for worker in silent))}
+        yield Problem("unresponsive_workers", text, "worker")
+    if names := [worker.label for worker in workers if worker.health is Health.DEAF]:
+        text = ngettext(
+            "%(number)s worker is not receiving notifications (polling only): %(names)s.",
+            "%(number)s workers are not receiving notifications (polling only): %(names)s.",
+            len(names),
+        )
+        yield Problem("polling_workers", text % _named(names), "worker")
+    if any(worker.takes_jobs for worker in workers) and not any(worker.dispatcher for worker in workers):
+        text = gettext("No worker is the dispatcher: sweeps and repairs wait until one is elected.")
+        yield Problem("no_dispatcher", text, "worker")
+    # A relay's other problems are those of any consumer group.
+    relays = found.get("relays") or ()
+    if names := [one.name for one in relays if one.lag and not worker_stats.is_consumed(one.name, workers)]:
+        text = gettext("Entries are waiting, and no running worker relays them: %(names)s.")
+        yield Problem("unserved_relays", text % _named(names), "streamlog")
 
 
-def _queue_problems(view: QueueView) -> Iterator[Problem]:
+def _queue_problems(view: QueueView, workers: Sequence[WorkerStats]) -> Iterator[Problem]:
     queue = view.stats
+    values = {"queue": queue.name, "backlog": _backlog(queue)}
     if queue.ready and not view.workers:
-        yield Problem("unserved_queue", f"No running worker serves queue {queue.name}: {_backlog(queue)}.", queue)
+        text = gettext("No running worker serves queue %(queue)s: %(backlog)s.") % values
+        if last := min(
+            (one for one in workers if one.serves(queue.name)), key=lambda one: one.silent_for, default=None
+        ):
+            text += " " + gettext("It was last served by %(worker)s.") % {"worker": last.label}
+        yield Problem("unserved_queue", text, "queuestate")
         return
     if _is_overdue(queue):
-        late = age(-(queue.next_due or 0.0))
-        text = f"Queue {queue.name}: delayed jobs are overdue by {late}, and no worker is moving them to the queue."
-        yield Problem("overdue_jobs", text, queue)
+        text = gettext(
+            "Queue %(queue)s: delayed jobs are overdue by %(age)s, and no worker is moving them to the queue."
+        )
+        yield Problem("overdue_jobs", text % {**values, "age": age(-(queue.next_due or 0.0))}, "queuestate")
     waits = (queue.oldest_ready or 0.0) if queue.ready else 0.0
     if waits >= MAX_IDLE_WAIT_SECONDS and not queue.running and not any(worker.running for worker in view.workers):
-        yield Problem("idle_workers", f"Queue {queue.name}: {_backlog(queue)}, but its workers are idle.", queue)
+        text = gettext("Queue %(queue)s: %(backlog)s, but its workers are idle.")
+        yield Problem("idle_workers", text % values, "queuestate")
     elif waits > MAX_BUSY_WAIT_SECONDS:
-        yield Problem("queue_behind", f"Queue {queue.name} is behind: {_backlog(queue)}.", queue)
+        yield Problem("queue_behind", gettext("Queue %(queue)s is behind: %(backlog)s.") % values, "queuestate")
+
+
+def _job_problems(found: Mapping[str, Any]) -> Iterator[Problem]:
+    queues, died = found.get("queues") or (), found.get("died")
+    if dead := queue_stats.totals(queues).dead:
+        text = ngettext(
+            "%(number)s dead letter needs attention.", "%(number)s dead letters need attention.", dead.number
+        )
+        text %= _counted(dead)
+        if died:
+            recent = ngettext("%(number)s is from the last hour.", "%(number)s are from the last hour.", died.number)
+            text += " " + recent % _counted(died)
+        yield Problem("recent_dead_letters" if died else "dead_letters", text, "deadletter")
+    for queue in queues:
+        if queue.paused and (queue.ready or queue.delayed):
+            text = (
+                gettext("Queue %(queue)s is paused by %(person)s: %(backlog)s.")
+                if queue.paused_by
+                else gettext("Queue %(queue)s is paused: %(backlog)s.")
+            ) % {"queue": queue.name, "person": queue.paused_by, "backlog": _backlog(queue)}
+            yield Problem("paused_queue", text, "queuestate")
+    if (parked := found.get("parked")) and (jobs := parked["feature"].number):
+        text = ngettext(
+            "%(number)s job requires a feature that a worker lacks. Upgrade the workers.",
+            "%(number)s jobs require a feature that a worker lacks. Upgrade the workers.",
+            jobs.number,
+        )
+        yield Problem("missing_feature", text % _counted(jobs), "blockedexecution", "?waits_for=feature")
+    for path in found.get("unknown") or ():
+        text = gettext("%(task)s has waiting jobs, but cannot be imported on this server.")
+        yield Problem("unknown_task", text % {"task": path[:MAX_NAME_CHARACTERS]}, "message", _search(path))
+
+
+def _lock_problems(found: Mapping[str, Any]) -> Iterator[Problem]:
+    if (stopped := found.get("stopped")) and (halted := stopped.halted):
+        text = ngettext(
+            "%(number)s key is halted by a dead letter. Its jobs wait until that job is retried or cancelled.",
+            "%(number)s keys are halted by dead letters. Their jobs wait until those are retried or cancelled.",
+            halted.number,
+        )
+        yield Problem("halted_keys", text % _counted(halted), "semaphore", "#stopped")
+    for key in found.get("stuck") or ():
+        text = gettext("Jobs are parked behind the lock %(key)s, and none has got it for %(age)s.")
+        text %= {"key": key.label[:MAX_NAME_CHARACTERS], "age": age(key.seconds)}
+        yield Problem("stuck_lock", text, "uniquenesskey" if key.unique else "semaphore", _search(key.reference))
+
+
+def _schedule_problems(troubled: Mapping[str, tuple[int, list[str]]]) -> Iterator[Problem]:
+    for state, (number, names) in sorted(troubled.items()):
+        text = (
+            ngettext("%(number)s schedule is late: %(names)s.", "%(number)s schedules are late: %(names)s.", number)
+            if state == "late"
+            else ngettext(
+                "%(number)s schedule is failing: %(names)s.", "%(number)s schedules are failing: %(names)s.", number
+            )
+        )
+        yield Problem(f"{state}_schedules", text % _named(names, number), "schedule", f"?state={state}")
 
 
 def _stream_problems(alarms: Alarms) -> Iterator[Problem]:
     if names := alarms.refusing:
-        text = f"A consumer group is halted because its cursor does not match the stream: {listed(names)}."
-        yield Problem("halted_groups", text, names)
+        text = gettext("A consumer group is halted because its cursor does not match the stream: %(names)s.")
+        yield Problem("halted_groups", text % _named(names), "streamlog")
     if names := alarms.paused:
-        yield Problem(
-            "paused_groups", f"{count_with_noun(len(names), 'consumer group')} paused: {listed(names)}.", names
+        text = ngettext(
+            "%(number)s consumer group is paused: %(names)s.",
+            "%(number)s consumer groups are paused: %(names)s.",
+            len(names),
         )
+        yield Problem("paused_groups", text % _named(names), "streamlog")
     if names := alarms.backing_off:
-        yield Problem(
-            "groups_backing_off",
-            f"{count_with_noun(len(names), 'consumer group')} backing off: {listed(names)}.",
-            names,
+        text = ngettext(
+            "A consumer group is backing off: %(names)s.", "Consumer groups are backing off: %(names)s.", len(names)
         )
+        yield Problem("groups_backing_off", text % _named(names), "streamlog")
     if dead := alarms.dead:
-        count = count_with_noun(dead, "dead letter in streams needs", "dead letters in streams need")
-        yield Problem("dead_entries", f"{count} attention.", dead)
+        text = ngettext(
+            "%(number)s dead letter in a stream needs attention.",
+            "%(number)s dead letters in streams need attention.",
+            dead.number,
+        )
+        yield Problem("dead_entries", text % _counted(dead), "streamlog")
 
 
 def _inbox_problems(inbox: InboxStats) -> Iterator[Problem]:
     if inbox.health is InboxHealth.NO_WORKER:
-        yield Problem("unserved_inbox", f"No running worker reads inbox {inbox.name}.", inbox)
+        text = gettext("No running worker reads inbox %(name)s.") % {"name": inbox.name}
+        yield Problem("unserved_inbox", text, "inboxstate", "#inboxes")
     elif inbox.health is InboxHealth.FAILING:
-        yield Problem(
-            "failing_inbox", f"Inbox {inbox.name} has failed for {age(inbox.failing_for or 0.0)}: {inbox.error}", inbox
-        )
+        text = gettext("Inbox %(name)s has failed for %(age)s: %(error)s")
+        text %= {"name": inbox.name, "age": age(inbox.failing_for or 0.0), "error": inbox.error}
+        yield Problem("failing_inbox", text, "inboxstate", "#inboxes")
+    if inbox.lost or inbox.dropped:
+        yield Problem("dropped_messages", dropped_text(inbox), "inboxstate", "#inboxes")
+
+
+def dropped_text(inbox: InboxStats) -> str:
+    """Return the warning that the broker has deleted messages before the inbox read them."""
     if inbox.lost:
-        yield Problem(
-            "lost_messages", f"The broker has lost data, so inbox {inbox.name} may have missed messages.", inbox
+        return gettext(
+            "The broker has lost data, so inbox %(name)s may have missed messages. Rewind the sending relays."
+        ) % {"name": inbox.name}
+    return ngettext(
+        "The broker may have deleted %(number)s message before inbox %(name)s read it.",
+        "The broker may have deleted %(number)s messages before inbox %(name)s read them.",
+        inbox.dropped,
+    ) % {"number": _number(inbox.dropped), "name": inbox.name}
+
+
+def _database_problems(found: Mapping[str, Any]) -> Iterator[Problem]:
+    for one in filter(is_long, found.get("held") or ()):
+        text = (
+            gettext("A prepared transaction has been open for %(age)s: %(name)s (%(about)s).")
+            if one.prepared
+            else gettext("A transaction has been open for %(age)s in database process %(name)s (%(about)s).")
         )
-    if inbox.dropped:
-        dropped = count_with_noun(inbox.dropped, "message")
         yield Problem(
-            "dropped_messages",
-            f"The broker may have deleted up to {dropped} that inbox {inbox.name} had not read.",
-            inbox,
+            "long_transaction", text % {"age": age(one.seconds), "name": one.name, "about": one.about}, "database"
         )
+    for table in found.get("tables") or ():
+        if has_many_dead_rows(table) and (table.vacuumed or 0.0) > MAX_UNVACUUMED_SECONDS:
+            text = gettext("%(table)s has %(dead)s dead rows and %(live)s live rows. Autovacuum is not keeping up.")
+            text %= {"table": table.name, "dead": _number(table.dead), "live": _number(table.live)}
+            yield Problem("dead_rows", text, "database")
 
 
 def _is_overdue(queue: QueueStats) -> bool:
@@ -347,6 +443,21 @@ def tables() -> list[TableStats]:
 def has_many_dead_rows(table: TableStats) -> bool:
     """Return True if the table has enough dead (not yet vacuumed) rows to slow down the claiming of jobs."""
     return table.dead > max(DEAD_ROWS_THRESHOLD, table.live)
+
+
+def stuck_keys() -> list[StuckKey]:
+    """Return the locks that have kept jobs parked for longest without passing to another job. Names are masked."""
+    rows = STUCK_KEYS.rows(age=STUCK_AFTER, reach=MAX_SCANNED_LOCKS, limit=MAX_STUCK_KEYS)
+    names = names_of([id for row in rows for id in (row.holder, row.waiter) if id])
+    return [
+        StuckKey(key=row.key, name=names.get(row.key, row.name), unique=row.waits_for == "key", seconds=row.seconds)
+        for row in rows
+    ]
+
+
+def is_long(one: OpenTransaction) -> bool:
+    """Return whether a transaction has been open for long enough to need attention."""
+    return one.seconds > MAX_TRANSACTION_AGE_SECONDS
 
 
 def long_transactions(seconds: float = MAX_TRANSACTION_AGE_SECONDS) -> list[OpenTransaction]:
@@ -375,7 +486,7 @@ def unknown_tasks() -> list[str]:
     return unknown
 
 
-# --- English wording ----------------------------------------------------------------------------------------
+# --- Wording ------------------------------------------------------------------------------------------------
 
 
 def age(seconds: float) -> str:
@@ -396,13 +507,36 @@ def count_with_noun(count: Count | int, one: str, more: str = "") -> str:
     return f"{count} {one if count == Count(1) else more or one + 's'}"
 
 
-def listed(names: Sequence[str], most: int = MAX_LISTED_NAMES) -> str:
-    """Join the first `most` names, and count the others."""
-    return ", ".join(names[:most]) + (f" and {len(names) - most:,} more" if len(names) > most else "")
+def _number(value: int) -> str:
+    """Format an integer in the active language. Without one, Django would not group its digits."""
+    return str(number_format(value, use_l10n=True, force_grouping=True)) if get_language() else f"{value:,}"
+
+
+def _counted(count: Count) -> dict[str, str]:
+    return {"number": _number(count.shown) + ("+" if count.more else "")}
+
+
+def _named(names: Sequence[str], number: int = 0) -> dict[str, str]:
+    """Return the `number` of names, and the first `names` followed by a count of the others."""
+    number, first = number or len(names), ", ".join(names[:MAX_LISTED_NAMES])
+    if number > MAX_LISTED_NAMES:
+        first = gettext("%(names)s and %(number)s more") % {
+            "names": first,
+            "number": _number(number - MAX_LISTED_NAMES),
+        }
+    return {"number": _number(number), "names": first}
+
+
+def _search(text: str) -> str:
+    return f"?{urlencode({'q': text.encode('utf-8', 'replace')})}"
 
 
 def _backlog(queue: QueueStats) -> str:
     if not queue.ready:
-        return f"{count_with_noun(queue.delayed, 'delayed job')} waiting"
-    oldest = "" if queue.oldest_ready is None else f", the oldest for {age(queue.oldest_ready)}"
-    return f"{count_with_noun(queue.ready, 'ready job')} waiting{oldest}"
+        text = ngettext("%(number)s delayed job waiting", "%(number)s delayed jobs waiting", queue.delayed.number)
+        return text % _counted(queue.delayed)
+    return ngettext(
+        "%(number)s ready job waiting, the oldest for %(age)s",
+        "%(number)s ready jobs waiting, the oldest for %(age)s",
+        queue.ready.number,
+    ) % {**_counted(queue.ready), "age": age(queue.oldest_ready or 0.0)}

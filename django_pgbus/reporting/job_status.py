@@ -102,7 +102,7 @@ class SystemSnapshot:
     def name_of(self, worker: UUID | str | None) -> str:
         """Return the worker's name, or its id if the worker is no longer registered."""
         known = self.worker(worker)
-        return known.name if known else str(worker or "")
+        return known.label if known else str(worker or "")
 
     def worker_of(self, job: Any) -> str:
         """Return the name of the worker that runs or ran a job, or "" if there is none."""

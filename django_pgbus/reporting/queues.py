@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
@@ -32,6 +32,11 @@ class QueueView:
         if not self.workers:
             return "no_worker" if self.has_jobs else "empty_no_worker"
         return "working" if self.stats.ready or self.stats.running else "idle"
+
+    def drain_seconds(self, rates: Mapping[str, float]) -> float | None:
+        """Return how long the jobs that are ready now will take at the current rate, or None if none is being run."""
+        rate = rates.get(self.stats.name) if self.stats.ready and self.status == "working" else None
+        return self.stats.ready.number / rate if rate else None
 
 
 def queue_views(queues: Iterable[QueueStats], workers: Sequence[WorkerStats]) -> list[QueueView]:

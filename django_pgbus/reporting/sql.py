@@ -1,6 +1,7 @@
 """The read-only statements that search jobs, group errors and list running jobs."""
 
 from django_pgbus.postgres import Statement
+from django_pgbus.queues.fragments import first_failure
 
 # --- The read-only statements of the job search -------------------------------------------------------------
 # Each one reads a bounded number of rows.
@@ -312,16 +313,20 @@ PAYLOADS = Statement(
 # Groups the next rows of one table: dead letters by `died_at`, or jobs waiting for a retry by id, both descending.
 #
 # It reads at most `reach` rows and parses at most `most` tracebacks. `kept` also has the last row that was read, even
-# if that row does not match, because the next statement continues from it. `OFFSET 0` makes PostgreSQL decompress each
-# error history once, not once per use.
+# if that row does not match, because the next statement continues from it. `#>` and `OFFSET 0` make PostgreSQL decompress
+# each error history once, not once per use.
 #
 # The index on `died_at` does not order the dead letters of one instant, and a bulk insert can create any number of those.
 # The first and the last instant are therefore read separately, by id, so that at most `reach` rows need sorting.
 #
 # A frame is outside the project if it belongs to Python, to pgbus or to an installed package other than the task's. A
 # location has only the last directory of the path, so that a new release directory does not split a group.
+_FIRST_FAILURE = first_failure("job.errors", "jsonb_build_object('exception', job.errors -> -1 -> 'exception')")
+_TIME = """(jsonb_path_query_first(
+    {}, '$.datetime() ? (@.type() == "timestamp with time zone")', '{{}}', true
+) #>> '{{}}')::timestamptz"""
 GROUPS = Statement(
-    sql=r"""
+    sql=rf"""
     WITH letters AS NOT MATERIALIZED (
         SELECT id, task, queue, died_at AS at, true AS candidate
         FROM pgbus_dead_letters
@@ -367,19 +372,16 @@ GROUPS = Statement(
         WHERE wanted OR final OR n = %(reach)s::int
         LIMIT %(most)s::int
     ), failures AS (
-        SELECT kept.id, job.task, coalesce(job.error ->> 'exception', '') AS exception,
+        SELECT kept.id, job.task, coalesce(job.errors -> -1 ->> 'exception', '') AS exception,
                job.worker, coalesce(frame.location, '') AS location,
-               coalesce(kept.at,
-                        (jsonb_path_query_first(
-                            job.error, '$.failed_at.datetime() ? (@.type() == "timestamp with time zone")', '{}', true
-                        ) #>> '{}')::timestamptz,
-                        job.enqueued_at) AS at
+               coalesce(kept.at, {_TIME.format("job.errors -> -1 -> 'failed_at'")}, job.enqueued_at) AS at,
+               {_TIME.format(_FIRST_FAILURE)} AS first
         FROM kept
         CROSS JOIN LATERAL (
-            SELECT task, worker::text, enqueued_at, errors -> -1 AS error
+            SELECT task, worker::text, enqueued_at, errors #> '{{}}' AS errors
             FROM pgbus_dead_letters WHERE %(dead)s::bool AND id = kept.id
             UNION ALL
-            SELECT task, NULL, enqueued_at, errors -> -1
+            SELECT task, NULL, enqueued_at, errors #> '{{}}'
             FROM pgbus_delayed WHERE NOT %(dead)s::bool AND id = kept.id
             OFFSET 0
         ) AS job
@@ -390,11 +392,12 @@ GROUPS = Statement(
                 SELECT part, '/' || path AS path
                 FROM (
                     SELECT n, part, split_part(part, '"', 1) AS path
-                    FROM unnest(string_to_array(job.error ->> 'traceback', '  File "')) WITH ORDINALITY AS parts (part, n)
+                    FROM unnest(string_to_array(job.errors -> -1 ->> 'traceback', '  File "'))
+                         WITH ORDINALITY AS parts (part, n)
                     WHERE n > 1 AND part LIKE '%%", line %%'
                     OFFSET 0
                 ) AS frames
-                ORDER BY path LIKE ANY ('{%%-packages/%%,%%/lib/python3%%,%%/django\\_pgbus/%%,<%%}')
+                ORDER BY path LIKE ANY ('{{%%-packages/%%,%%/lib/python3%%,%%/django\\_pgbus/%%,<%%}}')
                          AND strpos(path, (SELECT '-packages/' || split_part(job.task, '.', 1) || '/')) = 0,
                          n DESC
                 LIMIT 1
@@ -409,7 +412,8 @@ GROUPS = Statement(
         FROM kept ORDER BY n DESC LIMIT 1
     ) AS edge
     LEFT JOIN (
-        SELECT task, exception, location, min(at) AS first, max(at) AS last, array_agg(id ORDER BY at DESC, id DESC) AS ids
+        SELECT task, exception, location, min(least(first, at)) AS first, max(at) AS last,
+               array_agg(id ORDER BY at DESC, id DESC) AS ids
         FROM failures
         WHERE at >= coalesce(%(since)s::timestamptz, '-infinity') AND at < coalesce(%(until)s::timestamptz, 'infinity')
           AND %(exception)s::text IN ('', exception, split_part(exception, '.', -1))
@@ -507,5 +511,70 @@ SIMILAR_KEYS = Statement(
     WHERE lower(coalesce(nullif(named.name, ''), named.key)) LIKE lower(%(pattern)s::text)
     ORDER BY strpos(named.name, %(mask)s::text) = 0, named.key
     LIMIT %(most)s::int
+    """
+)
+
+
+# --- The read-only statement behind `health.py` -------------------------------------------------------------
+
+# Finds the keys behind which due jobs are parked, and that no job has taken for `age`. A key that passes from job to job
+# is not listed, however long its backlog. Nor is one that was held for less than three average runs of the waiting task,
+# or whose holder is a dead letter, or that was paused. At most `reach` slots and waiters for uniqueness keys are read.
+STUCK_KEYS = Statement(
+    sql="""
+    WITH held AS (
+        SELECT 'semaphore' AS waits_for, key, max(taken_at) AS since, min(message_id) AS holder
+        FROM (
+            SELECT key, taken_at, message_id FROM pgbus_semaphore_slots ORDER BY key, ordinal LIMIT %(reach)s::int
+        ) AS slot
+        GROUP BY key
+        UNION ALL
+        SELECT 'key', awaited.key, taken.created_at, NULL
+        FROM (
+            SELECT DISTINCT key
+            FROM (
+                SELECT key FROM pgbus_blocked_executions WHERE waits_for = 'key'
+                ORDER BY key, due_at, priority DESC, id LIMIT %(reach)s::int
+            ) AS waiter
+        ) AS awaited
+        CROSS JOIN LATERAL (SELECT created_at FROM pgbus_uniqueness_keys WHERE key = awaited.key OFFSET 0) AS taken
+    ), blocking AS MATERIALIZED (
+        SELECT held.*, waiter.id AS waiter, waiter.task,
+               extract(epoch FROM statement_timestamp() - greatest(held.since, waiter.parked_at))::float8 AS seconds
+        FROM held
+        CROSS JOIN LATERAL (
+            SELECT id, task, parked_at
+            FROM (
+                SELECT id, task, parked_at
+                FROM pgbus_blocked_executions
+                WHERE waits_for = held.waits_for AND key = held.key AND due_at IS NULL
+                ORDER BY due_at, priority DESC, id
+                LIMIT 20
+            ) AS front
+            ORDER BY parked_at
+            LIMIT 1
+        ) AS waiter
+        WHERE greatest(held.since, waiter.parked_at) < statement_timestamp() - %(age)s::interval
+          AND held.since < statement_timestamp() - %(age)s::interval
+    ), stuck AS (
+        SELECT blocking.*
+        FROM blocking
+        LEFT JOIN (
+            SELECT task, sum(run_seconds) / greatest(sum(succeeded + failed + dead + snoozed), 1)::float8 AS seconds
+            FROM pgbus_run_counts
+            WHERE resolution = 'total'
+            GROUP BY task
+        ) AS usual USING (task)
+        WHERE blocking.seconds > 3 * coalesce(usual.seconds, 0)
+          AND (SELECT true FROM pgbus_dead_letters WHERE id = blocking.holder) IS NULL
+          AND (SELECT value FROM pgbus_limit_overrides WHERE kind = waits_for AND key = blocking.key) IS DISTINCT FROM 0
+        ORDER BY blocking.seconds DESC, blocking.key
+        LIMIT %(limit)s::int
+    )
+    SELECT waits_for, key, seconds, holder, waiter,
+           coalesce(CASE waits_for WHEN 'key' THEN (SELECT name FROM pgbus_uniqueness_keys WHERE key = stuck.key)
+                                   ELSE (SELECT name FROM pgbus_semaphores WHERE key = stuck.key) END, '') AS name
+    FROM stuck
+    ORDER BY seconds DESC, key
     """
 )

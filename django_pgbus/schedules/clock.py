@@ -62,7 +62,7 @@ def rewind(now: datetime | None = None) -> None:
                 sql.REWIND.count(
                     ids=values.numbers(stored.id for stored, _, _ in moved),
                     next_slots=values.numbers(microseconds(slot) for _, slot, _ in moved),
-                    histories=values.texts([stored.history.encode(stored.last_job_id) for stored, _, _ in moved]),
+                    histories=values.texts([stored.history.encode() for stored, _, _ in moved]),
                 )
                 store.notify_workers()
         if moved:

@@ -21,7 +21,8 @@ def check() -> Findings:
     yield from problems
     if counts["failing"].number > MAX_FINDINGS:
         text = f"{counts['failing']} schedules are failing in total"
-        yield Finding(Grade.FAIL, SUBJECT, text, "The Schedules page of the admin lists them.")
+        grade = Grade.FAIL if any(one.grade is Grade.FAIL for one in problems) else Grade.WARN
+        yield Finding(grade, SUBJECT, text, "The Schedules page of the admin lists them.")
     if not problems:
         yield Finding(Grade.OK, SUBJECT, f"{counts['active']} active, {counts['paused']} paused, none late")
     if removed := stats.newest(state="removed", limit=1):
@@ -88,6 +89,10 @@ def _failing() -> Findings:
     # The stored error is not printed: it may quote arguments, and this output often ends up in deployment logs.
     for schedule in stats.newest(state="failing", limit=MAX_FINDINGS):
         definition = schedule.definition
+        if not schedule.error:  # Only a warning, so that a dead letter does not block the deployment of its fix.
+            text = f"the last finished job of {definition.name!r} is a dead letter"
+            yield Finding(Grade.WARN, SUBJECT, text, "Run `manage.py pgbus errors` to see why.", definition.name)
+            continue
         yield Finding(
             Grade.FAIL,
             SUBJECT,

@@ -29,7 +29,7 @@ from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, ITEM_LOCK_TIMEOUT
 from django_pgbus.postgres.values import from_microseconds, microseconds
 from django_pgbus.schedules import jobs, sql, store
 from django_pgbus.schedules.definition import Target
-from django_pgbus.schedules.history import TICK, History
+from django_pgbus.schedules.history import TICK, History, Run
 from django_pgbus.schedules.missed import (
     DueSlots,
     Reason,
@@ -228,15 +228,15 @@ class _Batch:
         histories: list[str] = []
         new_jobs: list[tuple[StoredSchedule, int]] = []
         for due in done:
-            last_slot = last_job_id = None
+            runs = []
             for slot, outcome in zip(due.to_enqueue, due.outcomes, strict=True):
                 if outcome is not None and not isinstance(outcome, Exception):
                     self.fired.results.append(outcome)
                     new_jobs.append((due.stored, int(outcome.id)))
-                    last_slot, last_job_id = str(microseconds(slot)), outcome.id
-            slots.append(last_slot)
-            job_ids.append(last_job_id)
-            histories.append(due.history.encode(int(last_job_id) if last_job_id else due.stored.last_job_id))
+                    runs.append(Run(int(outcome.id), slot))
+            slots.append(str(microseconds(runs[-1].slot)) if runs else None)
+            job_ids.append(str(runs[-1].job_id) if runs else None)
+            histories.append(due.history.encode(*runs))
             skips = merge_skips([], _skips_of(due))[::-1]
             records.append(encode_skips(merge_skips(read_skips(due.stored.skips), skips)) if skips else None)
             for skip in skips:

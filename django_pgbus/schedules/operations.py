@@ -25,6 +25,7 @@ from django_pgbus.schedules.definition import (
     check_task,
     encode_arguments,
 )
+from django_pgbus.schedules.history import Run
 from django_pgbus.schedules.missed import Missed
 from django_pgbus.schedules.registry import registry
 from django_pgbus.schedules.store import StoredSchedule
@@ -166,7 +167,8 @@ def run_schedule(name: str) -> AnyTaskResult:
                 field="task",
             )
         job_id = int(outcome.id)
-        sql.RECORD_MANUAL_RUN.count(id=stored.id, slot=now, job_id=job_id, history=stored.history.encode(job_id))
+        history = stored.history.encode(Run(job_id, now, manual=True))
+        sql.RECORD_MANUAL_RUN.count(id=stored.id, slot=now, job_id=job_id, history=history)
         jobs.track([(stored, job_id)])
     return outcome
 

@@ -472,12 +472,46 @@ PURGE_VERSIONS = Statement(
 # --- The read-only statements behind stats.py ---------------------------------------------------------------
 # Times are returned as microseconds since 1970, as in sql.py.
 
+# Whether the newest of a schedule's recent jobs that has ended is a dead letter. `IS NULL` on a scalar subquery keeps each
+# test one lookup by primary key, where EXISTS could hash a whole table.
+_LAST_JOB_DIED = """
+    (SELECT true FROM pgbus_archive WHERE id = last_job_id) IS NULL AND (
+        SELECT (SELECT true FROM pgbus_dead_letters WHERE id = run.job)
+        FROM (
+            SELECT job::bigint
+            FROM jsonb_path_query(jsonb_build_array(jsonb_build_array(last_job_id)) || coalesce(history -> 'runs', '[]'),
+                                  '$[*][0] ? (@.type() == "number")') AS job
+        ) AS run
+        WHERE (SELECT true FROM pgbus_messages WHERE id = run.job) IS NULL
+          AND (SELECT true FROM pgbus_delayed WHERE id = run.job) IS NULL
+          AND (SELECT true FROM pgbus_blocked_executions WHERE id = run.job) IS NULL
+        LIMIT 1
+    )"""
+
 # The state of a row of pgbus_schedules. The columns are not qualified, because the admin also uses this in a queryset.
-STATE = """
+STATE = f"""
     CASE WHEN removed_at IS NOT NULL THEN 'removed'
          WHEN paused_at IS NOT NULL THEN 'paused'
          WHEN error <> '' THEN 'failing'
+         WHEN last_job_id IS NOT NULL AND (SELECT true FROM pgbus_dead_letters ORDER BY id LIMIT 1) AND {_LAST_JOB_DIED}
+             THEN 'failing'
          ELSE 'active' END"""
+
+# The failing and the late schedules: how many there are of each, and the first names.
+TROUBLED = Statement(
+    sql=f"""
+    SELECT state, count(*) AS number, (array_agg(name::text ORDER BY name))[:%(names)s::int] AS names
+    FROM (
+        SELECT name, next_slot, {STATE} AS state
+        FROM pgbus_schedules
+        WHERE paused_at IS NULL AND removed_at IS NULL
+        ORDER BY due_at
+        LIMIT %(limit)s::int
+    ) AS enabled
+    WHERE state = 'failing' OR next_slot < statement_timestamp() - %(late)s::interval
+    GROUP BY state
+    """
+)
 
 # The enabled schedules that are due first. Lateness counts from next_slot, because due_at moves forward at every retry of a
 # failing schedule. Only due_at is indexed.
@@ -539,7 +573,7 @@ NEWEST = Statement(
            (extract(epoch FROM schedule.next_slot) * 1000000)::bigint AS next_slot,
            greatest(extract(epoch FROM statement_timestamp() - schedule.next_slot), 0)::float8 AS late_seconds,
            (extract(epoch FROM schedule.last_slot) * 1000000)::bigint AS last_slot,
-           schedule.last_job_id, schedule.skips::text, schedule.error,
+           schedule.last_job_id, schedule.history::text, schedule.skips::text, schedule.error,
            (extract(epoch FROM schedule.error_at) * 1000000)::bigint AS error_at
     FROM pgbus_schedules AS schedule
     WHERE schedule.id < %(before)s::bigint

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Final, Literal, get_args
@@ -10,12 +11,15 @@ from django_pgbus.postgres.values import from_microseconds
 from django_pgbus.queues.stats import Count
 from django_pgbus.schedules import sql, store
 from django_pgbus.schedules.definition import Definition
+from django_pgbus.schedules.history import Run, read_runs
 from django_pgbus.schedules.missed import Skip, read_skips
 
 # The state of a schedule. If several apply, the one listed last wins. "removed" means that no running code declares it.
+# "failing" means that its job cannot be enqueued, or that the last of its jobs to have ended is a dead letter.
 State = Literal["active", "failing", "paused", "removed"]
 
 MAX_ROWS: Final = 100_000  # the most schedules that a summary query reads
+LATE_AFTER: Final = timedelta(minutes=1)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,6 +53,7 @@ class ScheduleStats:
     late_seconds: float
     last_slot: datetime | None
     last_job_id: int | None
+    runs: list[Run]
     skips: list[Skip]
     error: str = field(repr=False)
     error_at: datetime | None
@@ -78,6 +83,12 @@ def late(more_than: timedelta = timedelta(0), *, include_failing: bool = True) -
     return None if row is None else Late(**row._asdict())
 
 
+def troubled(names: int) -> dict[str, tuple[int, list[str]]]:
+    """Return the number and the first names of the "failing" and of the "late" schedules, if there are any."""
+    rows = sql.TROUBLED.rows(late=LATE_AFTER, names=names, limit=MAX_ROWS)
+    return {"failing" if row.state == "failing" else "late": (row.number, row.names) for row in rows}
+
+
 def run_time_tasks() -> list[ScheduledTask]:
     """Return the tasks of the schedules that were created at run time and are not paused, sorted by path."""
     return [ScheduledTask(**row._asdict()) for row in sql.RUN_TIME_TASKS.rows(limit=MAX_ROWS)]
@@ -88,8 +99,14 @@ def newest(*, limit: int, name: str = "", state: State | None = None, before: in
     return [_read(row) for row in sql.NEWEST.rows(name=name, state=state, before=before, limit=limit)]
 
 
+def named(name: str) -> list[ScheduleStats]:
+    """Return the schedule with exactly this name, or an empty list."""
+    return [one for row in sql.FIND.rows(names=[name]) for one in newest(name=name, before=row.id + 1, limit=1)]
+
+
 def _read(row: Any) -> ScheduleStats:
     fires = row.state in {"active", "failing"}
+    last_slot = None if row.last_slot is None else from_microseconds(row.last_slot)
     return ScheduleStats(
         id=row.id,
         definition=store.definition_of(row),
@@ -98,8 +115,9 @@ def _read(row: Any) -> ScheduleStats:
         paused_by=row.paused_by,
         next_slot=from_microseconds(row.next_slot) if fires else None,
         late_seconds=row.late_seconds if fires else 0.0,
-        last_slot=None if row.last_slot is None else from_microseconds(row.last_slot),
+        last_slot=last_slot,
         last_job_id=row.last_job_id,
+        runs=read_runs(json.loads(row.history or "{}"), row.last_job_id, last_slot),
         skips=read_skips(row.skips),
         error=row.error,
         error_at=None if row.error_at is None else from_microseconds(row.error_at),

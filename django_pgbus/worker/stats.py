@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
 from functools import lru_cache
@@ -48,6 +49,12 @@ class WorkerStats:
     silent_for: float
     dispatcher: bool
     features: Sequence[str] = ()
+    suffix: str = ""
+
+    @property
+    def label(self) -> str:
+        """Return the name to show. If workers share a name, it ends in the process id, or else in the start of `id`."""
+        return self.name + self.suffix
 
     @property
     def health(self) -> Health:
@@ -71,7 +78,14 @@ class WorkerStats:
 
 def workers() -> list[WorkerStats]:
     """Return the worker processes, sorted by name. Unresponsive workers stay listed for an hour."""
-    return [WorkerStats(**row._asdict()) for row in sql.WORKERS.rows(most=MAX_WORKERS)]
+    found = [WorkerStats(**row._asdict()) for row in sql.WORKERS.rows(most=MAX_WORKERS)]
+    names, processes = Counter(one.name for one in found), Counter((one.name, one.pid) for one in found)
+    return [
+        replace(one, suffix=f":{one.pid if processes[one.name, one.pid] == 1 else one.id.hex[:8]}")
+        if names[one.name] > 1
+        else one
+        for one in found
+    ]
 
 
 def serving(queue: str, among: Iterable[WorkerStats]) -> list[WorkerStats]:

@@ -18,7 +18,7 @@ from django.utils.safestring import mark_safe
 
 from django_pgbus.admin import overview as overview_page
 from django_pgbus.admin.common import formatting
-from django_pgbus.models import QueueState, StreamLog
+from django_pgbus.models import Election, QueueState, StreamLog
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.reporting import health
 from django_pgbus.reporting.health import OpenTransaction
@@ -116,7 +116,7 @@ def test_the_cards_show_counts_and_link_to_the_lists(admin_client: Client) -> No
     assert found["parked"]["url"] == listed("semaphore")
     assert found["failures"]["url"] == listed("runcount")
     for card in found.values():
-        assert admin_client.get(card["url"]).status_code == 200
+        assert admin_client.get(card["url"], follow=True).status_code == 200
 
 
 def test_rates_cover_the_last_minutes_and_the_last_hour(admin_client: Client) -> None:
@@ -126,7 +126,7 @@ def test_rates_cover_the_last_minutes_and_the_last_hour(admin_client: Client) ->
     rows.a_run_count(120, succeeded=9999, dead=9999)
     response = shown(admin_client)
     found = {card["label"]: card for card in response.context["cards"]}
-    assert found["finished per minute"]["number"] == "10", "fifty in five minutes"
+    assert found["finished per minute"]["number"] == "0", "nothing ran in the last minute"
     assert plain(found["failures"]["number"]) == "11.0%"
     assert found["failures"]["note"].startswith("22 of 200")
     hour = response.context["hour"]
@@ -146,7 +146,7 @@ def test_queues_show_their_workers(admin_client: Client) -> None:
     rows.a_message(queue="mail")
     rows.a_message(queue="reports")
     QueueState.objects.create(queue="reports", paused_at=rows.now(), paused_by="anna")
-    rows.a_run_count(2, queue="imports", succeeded=60)
+    rows.a_run_count(queue="imports", succeeded=60, resolution="raw", bucket=rows.now())
     found = table(admin_client, "queues")
     assert {name: (row["state"], row["ready"], row["workers"]) for name, row in found.items()} == {
         "imports": ("working", "1", "1"),
@@ -154,7 +154,10 @@ def test_queues_show_their_workers(admin_client: Client) -> None:
         "reports": ("paused", "1", "1"),
     }
     assert plain(found["imports"]["oldest"]).startswith("3 min ")
-    assert 9 < float(found["imports"]["rate"]) < 13, "a minute, over five of them and what has begun"
+    assert (found["imports"]["rate"], plain(found["imports"]["left"])) == ("360", "167 ms")
+    assert cards(admin_client)["finished per minute"]["number"] == "360"
+    assert [found[name]["switch_url"].split("/")[-2] for name in ("imports", "reports")] == ["pause", "resume"]
+    assert admin_client.get(found["imports"]["switch_url"]).status_code == 200
     assert found["mail"]["rate"] == "0"
 
 
@@ -264,11 +267,12 @@ def test_the_list_of_pages_is_shown_below_the_overview(admin_client: Client) -> 
 # --- warnings -----------------------------------------------------------------------------------------------
 
 
-def test_a_healthy_system_shows_a_notice(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_on_call_see_that_all_is_well(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(health, "tables", list)  # other tests leave dead rows
-    monkeypatch.setattr(health, "long_transactions", list)  # and other processes have transactions
+    monkeypatch.setattr(health, "long_transactions", lambda seconds: [])  # and other processes have transactions
     StreamLog.objects.all().delete()
-    rows.a_worker(queues="*, @*: 5")
+    worker = rows.a_worker(queues="*, @*: 5")
+    Election.objects.create(office="dispatcher", worker=worker.id, until=rows.now() + timedelta(minutes=1))
     assert warned(admin_client) == {}
     assert "Nothing needs attention." in shown(admin_client).content.decode()
 
@@ -277,7 +281,8 @@ def test_without_a_worker_the_page_shows_when_the_last_was_seen(admin_client: Cl
     assert alerts(admin_client, "no_workers")
     gone = rows.a_worker(beat_at=rows.now() - timedelta(minutes=5))
     (none,), (silent,) = alerts(admin_client, "no_workers"), alerts(admin_client, "unresponsive_workers")
-    assert formatting.clock(gone.beat_at) in none["text"]
+    assert gone.name in silent["text"]
+    assert "5 min" in silent["text"]
     assert none["url"] == silent["url"] == listed("worker")
 
 
@@ -287,7 +292,7 @@ def test_a_queue_without_a_worker_is_named_with_the_last_that_served_it(admin_cl
     rows.a_message(queue="mail", ready_at=rows.now() - timedelta(minutes=4))
     rows.a_message(queue="imports")
     (alert,) = alerts(admin_client, "unserved_queue")
-    for value in ("queue mail", "jobs: 1;", "4\u00a0min", "by mailer"):
+    for value in ("queue mail", "1 ready job", "4 min", "by mailer"):
         assert value in alert["text"]
 
 
@@ -302,11 +307,11 @@ def test_other_warnings_link_to_the_page_that_fixes_them(admin_client: Client, m
         prepared=False, name="4711", about="shop-web, shop, idle", seconds=843.0, holds_snapshot=True
     )
     monkeypatch.setattr(health, "tables", lambda: [messages, levels])
-    monkeypatch.setattr(health, "long_transactions", lambda: [session])
+    monkeypatch.setattr(health, "long_transactions", lambda seconds: [session])
     expected = {
         "polling_workers": (listed("worker"), ["1 worker"]),
-        "paused_queue": (listed("queuestate"), ["reports", "1 job"]),
-        "recent_dead_letters": (listed("error", "?since=1h"), ["1 job"]),
+        "paused_queue": (listed("queuestate"), ["reports", "1 ready job"]),
+        "recent_dead_letters": (listed("error"), ["1 dead letter"]),
         "dead_entries": (listed("streamlog"), ["1 dead letter"]),
         "unknown_task": (listed("message", f"?q={rows.GONE}"), [rows.GONE]),
         "long_transaction": ("#pgbus-database", ["14 min 3 s", "4711 (shop-web, shop, idle)"]),
@@ -375,7 +380,7 @@ def slow() -> Any:
     exceed_statement_timeout(overview_page.STATEMENT_TIMEOUT_MS)
 
 
-PARTS_WITHOUT_BROKERS = [name for name in overview_page.PARTS if name != "inboxes"]
+PARTS_WITHOUT_BROKERS = [name for name in overview_page.PARTS if name not in {"inboxes", "relays"}]
 
 
 @pytest.mark.parametrize("part", PARTS_WITHOUT_BROKERS)
@@ -399,6 +404,7 @@ def test_a_failing_section_does_not_affect_the_others(
         "parked": {"parked"},
         "delays": {"retrying"},
         "series": {"finished per minute"},
+        "rates": {"finished per minute"},
     }
     everything = {"ready", "oldest ready", "running", "delayed", "retrying", "parked", "dead letter", "worker"}
     assert read == (everything | {"finished per minute"}) - missing.get(part, set())
@@ -418,7 +424,7 @@ def test_the_list_of_pages_works_without_the_database(
 ) -> None:
     monkeypatch.setattr(overview_page, "bounded", lambda timeout_ms: away())
     response = shown(admin_client)
-    assert len(response.context["unread"]) == len(PARTS_WITHOUT_BROKERS)
+    assert len(response.context["unread"]) == len(overview_page.PARTS) - 1
     assert {card["number"] for card in response.context["cards"]} == {formatting.EMPTY_VALUE}
     text = response.content.decode()
     assert "Queue statistics are currently unavailable." in text
@@ -460,8 +466,8 @@ def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client, login
         stream = a_stream(f"s{number}", entries=2)
         for name in ("one", "two"):
             a_group(stream, name, claimed=1)
-    assert asked(admin_client) == few <= 25
-    assert asked(login(*SEEN)) <= 26
+    assert asked(admin_client) == few <= 26
+    assert asked(login(*SEEN)) <= 27
 
 
 def test_untrusted_text_is_escaped(admin_client: Client) -> None:
@@ -487,7 +493,7 @@ def test_names_marked_as_safe_are_still_escaped(admin_client: Client, monkeypatc
         prepared=True, name=mark_safe(EVIL), about=mark_safe(EVIL), seconds=700.0, holds_snapshot=True
     )
     bloated = TableStats(name=mark_safe(EVIL), live=0, dead=20_000, size=1 << 20, vacuumed=None)
-    monkeypatch.setattr(health, "long_transactions", lambda: [held])
+    monkeypatch.setattr(health, "long_transactions", lambda seconds: [held])
     monkeypatch.setattr(health, "tables", lambda: [bloated])
     monkeypatch.setattr(health, "unknown_tasks", lambda: [mark_safe(EVIL)])
     assert "&lt;script&gt;alert(1)&lt;/script&gt;" in harmless(admin_client, address())

@@ -89,7 +89,7 @@ def test_rolling_up_leaves_one_row_per_span_task_and_queue():
 @pytest.mark.parametrize(
     ("sweep", "younger", "older"),
     [
-        (sweeps.sum_written, "0 seconds", "1 minute"),
+        (sweeps.sum_written, "55 seconds", "2 minutes"),
         (sweeps.sum_minutes, "2 hours", "2 hours 11 minutes"),
         (sweeps.sum_ten_minutes, "26 hours", "27 hours 1 minute"),
     ],

@@ -11,8 +11,8 @@ import pytest
 from django.db import DatabaseError, connection
 
 from django_pgbus.models import DeadLetter, Delayed, Election, Message, Subscription, Worker
-from django_pgbus.postgres import stats as database_stats
 from django_pgbus.queues import stats as queue_stats
+from django_pgbus.reporting import health
 from django_pgbus.reporting.health import HealthReport, Status, age, health_report
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
@@ -96,7 +96,8 @@ def test_jobs_without_any_worker_are_stalled() -> None:
     waits(125)
     found = health_report()
     assert found.status is Status.STALLED
-    assert [(one.code, one.subject) for one in found.problems] == [("jobs_without_workers", ["default"])]
+    assert [one.code for one in found.problems] == ["jobs_without_workers"]
+    assert "default" in found.reasons[0]
     assert 125 <= seconds_in(found.reasons[0], "oldest for {}") < 140
 
 
@@ -178,8 +179,9 @@ def test_a_queue_that_is_behind_is_reported(well: Worker) -> None:
 
 def test_dead_letters_are_reported(well: Worker) -> None:
     rows.a_dead_letter()
-    degraded("dead_letters", "1 dead letter needs")
+    degraded("recent_dead_letters", "1 dead letter needs")
     rows.a_dead_letter()
+    DeadLetter.objects.update(died_at=rows.now() - timedelta(hours=2))
     degraded("dead_letters", "2 dead letters need")
     assert DeadLetter.objects.count() == 2
 
@@ -204,7 +206,8 @@ def test_stream_problems_are_reported(well: Worker) -> None:
 
 
 def test_an_old_transaction_is_reported(well: Worker, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(database_stats, "transactions", lambda: database_stats.Transactions(oldest=301.0, held_back=0))
+    held = health.OpenTransaction(prepared=False, name="4711", about="shop-web", seconds=301.0, holds_snapshot=True)
+    monkeypatch.setattr(health, "long_transactions", lambda seconds: [held])
     degraded("long_transaction", "5 min 1 s")
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from datetime import timedelta
 from types import SimpleNamespace
@@ -12,7 +13,6 @@ from django.test import Client
 from django.urls import reverse
 
 from django_pgbus.models import Election, StreamLog, Subscription, Worker
-from django_pgbus.postgres import stats as database_stats
 from django_pgbus.reporting import health
 from django_pgbus.reporting.health import Status, health_report
 from django_pgbus.tasks import lifecycle
@@ -89,6 +89,11 @@ def told_by_both(client: Client) -> tuple[dict[str, str], dict[str, str]]:
     return {one.code: one.text for one in health_report().problems}, {one["code"]: one["text"] for one in warnings}
 
 
+def without_ages(told: dict[str, str]) -> list[tuple[str, str]]:
+    """Return the sentences in order, without the seconds, which grow between two readings."""
+    return [(code, re.sub(r"\d+ s\b", "", text)) for code, text in told.items()]
+
+
 def test_health_report_and_overview_agree_that_all_is_well(admin_client: Client) -> None:
     assert told_by_both(admin_client) == ({}, {})
 
@@ -124,6 +129,10 @@ def a_paused_queue_of_events_that_nobody_serves() -> None:
         (a_group_that_refuses, "halted_groups", "ledger/lost"),
         (a_paused_group, "paused_groups", "ledger/totals"),
         (a_dead_entry, "dead_entries", "1 dead letter"),
+        (rows.a_dead_letter, "recent_dead_letters", "1 dead letter"),
+        (lambda: rows.a_dead_letter(died_at=rows.now() - timedelta(days=1)), "dead_letters", "1 dead letter"),
+        (lambda: rows.a_message(task=rows.GONE), "unknown_task", rows.GONE),
+        (lambda: Election.objects.all().delete(), "no_dispatcher", "dispatcher"),
     ],
 )
 def test_the_report_and_the_overview_name_the_same_problems(
@@ -131,9 +140,8 @@ def test_the_report_and_the_overview_name_the_same_problems(
 ) -> None:
     cause()
     report, overview = told_by_both(admin_client)
-    assert report.keys() == overview.keys()
+    assert without_ages(report) == without_ages(overview)
     assert value in report[code]
-    assert value in overview[code]
     assert health_report().status is not Status.OK
 
 
@@ -145,7 +153,4 @@ def test_health_report_and_overview_agree_on_a_long_transaction(
         return [SimpleNamespace(kind="session", name="4711", text="shop-web", seconds=seconds, holds_snapshot=True)]
 
     monkeypatch.setattr(health.sql, "TRANSACTIONS", SimpleNamespace(rows=rows_of))
-    monkeypatch.setattr(
-        database_stats, "transactions", lambda: database_stats.Transactions(oldest=seconds, held_back=0)
-    )
     assert [bool(told) for told in told_by_both(admin_client)] == [long, long]

@@ -41,6 +41,7 @@ from django_pgbus.exceptions import InvalidPayload, InvalidSchedule
 from django_pgbus.reporting.formatting import path_html
 from django_pgbus.reporting.masking import Code, Contents
 from django_pgbus.schedules import operations, store
+from django_pgbus.schedules.history import read_runs
 from django_pgbus.schedules.missed import read_skips
 from django_pgbus.schedules.models import Schedule
 from django_pgbus.tasks.compat import InvalidTask
@@ -204,7 +205,8 @@ def _action_view(admin: PgbusAdmin, request: HttpRequest, schedule: Schedule, ac
 def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> dict[str, Any]:
     """Return the template context for a schedule's page. The schedule must be annotated with its `state`."""
     task, skips = task_at(schedule.task), read_skips(schedule.skips)
-    jobs = JobLinks(admin, request, [schedule.last_job_id, *(skip.job_id for skip in skips)])
+    runs = read_runs(schedule.history, schedule.last_job_id, schedule.last_slot)
+    jobs = JobLinks(admin, request, [*(run.job_id for run in runs), *(skip.job_id for skip in skips)])
     contents = Contents(Code("task", task), schedule.payload)
     # Mask secrets in the stored error again: the task may have declared an argument sensitive since the error was recorded.
     schedule.error = formatting.printable(contents.text(schedule.error), formatting.MAX_CHARACTERS)
@@ -235,6 +237,9 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
         "is_task_missing": task is None,
         "arguments": formatting.pretty(contents.document),
         "slots": shown_slots(timing_of(schedule)) if is_enabled else [],
+        "runs": [
+            {"at": formatting.timestamp(run.slot), "manual": run.manual, "job": jobs.shown(run.job_id)} for run in runs
+        ],
         "skips": [
             {
                 "first": formatting.timestamp(skip.first),
@@ -254,6 +259,8 @@ def _explanation(schedule: Any) -> str:
     match schedule.state:
         case "paused":
             return formatting.paused_by(schedule.paused_by, schedule.paused_at)
+        case "failing" if not schedule.error:
+            return gettext("Its last finished job is a dead letter. See the recent runs below.")
         case "failing":
             return gettext("Workers cannot enqueue this schedule's job, and keep trying. See the error below.")
         case "late":

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from datetime import timedelta
 from typing import Any, Final
 
-from django.db.models import Case, CharField, Count, Q, QuerySet, Value, When
+from django.db.models import Case, CharField, Q, QuerySet, Value, When
 from django.db.models.expressions import RawSQL
 from django.db.models.functions import Now
 from django.db.models.lookups import Exact
@@ -21,13 +20,12 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.common.lists import ChoiceFilter
 from django_pgbus.admin.jobs.labels import TABLES
-from django_pgbus.conf import database
 from django_pgbus.jobs import stats
 from django_pgbus.schedules import sql
 from django_pgbus.schedules.missed import Skip, read_skips
 from django_pgbus.schedules.models import Schedule
+from django_pgbus.schedules.stats import LATE_AFTER
 
-LATE_AFTER: Final = timedelta(minutes=1)
 ENABLED: Final = Q(paused_at__isnull=True, removed_at__isnull=True)
 
 _STORED_STATE: Final = RawSQL(sql.STATE, (), output_field=CharField())  # noqa: S611
@@ -51,12 +49,6 @@ def shown_state(state: str) -> SafeString:
     """Return a state's label with its colour."""
     label, kind = STATES[state]
     return format_html('<span class="pgbus-state pgbus-{}">{}</span>', kind, label)
-
-
-def count_problems() -> dict[str, int]:
-    """Return the numbers of failing and of late schedules."""
-    enabled = Schedule.objects.using(database()).filter(ENABLED).alias(state=STATE)
-    return enabled.aggregate(failing=Count("pk", filter=Q(state="failing")), late=Count("pk", filter=Q(state="late")))
 
 
 class StateFilter(ChoiceFilter):

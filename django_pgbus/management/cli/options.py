@@ -179,7 +179,7 @@ def _worker(given: str) -> UUID:
     with suppress(ValueError):
         return UUID(given.strip())
     workers = worker_stats.workers()
-    name = inputs.resolve_name(given, (worker.name for worker in workers))
-    if len(ids := [worker.id for worker in workers if worker.name == name]) > 1:
-        raise ValueError(f"{len(ids)} workers are named {short_repr(name)}. Pass an id from `pgbus workers --json`.")
+    name = inputs.resolve_name(given, {name for worker in workers for name in (worker.name, worker.label)})
+    if len(ids := [worker.id for worker in workers if name in {worker.name, worker.label}]) > 1:
+        raise ValueError(f"{len(ids)} workers are named {short_repr(name)}. Pass a name as `pgbus workers` shows it.")
     return ids[0]

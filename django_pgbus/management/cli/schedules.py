@@ -5,10 +5,14 @@ from __future__ import annotations
 from argparse import ArgumentParser
 from typing import Final
 
+from django.core.management.base import CommandError
+
+from django_pgbus.jobs import stats as job_stats
 from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand
 from django_pgbus.management.cli.console import Terminal
+from django_pgbus.reporting.inputs import suggestion
 from django_pgbus.schedules import stats
 from django_pgbus.schedules.stats import ScheduleStats
 
@@ -16,21 +20,31 @@ MAX_SORTED: Final = 10_000  # the most schedules that are read and sorted
 
 
 def _declare(parser: ArgumentParser) -> None:
+    parser.add_argument("name", nargs="?", metavar="NAME", help="Show only this schedule, with its recent runs.")
     parser.add_argument("--search", metavar="TEXT", help="Only schedules whose name contains this text.")
     shared.add_limit(parser, "schedules", 100)
 
 
 def _run(terminal: Terminal, options: Options) -> None:
-    limit = shared.limit(options)
-    found = stats.newest(name=shared.string(options, "search"), limit=MAX_SORTED + 1)
+    limit, name = shared.limit(options), shared.string(options, "name").strip()
+    found = stats.named(name) if name else stats.newest(name=shared.string(options, "search"), limit=MAX_SORTED + 1)
+    if name and not found:
+        hint = suggestion(name, [one.definition.name for one in stats.newest(limit=MAX_SORTED)])
+        raise CommandError(f"There is no schedule named {name!r}. {hint or '`pgbus schedules` lists them.'}")
     ordered = sorted(found[:MAX_SORTED], key=lambda one: (one.next_slot is None, one.next_slot, one.definition.name))
     shown = ordered[:limit]
-    terminal.result({"schedules": [_schedule(one) for one in shown], "more": len(found) > len(shown)}, _render)
+    runs = shown[0].runs if name else []
+    ids = [*(run.job_id for run in runs), *(one.last_job_id for one in shown if one.last_job_id)]
+    states = {job.id: job.state for job in job_stats.jobs(ids)}
+    document = {"schedules": [_schedule(one, states) for one in shown], "more": len(found) > len(shown)}
+    if name:
+        document["runs"] = [{"job": id, "at": at, "manual": manual, "state": states.get(id)} for id, at, manual in runs]
+    terminal.result(document, _render)
     if len(found) > MAX_SORTED:
         terminal.note(f"Only the {MAX_SORTED:,} newest schedules were sorted. Use --search to find others.")
 
 
-def _schedule(stored: ScheduleStats) -> Document:
+def _schedule(stored: ScheduleStats, states: dict[int, str]) -> Document:
     target, timing = stored.definition.target, stored.definition.timing
     return {
         "name": stored.definition.name,
@@ -43,6 +57,7 @@ def _schedule(stored: ScheduleStats) -> Document:
         "late_seconds": stored.late_seconds,
         "last_run_at": stored.last_slot,
         "last_job": stored.last_job_id,
+        "last_job_state": states.get(stored.last_job_id or 0),
     }
 
 
@@ -51,7 +66,7 @@ def _render(terminal: Terminal, document: Document) -> None:
         terminal.note("No schedules found.")
         return
     terminal.table(
-        ("~name", "timing", "state", "next run", ">late by", ">last job", "~task"),
+        ("~name", "timing", "state", "next run", ">late by", ">last job", "outcome", "~task"),
         (
             (
                 one["name"],
@@ -62,15 +77,33 @@ def _render(terminal: Terminal, document: Document) -> None:
                 console.timestamp(one["next_run_at"]),
                 console.duration(one["late_seconds"]) if one["late_seconds"] >= 1 else "",
                 one["last_job"],
+                one["last_job_state"],
                 "" if one["task"] == one["name"] else one["task"],
             )
             for one in document["schedules"]
         ),
     )
+    if runs := document.get("runs"):
+        terminal.line()
+        terminal.table(
+            ("run", ">job", "outcome", "note"),
+            (
+                (
+                    console.timestamp(run["at"]),
+                    run["job"],
+                    run["state"] or "no longer stored",
+                    "manual" if run["manual"] else "",
+                )
+                for run in runs
+            ),
+        )
     if document["more"]:
         terminal.note("There are more schedules. Raise --limit, or use --search.")
 
 
 SCHEDULES: Final = Subcommand(
-    name="schedules", help="List the schedules, the next to run first.", declare=_declare, run=_run
+    name="schedules",
+    help="List the schedules, the next to run first, or show the recent runs of one.",
+    declare=_declare,
+    run=_run,
 )

@@ -7,12 +7,14 @@ from argparse import ArgumentParser
 from contextlib import suppress
 from typing import Final
 
+from django.core.management.base import CommandError
 from django.db import connections
 
 from django_pgbus.conf import database
+from django_pgbus.insights.stats import current_rates
 from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
-from django_pgbus.management.cli.base import Document, Options, Subcommand
+from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.postgres.retrying import CONNECTION_ERRORS
 from django_pgbus.queues import stats as queue_stats
@@ -32,13 +34,18 @@ def _declare(parser: ArgumentParser) -> None:
         metavar="SECONDS",
         help=f"Refresh until Ctrl-C, every {WATCH_SECONDS} seconds unless a number is given.",
     )
+    parser.add_argument("--check", action="store_true", help="Exit with status 1 if anything needs attention.")
 
 
 def _run(terminal: Terminal, options: Options) -> None:
     watch = options["watch"]
     if watch is None or watch is False:
-        terminal.result(_read(), _render)
+        terminal.result(status := _read(), _render)
+        if options["check"] and status["reasons"]:
+            raise CommandError(f"{status['health']}: {status['reasons'][0]}")
         return
+    if options["check"]:
+        raise UsageError("Expected --check or --watch, got both.")
     seconds = WATCH_SECONDS if watch is True else shared.integer(watch, "--watch", 1, MAX_WATCH_SECONDS)
     document: Document | None = _read()  # If the first read fails, the settings are probably wrong, so give up.
     with suppress(KeyboardInterrupt):  # Ctrl-C is the normal way to stop watching.
@@ -64,7 +71,7 @@ def _read() -> Document:
     now = queue_stats.pauses().now  # Unlike the health report, this raises an error if the tables are missing.
     report = health_report()
     workers = report.workers or ()
-    totals = report.totals
+    totals, rates = report.totals, current_rates()
     return {
         "now": now,
         "health": report.status.value,
@@ -76,7 +83,7 @@ def _read() -> Document:
         "delayed": totals and totals.delayed,
         "parked": report.parked,
         "dead": totals and totals.dead,
-        "queues": [_queue(view) for view in queue_views(report.queues or (), workers)],
+        "queues": [_queue(view, rates) for view in queue_views(report.queues or (), workers)],
         "relays": [{"name": relay.name, "lag": relay.lag} for relay in report.relays or ()],
         "inboxes": [
             {"name": inbox.name, "health": inbox.health.value, "pending": inbox.pending}
@@ -85,7 +92,7 @@ def _read() -> Document:
     }
 
 
-def _queue(view: QueueView) -> Document:
+def _queue(view: QueueView, rates: dict[str, float]) -> Document:
     queue = view.stats
     return {
         "name": queue.name,
@@ -94,6 +101,8 @@ def _queue(view: QueueView) -> Document:
         "delayed": queue.delayed,
         "dead": queue.dead,
         "oldest_ready_seconds": queue.oldest_ready,
+        "finished_per_second": rates.get(queue.name, 0.0),
+        "drain_seconds": view.drain_seconds(rates),
         "workers": len(view.workers),
         "state": view.status,
         "paused": queue.paused,
@@ -116,11 +125,25 @@ def _render(terminal: Terminal, status: Document) -> None:
     if status["queues"]:
         terminal.line()
         terminal.table(
-            ("queue", ">ready", ">running", ">delayed", ">dead", ">longest wait", ">workers", "note"),
+            (
+                "queue",
+                ">ready",
+                ">running",
+                ">delayed",
+                ">dead",
+                ">longest wait",
+                ">per minute",
+                ">empty in",
+                ">workers",
+                "note",
+            ),
             (
                 (
                     *(queue[field] for field in ("name", "ready", "running", "delayed", "dead")),
                     console.duration(queue["oldest_ready_seconds"]),
+                    f"{queue['finished_per_second'] * 60:,.0f}" if queue["finished_per_second"] else "",
+                    console.duration(queue["drain_seconds"])
+                    + ("+" if queue["drain_seconds"] and queue["ready"].more else ""),
                     queue["workers"],
                     _note(queue),
                 )

@@ -36,6 +36,7 @@ def _worker(worker: WorkerStats, claimed: WorkerJobs) -> Document:
     return {
         "id": worker.id,
         "name": worker.name,
+        "label": worker.label,
         "host": worker.host,
         "pid": worker.pid,
         "version": worker.version,
@@ -58,7 +59,7 @@ def _render(terminal: Terminal, document: Document) -> None:
         ("worker", "health", "~queues", "~streams", ">threads", ">jobs", ">last heartbeat"),
         (
             (
-                *(worker[field] for field in ("name", "health", "queues", "streams", "threads", "claimed")),
+                *(worker[field] for field in ("label", "health", "queues", "streams", "threads", "claimed")),
                 f"{console.duration(worker['heartbeat_seconds'])} ago",
             )
             for worker in workers
@@ -66,7 +67,7 @@ def _render(terminal: Terminal, document: Document) -> None:
     )
     jobs = [
         (
-            worker["name"],
+            worker["label"],
             *(job[field] for field in ("id", "task", "queue")),
             console.duration(job["seconds"]),
             "worker unresponsive" if worker["health"] == HEALTH_NAMES[Health.SILENT] else "",

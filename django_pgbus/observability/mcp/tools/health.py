@@ -154,7 +154,7 @@ def _queue(view: QueueView) -> Queue:
         paused_at=formatting.utc(queue.paused_at),
         paused_by=formatting.name(queue.paused_by),
         paused_until=formatting.utc(queue.paused_until),
-        workers=[formatting.name(worker.name) for worker in view.workers[: inputs.MAX_ROWS]],
+        workers=[formatting.name(worker.label) for worker in view.workers[: inputs.MAX_ROWS]],
     )
 
 

@@ -78,8 +78,8 @@ def pgbus_schedules(
     """
     List the schedules of recurring tasks with their timing, next due time, last job, recently skipped runs and error.
 
-    A failing schedule could not enqueue its job. A removed one is no longer in the code of any running worker. For the
-    outcome of the last job, pass `last_job_id` to pgbus_job.
+    A failing schedule could not enqueue its job, or its last finished job is a dead letter. A removed one is no longer in
+    the code of any running worker. For the outcome of the last job, pass `last_job_id` to pgbus_job.
     """
     found = stats.newest(name=name, state=state, before=inputs.before_of(before), limit=limit + 1)
     return Schedules(
