@@ -89,7 +89,7 @@ class Terms:
     """
 
     states: Collection[str]
-    seen: datetime | None = None
+    seen: datetime
     bulk: bool = True
     places: Sequence[str] = stats.PLACES
 
@@ -128,7 +128,7 @@ class JobAction:
                 tally.unchanged[id] = gettext("it was not found")
             elif job.state not in terms.states:
                 tally.unchanged[id] = gettext("its state is %(state)s") % {"state": job.state}
-            elif job.state == "dead" and terms.seen and job.since and aware(job.since) > aware(terms.seen):
+            elif job.state == "dead" and job.since and aware(job.since) > aware(terms.seen):
                 tally.unchanged[id] = gettext("it failed again after the confirmation was shown")
             elif reason := self.objection(job):
                 tally.unchanged[id] = str(reason)

@@ -13,7 +13,7 @@ import hashlib
 import json
 import re
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, Literal
@@ -101,16 +101,6 @@ class ErrorGroups:
         )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class GroupMembers:
-    """Some failed jobs, with their largest group as far as it was read. `cursor` continues the scan, if jobs remain."""
-
-    ids: Sequence[int]
-    by_state: Mapping[GroupState, Sequence[int]]
-    group: ErrorGroup | None
-    cursor: str
-
-
 @dataclass(slots=True, kw_only=True)
 class TableScan:
     """The position of a scan in the table of one state, and what the scan has found there."""
@@ -183,15 +173,11 @@ def error_groups(
     )
 
 
-def members(filter: JobFilter, *, cursor: str = "", seconds: float = 1.5) -> GroupMembers:
-    """Return the ids of the next jobs of the filter's error group, or else of its task, scanning for about `seconds`."""
-    if not filter.task:
-        state_of(filter.error_group)
-    scans = _scanned(filter, cursor, seconds)
-    groups = _combined(group for scan in scans for group in scan.groups)
-    ids = [id for scan in scans for id in scan.ids]
-    by_state = {scan.state: scan.ids for scan in scans}
-    return GroupMembers(ids=ids, by_state=by_state, group=groups[0] if groups else None, cursor=_cursor(scans))
+def group_of(filter: JobFilter, ids: Sequence[int]) -> ErrorGroup | None:
+    """Return the group `filter.error_group` as far as it consists of these jobs, or None if it has none of them."""
+    scan = TableScan(state=state_of(filter.error_group))
+    scan.advance(filter, len(ids), ids)
+    return next(iter(with_messages(scan.groups)), None)
 
 
 def members_among(filter: JobFilter, ids: Sequence[int]) -> set[int]:

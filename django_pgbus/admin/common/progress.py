@@ -10,18 +10,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, Final
+from typing import Any
 
-from django.contrib.admin.models import CHANGE, LogEntry
-from django.contrib.contenttypes.models import ContentType
-from django.http import HttpRequest
 from django.utils.translation import gettext, ngettext
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.limits import BoundedPaginator, PageTimeoutError, bounded, estimated_row_count
-
-MAX_COUNTED_ROWS: Final = 1_000_000
-COUNT_TIMEOUT_MS: Final = 2_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -29,7 +22,7 @@ class ActionProgress:
     """
     The progress of an admin action that runs over several requests.
 
-    `done` counts the changed jobs and `left` the jobs left unchanged. `about` is true if `total` is an estimate.
+    `done` counts the changed jobs and `left` the jobs left unchanged. `about` is true if `total` is a lower bound.
     `after` is the last id processed, and `over` is true once the action has finished.
     """
 
@@ -67,7 +60,7 @@ class ActionProgress:
 
     @property
     def most(self) -> int:
-        """Return the maximum of the progress bar. It can exceed `total`, because an estimate may be too low."""
+        """Return the maximum of the progress bar. It can exceed `total`, which may be a lower bound."""
         return max(self.total, self.processed, 1)
 
     @property
@@ -76,10 +69,9 @@ class ActionProgress:
         number, total = formatting.number(self.done), formatting.number(self.total)
         if self.over:
             return gettext("Finished: %(number)s done.") % {"number": number}
-        template = (
-            gettext("%(number)s of about %(total)s done.") if self.about else gettext("%(number)s of %(total)s done.")
-        )
-        return template % {"number": number, "total": total}
+        if self.about:
+            return gettext("%(number)s done so far.") % {"number": number}
+        return gettext("%(number)s of %(total)s done.") % {"number": number, "total": total}
 
     @property
     def left_text(self) -> str:
@@ -88,40 +80,3 @@ class ActionProgress:
             return ""
         text = ngettext("%(number)s was left unchanged.", "%(number)s were left unchanged.", self.left)
         return text % {"number": formatting.number(self.left)}
-
-
-def count_selection(paginator: Any) -> tuple[int, bool]:
-    """
-    Return the number of selected rows and whether it is an estimate.
-
-    The number is exact if it is at most `MAX_COUNTED_ROWS` and the count query finishes within its timeout.
-    """
-    assert isinstance(paginator, BoundedPaginator)
-    if not paginator.more:
-        return paginator.found, False
-    rows: Any = paginator.object_list
-    try:
-        with bounded(COUNT_TIMEOUT_MS):
-            number = int(rows.order_by().values("pk")[: MAX_COUNTED_ROWS + 1].count())
-    except PageTimeoutError:
-        return paginator.found, True
-    if number <= MAX_COUNTED_ROWS:
-        return number, False
-    return max(number - 1, 0 if rows.query.where else estimated_row_count(rows.model)), True
-
-
-def log_bulk_action(request: HttpRequest, rows: Sequence[Any], log: str) -> None:
-    """Write a single admin log entry for all rows of one transaction, with their count and ids."""
-    ids = sorted(row.pk for row in rows)
-    text = ngettext("%(log)s %(number)s job: %(ids)s", "%(log)s %(number)s jobs: %(ids)s", len(ids))
-    kind = ContentType.objects.get_for_model(rows[0], for_concrete_model=False)
-    LogEntry.objects.create(
-        user_id=request.user.pk,  # type: ignore[misc]
-        content_type_id=kind.pk,
-        object_id=None,
-        object_repr=gettext("%(number)s jobs, from %(first)s to %(last)s")
-        % {"number": formatting.number(len(ids)), "first": ids[0], "last": ids[-1]},
-        action_flag=CHANGE,
-        change_message=text
-        % {"log": log, "number": formatting.number(len(ids)), "ids": ", ".join(formatting.ranges(ids))},
-    )

@@ -12,7 +12,6 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.actions import jobs_page
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.errors.actions import (
     ACTIONS,
@@ -25,6 +24,7 @@ from django_pgbus.admin.errors.actions import (
     label_for_all,
     unsupported_filters,
 )
+from django_pgbus.admin.jobs.actions import jobs_page
 from django_pgbus.admin.jobs.search_form import JobSearch, task_hint
 from django_pgbus.admin.jobs.tabs import tabs
 from django_pgbus.queues.models import Message

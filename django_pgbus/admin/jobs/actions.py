@@ -1,200 +1,117 @@
-"""Admin actions on unfinished jobs: run now, hand back (requeue a running job) and discard."""
+"""Where the admin offers the actions on jobs: as buttons on a job's page, and in the menus of the job list."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
-from datetime import datetime
-from typing import Any, Final
+from functools import partial
+from typing import Any, ClassVar, Final
 
-from django.contrib import messages
-from django.utils.translation import gettext, ngettext_lazy
+from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME
+from django.contrib.admin.utils import quote, unquote
+from django.core.exceptions import PermissionDenied
+from django.db.models import Model
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.urls import URLPattern
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common.actions import ActionOutcome, JobAction
-from django_pgbus.jobs import operations
-from django_pgbus.reporting.formatting import counted
-from django_pgbus.reporting.workers import abandoned_ids
+from django_pgbus.actions.jobs import ACTIONS, CANCEL, CANCEL_SERIES, RETRY, RUN_NOW, JobAction
+from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.jobs.search_form import JobSearch
+from django_pgbus.admin.jobs.selection import act, permitted_states
+from django_pgbus.jobs import stats
+from django_pgbus.queues.stats import MAX_COUNT
+from django_pgbus.reporting.filters import JobFilter
+from django_pgbus.reporting.job_status import Text
+from django_pgbus.tasks.results import parsed_id
 
-# --- run now ------------------------------------------------------------------------------------------
-
-
-def _run_now(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
-    outcome = operations.run_now(ids)
-    return [
-        ActionOutcome(
-            outcome.in_line,
-            gettext("Run now."),
-            ngettext_lazy("%(number)s job is now ready to run.", "%(number)s jobs are now ready to run.", "count"),
-        ),
-        ActionOutcome(
-            outcome.parked,
-            gettext("Run now."),
-            ngettext_lazy(
-                "%(number)s job is now due. It will run when its concurrency slot or uniqueness key is free.",
-                "%(number)s jobs are now due. Each will run when its concurrency slot or uniqueness key is free.",
-                "count",
-            ),
-            messages.INFO,
-            "parked",
-        ),
-        ActionOutcome(
-            outcome.left,
-            "",
-            ngettext_lazy(
-                "%(number)s job was not scheduled for later and was left unchanged.",
-                "%(number)s jobs were not scheduled for later and were left unchanged.",
-                "count",
-            ),
-            messages.WARNING,
-        ),
-    ]
+MENU_LABELS: Final[dict[str, Text]] = {
+    "redrive": _("Retry selected dead letters"),
+    "run_now": _("Run selected jobs now"),
+    "hand_back": _("Requeue selected running jobs"),
+    "discard": _("Cancel selected jobs"),
+    "force_cancel": _("Force cancel selected running jobs"),
+}
+MATCHING_LABELS: Final[dict[JobAction, Text]] = {
+    RETRY: _("Retry all"),
+    RUN_NOW: _("Run all now"),
+    CANCEL: _("Cancel all"),
+}
 
 
-RUN_NOW: Final = JobAction(
-    name="run_now",
-    permission="pgbus.run_job_now",
-    label=_("Run now"),
-    menu_label=_("Run selected %(verbose_name_plural)s now"),
-    question=counted(ngettext_lazy("Run %(number)s job now?", "Run %(number)s jobs now?", "count")),
-    button=counted(ngettext_lazy("Run %(number)s job now", "Run %(number)s jobs now", "count")),
-    warning=_(
-        "The job will become due now and join the end of its queue. Its attempt count and history are kept. "
-        "Concurrency limits still apply, so the job may have to wait for a free slot. If its queue is paused,"
-        " it will wait until the queue is resumed."
-    ),
-    carry_out=_run_now,
-    applies_to=lambda row: getattr(row, "due_at", None) is not None,
-)
+class JobActionAdmin(PgbusAdmin):
+    """The admin of one job table, with a route for each action that applies to its jobs."""
 
-# --- hand back ----------------------------------------------------------------------------------------
+    place: ClassVar[str]
 
+    def job_actions(self) -> list[JobAction]:
+        """Return the actions on the jobs of this table."""
+        actions = (*ACTIONS.values(), CANCEL_SERIES)
+        return [action for action in actions if self.place in {stats.STATES[state] for state in action.permissions}]
 
-def _hand_back(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
-    returned = frozenset(operations.requeue_running(ids, seen))
-    return [
-        ActionOutcome(
-            returned,
-            gettext("Taken from its worker while running, and requeued."),
-            ngettext_lazy(
-                "%(number)s job was taken from its worker and requeued.",
-                "%(number)s jobs were taken from their workers and requeued.",
-                "count",
-            ),
-        ),
-        ActionOutcome(
-            frozenset(ids) - returned,
-            "",
-            ngettext_lazy(
-                "%(number)s job was left unchanged: it was not running, had been picked up by a worker again, or is "
-                "being discarded.",
-                "%(number)s jobs were left unchanged: they were not running, had been picked up by a worker again, or "
-                "are being discarded.",
-                "count",
-            ),
-            messages.WARNING,
-        ),
-    ]
+    def may(self, request: HttpRequest, action: JobAction) -> bool:
+        """Return whether the user may run the action on jobs of this table."""
+        return any(stats.STATES[state] == self.place for state in permitted_states(self, request, action))
 
+    def current_url(self, request: HttpRequest, pk: Any) -> str:
+        """Return the URL of the job's page, which changes with its state, or "" if the user cannot view one."""
+        raise NotImplementedError
 
-def _is_running(row: Any) -> bool:
-    return getattr(row, "leased_until", None) is not None and not row.discard_requested
+    def get_urls(self) -> list[URLPattern]:
+        """Add a confirmation URL for each action to Django's URLs."""
+        return [
+            self.route(action.name, f"<path:object_id>/{action.name}/", partial(self._act_on_job, action=action))
+            for action in self.job_actions()
+        ] + super().get_urls()
 
+    def buttons(self, request: HttpRequest, pk: Any, row: Any) -> list[dict[str, Any]]:
+        """Return a button for each action that applies to the row and that the user may run."""
+        running = getattr(row, "leased_until", None) is not None
+        return [
+            {"label": action.label, "url": self.url(action.name, quote(pk)), "destroys": action.destroys}
+            for action in self.job_actions()
+            if (running or list(action.permissions) != ["running"])
+            and self.may(request, action)
+            and not action.objection(row)
+        ]
 
-HAND_BACK: Final = JobAction(
-    name="hand_back",
-    permission="pgbus.hand_back_job",
-    label=_("Hand back"),
-    menu_label=_("Hand back selected %(verbose_name_plural)s"),
-    question=counted(ngettext_lazy("Hand back %(number)s running job?", "Hand back %(number)s running jobs?", "count")),
-    button=counted(ngettext_lazy("Hand back %(number)s job", "Hand back %(number)s jobs", "count")),
-    warning=_(
-        "The job will be taken from its worker and requeued without counting an attempt. The result of the "
-        "current run will be ignored, but that run will not stop immediately. It may overlap with the new run"
-        " until the worker's next heartbeat, or longer if it cannot be interrupted, so effects outside the "
-        "database may happen twice. If the job finishes before you confirm, nothing will be changed."
-    ),
-    carry_out=_hand_back,
-    destroys=True,
-    applies_to=_is_running,
-)
+    def menu(self, request: HttpRequest) -> list[tuple[str, Text]]:
+        """Return the name and label of each action that the user may run on ticked jobs."""
+        return [(name, label) for name, label in MENU_LABELS.items() if permitted_states(self, request, ACTIONS[name])]
 
-# --- discard ------------------------------------------------------------------------------------------
+    def matching_menu(
+        self, request: HttpRequest, wanted: JobFilter | None, matches: Sequence[stats.ListedJob] | None
+    ) -> list[tuple[str, Text]]:
+        """Return the actions on all matches. `matches` holds all of them, or is None if there may be more."""
+        states = set(wanted.states if wanted else ()) if matches is None else {job.state for job in matches}
+        return [
+            (action.name, label)
+            for action, label in MATCHING_LABELS.items()
+            if wanted
+            and states.intersection(permitted_states(self, request, action))
+            and (action is not RUN_NOW or "delayed" in states)
+        ]
 
+    def act_on_list(self, request: HttpRequest, search: JobSearch, place: str) -> HttpResponse:
+        """Handle a POST to a list URL: an action on the ticked jobs of `place`, or on all that match the search."""
+        if (action := ACTIONS.get(request.POST.get("action", ""))) is None:
+            raise PermissionDenied
+        ids = [pk for text in request.POST.getlist(ACTION_CHECKBOX_NAME)[:MAX_COUNT] if (pk := parsed_id(text))]
+        chosen = search if request.POST.get("select_across") == "1" else ids
+        return act(self, request, action, chosen, request.get_full_path(), place=place)
 
-def _discard(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
-    outcome = operations.cancel(ids)
-    abandoned, requested = abandoned_ids(outcome.marked), gettext("Discard requested while the job was running.")
-    return [
-        ActionOutcome(
-            outcome.settled,
-            gettext("Discarded."),
-            ngettext_lazy("%(number)s job was discarded.", "%(number)s jobs were discarded.", "count"),
-        ),
-        ActionOutcome(
-            outcome.marked - abandoned,
-            requested,
-            ngettext_lazy(
-                "%(number)s job is running. Its worker was asked to stop it.",
-                "%(number)s jobs are running. Their workers were asked to stop them.",
-                "count",
-            ),
-            messages.INFO,
-        ),
-        ActionOutcome(
-            abandoned,
-            requested,
-            ngettext_lazy(
-                "%(number)s job is held by an unresponsive worker. It will be discarded instead of running again.",
-                "%(number)s jobs are held by unresponsive workers. They will be discarded instead of running again.",
-                "count",
-            ),
-            messages.INFO,
-            "abandoned",
-        ),
-        ActionOutcome(
-            outcome.gone,
-            "",
-            ngettext_lazy(
-                "%(number)s job had already ended and was left unchanged.",
-                "%(number)s jobs had already ended and were left unchanged.",
-                "count",
-            ),
-            messages.WARNING,
-        ),
-    ]
+    @with_statement_timeout
+    def _act_on_job(self, request: HttpRequest, action: JobAction, object_id: str) -> HttpResponse:
+        if not self.may(request, action):
+            raise PermissionDenied
+        if not ((pk := parsed_id(unquote(object_id))) and stats.jobs([pk], [self.place])):
+            return self.not_found(request, object_id)
+        response = act(self, request, action, [pk], self.url("change", pk), place=self.place, bulk=False)
+        if isinstance(response, HttpResponseRedirect):  # The action may have moved the job to another table.
+            return HttpResponseRedirect(self.current_url(request, pk) or self.url("changelist"))
+        return response
 
 
-DISCARD: Final = JobAction(
-    name="discard",
-    permission="pgbus.discard_job",
-    label=_("Discard"),
-    menu_label=_("Discard selected %(verbose_name_plural)s"),
-    question=counted(ngettext_lazy("Discard %(number)s job?", "Discard %(number)s jobs?", "count")),
-    button=counted(ngettext_lazy("Discard %(number)s job", "Discard %(number)s jobs", "count")),
-    warning=_(
-        "A discarded job never runs again and is moved to the finished jobs. A running job is asked to stop; "
-        "if it succeeds first, it counts as succeeded. A batch counts a discarded member as failed."
-    ),
-    carry_out=_discard,
-    destroys=True,
-)
-
-
-def _discard_series(ids: Sequence[int], seen: datetime | None) -> list[ActionOutcome]:
-    """Report the outcome under the id that the user chose, because only jobs of this page's table are logged."""
-    return [replace(outcome, ids=frozenset(ids)) for outcome in _discard(ids, seen) if outcome.ids]
-
-
-def _has_restarted(row: Any) -> bool:
-    if getattr(row, "result", None) is None:  # The copies of an event are listed without their results.
-        return False
-    return isinstance(result := row.view.result, dict) and list(result) == ["restarted_as"]
-
-
-DISCARD_SERIES: Final = replace(
-    DISCARD,
-    label=_("Discard the latest job of this series"),
-    carry_out=_discard_series,
-    applies_to=_has_restarted,
-)
+def jobs_page(page: PgbusAdmin, model: type[Model]) -> JobActionAdmin | None:
+    """Return the page of a job table on the same site as `page`, or None if the site does not have ours."""
+    found = page.admin_site.get_model_admin(model) if page.admin_site.is_registered(model) else None
+    return found if isinstance(found, JobActionAdmin) else None

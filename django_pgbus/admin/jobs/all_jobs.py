@@ -31,15 +31,15 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.actions import jobs_page
 from django_pgbus.admin.common.base import with_statement_timeout
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.jobs import labels as job_labels
+from django_pgbus.admin.jobs.actions import jobs_page
+from django_pgbus.admin.jobs.base import BaseJobAdmin
 from django_pgbus.admin.jobs.labels import MODELS, Cells, arguments_html, progress_bar
 from django_pgbus.admin.jobs.ordering import ordered_ids
 from django_pgbus.admin.jobs.search_form import PARAMETERS, InvalidSearchError, JobSearch, parse_event_id, task_hint
-from django_pgbus.admin.jobs.selection import ACTION_LABELS, MATCHING_LABELS, SelectionAdmin, count_matches
 from django_pgbus.admin.jobs.tabs import QUICK_TIMEOUT_MS, tab_of, tabs
 from django_pgbus.batches.models import Batch
 from django_pgbus.events import stats as event_stats
@@ -57,7 +57,7 @@ from django_pgbus.reporting import export, external, job_status, keys
 from django_pgbus.reporting.inputs import corrected
 from django_pgbus.reporting.job_status import SystemSnapshot, Text
 from django_pgbus.reporting.masking import listed_contents
-from django_pgbus.reporting.search import Found, JobFilter, find
+from django_pgbus.reporting.search import Found, JobFilter, count, find
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.worker.models import Worker
 
@@ -75,7 +75,7 @@ PER_TABLE_TIMEOUT_MS: Final = 1_000
 SEARCH_SECONDS: Final = 0.6
 MIN_SEARCH_SECONDS: Final = 0.2
 SEARCH_STEPS: Final = 30  # Limits the number of queries, however fast the steps are.
-# The list counts matches only briefly, and shows "N+" if that is not enough. A confirmation page counts them all.
+# The list counts matches only briefly, and shows "N+" if that is not enough.
 COUNT_SECONDS: Final = 0.15
 COUNT_STEPS: Final = 10
 
@@ -103,7 +103,7 @@ class JobPage:
     order: Text = ""
 
 
-class AllJobsAdmin(SelectionAdmin):
+class AllJobsAdmin(BaseJobAdmin):
     """Serve the job list. The list URLs of the other job tables lead to the one of `Message`."""
 
     @with_statement_timeout
@@ -121,10 +121,8 @@ class AllJobsAdmin(SelectionAdmin):
                 return HttpResponseRedirect(self.list_url() + search.query_string())
             case "GET" | "HEAD":
                 return self._list(request, search, extra_context or {})
-            case "POST" if request.POST.get("select_across") == "1":
-                return self._handle_matching(request, request.POST.get("action", ""))
             case "POST":
-                return self._handle_selection(request, request.POST.get("action", ""))
+                return self.act_on_list(request, search, "" if is_own else self.place)
         return HttpResponseNotAllowed(["GET", "HEAD", "POST"])
 
     def list_url(self) -> str:
@@ -172,7 +170,7 @@ class AllJobsAdmin(SelectionAdmin):
                 return HttpResponseRedirect(url + search.query_string(**names))
         is_first = not cursor and number == 1
         following = search.query_string(**found.following) if found.following else ""
-        offered = self._matching_actions(request, wanted, found.jobs if is_first and not following else None)
+        offered = self.matching_menu(request, wanted, found.jobs if is_first and not following else None)
         # Repeating a scan every few seconds would burden the database, so only lists that are cheap refresh themselves.
         refreshes = not (search.text or problem or found.cut_short)
         context = {
@@ -195,10 +193,8 @@ class AllJobsAdmin(SelectionAdmin):
             "notes": found.notes,
             "coverage": found.coverage,
             "matching": _matches_text(found.matches) if found.matches and found.matches.number else "",
-            "matching_actions": [(name, MATCHING_LABELS[name]) for name in offered],
-            "actions": [
-                (name, label) for name, label in ACTION_LABELS.items() if self._actions_by_table(request, name)
-            ],
+            "matching_actions": offered,
+            "actions": self.menu(request),
             "now": formatting.clock(snapshot.pauses.now) if refreshes else "",
             "first_url": self.url("changelist") + (search.query_string() if search.values else ""),
             "is_first": is_first,
@@ -369,6 +365,15 @@ def _download(request: HttpRequest, wanted: JobFilter) -> StreamingHttpResponse:
         content_type="text/csv; charset=utf-8",
         headers={"Content-Disposition": 'attachment; filename="jobs.csv"'},
     )
+
+
+def count_matches(wanted: JobFilter, seconds: float, steps: int | None = None) -> Count:
+    """Count the matching jobs for about `seconds`. A statement timeout gives a lower bound of zero instead of an error."""
+    try:
+        with bounded():
+            return count(wanted, seconds=seconds, steps=steps)
+    except PageTimeoutError:
+        return Count(0, more=True)
 
 
 def _load(ids: Sequence[int], places: Sequence[str]) -> list[ListedJob]:

@@ -19,9 +19,9 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.actions import JobActionAdmin, jobs_page
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.jobs import labels as job_labels
+from django_pgbus.admin.jobs.actions import JobActionAdmin, jobs_page
 from django_pgbus.events import stats
 from django_pgbus.events.models import Subscription
 from django_pgbus.events.stats import MAX_COPIES, Copy

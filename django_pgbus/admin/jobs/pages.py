@@ -15,7 +15,6 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.jobs import labels as job_labels
-from django_pgbus.admin.jobs.actions import DISCARD, DISCARD_SERIES, HAND_BACK, RUN_NOW
 from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
 from django_pgbus.jobs.stats import DELAYED, DONE, MESSAGES, discard_reason
 from django_pgbus.queues import stats
@@ -30,7 +29,6 @@ class MessageAdmin(AllJobsAdmin):
     """The admin page for ready and running jobs. Its list URL is that of the job list."""
 
     place = MESSAGES
-    job_actions = (HAND_BACK, DISCARD)
     fieldsets = (
         TASK_FIELDSET,
         (_("Queue"), {"fields": ("queue", "priority", "in_line_since", "position_text", "enqueued")}),
@@ -102,7 +100,6 @@ class DelayedAdmin(AllJobsAdmin):
     """The admin page for jobs that are due at a later time, including retries."""
 
     place = DELAYED
-    job_actions = (RUN_NOW, DISCARD)
     fieldsets = (
         TASK_FIELDSET,
         (_("Delay"), {"fields": ("due", "queue", "priority", "enqueued")}),
@@ -140,7 +137,6 @@ class ArchivedAdmin(AllJobsAdmin):
     """The admin page for finished jobs: succeeded, skipped or discarded."""
 
     place = DONE
-    detail_actions = (DISCARD_SERIES,)
     fieldsets = (
         TASK_FIELDSET,
         (_("Outcome"), {"fields": ("result_text", "note_text", "finished", "ran_for")}),

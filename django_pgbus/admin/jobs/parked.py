@@ -13,7 +13,6 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.jobs import labels as job_labels
-from django_pgbus.admin.jobs.actions import DISCARD, RUN_NOW
 from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
 from django_pgbus.admin.jobs.pages import TASK_FIELDSET
 from django_pgbus.admin.jobs.search_form import awaited
@@ -27,8 +26,6 @@ class ParkedAdmin(AllJobsAdmin):
     """The admin page for jobs that wait for a slot or a uniqueness key."""
 
     place = PARKED
-    job_actions = (RUN_NOW, DISCARD)
-    arrival_field = "parked_at"
     fieldsets = (
         TASK_FIELDSET,
         (_("Parked"), {"fields": ("what", "key_text", "limited_by", "since", "due", "enqueued")}),

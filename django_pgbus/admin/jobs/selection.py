@@ -1,291 +1,262 @@
 """
-Actions on the combined list: on the ticked jobs, or on all jobs that match a search.
+The one view of the actions on jobs: from a selection to its confirmation, the progress and the result.
 
-Either may span tables, so an action is delegated to each table's ModelAdmin. Ticked jobs to which the action does not
-apply are counted and reported.
-
-For a search, the confirmation page counts the matches and freezes the search: relative times become absolute, and the
-time range ends when the page was rendered, so later jobs are left alone. The action then follows the search's cursor,
-over several requests if necessary (see `common/progress.py`), and never processes more jobs than the user confirmed.
+A selection is a list of ids or a search. The confirmation page freezes a search: relative times become absolute, and the
+time range ends when the page was rendered, so later jobs are left alone. One request changes at most `MAX_COUNT` jobs,
+and the progress page then continues below the last id. Its hidden fields grant nothing, because every request checks
+the permissions again. Each transaction writes its own admin log entries, so the log always matches the changes.
 """
 
 from __future__ import annotations
 
-import time
+from collections import defaultdict
 from collections.abc import Sequence
-from dataclasses import replace
-from datetime import datetime
+from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, Final
 
 from django.contrib import messages
 from django.contrib.admin.helpers import ACTION_CHECKBOX_NAME
+from django.contrib.admin.models import CHANGE, LogEntry
+from django.contrib.contenttypes.models import ContentType
 from django.core.exceptions import PermissionDenied
-from django.http import HttpRequest, HttpResponse, HttpResponseRedirect, QueryDict
-from django.utils.translation import gettext, ngettext_lazy
-from django.utils.translation import gettext_lazy as _
+from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect, QueryDict
+from django.utils.translation import gettext, ngettext, ngettext_lazy
 
-from django_pgbus.admin.common.actions import (
-    JOBS_PER_TRANSACTION,
-    MAX_LISTED_JOBS,
-    SEEN_AT_FIELD,
-    JobAction,
-    JobActionAdmin,
-    OutcomeCounts,
-    count_changed,
-    criteria,
-    jobs_page,
-)
+from django_pgbus.actions.jobs import RUN_NOW, JobAction, Tally, Terms, first_matches
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.actions import JOBS_PER_TRANSACTION, MAX_LISTED_JOBS, SEEN_AT_FIELD, selected_jobs
+from django_pgbus.admin.common.base import METHODS, PgbusAdmin
 from django_pgbus.admin.common.limits import PageTimeoutError, bounded
+from django_pgbus.admin.common.objects import wrong_number
 from django_pgbus.admin.common.params import clean_parameter, parse_timestamp
 from django_pgbus.admin.common.progress import ActionProgress
-from django_pgbus.admin.jobs.base import BaseJobAdmin
 from django_pgbus.admin.jobs.labels import MODELS
-from django_pgbus.admin.jobs.search_form import STATE_LABELS, InvalidSearchError, JobSearch
+from django_pgbus.admin.jobs.search_form import FILTER_LABELS, STATE_LABELS, InvalidSearchError, JobSearch
 from django_pgbus.jobs import stats
 from django_pgbus.jobs.stats import ListedJob
-from django_pgbus.queues.stats import MAX_COUNT, Count, pauses
-from django_pgbus.reporting import job_status
-from django_pgbus.reporting.filters import aware
+from django_pgbus.queues.stats import MAX_COUNT, pauses
+from django_pgbus.reporting import errors, job_status
+from django_pgbus.reporting.filters import JobFilter, aware
 from django_pgbus.reporting.formatting import counted
 from django_pgbus.reporting.job_status import Text
-from django_pgbus.reporting.search import JobFilter, count, find
+from django_pgbus.reporting.scan import Scan
 from django_pgbus.tasks.results import parsed_id
+from django_pgbus.workflows.stats import at_stake
 
-ACTION_LABELS: Final[dict[str, Text]] = {
-    "run_now": _("Run selected jobs now"),
-    "hand_back": _("Hand back selected jobs"),
-    "redrive": _("Redrive selected dead letters"),
-    "discard": _("Discard selected jobs"),
-}
-NOT_APPLICABLE: Final = counted(
-    ngettext_lazy(
-        "%(number)s of the selected jobs is left unchanged: this action does not apply to its state, or you "
-        "do not have permission.",
-        "%(number)s of the selected jobs are left unchanged: this action does not apply to their state, or "
-        "you do not have permission.",
-        "count",
-    )
+COUNT_SECONDS: Final = 0.4  # How long the confirmation page counts. After that, it shows a lower bound.
+PART_SECONDS: Final = 3.0  # How long one request looks for the next jobs to change.
+MAX_REASONS: Final = 10  # The most messages about unchanged jobs, and the most ids in each. The rest are only counted.
+NOT_APPLICABLE: Final = ngettext_lazy(
+    "%(number)s of the selected jobs is left unchanged: this action does not apply to its state, or you "
+    "do not have permission.",
+    "%(number)s of the selected jobs are left unchanged: this action does not apply to their state, or "
+    "you do not have permission.",
+    "count",
 )
-ALREADY_ENDED: Final = counted(
-    ngettext_lazy(
-        "%(number)s of the selected jobs had already ended and was left unchanged.",
-        "%(number)s of the selected jobs had already ended and were left unchanged.",
-        "count",
-    )
+UNCHANGED: Final = ngettext_lazy(
+    "%(number)s job was left unchanged (ID %(ids)s): %(reason)s.",
+    "%(number)s jobs were left unchanged (IDs %(ids)s), each for this reason: %(reason)s.",
+    "count",
+)
+MORE_UNCHANGED: Final = ngettext_lazy(
+    "%(number)s more job was left unchanged.", "%(number)s more jobs were left unchanged.", "count"
 )
 
 
-# The states in which an action applies to every job, so that the number of matches is the number of affected jobs.
-MATCHING_STATES: Final = {
-    "redrive": ("dead",),
-    "run_now": ("delayed",),
-    "discard": ("ready", "running", "delayed", "parked", "dead"),
-}
-MATCHING_LABELS: Final[dict[str, Text]] = {
-    "redrive": _("Redrive all"),
-    "run_now": _("Run all now"),
-    "discard": _("Discard all"),
-}
-COUNT_SECONDS: Final = 20.0  # If counting takes longer, the action is refused, because the count would not be true.
-SCAN_SECONDS: Final = 5.0  # How long one request looks for the next jobs to process.
-
-TableActions = dict[str, tuple[JobActionAdmin, JobAction]]
-
-
-class SelectionAdmin(BaseJobAdmin):
-    """Confirm and run an action on jobs from several tables."""
-
-    def _actions_by_table(self, request: HttpRequest, name: str) -> TableActions:
-        """Map each job table on which the user may run the action called `name` to its ModelAdmin and that action."""
-        pages = {place: jobs_page(self, MODELS[place]) for place in stats.OPEN}
-        return {
-            place: (page, action)
-            for place, page in pages.items()
-            if page is not None
-            for action in page.job_actions
-            if action.name == name and page.may(request, action)
-        }
-
-    def _handle_selection(self, request: HttpRequest, name: str) -> HttpResponse:
-        """Show the confirmation page for the action called `name` or, once confirmed, run it on each table's jobs."""
-        if not (actions := self._actions_by_table(request, name)):
-            raise PermissionDenied
-        ids = [pk for text in request.POST.getlist(ACTION_CHECKBOX_NAME)[:MAX_COUNT] if (pk := parsed_id(text))]
-        jobs = stats.jobs(ids, [place for place in stats.OPEN if self.link(request, MODELS[place])]) if ids else []
-        if not jobs:
-            text = gettext("Nothing was changed. The selected jobs have finished or no longer exist.")
-            return self._refuse(request, text if ids else gettext("No jobs were selected."))
-        affected = [
-            job for place in actions for job in jobs if job.place == place and actions[place][1].applies_to(job)
-        ]
-        not_applicable = len(jobs) - len(affected)
-        if request.POST.get("post") != "yes" and affected:
-            context = {
-                **actions[affected[0].place][1].confirmation(affected[:MAX_LISTED_JOBS], len(affected)),
-                "aside": NOT_APPLICABLE(not_applicable) if not_applicable else "",
-                "criteria": criteria(request.GET),
-                "hidden": [
-                    *((ACTION_CHECKBOX_NAME, id) for id in ids),
-                    ("action", name),
-                    (SEEN_AT_FIELD, pauses().now.isoformat()),
-                ],
-                "back": request.get_full_path(),
-            }
-            return self.page(request, "confirm.html", context)
-        seen = parse_timestamp(request.POST.get(SEEN_AT_FIELD, ""))
-        for place, (admin, action) in actions.items():
-            if chosen := [job.id for job in affected if job.place == place]:
-                admin.show_messages(request, admin.carry_out(request, action, chosen, seen))
-        for number, message in ((not_applicable, NOT_APPLICABLE), (len(set(ids)) - len(jobs), ALREADY_ENDED)):
-            if number:
-                self.message_user(request, message(number), messages.WARNING)
-        return HttpResponseRedirect(request.get_full_path())
-
-    def _matching_actions(
-        self, request: HttpRequest, wanted: JobFilter | None, matches: Sequence[ListedJob] | None
-    ) -> list[str]:
-        """Return the names of the actions to offer. `matches` holds all matching jobs, or is None if there may be more."""
-        if wanted is None:
-            return []
-        states = set(wanted.states) if matches is None else {job.state for job in matches}
-        return [name for name in MATCHING_STATES if states & self._actions_by_state(request, name).keys()]
-
-    def _actions_by_state(self, request: HttpRequest, name: str) -> TableActions:
-        """Map each state in which the user may run the action to its table's ModelAdmin and action."""
-        tables = self._actions_by_table(request, name)
-        return {state: found for state in MATCHING_STATES.get(name, ()) if (found := tables.get(stats.STATES[state]))}
-
-    def _handle_matching(self, request: HttpRequest, name: str) -> HttpResponse:
-        """Show the confirmation page for the action called `name` or, once confirmed, process the next jobs."""
-        actions = self._actions_by_state(request, name)
-        if not actions:
-            raise PermissionDenied
-        confirmed = request.POST.get("post") == "yes"
-        search = (
-            JobSearch.of(QueryDict(clean_parameter(request.POST, "search")))
-            if confirmed
-            else JobSearch.of(request.GET, self.place)
-        )
-        snapshot = job_status.read_snapshot()
-        try:
-            wanted = search.job_filter(stats.PLACES, snapshot) if search.is_active else None
-        except InvalidSearchError as error:
-            return self._refuse(request, str(error))
-        if wanted is None or not (states := tuple(state for state in wanted.states if state in actions)):
-            return self._refuse(request, gettext("No jobs were selected."))
-        actions = {state: actions[state] for state in states}
-        if confirmed:
-            return self._run_matching(request, search, replace(wanted, states=states), actions)
-        return self._confirm_matching(
-            request, search, replace(wanted, states=states), actions, aware(snapshot.pauses.now)
-        )
-
-    def _confirm_matching(
-        self, request: HttpRequest, search: JobSearch, wanted: JobFilter, actions: TableActions, now: datetime
-    ) -> HttpResponse:
-        nothing = gettext("Nothing was changed. This action applies to none of the matching jobs.")
-        if wanted.since and wanted.since > now:
-            return self._refuse(request, nothing)
-        until = min(wanted.until or now, now)
-        wanted = replace(wanted, until=until)
-        counted = count_matches(wanted, COUNT_SECONDS)
-        if counted.more:
-            text = gettext("Nothing was changed. Counting the matching jobs took too long. Add a filter and try again.")
-            return self._refuse(request, text)
-        if not (number := counted.number):
-            return self._refuse(request, nothing)
-        listed = find(wanted, limit=MAX_LISTED_JOBS).jobs[:number]
-        frozen = search.query_string(
-            state=",".join(wanted.states),
-            since=wanted.since.isoformat() if wanted.since else "",
-            until=until.isoformat(),
-            worker=wanted.worker,
-        )
-        first = next(iter(actions.values()))[1]
-        states = ", ".join(str(STATE_LABELS[state]) for state in wanted.states)
-        context = {
-            **first.confirmation(listed, number),
-            "aside": gettext("This affects the matching jobs in these states: %(states)s.") % {"states": states},
-            "criteria": criteria({**search.values, "state": ""}),  # `aside` names the states.
-            "hidden": _hidden(first, frozen, now, ActionProgress(total=number), ""),
-            "back": request.get_full_path(),
-        }
-        return self.page(request, "confirm.html", context)
-
-    def _run_matching(
-        self, request: HttpRequest, search: JobSearch, wanted: JobFilter, actions: TableActions
-    ) -> HttpResponse:
-        """Process the next matching jobs. Return to the list if one request was enough, or else show the progress."""
-        progress = ActionProgress.of(request.POST)
-        seen = parse_timestamp(request.POST.get(SEEN_AT_FIELD, ""))
-        start = clean_parameter(request.POST, "cursor")
-        invalid = gettext("Nothing was changed. The confirmation is not valid. Search again.")
-        if progress is None or seen is None or wanted.until is None:
-            return self._refuse(request, invalid)
-        remaining = progress.total - progress.processed
-        try:
-            jobs, cursor = _next_jobs(wanted, start, min(remaining, MAX_COUNT))
-        except ValueError:
-            return self._refuse(request, invalid)
-        over = not cursor or len(jobs) >= remaining
-        in_one_request = over and not start
-        counts: OutcomeCounts = {}
-        for admin, action in dict.fromkeys(actions.values()):
-            ids = sorted(job.id for job in jobs if actions[job.state][0] is admin)
-            for key, (outcome, number) in admin.carry_out(
-                request, action, ids, seen, together=not in_one_request
-            ).items():
-                counts[key] = (outcome, number + counts.get(key, (outcome, 0))[1])
-        if in_one_request:
-            self.show_messages(request, counts)
-            return HttpResponseRedirect(request.get_full_path())
-        progress = progress.advance([job.id for job in jobs], count_changed(counts), over=over)
-        first = next(iter(actions.values()))[1]
-        context = {
-            "title": first.label,
-            "crumb": first.label,
-            "progress": progress,
-            "seen": seen.isoformat(),
-            "hidden": _hidden(first, search.query_string(), seen, progress, cursor),
-            "back": request.get_full_path(),
-        }
-        return self.page(request, "progress.html", context)
-
-    def _refuse(self, request: HttpRequest, text: str) -> HttpResponse:
-        self.message_user(request, text, messages.WARNING)
-        return HttpResponseRedirect(request.get_full_path())
-
-
-def count_matches(wanted: JobFilter, seconds: float, steps: int | None = None) -> Count:
-    """Count the matching jobs for about `seconds`. A statement timeout gives a lower bound of zero instead of an error."""
-    try:
-        with bounded():
-            return count(wanted, seconds=seconds, steps=steps)
-    except PageTimeoutError:
-        return Count(0, more=True)
-
-
-def _next_jobs(wanted: JobFilter, cursor: str, most: int) -> tuple[list[ListedJob], str]:
-    """Return up to `most` matches from `cursor` on, and the cursor after them, which is "" if there are no more."""
-    jobs: list[ListedJob] = []
-    deadline = time.monotonic() + SCAN_SECONDS
-    while len(jobs) < most:
-        found = find(wanted, cursor=cursor, limit=min(most - len(jobs), JOBS_PER_TRANSACTION))
-        jobs += found.jobs
-        cursor = found.cursor
-        if not cursor or time.monotonic() > deadline:
-            break
-    return jobs, cursor
-
-
-def _hidden(
-    action: JobAction, query_string: str, seen: datetime, progress: ActionProgress, cursor: str
-) -> list[tuple[str, Any]]:
+def permitted_states(page: PgbusAdmin, request: HttpRequest, action: JobAction) -> list[str]:
+    """Return the states in which the user may view jobs and has the action's permission."""
     return [
-        ("action", action.name),
-        ("select_across", 1),
-        ("search", query_string.removeprefix("?")),
-        (SEEN_AT_FIELD, seen.isoformat()),
-        ("cursor", cursor),
-        *progress.hidden(),
+        state
+        for state, permission in action.permissions.items()
+        if page.has_all(request, permission) and page.link(request, MODELS[stats.STATES[state]])
     ]
+
+
+def act(
+    page: PgbusAdmin,
+    request: HttpRequest,
+    action: JobAction,
+    chosen: Sequence[int] | JobSearch,
+    back: str,
+    *,
+    place: str = "",
+    bulk: bool = True,
+) -> HttpResponse:
+    """Ask to confirm an action on the chosen jobs or, once confirmed, carry it out. `place` limits it to one table."""
+    states = [state for state in permitted_states(page, request, action) if place in {"", stats.STATES[state]}]
+    if not states:
+        raise PermissionDenied
+    if request.method not in METHODS:
+        return HttpResponseNotAllowed(METHODS)
+    posted = request.POST if request.POST.get("post") == "yes" else QueryDict()
+    seen = aware(parse_timestamp(posted.get(SEEN_AT_FIELD, "")) or pauses().now)
+    visible = [name for name, model in MODELS.items() if page.link(request, model)]
+    view = Selection(page, request, action, Terms(states=states, seen=seen, bulk=bulk, places=visible), back)
+    try:
+        if isinstance(chosen, JobSearch):
+            view.freeze(JobSearch.of(QueryDict(clean_parameter(posted, "search"))) if "search" in posted else chosen)
+        elif not chosen:
+            raise InvalidSearchError(gettext("No jobs were selected."))
+        else:
+            view.ids = sorted(set(chosen))
+        return view.run(posted) if posted else view.ask(COUNT_SECONDS)
+    except InvalidSearchError as error:
+        page.message_user(request, str(error), messages.WARNING)
+    except PageTimeoutError:
+        text = gettext("Nothing was changed. Counting the matching jobs took too long. Add a filter and try again.")
+        page.message_user(request, text, messages.WARNING)
+    return HttpResponseRedirect(back)
+
+
+@dataclass(slots=True)
+class Selection:
+    """One request for an action, on `ids` or else on the jobs that match `filter`, which `search` spells out."""
+
+    page: PgbusAdmin
+    request: HttpRequest
+    action: JobAction
+    terms: Terms
+    back: str
+    ids: Sequence[int] = ()
+    search: JobSearch | None = None
+    filter: JobFilter | None = None
+
+    def freeze(self, search: JobSearch) -> None:
+        """Select the jobs that matched when the confirmation was shown, in the states that the user may change."""
+        wanted = search.job_filter(stats.PLACES, job_status.read_snapshot()) if search.is_active else None
+        states = [state for state in (wanted.states if wanted else ()) if state in self.terms.states]
+        if self.action is RUN_NOW and "delayed" in states:  # Most parked jobs are already due, and would be miscounted.
+            states = ["delayed"]
+        until = self.terms.seen
+        if wanted is None or not states or (wanted.since or until) > until:
+            raise InvalidSearchError(gettext("No jobs were selected."))
+        self.search, self.terms = search, replace(self.terms, states=states)
+        self.filter = replace(wanted, states=states, until=min(wanted.until or until, until))
+
+    def ask(self, seconds: float, error: str = "") -> HttpResponse:
+        """Render the confirmation page, after counting the jobs for about `seconds`."""
+        with bounded():
+            tally = Tally()
+            ids, more = first_matches(self.filter, seconds) if self.filter else (self._applicable(tally), False)
+            if not ids and not more:
+                return self._report(tally)
+            rows = selected_jobs(stats.jobs(ids[:MAX_LISTED_JOBS], self.terms.places))
+            number, action = len(ids), self.action
+            context = {
+                "title": gettext("%(action)s: all matching jobs?") % {"action": action.label}
+                if more
+                else counted(action.question)(number),
+                "crumb": action.label,
+                "warning": action.warning,
+                "notes": action.notes(ids, partial=more),
+                "button": action.label if more else counted(action.button)(number),
+                "destroys": action.destroys,
+                "aside": counted(NOT_APPLICABLE)(len(tally.unchanged)) if tally.unchanged else "",
+                "at_least": formatting.number(number) if more else "",
+                "part": formatting.number(MAX_COUNT) if more or number > MAX_COUNT else "",
+                "criteria": list(self._criteria(ids).items()),
+                "rows": rows,
+                "not_listed": formatting.number(number - len(rows)) if number > len(rows) and not more else "",
+                "type_number": number if self._needs_number(ids, more=more or number > MAX_COUNT) else None,
+                "error": error,
+                "hidden": self._hidden(ActionProgress(total=number, about=more), ""),
+                "back": self.back,
+            }
+        return self.page.page(self.request, "confirm.html", context)
+
+    def run(self, posted: QueryDict) -> HttpResponse:
+        """Change the next jobs. Report the result if one request was enough, or else render the progress page."""
+        progress = ActionProgress.of(posted) or ActionProgress(total=0, about=True)
+        ids, start, cursor = self.ids, parsed_id(posted.get("cursor", "")), ""
+        if self.filter:
+            # An exact total is a limit: the action never processes more jobs than the operator confirmed.
+            remaining = stats.MAX_JOB_ID if progress.about else progress.total - progress.processed
+            scan = Scan(self.filter, start or stats.MAX_JOB_ID)
+            ids = sorted(scan.run(min(remaining, MAX_COUNT), PART_SECONDS)) if remaining > 0 else []
+            cursor = "" if scan.complete or len(ids) >= remaining else str(scan.before)
+        error = wrong_number(posted)
+        if error or not (start or "number_shown" in posted or not self._needs_number(ids, more=False)):
+            return self.ask(PART_SECONDS, error)
+        tally, in_parts = Tally(), bool(start or cursor)
+        for at in range(0, len(ids), JOBS_PER_TRANSACTION):
+            batch = ids[at : at + JOBS_PER_TRANSACTION]
+            self.action.carry_out(batch, self.terms, tally, partial(_log, self.request, together=in_parts))
+        if not in_parts:
+            return self._report(tally)
+        progress = progress.advance(ids, len(ids) - len(tally.unchanged), over=not cursor)
+        context = {
+            "title": self.action.label,
+            "crumb": self.action.label,
+            "progress": progress,
+            "seen": str(self.terms.seen),
+            "hidden": self._hidden(progress, cursor),
+            "back": self.back,
+        }
+        return self.page.page(self.request, "progress.html", context)
+
+    def _applicable(self, tally: Tally) -> list[int]:
+        return [job.id for job in self.action.select(self.ids, self.terms, tally)]
+
+    def _needs_number(self, ids: Sequence[int], *, more: bool) -> bool:
+        """Return whether the action cancels the parked jobs of several keys, or may do so among `more` jobs."""
+        if not (self.action.destroys and "parked" in self.terms.states) or (self.filter and self.filter.key):
+            return False
+        return more or (len(ids) > 1 and at_stake(ids).keys > 1)
+
+    def _criteria(self, ids: Sequence[int]) -> dict[Text, str]:
+        if self.search is None or self.filter is None:
+            return {}
+        values = {**self.search.values, "state": ", ".join(str(STATE_LABELS[state]) for state in self.filter.states)}
+        if ids and self.filter.error_group and (group := errors.group_of(self.filter, ids[:1])):
+            values["error_group"] = f"{group.exception.rpartition('.')[2]}: {group.message} ({group.location})"
+        return {FILTER_LABELS[name]: formatting.printable(value) for name, value in values.items()}
+
+    def _hidden(self, progress: ActionProgress, cursor: str) -> list[tuple[str, Any]]:
+        fields = [("action", self.action.name), (SEEN_AT_FIELD, self.terms.seen.isoformat())]
+        if self.search is None or self.filter is None:
+            return [*fields, *((ACTION_CHECKBOX_NAME, id) for id in self.ids)]
+        frozen = self.search.query_string(
+            state=",".join(self.filter.states),
+            worker=self.filter.worker,
+            **{name: at.isoformat() for name in ("since", "until") if (at := getattr(self.filter, name))},
+        )
+        return [*fields, ("select_across", 1), ("search", frozen[1:]), ("cursor", cursor), *progress.hidden()]
+
+    def _report(self, tally: Tally) -> HttpResponse:
+        """Show one message for each effect and for each reason why jobs were left unchanged, and go back."""
+        tell = partial(self.page.message_user, self.request, level=messages.WARNING)
+        for effect, number in tally.effects.items():
+            tell(counted(effect.message)(number), level=effect.level)
+        reasons = defaultdict(list)
+        for id, reason in tally.unchanged.items():
+            reasons[reason].append(id)
+        for reason, ids in list(reasons.items())[:MAX_REASONS]:
+            named = ", ".join(map(str, ids[:MAX_REASONS])) + (", …" if ids[MAX_REASONS:] else "")
+            values = {"count": len(ids), "number": formatting.number(len(ids)), "ids": named}
+            tell(UNCHANGED % {**values, "reason": formatting.printable(reason)})
+        if rest := sum(map(len, list(reasons.values())[MAX_REASONS:])):
+            tell(counted(MORE_UNCHANGED)(rest))
+        if not (tally.effects or reasons):
+            tell(gettext("Nothing was changed. This action applies to none of the matching jobs."))
+        return HttpResponseRedirect(self.back)
+
+
+def _log(request: HttpRequest, jobs: Sequence[ListedJob], text: str, *, together: bool) -> None:
+    """Write an admin log entry for each job or, with `together`, one for each table that lists the ids."""
+    user: Any = request.user.pk
+    for place in sorted({job.place for job in jobs}):
+        rows = [MODELS[place](id=job.id, task=job.task) for job in reversed(jobs) if job.place == place]
+        if not together:
+            LogEntry.objects.log_actions(user, rows, CHANGE, text)
+            continue
+        ids = [row.pk for row in rows]
+        values = {"number": formatting.number(len(ids)), "first": ids[0], "last": ids[-1]}
+        message = ngettext("%(log)s %(number)s job: %(ids)s", "%(log)s %(number)s jobs: %(ids)s", len(ids))
+        LogEntry.objects.create(
+            user_id=user,
+            content_type_id=ContentType.objects.get_for_model(MODELS[place]).pk,
+            object_repr=gettext("%(number)s jobs, from %(first)s to %(last)s") % values,
+            action_flag=CHANGE,
+            change_message=message % {**values, "log": text, "ids": ", ".join(formatting.ranges(ids))},
+        )

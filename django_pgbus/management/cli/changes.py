@@ -60,7 +60,7 @@ def _run(verb: str, action: JobAction, default_states: tuple[str, ...], terminal
     if by_id == bool(shared.has_filter(options) or options["all"]):
         raise UsageError(f"Expected either job ids, or filters or --all, got {'both' if by_id else 'neither'}.")
     action = FORCED if options.get("force") else action
-    tally, terms = Tally(), Terms(states=tuple(action.permissions), bulk=not by_id)
+    tally, terms = Tally(), Terms(states=tuple(action.permissions), seen=pauses().now, bulk=not by_id)
     if by_id:
         given = _current(action, [shared.job_id(id) for id in options["ids"]])
         ids = sorted(job.id for job in action.select(given, terms, tally))
@@ -68,8 +68,8 @@ def _run(verb: str, action: JobAction, default_states: tuple[str, ...], terminal
         filter = shared.job_filter(options, allowed=tuple(terms.states), default=default_states)
         if options["state"] is None and (state := errors.job_state_of(filter.error_group)) in terms.states:
             filter = replace(filter, states=(str(state),))
-        terms, ids = replace(terms, states=filter.states), _matching(terminal, filter)
-    terms = replace(terms, seen=pauses().now)
+        ids = _matching(terminal, filter)
+        terms = replace(terms, states=filter.states, seen=pauses().now)
     selection = console.counted(len(ids), "job") + ("" if by_id else f" ({', '.join(terms.states)})")
     asks = not options["yes"] and (len(ids) > 1 or not by_id)
     for note in action.notes(ids) if ids and (asks or options["dry_run"]) else ():
