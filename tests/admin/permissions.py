@@ -25,6 +25,7 @@ EDITORS: Final = {("schedule", "add"): "add_schedule", ("schedule", "edit"): "ch
 DECISIONS: Final = {
     ("message", "hand_back"): "hand_back_job",
     ("message", "discard"): "discard_job",
+    ("message", "force_cancel"): "force_cancel_job",
     ("delayed", "run_now"): "run_job_now",
     ("delayed", "discard"): "discard_job",
     ("archived", "discard"): "discard_job",

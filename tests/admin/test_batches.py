@@ -18,7 +18,7 @@ from django.urls import reverse
 
 from django_pgbus import Batch
 from django_pgbus.admin.batches import BatchAdmin
-from django_pgbus.admin.jobs.dead_letters import REDRIVE
+from django_pgbus.actions.jobs import RETRY
 from django_pgbus.batches import sql, stats
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.models import Batch as Row
@@ -478,7 +478,7 @@ def test_a_redrive_warns_that_the_batch_does_not_count_the_member_again(admin_cl
     letters = [rows.a_dead_letter(batch_id=batch.pk) for _ in range(3)]
     other = rows.a_dead_letter()
     asked = select(admin_client, "deadletter", "redrive", letters, index=0).content.decode()
-    assert str(REDRIVE.warning) in asked
+    assert str(RETRY.warning) in asked
     assert outcomes(decide(admin_client, letters[0], "redrive")) == [("success", 1), ("info", 1)]
     assert outcomes(select(admin_client, "deadletter", "redrive", [*letters[1:], other], post="yes")) == [
         ("success", 3),

@@ -15,7 +15,7 @@ from django.urls import reverse
 from django_pgbus import Limit, Rate, Unique, task
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.errors import actions as error_actions
-from django_pgbus.admin.jobs import actions as job_actions
+from django_pgbus.actions.jobs import CANCEL
 from django_pgbus.limits import secret_keys
 from django_pgbus.models import DeadLetter, Delayed, Message, UniquenessKey
 from django_pgbus.queues.stats import Count
@@ -196,7 +196,7 @@ def test_a_mixed_discard_has_one_warning(admin_client):
     jobs = [rows.a_message().pk, rows.a_dead_letter().pk]
     for data in ({"select_across": 1}, {"_selected_action": jobs}):
         page = admin_client.post(f"{BASE}message/?since=1h", {"action": "discard", **data})
-        assert str(page.context["warning"]) == str(job_actions.DISCARD.warning)
+        assert str(page.context["warning"]) == str(CANCEL.warning)
 
 
 def test_a_large_purge_says_once_that_later_jobs_stay(admin_client, monkeypatch):

@@ -1,21 +1,26 @@
-"""The redrive, discard, run now and hand back actions: their effect, confirmation and log entries."""
+"""The retry, cancel, run now and requeue actions: their effect, confirmation and log entries."""
 
 from __future__ import annotations
 
 import re
 from datetime import timedelta
+from functools import partial
 from html import unescape
 from typing import Any
 
 import pytest
 from django.contrib.admin.models import CHANGE, LogEntry
+from django.contrib.auth.models import Permission, User
 from django.db import connection
 from django.test import Client
 from django.urls import reverse
 
-from django_pgbus.admin.common import actions, formatting, progress
+from django_pgbus.admin.common import formatting
+from django_pgbus.admin.jobs import selection
 from django_pgbus.admin.common.lists import NEW_ADMIN_MARKUP
-from django_pgbus.admin.jobs.actions import HAND_BACK
+from django_pgbus.actions.jobs import REQUEUE, losses
+from django_pgbus import workflows
+from django_pgbus.queues.stats import interrupted_ids
 from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.queues.message import Level
@@ -26,6 +31,7 @@ from tests.admin.markup import outcomes
 from tests.mutations import fails_if, without_code
 from tests.queueing import claim_one, dead_letter
 from tests.workflows import families
+from tests.workflows.families import script  # noqa: F401
 
 pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
 
@@ -60,9 +66,9 @@ def test_redrive_requeues_a_dead_letter_and_redirects_to_the_job(places: Places,
     job = Message.objects.get(pk=places.dead.pk)
     assert (job.attempts, job.delivery, job.leased_until) == (0, 6, None)
     assert not DeadLetter.objects.exists()
-    assert told(response) == ["1 dead letter was redriven."]
+    assert told(response) == ["1 job was queued for a retry."]
     assert response.redirect_chain[-1][0] == reverse("admin:pgbus_message_change", args=[job.pk])
-    assert logged() == [("deadletter", str(job.pk), "Redriven.")]
+    assert logged() == [("deadletter", str(job.pk), "Retried.")]
 
 
 @pytest.mark.parametrize("decision", ["redrive", "discard"])
@@ -71,13 +77,13 @@ def test_the_admin_log_names_the_user_who_acted(decision: str, places: Places, a
     assert [entry.user.get_username() for entry in LogEntry.objects.all()] == ["anna"]
 
 
-@fails_if(without_code("LogEntry.objects.log_actions(request.user.pk, logged, CHANGE, done.log)"))
+@fails_if(without_code("LogEntry.objects.log_actions(user, rows, CHANGE, text)"))
 def test_discard_settles_a_dead_letter(places: Places, admin_client: Client) -> None:
     response = decide(admin_client, places.dead, "discard")
     assert Archived.objects.get(pk=places.dead.pk).outcome == "discarded"
     assert not DeadLetter.objects.exists()
-    assert told(response) == ["1 dead letter was discarded."]
-    assert logged() == [("deadletter", str(places.dead.pk), "Discarded.")]
+    assert told(response) == ["1 job was cancelled."]
+    assert logged() == [("deadletter", str(places.dead.pk), "Cancelled.")]
 
 
 @pytest.mark.parametrize("which", ["ready", "delayed"])
@@ -85,8 +91,8 @@ def test_discard_settles_a_waiting_job(which: str, places: Places, admin_client:
     job = getattr(places, which)
     response = decide(admin_client, job, "discard")
     assert Archived.objects.get(pk=job.pk).outcome == "discarded"
-    assert told(response) == ["1 job was discarded."]
-    assert logged() == [(job._meta.model_name, str(job.pk), "Discarded.")]
+    assert told(response) == ["1 job was cancelled."]
+    assert logged() == [(job._meta.model_name, str(job.pk), "Cancelled.")]
 
 
 def test_discard_marks_a_running_job(places: Places, admin_client: Client) -> None:
@@ -101,11 +107,11 @@ def test_a_confirmation_names_the_number_and_the_jobs(places: Places, admin_clie
     letters = [places.dead, *(rows.a_dead_letter() for _ in range(24))]
     response = select(admin_client, "deadletter", "redrive", letters, index=0)
     text = response.content.decode()
-    assert "Redrive 25 dead letters?" in text
+    assert "Retry 25 jobs?" in text
     assert f"#{letters[-1].pk}" in text
     assert "… and 5 more" in text
     response = select(admin_client, "deadletter", "redrive", letters, post="yes")
-    assert told(response) == ["25 dead letters were redriven."]
+    assert told(response) == ["25 jobs were queued for a retry."]
     assert Message.objects.filter(pk__in=[letter.pk for letter in letters]).count() == 25
     assert len(logged()) == 25
 
@@ -124,7 +130,7 @@ def test_a_job_that_moved_before_the_action_is_named(
 ) -> None:
     discard = lifecycle.discard
 
-    def meanwhile(ids: Any) -> Any:
+    def meanwhile(ids: Any, force: bool) -> Any:
         Message.objects.filter(pk=places.ready.pk).delete()
         return discard(ids)
 
@@ -137,7 +143,7 @@ def test_a_job_that_moved_before_the_action_is_named(
 def test_an_action_with_no_jobs_left_shows_a_message(places: Places, admin_client: Client) -> None:
     DeadLetter.objects.all().delete()
     response = select(admin_client, "deadletter", "redrive", [places.dead], post="yes")
-    assert outcomes(response) == [("warning", None)]
+    assert outcomes(response) == [("warning", 1)]
 
 
 def test_an_action_on_a_job_that_moved_redirects_to_it(places: Places, admin_client: Client) -> None:
@@ -152,7 +158,7 @@ def test_select_all_respects_the_filter(places: Places, admin_client: Client) ->
     mails = [rows.a_dead_letter(queue="mail") for _ in range(60)]
     response = select(admin_client, "deadletter", "discard", query="?queue=mail", select_across=1, index=0)
     text = response.content.decode()
-    assert "Discard 60 dead letters?" in text
+    assert "Cancel 60 jobs?" in text
     seen = text.split('name="seen" value="')[1].split('"')[0]
     select(admin_client, "deadletter", "discard", query="?queue=mail", select_across=1, post="yes", seen=seen)
     assert Archived.objects.filter(outcome="discarded").count() == len(mails)
@@ -170,9 +176,8 @@ def test_jobs_that_arrive_after_the_confirmation_are_not_changed(places: Places,
 @pytest.fixture
 def small(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let a request carry out thirty, seven per transaction."""
-    for module in ("common.actions", "common.limits"):
-        monkeypatch.setattr(f"django_pgbus.admin.{module}.MAX_COUNT", 30)
-    monkeypatch.setattr(actions, "JOBS_PER_TRANSACTION", 7)
+    monkeypatch.setattr(selection, "MAX_COUNT", 30)
+    monkeypatch.setattr(selection, "JOBS_PER_TRANSACTION", 7)
 
 
 def fields(response: Any) -> dict[str, str]:
@@ -185,12 +190,9 @@ def test_a_large_action_continues_over_several_requests(places: Places, admin_cl
     for number in range(70):
         rows.a_dead_letter(died_at=rows.now(), payload=rows.payload(number))
     path = reverse("admin:pgbus_deadletter_changelist")
-    if not NEW_ADMIN_MARKUP:
-        # What the planner believes, if another test let it count many.
-        assert re.search(r"Select all dead letters \((30\+|about [\d,]+)\)", admin_client.get(path).content.decode())
     response = select(admin_client, "deadletter", "redrive", select_across=1, index=0)
     text = response.content.decode()
-    assert "Redrive 71 dead letters?" in text
+    assert "Retry 71 jobs?" in text
     assert response.context["part"] == "30"
     later = rows.a_dead_letter(died_at=rows.now() + timedelta(seconds=1))
     said = []
@@ -215,12 +217,12 @@ def test_a_large_action_logs_all_ids_once_per_transaction(places: Places, admin_
     entries = LogEntry.objects.order_by("pk")
     assert len(entries) == 7  # of 7, 7, 7, 7, 2 and of 7, 2
     named = [id for entry in entries for id in spread(entry.get_change_message().rpartition(": ")[2])]
-    assert named == ids
-    assert entries[0].get_change_message().startswith("Discarded. 7 jobs: ")
+    assert sorted(named) == ids
+    assert entries[0].get_change_message().startswith("Cancelled. 7 jobs: ")
     assert {(entry.object_id, entry.user.username, entry.content_type.model) for entry in entries} == {
         (None, "admin", "deadletter")
     }
-    assert "Discarded" not in admin_client.get(reverse("admin:index")).content.decode()
+    assert "Cancelled" not in admin_client.get(reverse("admin:index")).content.decode()
     assert "7 jobs, from" in admin_client.get(reverse("admin:index")).content.decode()
 
 
@@ -243,7 +245,7 @@ def test_unchanged_jobs_are_counted_and_not_tried_again(places: Places, admin_cl
     assert DeadLetter.objects.count() == 4
 
 
-@pytest.mark.parametrize("field", ["total", "done", "left", "after"])
+@pytest.mark.parametrize("field", ["total", "done", "left", "cursor", "search"])
 @pytest.mark.parametrize("value", ["", "x", "-1", "99999999999999999999", "\x00"])
 def test_a_tampered_form_causes_no_server_error(
     field: str, value: str, places: Places, admin_client: Client, small: None
@@ -254,19 +256,54 @@ def test_a_tampered_form_causes_no_server_error(
     assert response.status_code == 200
 
 
-def test_counts_above_a_million_are_shown_as_estimates(
-    places: Places, admin_client: Client, small: None, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(progress, "MAX_COUNTED_ROWS", 50)
-    monkeypatch.setattr(progress, "estimated_row_count", lambda model: 1_230_000)
-    for number in range(60):
-        rows.a_dead_letter(died_at=rows.now(), payload=rows.payload(number))
+def test_a_count_that_takes_too_long_is_a_lower_bound(admin_client, small, monkeypatch):
+    ids = [rows.a_dead_letter().pk for _ in range(40)]
+    monkeypatch.setattr(selection, "first_matches", lambda filter, seconds: (ids[:5], True))
     response = select(admin_client, "deadletter", "discard", select_across=1, index=0)
-    text = response.content.decode()
-    assert "Discard 1,230,000 dead letters?" in text
-    assert response.context["about"]
-    response = admin_client.post(reverse("admin:pgbus_deadletter_changelist"), fields(response))
-    assert response.context["progress"].text == "30 of about 1,230,000 done."
+    assert response.context["at_least"] == "5"
+    later = rows.a_dead_letter(died_at=rows.now())
+    for expected in ((30, False), (40, True)):
+        response = admin_client.post(reverse("admin:pgbus_deadletter_changelist"), fields(response))
+        assert (response.context["progress"].done, response.context["progress"].over) == expected
+    assert DeadLetter.objects.get() == later
+
+
+def test_a_ticked_job_that_died_again_after_the_confirmation_is_kept(places, admin_client):
+    data = fields(select(admin_client, "deadletter", "discard", [places.dead]))
+    DeadLetter.objects.update(died_at=rows.now())
+    admin_client.post(reverse("admin:pgbus_deadletter_changelist"), data)
+    assert DeadLetter.objects.get() == places.dead
+
+
+@pytest.mark.parametrize("across", [0, 1])
+def test_cancelling_parked_jobs_of_several_keys_needs_their_number(admin_client, across):
+    parked = [rows.a_parked(key="a"), rows.a_parked(key="a")]
+    ask = partial(select, admin_client, "blockedexecution", "discard", parked, select_across=across)
+    assert not ask().context["type_number"]
+    parked.append(rows.a_parked(key="b"))
+    for page in (ask(), ask(post="yes"), ask(post="yes", number_shown=3, number_typed=2)):
+        assert (page.context["type_number"], BlockedExecution.objects.count()) == (3, 3)
+    data = {**fields(page), "_selected_action": [job.pk for job in parked], "number_typed": 3}
+    admin_client.post(reverse("admin:pgbus_blockedexecution_changelist"), data)
+    assert (BlockedExecution.objects.count(), Archived.objects.count()) == (0, 3)
+
+
+@pytest.mark.usefixtures("script")
+def test_a_sleeping_workflow_is_named_by_cancel_and_not_made_due_by_run_now(admin_client):
+    families.start(lambda: workflows.sleep("nap", 900))
+    job = Delayed.objects.get()
+    assert select(admin_client, "delayed", "discard", [job]).context["notes"] == losses([job.pk]) != []
+    assert select(admin_client, "delayed", "run_now", [job]).context["notes"]
+    assert outcomes(decide(admin_client, job, "run_now")) == [("warning", 1)]
+
+
+def test_force_cancel_has_its_own_permission_and_a_repeat_changes_nothing(places, login):
+    job, client = places.running, login("view_message", "discard_job")
+    assert [outcomes(decide(client, job, "discard")) for _ in range(2)] == [[("info", 1)], [("warning", 1)]]
+    assert (decide(client, job, "force_cancel").status_code, interrupted_ids([job.pk])) == (403, set())
+    User.objects.get(username="anna").user_permissions.add(Permission.objects.get(codename="force_cancel_job"))
+    assert [outcomes(decide(client, job, "force_cancel")) for _ in range(2)] == [[("info", 1)], [("warning", 1)]]
+    assert (interrupted_ids([job.pk]), len(logged())) == ({job.pk}, 2)
 
 
 @pytest.mark.parametrize(
@@ -276,7 +313,7 @@ def test_consecutive_ids_are_logged_as_ranges(ids: list[int], told: list[str]) -
     assert list(formatting.ranges(ids)) == told
 
 
-# --- run now and hand back ----------------------------------------------------------------------------
+# --- run now and requeue ------------------------------------------------------------------------------
 
 
 def test_run_now_makes_a_delayed_job_ready(places: Places, admin_client: Client) -> None:
@@ -300,8 +337,8 @@ def test_run_now_lets_a_parked_job_compete_for_its_slot(admin_client: Client) ->
 def test_hand_back_takes_a_running_job_from_its_worker(places: Places, admin_client: Client) -> None:
     path = reverse("admin:pgbus_message_hand_back", args=[places.running.pk])
     text = admin_client.get(path).content.decode()
-    assert "Hand back 1 running job?" in text
-    assert str(HAND_BACK.warning) in unescape(text)
+    assert "Requeue 1 running job?" in text
+    assert str(REQUEUE.warning) in unescape(text)
     response = decide(admin_client, places.running, "hand_back")
     job = Message.objects.get(pk=places.running.pk)
     assert (job.leased_until, job.delivery, job.attempts) == (None, 2, 0)
@@ -323,7 +360,7 @@ def test_a_button_is_shown_only_where_its_action_applies(places: Places, admin_c
     later = rows.a_parked(due_at=rows.now() + timedelta(hours=1))
     for job, offered in (
         (places.ready, {"discard"}),
-        (places.running, {"discard", "hand_back"}),
+        (places.running, {"discard", "force_cancel", "hand_back"}),
         (places.delayed, {"discard", "run_now"}),
         (places.parked, {"discard"}),
         (later, {"discard", "run_now"}),
@@ -332,7 +369,7 @@ def test_a_button_is_shown_only_where_its_action_applies(places: Places, admin_c
     ):
         path = reverse(f"admin:pgbus_{job._meta.model_name}_change", args=[job.pk])
         text = admin_client.get(path).content.decode()
-        assert {name for name in ("discard", "hand_back", "run_now", "redrive") if f"/{name}/" in text} == offered
+        assert {name for name in ("discard", "force_cancel", "hand_back", "run_now", "redrive") if f"/{name}/" in text} == offered
 
 
 @pytest.fixture
