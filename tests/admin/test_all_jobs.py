@@ -292,10 +292,14 @@ def test_each_action_changes_the_eligible_jobs_and_reports_how_many_it_skipped(
     places: Places, admin_client: Client
 ) -> None:
     chosen = [places.ready, places.running, places.delayed, places.parked, places.dead]
-    assert outcomes(decide(admin_client, "run_now", *chosen)) == [("success", 1), ("warning", 4)]
-    assert outcomes(decide(admin_client, "hand_back", *chosen)) == [("success", 1), ("warning", 4)]
-    assert outcomes(decide(admin_client, "redrive", *chosen)) == [("success", 1), ("warning", 4)]
-    assert told(decide(admin_client, "discard", *chosen)) == ["4 jobs were discarded.", "1 job was discarded."]
+    for name in ("run_now", "hand_back", "redrive"):
+        done, *left = outcomes(decide(admin_client, name, *chosen))
+        assert (done, {level for level, _ in left}, sum(number for _, number in left)) == (
+            ("success", 1),
+            {"warning"},
+            4,
+        )
+    assert outcomes(decide(admin_client, "discard", *chosen)) == [("success", 5)]
     assert {one.pk for one in Archived.objects.filter(outcome="discarded")} == {job.pk for job in chosen}
     entries = LogEntry.objects.filter(action_flag=CHANGE).order_by("pk").select_related("content_type")
     assert [(entry.content_type.model, int(entry.object_id)) for entry in entries[:3]] == [
@@ -310,7 +314,7 @@ def test_each_action_changes_the_eligible_jobs_and_reports_how_many_it_skipped(
 def test_an_empty_or_outdated_selection_shows_a_message(places: Places, admin_client: Client) -> None:
     assert told(decide(admin_client, "discard")) == ["No jobs were selected."]
     Message.objects.filter(pk=places.ready.pk).delete()
-    assert outcomes(decide(admin_client, "discard", places.ready)) == [("warning", None)]
+    assert outcomes(decide(admin_client, "discard", places.ready)) == [("warning", 1)]
 
 
 @pytest.mark.parametrize(

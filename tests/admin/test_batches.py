@@ -17,8 +17,8 @@ from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
 from django_pgbus import Batch
-from django_pgbus.admin.batches import BatchAdmin
 from django_pgbus.actions.jobs import RETRY
+from django_pgbus.admin.batches import BatchAdmin
 from django_pgbus.batches import sql, stats
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.models import Batch as Row
@@ -486,7 +486,7 @@ def test_a_redrive_warns_that_the_batch_does_not_count_the_member_again(admin_cl
     ]
     assert not DeadLetter.objects.exists()
     assert LogEntry.objects.count() == 4
-    assert told(decide(admin_client, rows.a_dead_letter(), "redrive")) == ["1 dead letter was redriven."]
+    assert told(decide(admin_client, rows.a_dead_letter(), "redrive")) == ["1 job was queued for a retry."]
     assert Row.objects.get(pk=batch.pk).failed == 3
 
 

@@ -11,7 +11,8 @@ from django.contrib.admin.models import LogEntry
 from django.db import connection
 from django.urls import reverse
 
-from django_pgbus.admin.errors import actions, page
+from django_pgbus.admin.errors import page
+from django_pgbus.admin.jobs import selection
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.reporting import errors, search
 from django_pgbus.reporting.errors import error_groups
@@ -59,7 +60,7 @@ def short_scans(monkeypatch):
     monkeypatch.setattr(errors, "MAX_ROUNDS", 1)
     monkeypatch.setattr(errors, "MAX_READ_ROWS", 3)
     monkeypatch.setattr(errors, "FIRST_PARSED_ROWS", {"dead": 2, "retrying": 2})
-    monkeypatch.setattr(actions, "PART_JOBS", 2)
+    monkeypatch.setattr(selection, "MAX_COUNT", 2)
 
 
 def test_jobs_are_grouped_by_state_task_exception_and_line():
@@ -194,7 +195,7 @@ def test_a_large_group_is_continued_on_the_progress_page(admin_client):
     older = admin_client.get(URL + admin_client.get(URL).context["continue_url"])
     url = older.context["rows"][0]["buttons"][0]["url"]
     shown = admin_client.get(url)
-    assert shown.context["at_least"] == "2"
+    assert dict(shown.context["hidden"])["total"] == 5, "the action covers the whole group, not this page of it"
     done = []
     while not (done and shown.context["progress"].over):
         shown = submit(admin_client, url, shown)

@@ -500,12 +500,12 @@ def test_the_page_shows_whether_a_handler_is_idempotent(admin_client: Client) ->
 def test_a_dead_event_is_redriven_with_its_id_kept(admin_client: Client) -> None:
     letter = rows.a_dead_letter(**rows.event())
     (row,) = shown(admin_client)["dead"]["rows"]
-    assert [str(one["label"]) for one in row["decisions"]] == ["Redrive", "Discard"]
+    assert [str(one["label"]) for one in row["decisions"]] == ["Retry", "Cancel"]
     response = admin_client.post(row["decisions"][0]["url"], {"post": "yes"}, follow=True)
-    assert told(response) == ["1 dead letter was redriven."]
+    assert told(response) == ["1 job was queued for a retry."]
     job = Message.objects.get(pk=letter.pk)
     assert (job.event_id, job.topic, job.attempts) == (letter.event_id, letter.topic, 0)
-    assert logged() == [("deadletter", str(letter.pk), "Redriven.")]
+    assert logged() == [("deadletter", str(letter.pk), "Retried.")]
 
 
 @pytest.mark.parametrize("make", [rows.a_message, rows.a_delayed, rows.a_dead_letter])
@@ -516,7 +516,7 @@ def test_discarding_a_copy_leaves_the_other_copies(make: Any, admin_client: Clie
     archived = Archived.objects.get(pk=job.pk)
     assert (archived.outcome, archived.event_id) == ("discarded", job.event_id)
     assert Message.objects.filter(pk=other.pk).exists()
-    assert logged() == [(job._meta.model_name, str(job.pk), "Discarded.")]
+    assert logged() == [(job._meta.model_name, str(job.pk), "Cancelled.")]
 
 
 def test_the_page_offers_only_the_actions_that_the_user_may_take(login: Login) -> None:

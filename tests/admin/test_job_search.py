@@ -15,7 +15,6 @@ from django_pgbus.admin.common import limits
 from django_pgbus.admin.jobs import all_jobs, selection
 from django_pgbus.admin.jobs.pages import DelayedAdmin
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
-from django_pgbus.queues.stats import Count
 from tests.admin import rows
 
 pytestmark = [pytest.mark.django_db, pytest.mark.extended]
@@ -161,13 +160,19 @@ def test_a_large_action_runs_over_several_requests(admin_client, monkeypatch):
     assert (Archived.objects.count(), Delayed.objects.get().pk) == (5, kept.pk)
 
 
-def test_an_action_is_refused_without_a_search_or_a_true_count(admin_client, monkeypatch):
+def test_an_action_on_all_matches_is_refused_without_a_search(admin_client):
     job = rows.a_dead_letter()
     assert ask(admin_client, url(), "discard").status_code == 302
-    admin_client.post(url(state="dead"), {"action": "discard", "select_across": 1, "post": "yes"})
-    monkeypatch.setattr(selection, "count", lambda *args, **options: Count(1, more=True))
-    assert ask(admin_client, url(state="dead"), "discard").status_code == 302
+    admin_client.post(url(), {"action": "discard", "select_across": 1, "post": "yes"})
     assert DeadLetter.objects.get().pk == job.pk
+
+
+def test_an_action_processes_no_more_jobs_than_were_confirmed(admin_client):
+    rows.a_dead_letter()
+    page = ask(admin_client, url(state="dead"), "discard")
+    rows.a_dead_letter(died_at=rows.now() - HOUR)  # Its transaction committed late.
+    confirm(admin_client, url(state="dead"), page)
+    assert DeadLetter.objects.count() == 1
 
 
 def test_delayed_jobs_are_sorted_by_due_time_across_queues_and_pages(admin_client, monkeypatch):

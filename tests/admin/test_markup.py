@@ -95,8 +95,7 @@ def test_markup_is_escaped_on_the_combined_job_list_and_its_actions(evil: dict[s
 def test_markup_is_escaped_on_the_progress_page(
     evil: dict[str, Any], admin_client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for module in ("common.actions", "common.limits"):
-        monkeypatch.setattr(f"django_pgbus.admin.{module}.MAX_COUNT", 1)
+    monkeypatch.setattr("django_pgbus.admin.jobs.selection.MAX_COUNT", 1)
     for _ in range(3):
         rows.a_dead_letter(task=EVIL, queue=EVIL)
     path = reverse("admin:pgbus_deadletter_changelist", query={"queue": EVIL})

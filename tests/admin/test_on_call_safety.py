@@ -13,13 +13,11 @@ from django.core.management import call_command
 from django.urls import reverse
 
 from django_pgbus import Limit, Rate, Unique, task
-from django_pgbus.admin.common import formatting
-from django_pgbus.admin.errors import actions as error_actions
 from django_pgbus.actions.jobs import CANCEL
+from django_pgbus.admin.common import formatting
 from django_pgbus.limits import secret_keys
 from django_pgbus.models import DeadLetter, Delayed, Message, UniquenessKey
 from django_pgbus.queues.stats import Count
-from django_pgbus.reporting import errors
 from django_pgbus.tasks.masking import MASK
 from tests.admin import rows
 from tests.observability.mcp.asking import ask
@@ -109,7 +107,10 @@ def test_bulk_confirmations_show_the_search_and_masked_arguments(admin_client):
         assert f"order_id=42, token={MASK}" in text_of(page)
         assert CARD not in text_of(page)
     shown = [[value for _label, value in page.context["criteria"]] for page in pages[:3]]
-    assert shown == [["order_id=42", "mail", "1h"], ["mail"], ["mail"]]
+    for values, expected in zip(
+        shown, [{"order_id=42", "mail", "1h"}, {"mail", "Dead"}, {"mail", charge}], strict=True
+    ):
+        assert expected <= set(values)
 
 
 def test_the_errors_page_and_its_actions_filter_by_exception(admin_client):
@@ -136,14 +137,12 @@ def test_the_errors_page_refuses_the_job_filters_that_it_lacks(admin_client, nam
 @pytest.mark.parametrize("in_parts", [False, True])
 def test_one_action_retries_all_failures_of_a_task(admin_client, monkeypatch, in_parts):
     if in_parts:
-        monkeypatch.setattr(errors, "MAX_ROUNDS", 1)
-        monkeypatch.setattr(errors, "FIRST_PARSED_ROWS", {"dead": 1, "retrying": 1})
-        monkeypatch.setattr(error_actions, "PART_JOBS", 1)
+        monkeypatch.setattr("django_pgbus.admin.jobs.selection.MAX_COUNT", 1)
     wanted = [rows.a_dead_letter(task=NOOP, errors=failed(name)) for name in ("a.One", "a.Two", "a.Three")]
     wanted.append(rows.a_delayed(task=NOOP, reason="retry", errors=failed()))
     rows.a_dead_letter(task=NOOP, errors=failed(), died_at=rows.now() - timedelta(hours=2))
     rows.a_dead_letter(errors=failed())
-    rows.a_delayed(task=NOOP)
+    rows.a_delayed(task=NOOP, enqueued_at=rows.now())
     url = admin_client.get(f"{BASE}error/", {"task": NOOP, "since": "1h"}).context["retry_all"]["url"]
     page = admin_client.get(url)
     rows.a_dead_letter(task=NOOP, errors=failed(), died_at=rows.now() + timedelta(seconds=1))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from datetime import timedelta
 from html import unescape
+from string import ascii_lowercase
 from typing import Any
 
 import pytest
@@ -108,11 +109,11 @@ def test_malformed_constraints_cause_no_server_error(admin_client: Client) -> No
 def test_a_parked_job_is_discarded_like_any_other(places: Places, admin_client: Client) -> None:
     response = decide(admin_client, places.parked, "discard")
     assert Archived.objects.get(pk=places.parked.pk).outcome == "discarded"
-    assert told(response) == ["1 job was discarded."]
-    assert LogEntry.objects.get().get_change_message() == "Discarded."
+    assert told(response) == ["1 job was cancelled."]
+    assert LogEntry.objects.get().get_change_message() == "Cancelled."
     many = [rows.a_parked().pk for _ in range(3)]
     text = select(admin_client, MODEL, "discard", BlockedExecution.objects.all(), index=0).content.decode()
-    assert "Discard 3 jobs?" in text
+    assert "Cancel 3 jobs?" in text
     select(admin_client, MODEL, "discard", BlockedExecution.objects.all(), post="yes")
     assert Archived.objects.filter(pk__in=many).count() == 3
 
@@ -156,8 +157,8 @@ def test_a_redrive_that_is_refused_says_why(admin_client: Client) -> None:
     letters = DeadLetter.objects.filter(pk__in=[held, full, free])
     response = select(admin_client, "deadletter", "redrive", letters, post="yes")
     assert told(response) == [
-        "2 dead letters were redriven.",
-        f"Dead letter {held} was not redriven: {holder} holds its uniqueness key a.",
+        "2 jobs were queued for a retry.",
+        f"1 job was left unchanged (ID {held}): job or batch {holder} holds its uniqueness key a.",
     ]
     assert (state(held), Message.objects.filter(pk=free).count()) == ("dead", 1)
 
@@ -168,7 +169,7 @@ def test_a_redrive_that_finds_no_slot_says_so_and_stays_on_its_page(admin_client
     dead_letter(run())
     enqueue(one_or_error, "a")
     response = decide(admin_client, DeadLetter.objects.get(), "redrive")
-    assert outcomes(response) == [("warning", int(first))]
+    assert outcomes(response) == [("warning", 1)]
     assert "concurrency key a " in told(response)[0]
     assert response.redirect_chain[-1][0] == reverse("admin:pgbus_deadletter_change", args=[first])
     assert LogEntry.objects.count() == 0
@@ -176,9 +177,9 @@ def test_a_redrive_that_finds_no_slot_says_so_and_stays_on_its_page(admin_client
 
 @pytest.mark.django_db(transaction=True)
 def test_many_refusals_are_counted_and_the_first_ones_explained(admin_client: Client) -> None:
-    enqueue(unique, "a")
-    bound = rows.constraints(unique="a")
-    letters = [rows.a_dead_letter(constraints=bound) for _ in range(13)]
+    for key in ascii_lowercase[:13]:
+        enqueue(unique, key)
+    letters = [rows.a_dead_letter(constraints=rows.constraints(unique=key)) for key in ascii_lowercase[:13]]
     said = told(select(admin_client, "deadletter", "redrive", letters, post="yes"))
     assert len(said) == 11
     assert said[-1].startswith("3 more")

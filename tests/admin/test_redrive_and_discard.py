@@ -15,15 +15,14 @@ from django.db import connection
 from django.test import Client
 from django.urls import reverse
 
+from django_pgbus import workflows
+from django_pgbus.actions.jobs import REQUEUE, losses
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.jobs import selection
-from django_pgbus.admin.common.lists import NEW_ADMIN_MARKUP
-from django_pgbus.actions.jobs import REQUEUE, losses
-from django_pgbus import workflows
-from django_pgbus.queues.stats import interrupted_ids
 from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.queues.message import Level
+from django_pgbus.queues.stats import interrupted_ids
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.admin.conftest import Login, Places
@@ -369,7 +368,9 @@ def test_a_button_is_shown_only_where_its_action_applies(places: Places, admin_c
     ):
         path = reverse(f"admin:pgbus_{job._meta.model_name}_change", args=[job.pk])
         text = admin_client.get(path).content.decode()
-        assert {name for name in ("discard", "force_cancel", "hand_back", "run_now", "redrive") if f"/{name}/" in text} == offered
+        assert {
+            name for name in ("discard", "force_cancel", "hand_back", "run_now", "redrive") if f"/{name}/" in text
+        } == offered
 
 
 @pytest.fixture

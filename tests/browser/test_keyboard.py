@@ -26,7 +26,7 @@ def test_a_dead_letter_is_redriven_from_its_page(shop: Shop, opened: Any) -> Non
     reach(page, "input[type=submit]")
     page.keyboard.press("Enter")
     page.wait_for_url(f"**/message/{shop.dead.pk}/change/")
-    assert "1 dead letter was redriven." in page.content()
+    assert "1 job was queued for a retry." in page.content()
     assert Message.objects.filter(pk=shop.dead.pk).exists()
 
 
@@ -41,7 +41,7 @@ def test_an_action_can_be_cancelled(shop: Shop, opened: Any) -> None:
 def test_jobs_are_discarded_from_the_list(shop: Shop, opened: Any) -> None:
     page = opened(reverse("admin:pgbus_message_changelist", query={"q": shop.ready.pk}))
     reach(page, "select[name=action]")
-    page.keyboard.type("Discard")
+    page.keyboard.type("Cancel")
     reach(page, "input.action-select")
     page.keyboard.press("Space")
     page.keyboard.press("Shift+Tab")

@@ -15,7 +15,7 @@ import pytest
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from tests.admin import rows
 from tests.browser import states
-from tests.browser.checks import NARROW, faults, hidden_sideways, scrolling_tables
+from tests.browser.checks import NARROW, faults, hidden_sideways, keep, scrolling_tables
 from tests.browser.incident import TOKEN, Incident
 
 # All databases: the live server's requests close what connections earlier tests have left open.
@@ -149,6 +149,22 @@ def test_see_what_is_failing_and_discard_one_cause(operator: Operator, incident:
     operator.confirm()
     assert ids(Archived.objects.filter(outcome="discarded")) == ids([*incident.recent, *incident.earlier])
     assert ids(DeadLetter.objects.all()) == ids([incident.other_error, *incident.reminders])
+
+
+def test_on_call_retry_all_jobs_of_one_error(operator: Operator, incident: Incident) -> None:
+    operator.open("error")
+    operator.click(operator.page.locator(".pgbus-errors tbody tr").first.locator("a.button[href*='/retry/']"))
+    keep(operator.page, "confirm-error-group")
+    operator.click(operator.page.locator(".pgbus-confirm input[type=submit]"))
+    assert ids(Message.objects.filter(queue="mail")) == ids([*incident.recent, *incident.earlier])
+
+
+def test_on_call_stop_a_running_job(operator: Operator, incident: Incident) -> None:
+    operator.click(operator.page.locator("#content a[href*='state=running']:visible").first)
+    operator.click(operator.row_of(incident.running).locator("a[href$='/discard/']"))
+    operator.click(operator.page.locator(".pgbus-confirm input[type=submit]"))
+    keep(operator.page, "job-being-cancelled")
+    assert ids(Message.objects.filter(discard_requested=True)) == {incident.running.pk}
 
 
 def test_read_a_traceback(operator: Operator, incident: Incident) -> None:

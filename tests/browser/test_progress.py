@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from django.urls import reverse
 
-from django_pgbus.admin.common import actions
+from django_pgbus.admin.jobs import selection
 from django_pgbus.models import Archived, DeadLetter, Message
 from tests.admin.rows import a_dead_letter, now, payload
 from tests.browser.checks import NARROW, keep, layout_faults, reach, stop_clock, violations
@@ -23,9 +23,8 @@ PAUSE = 800  # milliseconds between parts, as in progress.js
 @pytest.fixture(autouse=True)
 def small(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let a request carry out ten."""
-    for module in ("common.actions", "common.limits"):
-        monkeypatch.setattr(f"django_pgbus.admin.{module}.MAX_COUNT", 10)
-    monkeypatch.setattr(actions, "JOBS_PER_TRANSACTION", 5)
+    monkeypatch.setattr(selection, "MAX_COUNT", 10)
+    monkeypatch.setattr(selection, "JOBS_PER_TRANSACTION", 5)
 
 
 @pytest.fixture
@@ -36,13 +35,10 @@ def letters(admin_user: Any) -> int:
 
 
 def select_all(page: Any) -> None:
-    """Select every dead letter across all pages, and ask to discard them."""
-    page.locator("#action-toggle").check()
-    page.locator("span.question a").click()
-    page.locator("select[name=action]").select_option("discard")
-    page.locator("button[name=index]").click()
+    """Ask to cancel all dead letters."""
+    page.locator(".pgbus-matching button[value=discard]").click()
     page.wait_for_selector(".pgbus-confirm")
-    assert f"Discard {LETTERS} dead letters?" in page.content()
+    assert f"Cancel {LETTERS} jobs?" in page.content()
 
 
 def confirm(page: Any) -> None:
@@ -117,5 +113,5 @@ def test_an_action_on_jobs_of_several_states_works_without_a_mouse(shop: Shop, o
     reach(page, ".pgbus-choice input[type=submit]")
     page.keyboard.press("Enter")
     page.wait_for_selector(".messagelist")
-    assert "1 dead letter was redriven." in page.content()
+    assert "1 job was queued for a retry." in page.content()
     assert Message.objects.filter(pk=shop.dead.pk).exists()

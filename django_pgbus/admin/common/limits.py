@@ -89,8 +89,3 @@ class BoundedPaginator(AnyPaginator):
         if estimate > MAX_COUNT:
             return gettext("about %(number)s") % {"number": formatting.number(formatting.rounded(estimate))}
         return f"{formatting.number(MAX_COUNT)}+"
-
-
-def estimated_row_count(model: Any) -> int:
-    """Return PostgreSQL's estimate of the table's row count, rounded to three significant digits."""
-    return formatting.rounded(int(ESTIMATE.row(table=model._meta.db_table).number))
