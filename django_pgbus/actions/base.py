@@ -7,12 +7,13 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Any
+from typing import Any, Final
 
 from django.db import transaction
 from django.db.models import Model
 from django.forms import CharField, Field, Form, Textarea, ValidationError
 from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.conf import database
 from django_pgbus.postgres import retrying
@@ -20,6 +21,11 @@ from django_pgbus.reporting import inputs
 from django_pgbus.reporting.job_status import Text
 
 Data = Mapping[str, Any]
+EXPECTED_JSON: Final[dict[type | None, Any]] = {
+    list: _("Enter a JSON array."),
+    dict: _("Enter a JSON object."),
+    None: _("Enter a JSON value."),
+}
 
 
 class RefusedError(Exception):
@@ -146,16 +152,25 @@ class JSONField(Field):
         self.kind = kind
 
     def to_python(self, value: Any) -> Any:
-        """Parse the text. `call_command()` may pass a value that is parsed already."""
-        if value is None or (isinstance(value, str) and not value.strip()):
-            return self.kind and self.kind()
-        try:
-            value = json.loads(value) if isinstance(value, str) else value
-        except (ValueError, RecursionError) as error:
-            text = gettext("Expected JSON, in which text needs double quotation marks: %(error)s.")
-            raise ValidationError(text % {"error": error}) from None
-        if self.kind and not isinstance(value, self.kind):
-            raise ValidationError(
-                gettext("Enter a JSON array.") if self.kind is list else gettext("Enter a JSON object.")
-            )
-        return value
+        """Return the parsed value."""
+        return parse_json(value, self.kind)
+
+
+def parse_json(value: Any, kind: type | None) -> Any:
+    """Return the value of a JSON text, or an empty `kind` for no text. `call_command()` may pass a parsed value."""
+    if value is None or (isinstance(value, str) and not value.strip()):
+        return kind and kind()
+    expected = EXPECTED_JSON[kind]
+    try:
+        value = json.loads(value) if isinstance(value, str) else value
+    except json.JSONDecodeError as error:
+        cause = gettext(
+            "The text is not valid JSON at line %(line)d, column %(column)d. JSON needs double quotation marks, "
+            "writes true, false and null in lower case, and has no comma after the last item."
+        )
+        raise ValidationError(f"{expected} {cause % {'line': error.lineno, 'column': error.colno}}") from None
+    except (ValueError, RecursionError):
+        raise ValidationError(expected) from None
+    if not isinstance(value, kind or object):
+        raise ValidationError(expected)
+    return value

@@ -16,6 +16,7 @@ from django.utils.translation import get_language, gettext, ngettext, pgettext_l
 from django_pgbus.queues.models import DeadLetter
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.errors import message_in
+from django_pgbus.reporting.filters import aware
 from django_pgbus.reporting.job_status import DisplayStatus
 from django_pgbus.reporting.masking import as_json
 from django_pgbus.reprs import escaped
@@ -88,7 +89,7 @@ def timestamp(at: datetime | None) -> str:
         return ""
     local = _local(at)
     if get_language() is None:  # the command line
-        return f"{local:%Y-%m-%d %H:%M:%S %Z}".rstrip()
+        return f"{_local(aware(at)):%Y-%m-%d %H:%M:%S %Z}"
     return f"{_non_breaking(date_format(local, str(TABLE_DATE_FORMAT)))} {local:%H:%M:%S}"
 
 

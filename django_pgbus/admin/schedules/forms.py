@@ -13,6 +13,7 @@ from django.conf import settings
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
+from django_pgbus.actions.base import parse_json
 from django_pgbus.conf import get_settings
 from django_pgbus.exceptions import InvalidPayload, InvalidSchedule
 from django_pgbus.reporting import inputs
@@ -166,32 +167,16 @@ class ScheduleForm(forms.Form):
 
     def clean_args(self) -> list[Any]:
         """Return the positional arguments, restoring masked secrets and types such as UUID from the stored arguments."""
-        args = self._parse("args", list, gettext("Enter a JSON array."))
+        args = parse_json(self.cleaned_data["args"], list)
         shown = dict(enumerate(self._shown["args"]))
         edited = [self._unmask("args", index, value, shown) for index, value in enumerate(args)]
         return list(with_types_of(self._stored["args"], edited))
 
     def clean_kwargs(self) -> dict[str, Any]:
         """Return the keyword arguments, restoring masked secrets and types such as UUID from the stored arguments."""
-        kwargs = self._parse("kwargs", dict, gettext("Enter a JSON object."))
+        kwargs = parse_json(self.cleaned_data["kwargs"], dict)
         edited = {name: self._unmask("kwargs", name, value, self._shown["kwargs"]) for name, value in kwargs.items()}
         return dict(with_types_of(self._stored["kwargs"], edited))
-
-    def _parse(self, field: str, kind: type, message: str) -> Any:
-        text = self.cleaned_data[field]
-        try:
-            value = json.loads(text) if text else kind()
-        except json.JSONDecodeError as error:
-            cause = gettext(
-                "The text is not valid JSON at line %(line)d, column %(column)d. JSON needs double quotation marks, "
-                "writes true, false and null in lower case, and has no comma after the last item."
-            )
-            raise forms.ValidationError(f"{message} {cause % {'line': error.lineno, 'column': error.colno}}") from None
-        except (ValueError, RecursionError):
-            raise forms.ValidationError(message) from None
-        if not isinstance(value, kind):
-            raise forms.ValidationError(message)
-        return value
 
     def _unmask(self, field: str, key: int | str, value: Any, shown: dict[Any, Any]) -> Any:
         if value != MASK:

@@ -11,7 +11,6 @@ import time
 from argparse import ArgumentParser
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from datetime import datetime, timedelta
 from typing import Any, Final, TypeVar
 from uuid import UUID
 
@@ -158,11 +157,6 @@ def parsed(options: Options, name: str, parse: Callable[[str], T]) -> T | None:
         return parse(value) if value else None
     except ValueError as error:
         raise UsageError(f"--{name.replace('_', '-')}: {error}") from error
-
-
-def future(options: Options, name: str) -> datetime | timedelta | None:
-    """Return an option that is a duration from now or a time."""
-    return parsed(options, name, inputs.parse_future)
 
 
 def _states(given: str | Sequence[str] | None, allowed: Sequence[str]) -> tuple[str, ...]:
