@@ -145,8 +145,9 @@ def plant() -> list[str]:
 
 
 @pytest.fixture
-def client(monkeypatch: pytest.MonkeyPatch) -> Client:
+def client(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Client:
     """A superuser with markup in their name, in a database that is full of it."""
+    monkeypatch.setitem(globals(), "EVIL", getattr(request, "param", EVIL))
     seed(ROWS)
     planted = plant()
     assert {"pgbus_messages.task", "pgbus_streams.name", "pgbus_workers.host", "pgbus_archive.note"} <= {*planted}
@@ -219,6 +220,12 @@ def test_markup_in_query_parameters_is_escaped(client: Client) -> None:
 
 @pytest.mark.extended
 @pytest.mark.usefixtures("short_lists")
+# An action refuses a queue or schedule name with control characters, so it must also run without them.
+@pytest.mark.parametrize(
+    "client",
+    [pytest.param(EVIL.removeprefix(CONTROLS), id="markup"), pytest.param(EVIL, id="controls", marks=pytest.mark.slow)],
+    indirect=True,
+)
 def test_markup_is_escaped_in_action_messages_and_the_admin_log(client: Client) -> None:
     for page in of_admin():
         if page.name.split()[0].endswith(("_changelist", "_change", "_history", "_entry")) or "pgbus" not in page.name:

@@ -86,6 +86,13 @@ def test_a_queue_of_any_name_is_paused_and_resumed(name: str, admin_client: Clie
     ]
 
 
+def test_the_admin_log_escapes_an_override_in_a_name(admin_client: Client) -> None:
+    rows.a_message(queue="a\u202eb")
+    assert "\u202e" not in admin_client.get(reverse("admin:pgbus_queuestate_pause", args=["a\u202eb"])).text
+    switch(admin_client, "pause", "a\u202eb")
+    assert [(entry.object_id, entry.object_repr) for entry in LogEntry.objects.all()] == [("a\u202eb", r"a\u202eb")]
+
+
 def test_the_admin_log_names_the_user_who_paused(admin_user: Any, login: Login) -> None:
     rows.a_message()
     switch(login(is_superuser=True), "pause", "default")

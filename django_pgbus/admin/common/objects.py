@@ -19,6 +19,17 @@ from django.utils.translation import gettext
 
 from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
 from django_pgbus.admin.common.base import METHODS, PgbusAdmin, SinglePageAdmin, with_statement_timeout
+from django_pgbus.reprs import escaped
+
+
+class Logged:
+    """Stands for a row in `log_actions()`. The site's index shows the logged name without escaping control characters."""
+
+    def __init__(self, row: Model) -> None:
+        self._meta, self.pk, self._name = row._meta, row.pk, escaped(str(row))
+
+    def __str__(self) -> str:
+        return self._name
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +45,8 @@ class AdminLog(Operator):
 
     def __call__(self, about: Model, text: str, *, deleted: bool = False) -> None:
         """Write one log entry about the object."""
-        LogEntry.objects.log_actions(self.user.pk, [about], DELETION if deleted else CHANGE, text)
+        rows: Any = [Logged(about)]
+        LogEntry.objects.log_actions(self.user.pk, rows, DELETION if deleted else CHANGE, text)
 
 
 def wrong_number(data: Data) -> str:
