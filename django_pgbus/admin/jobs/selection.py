@@ -246,7 +246,11 @@ def _log(request: HttpRequest, jobs: Sequence[ListedJob], text: str, *, together
     """Write an admin log entry for each job or, with `together`, one for each table that lists the ids."""
     user: Any = request.user.pk
     for place in sorted({job.place for job in jobs}):
-        rows = [MODELS[place](id=job.id, task=formatting.printable(job.task)) for job in reversed(jobs) if job.place == place]
+        rows = [
+            MODELS[place](id=job.id, task=formatting.printable(job.task))
+            for job in reversed(jobs)
+            if job.place == place
+        ]
         if not together:
             LogEntry.objects.log_actions(user, rows, CHANGE, text)
             continue
