@@ -23,7 +23,7 @@ from django_pgbus.reporting import job_status
 from django_pgbus.reporting.formatting import path_html
 from django_pgbus.reporting.health import dropped_text
 from django_pgbus.reporting.job_status import DisplayStatus, SystemSnapshot, Text
-from django_pgbus.reporting.streams import GroupStatus
+from django_pgbus.reporting.streams import STATUS_LABELS, GroupStatus
 from django_pgbus.streams.models import StreamLog
 
 MAX_ERROR_CHARACTERS: Final = 500
@@ -67,7 +67,7 @@ class BrokersAdmin(SinglePageAdmin):
             "lag": formatting.number(found.lag),
         }
         if stream is None or group is None:
-            kind, state, reason = stream_labels.STATUS_LABELS[GroupStatus.NOT_STARTED]
+            kind, state, reason = STATUS_LABELS[GroupStatus.NOT_STARTED]
             return {**row, "standing": DisplayStatus(kind=kind, state=state, reason=reason)}
         return {
             **row,

@@ -1,22 +1,30 @@
 """
 Decide what state a consumer group is in and what blocks it, and mask its failed entries.
 
-The admin and the MCP server both use these decisions. Each supplies its own wording: the admin's is translated, and
-the MCP server's is always English.
+The admin and the MCP server share these decisions and their wording.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from dataclasses import replace
+from datetime import datetime
 from enum import Enum, auto
-from typing import Any, TypeVar
+from functools import partial
+from typing import Any, Final, TypeVar
 
-from django_pgbus.reporting.job_status import SystemSnapshot
+from django.utils.formats import number_format
+from django.utils.translation import gettext
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus.reporting.job_status import StatusKind, SystemSnapshot, Text
 from django_pgbus.reporting.masking import Code, Contents
+from django_pgbus.reprs import escaped
 from django_pgbus.streams.consumers import Consumer
 from django_pgbus.streams.stats import (
     FailedEntrySummary,
     GroupState,
+    HaltReason,
     HeldByEntry,
     HeldByGap,
     HeldByLease,
@@ -67,6 +75,80 @@ class Blocker(Enum):
     PREPARED_TRANSACTION = auto()
 
 
+HALT_REASON_TEXTS: Final[dict[HaltReason, Text]] = {
+    HaltReason.FENCE: _(
+        "The group's saved position was written by a version of django-pgbus that uses a different rule to "
+        "decide when a position can no longer receive an entry."
+    ),
+    HaltReason.EPOCH: _(
+        "The group's saved position belongs to a different log table. The database was restored into another "
+        "cluster, or the stream's log table was truncated."
+    ),
+    HaltReason.HEAD: _(
+        "The group's saved position is past the stream's last entry. Entries were lost, possibly because a "
+        "backup was restored."
+    ),
+}
+
+# The colour, label and explanation of each status.
+STATUS_LABELS: Final[dict[GroupStatus, tuple[StatusKind, Text, Text]]] = {
+    GroupStatus.NOT_STARTED: (
+        StatusKind.WAITING,
+        _("not started"),
+        _("The group begins reading the stream when its first worker starts."),
+    ),
+    GroupStatus.HALTED: (StatusKind.LOST, _("halted"), ""),
+    GroupStatus.PAUSED: (
+        StatusKind.WAITING,
+        _("paused"),
+        _("Paused since %(time)s. New entries wait until the group is resumed."),
+    ),
+    GroupStatus.NO_WORKER: (
+        StatusKind.LOST,
+        _("no worker"),
+        _("Entries are waiting, but no running worker consumes this group."),
+    ),
+    GroupStatus.CAUGHT_UP_NO_WORKER: (
+        StatusKind.WAITING,
+        _("caught up, no worker"),
+        _("No running worker consumes this group. New entries will wait."),
+    ),
+    GroupStatus.BACKING_OFF: (StatusKind.WAITING, _("backing off"), ""),
+    GroupStatus.WORKER_UNRESPONSIVE: (StatusKind.WAITING, _("worker unresponsive"), ""),
+    GroupStatus.WORKING: (StatusKind.RUNNING, _("working"), ""),
+    GroupStatus.BLOCKED_BY_ENTRY: (StatusKind.WAITING, _("blocked by an entry"), ""),
+    GroupStatus.WAITING_FOR_TRANSACTION: (StatusKind.WAITING, _("waiting for a transaction"), ""),
+    GroupStatus.BEHIND: (StatusKind.RUNNING, _("behind"), ""),
+    GroupStatus.CAUGHT_UP: (StatusKind.READY, _("caught up"), ""),
+}
+
+BLOCKER_TEXTS: Final[dict[Blocker, Text]] = {
+    Blocker.ACTIVE_LEASE: _(
+        "Worker %(worker)s has been handling the entries after %(low)s up to %(high)s since %(time)s."
+    ),
+    Blocker.EXPIRED_LEASE: _(
+        "The lease of worker %(worker)s on the entries after %(low)s up to %(high)s expired at %(until)s. The "
+        "next available worker will handle them again."
+    ),
+    Blocker.ENTRY_RUNNING: _("Entry %(position)s is being handled individually."),
+    Blocker.ENTRY_WAITING: _("Entry %(position)s is waiting for its turn."),
+    Blocker.RETRY_SCHEDULED: _("Entry %(position)s failed and will be retried at %(time)s."),
+    Blocker.RETRY_DUE: _("Entry %(position)s failed and has been due for a retry since %(time)s."),
+    Blocker.ROLLED_BACK: _(
+        "Position %(position)s has no entry because the transaction that appended it was rolled back. Workers "
+        "will skip this position."
+    ),
+    Blocker.OPEN_TRANSACTION: _(
+        "The entry at position %(position)s is not committed yet. The oldest transaction that could commit it "
+        "belongs to database process %(pid)s in database %(database)s%(who)s%(age)s."
+    ),
+    Blocker.PREPARED_TRANSACTION: _(
+        "The entry at position %(position)s is not committed yet. The oldest transaction that could commit it "
+        "is the prepared transaction %(name)s in database %(database)s%(age)s."
+    ),
+}
+
+
 def is_followed(stream: StreamState, group: GroupState, situation: SystemSnapshot) -> bool:
     """Return True if a running worker is configured to consume the group."""
     return is_consumed(f"{stream.name}/{group.name}", situation.workers)
@@ -106,7 +188,28 @@ def blockers(group: GroupState) -> list[tuple[Blocker, Hold]]:
     return [(blocker, hold) for blocker, hold in found if group.backoff is None or blocker is not Blocker.EXPIRED_LEASE]
 
 
-def blocker_values(hold: Hold, situation: SystemSnapshot) -> dict[str, Any]:
+def explain_blockers(
+    group: GroupState, situation: SystemSnapshot, clock: Callable[[datetime], str], age: Callable[[float], str]
+) -> Iterator[str]:
+    """Yield a sentence for each blocker. `clock` and `age` format its timestamps and durations."""
+    formats: dict[type, Any] = {
+        int: partial(number_format, use_l10n=True, force_grouping=True),
+        datetime: clock,
+        str: escaped,
+    }
+    for blocker, hold in blockers(group):
+        values = {
+            name: formats.get(type(value), lambda same: same)(value)
+            for name, value in _blocker_values(hold, situation).items()
+        }
+        yield str(BLOCKER_TEXTS[blocker]) % {
+            **values,
+            "who": gettext(" (%(name)s)") % {"name": values["who"]} if values.get("who") else "",
+            "age": "" if values.get("age") is None else gettext(", open for %(age)s") % {"age": age(values["age"])},
+        }
+
+
+def _blocker_values(hold: Hold, situation: SystemSnapshot) -> dict[str, Any]:
     """Return the unformatted values that a sentence about a blocker can mention. Positions are the only integers."""
     match hold:
         case HeldByLease():

@@ -69,7 +69,7 @@ def test_a_halted_key_is_reported_with_its_dead_letter(admin_client):
     assert "halts its key" in admin_client.get(reverse("admin:pgbus_deadletter_changelist")).text
     why = ask("pgbus_why", id=behind)
     assert str(dead) in why["answer"][0]
-    assert {one["action"] for one in why["may_press"]} == {"Redrive", "Discard"}
+    assert {one["action"] for one in why["may_press"]} == {"Retry", "Cancel"}
     assert [one["job"] for one in ask("pgbus_concurrency")["stopped"]] == [dead]
     assert "halted_keys" in [problem.code for problem in health_report().problems]
     assert "semaphore/#stopped" in admin_client.get(reverse("admin:app_list", args=["pgbus"])).text

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from django.urls import reverse
 
 from django_pgbus.models import Archived, BlockedExecution, Slot, UniquenessKey
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
@@ -81,3 +82,12 @@ def test_a_lock_links_to_its_parked_jobs_and_their_pages(shop: LockedShop, opene
     page.keyboard.press("Enter")
     page.wait_for_url(f"**/archived/{shop.parked.pk}/change/**")
     assert Archived.objects.get(pk=shop.parked.pk).outcome == "discarded"
+
+
+def test_on_call_free_a_stuck_lock(shop: LockedShop, opened: Any) -> None:
+    page = opened(reverse("admin:app_list", args=["pgbus"]))
+    page.locator(".pgbus-all-pages").get_by_role("link", name="Locks", exact=True).click()
+    page.get_by_role("link", name=f"Release {shop.running}", exact=True).click()
+    page.locator(".pgbus-confirm input[type=submit]").click()
+    page.wait_for_selector(".messagelist .success")
+    assert not Slot.objects.filter(key=shop.running, leased_until__isnull=False).exists()

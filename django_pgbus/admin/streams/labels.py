@@ -1,99 +1,31 @@
-"""Translated labels for streams and consumer groups. `reporting/streams.py` decides which status applies."""
+"""Labels and warnings for streams and consumer groups. `reporting/streams.py` decides which status applies."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from datetime import datetime
-from typing import Any, Final
+from collections.abc import Iterator
+from typing import Final
 
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
-from django_pgbus.reporting.streams import Blocker, GroupStatus, blocker_values, blockers, is_followed, status_of
-from django_pgbus.streams.stats import GroupState, HaltReason, HeldByGap, Hold, StreamState
+from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot
+from django_pgbus.reporting.streams import (
+    HALT_REASON_TEXTS,
+    STATUS_LABELS,
+    GroupStatus,
+    explain_blockers,
+    is_followed,
+    status_of,
+)
+from django_pgbus.streams.stats import GroupState, HeldByGap, StreamState
 
 KIB: Final = 1024
 UNITS: Final = (_("B"), _("kB"), _("MB"), _("GB"), _("TB"))
-FORMATS: Final[dict[type, Callable[[Any], str]]] = {int: formatting.number, datetime: formatting.clock}
 MAX_LISTED_GROUPS: Final = 3
 # Warn if a consumer group has waited this long for an open transaction that may still commit an earlier entry. Shorter
 # waits are normal.
 TRANSACTION_WARNING_SECONDS: Final = 30.0
-
-HALT_REASON_TEXTS: Final[dict[HaltReason, Text]] = {
-    HaltReason.FENCE: _(
-        "The group's saved position was written by a version of django-pgbus that uses a different rule to "
-        "decide when a position can no longer receive an entry."
-    ),
-    HaltReason.EPOCH: _(
-        "The group's saved position belongs to a different log table. The database was restored into another "
-        "cluster, or the stream's log table was truncated."
-    ),
-    HaltReason.HEAD: _(
-        "The group's saved position is past the stream's last entry. Entries were lost, possibly because a "
-        "backup was restored."
-    ),
-}
-
-# The colour, label and explanation of each status.
-STATUS_LABELS: Final[dict[GroupStatus, tuple[StatusKind, Text, Text]]] = {
-    GroupStatus.NOT_STARTED: (
-        StatusKind.WAITING,
-        _("not started"),
-        _("The group begins reading the stream when its first worker starts."),
-    ),
-    GroupStatus.HALTED: (StatusKind.LOST, _("halted"), ""),
-    GroupStatus.PAUSED: (
-        StatusKind.WAITING,
-        _("paused"),
-        _("Paused since %(time)s. New entries wait until the group is resumed."),
-    ),
-    GroupStatus.NO_WORKER: (
-        StatusKind.LOST,
-        _("no worker"),
-        _("Entries are waiting, but no running worker consumes this group."),
-    ),
-    GroupStatus.CAUGHT_UP_NO_WORKER: (
-        StatusKind.WAITING,
-        _("caught up, no worker"),
-        _("No running worker consumes this group. New entries will wait."),
-    ),
-    GroupStatus.BACKING_OFF: (StatusKind.WAITING, _("backing off"), ""),
-    GroupStatus.WORKER_UNRESPONSIVE: (StatusKind.WAITING, _("worker unresponsive"), ""),
-    GroupStatus.WORKING: (StatusKind.RUNNING, _("working"), ""),
-    GroupStatus.BLOCKED_BY_ENTRY: (StatusKind.WAITING, _("blocked by an entry"), ""),
-    GroupStatus.WAITING_FOR_TRANSACTION: (StatusKind.WAITING, _("waiting for a transaction"), ""),
-    GroupStatus.BEHIND: (StatusKind.RUNNING, _("behind"), ""),
-    GroupStatus.CAUGHT_UP: (StatusKind.READY, _("caught up"), ""),
-}
-
-BLOCKER_TEXTS: Final[dict[Blocker, Text]] = {
-    Blocker.ACTIVE_LEASE: _(
-        "Worker %(worker)s has been handling the entries after %(low)s up to %(high)s since %(time)s."
-    ),
-    Blocker.EXPIRED_LEASE: _(
-        "The lease of worker %(worker)s on the entries after %(low)s up to %(high)s expired at %(until)s. The "
-        "next available worker will handle them again."
-    ),
-    Blocker.ENTRY_RUNNING: _("Entry %(position)s is being handled individually."),
-    Blocker.ENTRY_WAITING: _("Entry %(position)s is waiting for its turn."),
-    Blocker.RETRY_SCHEDULED: _("Entry %(position)s failed and will be retried at %(time)s."),
-    Blocker.RETRY_DUE: _("Entry %(position)s failed and has been due for a retry since %(time)s."),
-    Blocker.ROLLED_BACK: _(
-        "Position %(position)s has no entry because the transaction that appended it was rolled back. Workers "
-        "will skip this position."
-    ),
-    Blocker.OPEN_TRANSACTION: _(
-        "The entry at position %(position)s is not committed yet. The oldest transaction that could commit it "
-        "belongs to database process %(pid)s in database %(database)s%(who)s%(age)s."
-    ),
-    Blocker.PREPARED_TRANSACTION: _(
-        "The entry at position %(position)s is not committed yet. The oldest transaction that could commit it "
-        "is the prepared transaction %(name)s in database %(database)s%(age)s."
-    ),
-}
 
 
 def standing(stream: StreamState, group: GroupState, situation: SystemSnapshot) -> DisplayStatus:
@@ -157,8 +89,7 @@ def holds(group: GroupState, situation: SystemSnapshot) -> list[str]:
 
     That can be a worker's lease on some entries, a failed entry, or a gap in the stream's positions. A backoff comes first.
     """
-    held = [str(BLOCKER_TEXTS[blocker]) % _blocker_params(hold, situation) for blocker, hold in blockers(group)]
-    return [*_backoff_sentences(group), *held]
+    return [*_backoff_sentences(group), *explain_blockers(group, situation, formatting.clock, formatting.age)]
 
 
 def _backoff_sentences(group: GroupState) -> Iterator[str]:
@@ -186,14 +117,3 @@ def size(number: int) -> str:
 def estimate(number: int) -> str:
     """Format an estimate as "about N", rounded to three significant digits."""
     return gettext("about %(number)s") % {"number": formatting.number(formatting.rounded(number))} if number else "0"
-
-
-def _blocker_params(hold: Hold, situation: SystemSnapshot) -> dict[str, str]:
-    """Return the placeholder values for the matching sentence in `BLOCKER_TEXTS`."""
-    values = blocker_values(hold, situation)
-    who, age = values.pop("who", None), values.pop("age", None)
-    return {
-        **{name: FORMATS.get(type(value), formatting.printable)(value) for name, value in values.items()},
-        "who": gettext(" (%(name)s)") % {"name": formatting.printable(who)} if who else "",
-        "age": "" if age is None else gettext(", open for %(age)s") % {"age": formatting.age(age)},
-    }

@@ -39,7 +39,7 @@ def test_explains_a_ready_job_that_is_next() -> None:
         1,
         5,
     )
-    assert told["may_press"] == ["Discard"]
+    assert told["may_press"] == ["Cancel"]
 
 
 def test_explains_a_ready_job_behind_others() -> None:
@@ -58,7 +58,7 @@ def test_explains_a_paused_queue() -> None:
     assert told["standing"] == "queue paused"
     assert told["answer"].startswith(job_status.PAUSED % {"queue": "default"})
     assert "was paused by anna at" in told["answer"]
-    assert told["may_press"] == ["Resume", "Discard"]
+    assert told["may_press"] == ["Resume", "Cancel"]
 
 
 def test_explains_a_queue_without_a_worker() -> None:
@@ -85,9 +85,9 @@ def test_explains_a_running_job() -> None:
     assert (told["waits"], told["worker"], told["may_press"]) == (
         False,
         "shop-1",
-        ["Hand back", "Discard"],
+        ["Requeue", "Cancel"],
     )
-    assert why(rows.a_running(worker.id, discard_requested=True))["may_press"] == ["Discard"]
+    assert why(rows.a_running(worker.id, discard_requested=True))["may_press"] == ["Cancel"]
 
 
 def test_explains_an_unresponsive_worker() -> None:
@@ -122,7 +122,7 @@ def test_explains_a_job_that_is_not_due() -> None:
     assert told["standing"] == "scheduled"
     assert re.search("2 h 0|1 h 59", told["answer"])
     assert told["due_in_seconds"] == pytest.approx(7200, abs=60)
-    assert told["may_press"] == ["Run now", "Discard"]
+    assert told["may_press"] == ["Run now", "Cancel"]
 
 
 def test_explains_a_retry() -> None:
@@ -164,7 +164,7 @@ def test_explains_a_job_parked_behind_the_holders_of_a_limit() -> None:
     assert why(first)["ahead"]["number"] == 1
     assert why(urgent)["ahead"]["number"] == 0
     assert told["waits_for_limit"]["limit"] == 2
-    assert told["may_press"] == ["Release", "Discard parked", "Discard"]
+    assert told["may_press"] == ["Release", "Discard parked jobs", "Cancel"]
     assert [held.split()[-1] for held in why(ready)["holds"]] == ["printer"]
 
 
@@ -203,13 +203,13 @@ def test_explains_a_job_parked_behind_a_uniqueness_key() -> None:
     told = why(job)
     assert f"job {holder.pk} (running)" in told["answer"]
     assert told["waits_for_key"]["holder"] == holder.pk
-    assert told["may_press"] == ["Discard the lock", "Discard"]
+    assert told["may_press"] == ["Release lock", "Cancel"]
     assert why(holder)["holds"] == ["the uniqueness key order-17"]
     UniquenessKey.objects.all().delete()
     told = why(job)
     assert told["standing"] == "waiting for its key"
     assert told["waits_for_key"] is None
-    assert told["may_press"] == ["Discard"]
+    assert told["may_press"] == ["Cancel"]
 
 
 def test_explains_a_job_parked_behind_a_batch() -> None:
@@ -225,7 +225,7 @@ def test_explains_a_job_parked_until_it_is_due() -> None:
     told = why(rows.a_parked(due_at=rows.now() + timedelta(hours=1)))
     assert told["standing"] == "not due yet"
     assert told["ahead"] is None
-    assert told["may_press"] == ["Run now", "Discard"]
+    assert told["may_press"] == ["Run now", "Cancel"]
 
 
 def test_explains_a_parked_job_in_a_paused_queue() -> None:
@@ -256,7 +256,7 @@ def test_explains_a_dead_letter() -> None:
     assert told["answer"].startswith(job_status.DEAD_LETTER_REASONS["exhausted"])
     assert "after 5 attempts." in told["answer"]
     assert "Its last error was shop.rows.BrokenRow." in told["answer"]
-    assert (told["waits"], told["may_press"]) == (False, ["Redrive", "Discard"])
+    assert (told["waits"], told["may_press"]) == (False, ["Retry", "Cancel"])
 
 
 def test_explains_a_dead_letter_whose_key_is_held() -> None:

@@ -364,7 +364,7 @@ def _time(name: str, given: str) -> datetime | None:
 
 def _worker_id(given: str) -> UUID | None:
     try:
-        return UUID(given) if given else None
+        return UUID(given.strip()) if given else None
     except ValueError:
         raise Refused("Invalid `worker`: expected a worker's id (a UUID), as pgbus_workers returns it.") from None
 

@@ -52,7 +52,7 @@ class Lock:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Locks:
-    """The uniqueness keys that are held, longest first, and their total number."""
+    """The uniqueness keys that are held (those with waiting jobs first, then longest held), and their total number."""
 
     total: Count
     locks: list[Lock]

@@ -15,18 +15,18 @@ from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import as_json
 from django_pgbus.reporting.streams import (
-    Blocker,
-    GroupStatus,
-    blocker_values,
-    blockers,
+    HALT_REASON_TEXTS,
+    STATUS_LABELS,
+    explain_blockers,
     is_followed,
     masked_entry,
     status_of,
 )
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
-from django_pgbus.streams.stats import FailedEntrySummary, GroupState, HaltReason, Hold, LeaseState, StreamState
+from django_pgbus.streams.stats import FailedEntrySummary, GroupState, LeaseState, StreamState
 
+NOT_STARTED: Final = "not started: the group gets a cursor when its first worker starts"
 MAX_ITEMS: Final = 20  # The most leased ranges of entries, and the most failed entries, returned for one stream.
 
 
@@ -207,7 +207,7 @@ def _group(stream: StreamState, group: GroupState, situation: SystemSnapshot) ->
     return GroupInfo(
         name=formatting.name(group.name),
         handler=formatting.name(group.handler),
-        standing=STATUS_LABELS[status_of(group, followed=followed)],
+        standing=str(STATUS_LABELS[status_of(group, followed=followed)][1]) if group.begun else NOT_STARTED,
         lag=group.lag,
         lag_seconds=formatting.rounded(group.lag_seconds),
         claimed=group.claimed,
@@ -263,52 +263,6 @@ def _failed(
     )
 
 
-# --- English wording ----------------------------------------------------------------------------------------
-# `reporting/streams.py` decides the status.
-
-HALT_REASON_TEXTS: Final[dict[HaltReason, str]] = {
-    HaltReason.FENCE: "The cursor was written by a version with a different rule for which positions are final.",
-    HaltReason.EPOCH: "The cursor belongs to a different log. The database was restored elsewhere, or the log was reset.",
-    HaltReason.HEAD: "The cursor is past the end of the log. Entries were lost, possibly because a backup was restored.",
-}
-
-STATUS_LABELS: Final[dict[GroupStatus, str]] = {
-    GroupStatus.NOT_STARTED: "not started: the group gets a cursor when its first worker starts",
-    GroupStatus.HALTED: "halted",
-    GroupStatus.PAUSED: "paused",
-    GroupStatus.NO_WORKER: "no worker",
-    GroupStatus.CAUGHT_UP_NO_WORKER: "caught up, no worker",
-    GroupStatus.BACKING_OFF: "backing off",
-    GroupStatus.WORKER_UNRESPONSIVE: "worker unresponsive",
-    GroupStatus.WORKING: "working",
-    GroupStatus.BLOCKED_BY_ENTRY: "blocked by an entry",
-    GroupStatus.WAITING_FOR_TRANSACTION: "waiting for a transaction",
-    GroupStatus.BEHIND: "behind",
-    GroupStatus.CAUGHT_UP: "caught up",
-}
-
-BLOCKER_TEXTS: Final[dict[Blocker, str]] = {
-    Blocker.ACTIVE_LEASE: "Worker {worker} has been handling the entries after {low} up to {high} since {time}.",
-    Blocker.EXPIRED_LEASE: (
-        "The lease of worker {worker} on the entries after {low} up to {high} expired at {until}. "
-        "The next available worker will reclaim them."
-    ),
-    Blocker.ENTRY_RUNNING: "Entry {position} is being handled individually.",
-    Blocker.ENTRY_WAITING: "Entry {position} is waiting for its turn.",
-    Blocker.RETRY_SCHEDULED: "Entry {position} failed and will be retried at {time}.",
-    Blocker.RETRY_DUE: "Entry {position} failed and has been due for a retry since {time}.",
-    Blocker.ROLLED_BACK: "Position {position} was rolled back. The next claim will skip it.",
-    Blocker.OPEN_TRANSACTION: (
-        "Position {position} is not committed yet. The oldest transaction that could commit it belongs to process "
-        "{pid} in database {database}{who}{age}."
-    ),
-    Blocker.PREPARED_TRANSACTION: (
-        "Position {position} is not committed yet. The oldest transaction that could commit it is the prepared "
-        "transaction {name} in database {database}{age}."
-    ),
-}
-
-
 def holds(group: GroupState, situation: SystemSnapshot) -> list[str]:
     """
     Return a sentence for each thing that holds a consumer group back, or one that says why the group is halted.
@@ -319,19 +273,5 @@ def holds(group: GroupState, situation: SystemSnapshot) -> list[str]:
     if group.refusal is not None:
         advice = "Stop the group's workers and run: manage.py pgbus_doctor --repair-cursor STREAM/GROUP"
         return [f"{HALT_REASON_TEXTS[group.refusal]} {advice}"]
-    return [
-        formatting.safe_text(BLOCKER_TEXTS[blocker].format_map(_blocker_params(hold, situation)))
-        for blocker, hold in blockers(group)
-    ]
-
-
-def _blocker_params(hold: Hold, situation: SystemSnapshot) -> dict[str, object]:
-    """Return the placeholder values for the matching sentence in `BLOCKER_TEXTS`."""
-    values = blocker_values(hold, situation)
-    return {
-        **{
-            name: formatting.format_timestamp(one) if isinstance(one, datetime) else one for name, one in values.items()
-        },
-        "who": f" ({values['who']})" if values.get("who") else "",
-        "age": "" if values.get("age") is None else f", open for {formatting.age(values['age'])}",
-    }
+    sentences = explain_blockers(group, situation, formatting.format_timestamp, formatting.age)
+    return [formatting.safe_text(sentence) for sentence in sentences]

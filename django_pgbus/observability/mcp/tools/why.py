@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
 
-from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.stats import JobDetails
 from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.limits.concurrency.policy import BoundLimit
@@ -21,7 +20,7 @@ from django_pgbus.queues import requirements
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.job import JobView
-from django_pgbus.reporting.job_status import SystemSnapshot
+from django_pgbus.reporting.keys import K
 from django_pgbus.tasks.masking import MASK
 
 WAITING_STATES: Final = {"ready", "delayed", "parked"}
@@ -58,18 +57,31 @@ class WhyAnswer:
     may_press: list[SuggestedAction]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
 class JobFacts:
-    """A job and the related data that `pgbus_why` needs, each queried only once."""
+    """A job, the jobs ahead of it, and the keys and slots that it holds or waits for."""
 
-    job: JobDetails
-    view: JobView
-    now: SystemSnapshot
-    bound: Constraints
-    ahead: Count | None
-    lock: Lock | None
-    limit: LimitedKey | None
-    holds: list[str]
+    def __init__(self, view: JobView) -> None:
+        job, bound = view.job, view.keys
+        self.view, self.job, self.now, self.bound = view, job, view.snapshot, bound
+        self.ahead: Count | None = None
+        if job.state == "ready":
+            self.ahead = queue_stats.ahead(job.queue, job.priority, job.suspect, job.position)
+        elif job.state == "parked" and job.due_at is None:
+            self.ahead = concurrency_stats.ahead(job.waits_for, job.key, job.priority, job.id)
+        unique_key = job.key if job.waits_for == "key" else bound.exclusive.key if bound.exclusive else ""
+        lock = uniqueness_stats.lock(unique_key) if unique_key else None
+        limit = concurrency_stats.key(job.key) if job.waits_for == "semaphore" else None
+        waiting = concurrency_stats.waiting_for([lock.key]) if lock else {}
+        self.lock = lock_of(self._masked(lock), waiting.get(lock.key, Count(0))) if lock else None
+        self.limit = limited_key(self._masked(limit)) if limit else None
+        self.holds = []
+        if self.lock and (self.lock.holder_kind, self.lock.holder) == ("job", job.id):
+            self.holds.append(f"the uniqueness key {self.lock.key}")
+        if slot := concurrency_stats.slot_of(job.id):
+            self.holds.append(f"a slot of the key {formatting.name(bound.name_of(slot.key))}")
+
+    def _masked(self, key: K) -> K:
+        return replace(key, name=name) if MASK in (name := self.bound.name_of(key.key)) else key
 
 
 def pgbus_why(id: inputs.Id) -> WhyAnswer:
@@ -81,7 +93,7 @@ def pgbus_why(id: inputs.Id) -> WhyAnswer:
     unresponsive worker, and code that cannot be imported.
     For a finished job, report how it ended.
     """
-    context = _load_context(found(id))
+    context = JobFacts(found(id))
     job = context.job
     due_at = context.now.due_at(job)
     due_in = None if due_at is None else (due_at - job.now).total_seconds()
@@ -106,41 +118,6 @@ def pgbus_why(id: inputs.Id) -> WhyAnswer:
     )
 
 
-def _load_context(view: JobView) -> JobFacts:
-    """Query the facts that explain a job's state: the jobs ahead of it, and the keys and slots that it holds or awaits."""
-    job, bound = view.job, view.keys
-    ahead = None
-    if job.state == "ready":
-        ahead = queue_stats.ahead(job.queue, job.priority, job.suspect, job.position)
-    elif job.state == "parked" and job.due_at is None:
-        ahead = concurrency_stats.ahead(job.waits_for, job.key, job.priority, job.id)
-    unique_key = job.key if job.waits_for == "key" else bound.exclusive.key if bound.exclusive else ""
-    lock = uniqueness_stats.lock(unique_key) if unique_key else None
-    limit = concurrency_stats.key(job.key) if job.waits_for == "semaphore" else None
-    if lock is not None and MASK in (masked := bound.name_of(lock.key)):
-        lock = replace(lock, name=masked)
-    if limit is not None and MASK in (masked := bound.name_of(limit.key)):
-        limit = replace(limit, name=masked)
-    slot = concurrency_stats.slot_of(job.id)
-    holds = []
-    if lock is not None and lock.message == job.id and not lock.of_batch:
-        holds.append(f"the uniqueness key {formatting.name(lock.name or lock.key)}")
-    if slot is not None:
-        name = rule.name if (rule := bound.get(BoundLimit)) and rule.key == slot.key else ""
-        holds.append(f"a slot of the key {formatting.name(name or slot.key)}")
-    waiting_for = concurrency_stats.waiting_for([lock.key]) if lock else {}
-    return JobFacts(
-        job=job,
-        view=view,
-        now=view.snapshot,
-        bound=bound,
-        ahead=ahead,
-        lock=None if lock is None else lock_of(lock, waiting_for.get(lock.key, Count(0))),
-        limit=None if limit is None else limited_key(limit),
-        holds=holds,
-    )
-
-
 # --- the answer ---------------------------------------------------------------------------------------
 
 
@@ -150,22 +127,16 @@ def _answer(context: JobFacts) -> Iterator[str]:
     yield str(status.reason)
     if status.command:
         yield f"Start a worker: {status.command}"
-    match context.job.state:
-        case "ready":
-            yield from _ready(context)
-        case "running":
-            yield from _running(context)
-        case "delayed":
-            yield from _delayed(context)
-        case "parked":
-            yield from _parked(context)
-        case "dead":
-            yield from _dead(context)
-        case _:
-            yield from _ended(context)
-    if context.holds and context.job.state in {*WAITING_STATES, "running"}:
+    by_state = {"ready": _ready, "running": _running, "delayed": _delayed, "parked": _parked, "dead": _dead}
+    yield from by_state.get(context.job.state, _ended)(context)
+    if context.job.state in WAITING_STATES:
+        yield _paused_by(context)
+    if context.job.state not in {*WAITING_STATES, "running"}:
+        return
+    yield _attempt(context)
+    if context.holds:
         yield f"The job holds {' and '.join(context.holds)}."
-    if not context.view.code.importable and context.job.state in {*WAITING_STATES, "running"}:
+    if not context.view.code.importable:
         yield (
             f"This process cannot import the {KINDS[context.view.code.kind]} {formatting.name(context.job.task)}. "
             "It may have been renamed or removed, or is not deployed yet. If the worker cannot import it either, each "
@@ -183,8 +154,6 @@ def _ready(context: JobFacts) -> Iterator[str]:
             if ahead
             else "The job is next in its queue."
         )
-    yield _paused_by(context)
-    yield _attempt(context)
 
 
 def _running(context: JobFacts) -> Iterator[str]:
@@ -198,20 +167,21 @@ def _running(context: JobFacts) -> Iterator[str]:
             f"Its lease {'expired' if expired else 'expires, unless it is renewed,'} at "
             f"{formatting.format_timestamp(job.leased_until)}."
         )
-    yield _attempt(context)
 
 
 def _delayed(context: JobFacts) -> Iterator[str]:
-    yield "" if context.now.waits_without_timeout(context.job) else _due(context.job)
-    yield _attempt(context)
-    yield _paused_by(context)
+    job = context.job
+    if job.due_at is not None and not context.now.waits_without_timeout(job):
+        left = (job.due_at - job.now).total_seconds()
+        when = f"is due in {formatting.age(left)}" if left > 0 else f"became due {formatting.age(-left)} ago"
+        yield f"The job {when}, at {formatting.format_timestamp(job.due_at)}."
 
 
 def _parked(context: JobFacts) -> Iterator[str]:
     job = context.job
     if job.since is not None:
         yield f"The job has been parked for {_elapsed(job.since, job)}, since {formatting.format_timestamp(job.since)}."
-    yield "" if context.now.waits_without_timeout(job) else _due(job)
+    yield from _delayed(context)
     if context.now.stop_of(job):
         yield f"It waits for the key {_key(context)}."
     elif job.waits_for == "key":
@@ -229,8 +199,6 @@ def _parked(context: JobFacts) -> Iterator[str]:
         yield from _behind_limit(context)
     if context.ahead:
         yield f"This key has {formatting.count_with_noun(context.ahead, 'parked job')} ahead of it."
-    yield _paused_by(context)
-    yield _attempt(context)
 
 
 def _behind_lock(context: JobFacts) -> Iterator[str]:
@@ -285,7 +253,7 @@ def _dead(context: JobFacts) -> Iterator[str]:
     if lock is not None and (lock.holder != job.id or lock.holder_kind == "batch"):
         yield (
             f"Its uniqueness key {lock.key} is held by {lock.holder_kind} {lock.holder} ({lock.holder_is}). The "
-            f"job cannot be redriven until that {lock.holder_kind} has ended."
+            f"job cannot be retried until that {lock.holder_kind} has ended."
         )
 
 
@@ -293,14 +261,6 @@ def _ended(context: JobFacts) -> Iterator[str]:
     job = context.job
     if job.ended_at is not None:
         yield f"The job ended {_elapsed(job.ended_at, job)} ago, at {formatting.format_timestamp(job.ended_at)}."
-
-
-def _due(job: JobDetails) -> str:
-    if job.due_at is None:
-        return ""
-    left = (job.due_at - job.now).total_seconds()
-    when = f"is due in {formatting.age(left)}" if left > 0 else f"became due {formatting.age(-left)} ago"
-    return f"The job {when}, at {formatting.format_timestamp(job.due_at)}."
 
 
 def _attempt(context: JobFacts) -> str:
@@ -361,8 +321,8 @@ def _suggested_actions(context: JobFacts) -> Iterator[SuggestedAction]:
 def _actions_for_key(context: JobFacts) -> Iterator[SuggestedAction]:
     if stop := context.now.stop_of(context.job):
         if stop.job:
-            yield replace(REDRIVE, effect=f"Redriving job {stop.job} runs it again, before the other jobs of its key.")
-            yield replace(DISCARD_DEAD, effect=f"Discarding job {stop.job} lets the next job of its key start.")
+            yield replace(REDRIVE, effect=f"Retrying job {stop.job} runs it again, before the other jobs of its key.")
+            yield replace(DISCARD_DEAD, effect=f"Cancelling job {stop.job} lets the next job of its key start.")
         if stop.resume:
             yield RESUME_KEY
     elif context.job.waits_for == "semaphore":
@@ -400,7 +360,7 @@ RESUME_KEY: Final = SuggestedAction(
     effect="The jobs of the key start again. A paused key returns to its declared limit, and an open breaker closes.",
 )
 DISCARD: Final = SuggestedAction(
-    action="Discard",
+    action="Cancel",
     page="Jobs",
     permission="pgbus.discard_job",
     effect="The job never runs again. If it is running, it is asked to stop. Its batch, if any, counts it as failed.",
@@ -415,7 +375,7 @@ RUN_NOW: Final = SuggestedAction(
     ),
 )
 HAND_BACK: Final = SuggestedAction(
-    action="Hand back",
+    action="Requeue",
     page="Jobs",
     permission="pgbus.hand_back_job",
     effect=(
@@ -435,7 +395,7 @@ RELEASE: Final = SuggestedAction(
     ),
 )
 DISCARD_PARKED: Final = SuggestedAction(
-    action="Discard parked",
+    action="Discard parked jobs",
     page="Locks",
     permission="pgbus.discard_parked",
     effect=(
@@ -444,7 +404,7 @@ DISCARD_PARKED: Final = SuggestedAction(
     ),
 )
 DISCARD_LOCK: Final = SuggestedAction(
-    action="Discard the lock",
+    action="Release lock",
     page="Locks",
     permission="pgbus.discard_lock",
     effect=(
@@ -453,16 +413,16 @@ DISCARD_LOCK: Final = SuggestedAction(
     ),
 )
 REDRIVE: Final = SuggestedAction(
-    action="Redrive",
-    page="Dead letters",
+    action="Retry",
+    page="Jobs",
     permission="pgbus.redrive_dead_letter",
     effect=(
         "Requeues the job with its attempt count reset. This is rejected while another job holds its uniqueness key."
     ),
 )
 DISCARD_DEAD: Final = SuggestedAction(
-    action="Discard",
-    page="Dead letters",
+    action="Cancel",
+    page="Jobs",
     permission="pgbus.discard_dead_letter",
     effect="The job never runs again.",
 )
