@@ -98,7 +98,11 @@ class Enqueue(Action):
 
     def ask(self, found: Data) -> Confirmation:
         """Return the confirmation."""
-        return Confirmation(title=_("Enqueue a task"), warning=_("One job is enqueued."), button=self.label)
+        return Confirmation(
+            title=_("Enqueue a task"),
+            warning=_("This enqueues one job with the arguments that you enter."),
+            button=self.label,
+        )
 
     def carry_out(self, found: Data, data: Data, log: Operator) -> Result:
         """Enqueue the job. The log entry names the task and the job, but no argument."""

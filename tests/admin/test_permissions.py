@@ -97,7 +97,7 @@ def urls() -> list[tuple[str, str]]:
 
 
 def address(model: str, view: str, places: Places) -> str:
-    if view in {"changelist", "add", "upcoming"}:
+    if view in {"changelist", "add", "upcoming", "enqueue"}:
         return reverse(f"admin:pgbus_{model}_{view}")
     if model == "semaphore":
         held = places.lock if view == "discard_lock" else places.semaphore
@@ -229,7 +229,9 @@ def test_the_permissions_of_a_page_suffice_to_open_it(places: Places, login: Log
             if (model, view) == ("queuestate", "history"):
                 QueueState.objects.create(queue="default")
             status = client.get(address(model, view, places)).status_code
-            if status != (302 if (model, view) == ("queuestate", "change") else 200):
+            # No workflow waits here and no task may be enqueued. The permission matrix opens those two pages.
+            leads_on = (model, view) == ("queuestate", "change") or view in {"send", "enqueue"}
+            if status != (302 if leads_on else 200):
                 wrong.append((model, view, status))
             if (model, view) == ("queuestate", "history"):
                 QueueState.objects.all().delete()
