@@ -65,7 +65,7 @@ class LocksAdmin(ObjectActionAdmin):
         if self.has_all(request, VIEW_UNIQUE):
             context["unique"] = self._unique(request, search)
         if self.has_all(request, VIEW_LIMITED):
-            totals = concurrency_stats.totals()
+            totals = concurrency_stats.totals(concurrency_stats.MAX_SCAN_ROWS)
             context |= {
                 "stopped": self._stopped(request, search),
                 "limited": self._limited(request, search, totals),

@@ -27,7 +27,7 @@ MAX_COUNT: Final = 1_000_000
 # At most this many waiting jobs are read to find the longest wait. By default, `parked()` also stops counting here.
 MAX_SCAN_ROWS: Final = 100_000
 MAX_KEYS: Final = 100
-MAX_STEPPED_KEYS: Final = 5_000  # the most blocked keys that are found without a job among the oldest `MAX_SCAN_ROWS`
+MAX_STEPPED_KEYS: Final = 2_000  # the most blocked keys that are found without a job among the oldest `MAX_SCAN_ROWS`
 # The most slots, and the most waiting jobs, that are read in detail for each concurrency key in a list of keys.
 MAX_INSPECTED_PER_KEY: Final = 1_000
 MAX_HOLDERS: Final = 20  # the most slot-holding jobs that are listed for one concurrency key
@@ -147,9 +147,9 @@ def parked(limit: int = MAX_SCAN_ROWS) -> dict[str, Parked]:
     return {row.waits_for: Parked(number=Count.capped(row.number, limit), oldest=row.oldest) for row in rows}
 
 
-def totals() -> ConcurrencyTotals:
-    """Return the totals over all concurrency keys."""
-    by_kind = parked(MAX_COUNT)
+def totals(most_parked: int | None = None) -> ConcurrencyTotals:
+    """Return the totals over all concurrency keys. Counting the parked jobs of each kind stops at `most_parked`."""
+    by_kind = parked(most_parked or MAX_COUNT)
     row = stats_sql.SLOTS.row(limit=MAX_COUNT)
     return ConcurrencyTotals(
         parked=by_kind["semaphore"],
