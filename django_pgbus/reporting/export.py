@@ -29,9 +29,11 @@ INCOMPLETE: Final = "ERROR: the export failed here, and this file is incomplete.
 _FORMULA: Final = re.compile(r"""(?:^|(?<=;))(?=[\s"]*[-=+@\uff0d\uff1d\uff0b\uff20])""")
 
 
-def csv_chunks(filter: JobFilter) -> Iterator[str]:
+def csv_chunks(filter: JobFilter | None) -> Iterator[str]:
     """Yield the header, then the lines of one batch at a time. After an error, yield a line that says so, and raise."""
     yield _line((*FIELDS, "arguments", "exception", "error"))
+    if filter is None:  # The user may view none of the chosen states.
+        return
     try:
         for ids in matching_ids(filter):
             # A job may have changed its state since the scan, even to one that the user may not view.

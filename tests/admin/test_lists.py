@@ -16,8 +16,10 @@ from django.utils.html import strip_tags
 from django_pgbus.admin.common import limits
 from django_pgbus.models import QueueState
 from django_pgbus.reporting import job_status
+from django_pgbus.workflows.models import StoredStep
 from tests.admin import rows
 from tests.admin.conftest import Login, Places
+from tests.cli import terminal
 
 pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 
@@ -86,6 +88,46 @@ def test_each_filter_choice_selects_its_rows(model: str, field: str, make: Any, 
     jobs = {value: make(**{field: value}).pk for value in choices}
     for value, pk in jobs.items():
         assert found(admin_client, model, **{field: value}) == [pk]
+
+
+@pytest.mark.parametrize("most", [1, 100])
+def test_filters_select_the_same_jobs_with_and_without_their_index(
+    most: int, admin_client: Client, monkeypatch
+) -> None:
+    monkeypatch.setattr("django_pgbus.reporting.scan.MAX_LINKED_ROWS", most)
+    makers = (rows.a_message, rows.a_delayed, rows.a_parked, rows.a_dead_letter, rows.an_archived)
+    event = uuid.uuid4()
+    members = [make(batch_id=7).pk for make in makers]
+    copies = [make(event_id=event, topic="orders.paid").pk for make in makers]
+    other_copy = rows.a_message(event_id=uuid.uuid4(), topic="orders.paid", batch_id=8).pk
+    workflows = [make().pk for make in makers]
+    for id in workflows:
+        step = {"kind": "step", "number": 1, "state": "done", "atomic": False, "delivery": 1}
+        StoredStep.objects.create(job_id=id, name="first", started_at=rows.now(), **step)
+    assert found(admin_client, "message", state="all", batch=7) == members[::-1]
+    assert found(admin_client, "message", batch=7) == members[:1]  # the URL of the former list of this table
+    assert found(admin_client, "message", state="all", event=event) == copies[::-1]
+    assert found(admin_client, "message", state="all", kind="events") == [other_copy, *copies[::-1]]
+    assert found(admin_client, "message", kind="workflows") == workflows[::-1]
+    assert terminal.listed("--workflows") == workflows[::-1]
+    for invalid in ({"batch": "x"}, {"event": "x"}, {"kind": "x"}):
+        context = listed(admin_client, "message", **invalid)
+        assert context["problem"]
+        assert not context["rows"]
+
+
+def test_names_in_another_case_lead_to_the_jobs(admin_client: Client) -> None:
+    job = rows.a_dead_letter(queue="mail")
+    assert found(admin_client, "message", state="Dead", queue=" MAIL", exception="brokenrow") == [job.pk]
+
+
+def test_only_a_user_who_may_cancel_gets_the_link_on_running_jobs(places: Places, login: Login) -> None:
+    def links(client: Client) -> set[str]:
+        return {row["cancel_url"] for row in listed(client, "message")["rows"]} - {""}
+
+    assert links(login("view_message")) == set()
+    url = reverse("admin:pgbus_message_discard", args=[places.running.pk])
+    assert links(login("view_message", "discard_job", username="ben")) == {url}
 
 
 def test_the_search_matches_an_id_or_part_of_a_task_path(places: Places, admin_client: Client) -> None:

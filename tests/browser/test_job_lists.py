@@ -31,3 +31,35 @@ def test_a_list_refreshes_unless_jobs_are_selected(model, opened, strict):
     expect(page.locator(".pgbus-refresh-said")).not_to_be_empty()
     expect(page.locator("input.action-select:checked")).to_have_count(2)
     expect(boxes).to_have_count(2)
+
+
+def test_a_job_page_follows_the_job_until_it_has_ended(opened, strict):
+    job = rows.a_delayed()
+    page = opened(reverse("admin:pgbus_delayed_change", args=[job.pk]))
+    toggle, state = page.locator(".pgbus-refresh button"), page.locator(".pgbus-standing .pgbus-state")
+    running = rows.a_running(rows.a_worker().id, id=job.pk)
+    job.delete()
+    toggle.click()
+    expect(state).to_have_text("running")
+    assert page.url.endswith(reverse("admin:pgbus_message_change", args=[running.pk]))
+    expect(page.locator(".object-tools a[href$='/hand_back/']")).to_be_visible()
+    expect(page.locator(".field-delivery .pgbus-help")).to_be_visible()
+
+    toggle.click()
+    rows.an_archived(id=running.pk)
+    running.delete()
+    toggle.click()
+    expect(state).to_have_text("succeeded")
+    expect(toggle).to_have_count(0)
+    page.reload()
+    expect(page.locator(".messagelist")).to_have_count(0)
+
+
+def test_on_call_see_which_worker_runs_a_job(opened):
+    worker = rows.a_worker()
+    job = rows.a_running(worker.id, payload=rows.payload(4711))
+    page = opened(reverse("admin:app_list", args=["pgbus"]))
+    page.fill("#content input[name=q]", "4711")
+    page.keyboard.press("Enter")
+    row = page.locator("#result_list tbody tr", has=page.locator(f"th a:text-is('{job.pk}')"))
+    expect(row.locator(".field-worker_link")).to_contain_text(worker.name)

@@ -9,6 +9,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
+from itertools import islice
 from pathlib import Path
 from statistics import median
 from typing import Any, Final
@@ -102,7 +103,10 @@ def visit(client: Client, page: Page, times: int = TIMES) -> Visit:
         connection.queries_log.clear()
         with CaptureQueriesContext(connection) as queries, _search_steps() as steps:
             began = time.perf_counter()
-            status = client.get(page.address).status_code
+            response = client.get(page.address)
+            status = response.status_code
+            if response.streaming:  # An export is measured up to its first batch of jobs.
+                list(islice(response, 2))
             took.append((time.perf_counter() - began) * 1000)
         asked.append(sum(not query["sql"].startswith(FRAMES) for query in queries.captured_queries) - sum(steps))
         scans.append(steps)

@@ -178,6 +178,8 @@ class Examples:
                 **{f"of all jobs, with {name}": {"state": "all", name: value} for name, value in self.given().items()},
                 **{f"of {kind}": {"state": "all", "kind": kind} for kind in ("events", "workflows")},
                 **{f"of all jobs, searched for {label}": {"q": text} for label, text in SEARCHES.items()},
+                "as CSV": {"state": "all", "export": "csv"},
+                "of dead jobs as CSV": {"state": "dead", "export": "csv"},
                 "of retries": {"state": "delayed", "reason": "retry"},
                 "of cancelled jobs": {"state": "discarded", "reason": "cancelled"},
                 "of jobs that wait for a slot": {"state": "parked", "waits_for": "semaphore"},
@@ -265,7 +267,7 @@ def _of_pattern(route: str, pattern: URLPattern, examples: Examples) -> Iterator
         raise NoExample(f"{name}, at {route}")
     for label, query in asked.items():
         parameters = QueryDict(urlencode(query))
-        scans = name == "pgbus_message_changelist" and JobSearch.of(parameters).is_active
+        scans = name == "pgbus_message_changelist" and (JobSearch.of(parameters).is_active or "export" in query)
         address = f"/{route}?{urlencode(query)}".rstrip("?")
         yield Page(f"{name} {label}".rstrip(), address, status, scans=scans)
 

@@ -118,7 +118,7 @@ class AllJobsAdmin(BaseJobAdmin):
         search = JobSearch.of(request.GET, "" if is_own and "state" in request.GET else self.place)
         match request.method:
             case "GET" | "HEAD" if not is_own:
-                return HttpResponseRedirect(self.list_url() + search.query_string())
+                return HttpResponseRedirect(self.list_url() + search.query_string(export=request.GET.get("export")))
             case "GET" | "HEAD":
                 return self._list(request, search, extra_context or {})
             case "POST":
@@ -152,7 +152,7 @@ class AllJobsAdmin(BaseJobAdmin):
         found, wanted, problem = JobPage(), None, ""
         try:
             wanted = search.job_filter(places if search.is_active else unsearched, snapshot)
-            if wanted and request.GET.get("export") == "csv":
+            if request.GET.get("export") == "csv":
                 return _download(request, wanted)
             tab_links = tabs(self, request, tab_of(search), url)
             if not search.is_active:
@@ -352,7 +352,7 @@ def _ordered(search: JobSearch, wanted: JobFilter, number: int) -> JobPage | Non
     return page
 
 
-def _download(request: HttpRequest, wanted: JobFilter) -> StreamingHttpResponse:
+def _download(request: HttpRequest, wanted: JobFilter | None) -> StreamingHttpResponse:
     """Stream the matching jobs as CSV. An error aborts the response, so that the browser reports a failed download."""
     chunks = export.csv_chunks(wanted)
 
