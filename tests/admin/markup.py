@@ -49,3 +49,8 @@ def outcomes(response: Any) -> list[tuple[str, int | None]]:
     """Return the level of each message on a page, and the first number in it, which is a count or an id."""
     found = [(one.level_tag, re.search(r"\d+", str(one))) for one in response.context["messages"]]
     return [(level, int(number[0]) if number else None) for level, number in found]
+
+
+def listed_ids(client: Client, path: str, **query: Any) -> list[int]:
+    """Return the ids of the jobs in the list that this URL leads to."""
+    return [int(row["id"]) for row in client.get(path, query, follow=True).context["rows"]]

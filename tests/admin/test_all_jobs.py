@@ -141,10 +141,10 @@ def test_tabs_link_to_each_state_and_show_its_count(places: Places, admin_client
     assert [label for label, tab in tabs.items() if tab["current"]] == ["All"]
     for label, tab in tabs.items():
         response = admin_client.get(tab["url"])
-        shown = response.context.get("pgbus_tabs") or response.context["tabs"]
+        shown = response.context["tabs"]
         assert [str(one["label"]) for one in shown if one["current"]] == [label]
         if label not in {"All", "Errors"}:
-            assert len(response.context["cl"].result_list) == int(tab["number"])
+            assert len(response.context["rows"]) == int(tab["number"])
 
 
 def test_only_jobs_that_the_user_may_view_are_listed(places: Places, login: Login) -> None:

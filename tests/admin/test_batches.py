@@ -26,8 +26,7 @@ from django_pgbus.models import DeadLetter, UniquenessKey
 from django_pgbus.queues.stats import Count
 from tests.admin import rows
 from tests.admin.conftest import Login
-from tests.admin.markup import outcomes
-from tests.admin.test_lists import found, listed
+from tests.admin.markup import listed_ids, outcomes
 from tests.admin.test_locks import address as lock_address
 from tests.admin.test_locks import confirm, logged, unique_rows
 from tests.admin.test_markup import EVIL, SHORT, harmless
@@ -57,6 +56,14 @@ def context(client: Client, batch: Any) -> dict[str, Any]:
 
 def cards(client: Client, batch: Any) -> dict[str, str]:
     return {str(card["label"]): card["number"] for card in context(client, batch)["cards"]}
+
+
+def listed(client: Client, model: str, **query: Any) -> Any:
+    return client.get(reverse(f"admin:pgbus_{model}_changelist", query=query)).context["cl"]
+
+
+def found(client: Client, model: str, **query: Any) -> list[int]:
+    return [row.pk for row in listed(client, model, **query).result_list]
 
 
 def states(client: Client) -> dict[int, str]:
@@ -180,8 +187,7 @@ def test_member_counts_by_state_link_to_the_job_lists(admin_client: Client) -> N
     assert cards(admin_client, batch) == {"members": "6", **dict.fromkeys(names, "1")}
     expected = dict(zip(names, members.values(), strict=True))
     for card in context(admin_client, batch)["cards"][1:]:
-        listing = admin_client.get(card["url"]).context["cl"]
-        assert [job.pk for job in listing.result_list] == [expected[str(card["label"])].pk]
+        assert listed_ids(admin_client, card["url"]) == [expected[str(card["label"])].pk]
 
 
 def test_the_first_members_are_listed_with_their_status(admin_client: Client) -> None:

@@ -36,7 +36,7 @@ def raw(payload: str, **fields: Any) -> Message:
 def test_lists_show_no_arguments(admin_client: Client) -> None:
     for make in (rows.a_message, rows.a_delayed, rows.an_archived, rows.a_dead_letter):
         job = make(task=CHARGE, payload=rows.payload(1, token=SECRET))
-        text = admin_client.get(reverse(f"admin:pgbus_{job._meta.model_name}_changelist")).content.decode()
+        text = admin_client.get(reverse(f"admin:pgbus_{job._meta.model_name}_changelist"), follow=True).content.decode()
         assert SECRET not in text
 
 
@@ -97,7 +97,7 @@ def test_any_payload_can_be_displayed(payload: str, admin_client: Client) -> Non
 def test_any_error_history_can_be_displayed(errors: Any, admin_client: Client) -> None:
     job = rows.a_dead_letter(errors=errors)
     page(admin_client, job)
-    assert admin_client.get(reverse("admin:pgbus_deadletter_changelist")).status_code == 200
+    assert admin_client.get(reverse("admin:pgbus_deadletter_changelist"), follow=True).status_code == 200
 
 
 @pytest.mark.parametrize(

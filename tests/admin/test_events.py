@@ -26,7 +26,7 @@ from django_pgbus.reporting import job_status
 from django_pgbus.tasks.masking import MASK
 from tests.admin import handlers, rows  # noqa: F401  (the handlers are declared)
 from tests.admin.conftest import Login
-from tests.admin.markup import outcomes
+from tests.admin.markup import listed_ids, outcomes
 from tests.admin.test_lists import found, states
 from tests.admin.test_locks import answer, ask, logged
 from tests.admin.test_markup import EVIL, SHORT, harmless
@@ -148,8 +148,8 @@ def test_the_cards_show_counts_and_link_to_the_lists(admin_client: Client) -> No
         "skipped": "3",
     }
     for label, which in (("ready", "ready"), ("running", "running"), ("delayed", "delayed"), ("processed", "done")):
-        list_of = admin_client.get(cards[label]["url"]).context["cl"].result_list
-        assert made[which].pk in [job.pk for job in list_of]
+        list_of = listed_ids(admin_client, cards[label]["url"])
+        assert made[which].pk in list_of
         assert len(list_of) == 2
         assert all(job.topic for job in list_of)
 
@@ -483,7 +483,9 @@ def test_an_incomplete_event_is_shown_as_an_event_in_every_state(lacking: str, a
         assert '"order_id": 17' in said  # of the payload, which is no task's arguments
     for name in LISTS:
         for query in ({}, {"kind": "events"}, {"event": str(event)}, {"q": "audit"}):
-            assert admin_client.get(reverse(f"admin:pgbus_{name}_changelist", query=query)).status_code == 200
+            assert (
+                admin_client.get(reverse(f"admin:pgbus_{name}_changelist", query=query), follow=True).status_code == 200
+            )
     listing = admin_client.get(reverse("admin:pgbus_message_changelist")).content.decode()
     assert listing.count("without a topic") == (8 if listed else 0)
 

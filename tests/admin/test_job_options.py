@@ -20,7 +20,7 @@ pytestmark = pytest.mark.django_db
 def pages(client, model, id):
     """Return the combined job list, the model's list and the job's page."""
     urls = [reverse("admin:pgbus_message_changelist", query={"q": id}), reverse(f"admin:pgbus_{model}_changelist")]
-    return [client.get(url) for url in (*urls, reverse(f"admin:pgbus_{model}_change", args=[id]))]
+    return [client.get(url, follow=True) for url in (*urls, reverse(f"admin:pgbus_{model}_change", args=[id]))]
 
 
 def test_a_retry_shows_the_attempt_limit_and_the_deadline_of_its_job(admin_client):
@@ -46,8 +46,8 @@ def test_the_filter_and_the_timeline_tell_cancelled_from_expired(admin_client):
     run_enqueued()
 
     def listed(outcome):
-        page = admin_client.get(reverse("admin:pgbus_archived_changelist"), {"outcome": outcome})
-        return {str(job.id) for job in page.context["cl"].result_list}
+        page = admin_client.get(reverse("admin:pgbus_archived_changelist"), {"outcome": outcome}, follow=True)
+        return {row["id"] for row in page.context["rows"]}
 
     for outcome, result in jobs.items():
         assert listed(outcome) == {result.id}

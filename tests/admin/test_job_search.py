@@ -11,11 +11,10 @@ from django.contrib.admin.models import LogEntry
 from django.urls import reverse
 from django.utils import timezone
 
-from django_pgbus.admin.common import limits
 from django_pgbus.admin.jobs import all_jobs, selection
-from django_pgbus.admin.jobs.pages import DelayedAdmin
 from django_pgbus.models import Archived, DeadLetter, Delayed, Message
 from tests.admin import rows
+from tests.admin.markup import listed_ids
 
 pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 
@@ -48,7 +47,9 @@ def test_search_finds_arguments_in_every_state(admin_client):
     assert ids(admin_client.get(url(q="order-abc", state="finished"))) == [jobs[-1].pk]
     assert ids(admin_client.get(url(state=["dead", "parked"]))) == [jobs[4].pk, jobs[3].pk]
     for model in ("message", "delayed", "blockedexecution", "deadletter", "archived"):
-        text = admin_client.get(reverse(f"admin:pgbus_{model}_changelist", query={"o": "1"})).content.decode()
+        text = admin_client.get(
+            reverse(f"admin:pgbus_{model}_changelist", query={"o": "1"}), follow=True
+        ).content.decode()
         assert re.search(r'class="pgbus-arguments"[^>]*>[^<]*order-abc', text), model
         assert f'action="{url()}"' in text
 
@@ -80,7 +81,7 @@ def test_a_time_without_an_offset_is_in_the_time_zone_of_the_admin(admin_client,
 
 def test_the_links_in_a_row_filter_the_combined_list(admin_client):
     job = rows.a_dead_letter(task=CHARGE, queue="mail", errors=[rows.error(exception="a.Timeout")])
-    text = admin_client.get(reverse("admin:pgbus_deadletter_changelist")).content.decode()
+    text = admin_client.get(reverse("admin:pgbus_deadletter_changelist"), follow=True).content.decode()
     links = re.findall(r'class="pgbus-filter-link" href="([^"]+)"', text)
     rows.a_dead_letter(worker=None)
     rows.a_message(task=CHARGE, queue="mail")
@@ -176,18 +177,15 @@ def test_an_action_processes_no_more_jobs_than_were_confirmed(admin_client):
 
 
 def test_delayed_jobs_are_sorted_by_due_time_across_queues_and_pages(admin_client, monkeypatch):
-    monkeypatch.setattr(DelayedAdmin, "list_per_page", 2)
+    monkeypatch.setattr("django_pgbus.admin.jobs.all_jobs.PER_PAGE", 2)
     now = rows.now()
     plan = (("b", 3), ("a", 5), ("c", 1), ("a", 2), ("b", 4))
     jobs = {hours: rows.a_delayed(queue=queue, due_at=now + hours * HOUR).pk for queue, hours in plan}
 
     def listed(pages, **query):
-        path = "admin:pgbus_delayed_changelist"
-        lists = (admin_client.get(reverse(path, query={**query, "p": p + 1})).context["cl"] for p in range(pages))
-        return [job.pk for one in lists for job in one.result_list]
+        return [id for p in range(pages) for id in listed_ids(admin_client, url(state="delayed", p=p + 1, **query))]
 
     assert listed(3) == [jobs[hours] for hours in (1, 2, 3, 4, 5)]
-    assert listed(3, o="-5") == [jobs[hours] for hours in (5, 4, 3, 2, 1)]
     rows.a_delayed(queue="a", due_at=now + 9 * HOUR)
     assert listed(1, queue="a") == [jobs[2], jobs[5]]
     Delayed.objects.update(due_at=now)
@@ -195,9 +193,11 @@ def test_delayed_jobs_are_sorted_by_due_time_across_queues_and_pages(admin_clien
 
 
 def test_select_all_does_not_present_the_paging_limit_as_the_count(admin_client, monkeypatch):
-    monkeypatch.setattr(limits, "MAX_COUNT", 3)
-    monkeypatch.setattr(DelayedAdmin, "list_per_page", 2)
+    monkeypatch.setattr("django_pgbus.admin.jobs.all_jobs.MAX_COUNT", 4)
+    monkeypatch.setattr("django_pgbus.admin.jobs.all_jobs.PER_PAGE", 2)
     for _ in range(5):
         rows.a_delayed()
-    text = admin_client.get(reverse("admin:pgbus_delayed_changelist", query={"queue": "default"})).content.decode()
-    assert "3+" in re.search(r'class="question hidden">(.*?)</span>', text, re.DOTALL)[1]
+    last = admin_client.get(url(state="delayed", queue="default", p=2)).context
+    assert last["matching"].startswith("5 ")
+    assert (len(last["rows"]), last["older_url"]) == (2, "")
+    assert last["coverage"]

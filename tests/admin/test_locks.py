@@ -19,6 +19,7 @@ from django_pgbus.postgres.keys import stored
 from tests.admin import rows
 from tests.admin.conftest import Login
 from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
+from tests.admin.markup import listed_ids
 from tests.limits.constrained import alone, claim_and_pick_up, enqueue, keys, one, parked, run, slots, two, unique
 from tests.queueing import complete, expire_leases, long_server_uptime, snooze, state  # noqa: F401
 from tests.sessions import sessions
@@ -103,8 +104,7 @@ def test_the_concurrency_section_shows_holders_and_parked_jobs(admin_client: Cli
     cards = {str(card["label"]): card["number"] for card in shown(admin_client)["limited"]["cards"]}
     assert (cards["parked jobs"], cards["slots held"], cards["keys at their limit"]) == ("3", "3", "2")
     assert cards["oldest wait"]
-    listing = admin_client.get(row["parked_url"]).context["cl"]
-    assert [job.pk for job in listing.result_list] == ids[2:]
+    assert listed_ids(admin_client, row["parked_url"]) == ids[2:]
     for holder in row["holders"]:
         assert admin_client.get(holder["url"]).status_code == 200
     assert running == ids[0]
@@ -138,7 +138,7 @@ def test_jobs_waiting_for_a_uniqueness_key_are_counted_separately(admin_client: 
     claim_and_pick_up()
     row = unique_rows(admin_client)["a"]
     assert (row["job"], row["strategy"], row["waiting"]) == (first, "while executing", "1")
-    assert [job.pk for job in admin_client.get(row["waiting_url"]).context["cl"].result_list] == [second]
+    assert listed_ids(admin_client, row["waiting_url"]) == [second]
     (card, *_) = shown(admin_client)["limited"]["cards"]
     assert card["number"] == "0"
     assert card["note"].startswith("and 1 waiting")

@@ -20,6 +20,7 @@ from django_pgbus.models import DeadLetter, Delayed, Message, UniquenessKey
 from django_pgbus.queues.stats import Count
 from django_pgbus.tasks.masking import MASK
 from tests.admin import rows
+from tests.admin.markup import listed_ids
 from tests.observability.mcp.asking import ask
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("unlogged_refusals"), pytest.mark.extended]
@@ -67,7 +68,7 @@ def lookups(admin_client):
         found = {
             **{f"page {name}": len(locks[name]["rows"]) for name in ("unique", "limited", "rates")},
             **{f"command {name}": len(keys) for name, keys in json.loads(out.getvalue()).items() if name != "more"},
-            "parked": len(admin_client.get(f"{BASE}blockedexecution/", {"key": key}).context["cl"].result_list),
+            "parked": len(listed_ids(admin_client, f"{BASE}blockedexecution/", key=key)),
             "mcp unique": len(ask("pgbus_locks", key=key)["locks"]),
             "mcp concurrency": len(ask("pgbus_concurrency", key=key)["keys"]),
         }
@@ -178,7 +179,7 @@ def test_control_characters_are_escaped_on_a_jobs_page(admin_client):
     errors = failed(traceback=f"Traceback\n\tValueError: {hostile}", worker=hostile)
     job = rows.a_dead_letter(task=NOOP, payload=rows.payload(hostile), errors=errors)
     for path in (f"deadletter/{job.pk}/change/", "deadletter/", "message/", "error/"):
-        text = text_of(admin_client.get(BASE + path))
+        text = text_of(admin_client.get(BASE + path, follow=True))
         assert not {"\x1b", "\u202e", "\x9b"} & set(text), path
         assert r"a\x1b[31m\u202eb\x9b" in text, path
     assert formatting.printable("a\n\tb\r\n👩\u200d💻") == "a\n\tb\r\n👩\u200d💻"

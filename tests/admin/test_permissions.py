@@ -78,6 +78,7 @@ TABLES = [
     RunCount,
     Schedule,
 ]
+JOB_VIEWS = {f"view_{name}" for name in ("message", "delayed", "blockedexecution", "deadletter", "archived")}
 METHODS = ["get", "head", "options", "post", "put", "patch", "delete"]
 NOBODY = "nobody"  # reads, writes, adds or deletes here, whoever it is
 
@@ -189,6 +190,8 @@ def test_staff_without_the_permissions_of_a_page_is_refused(places: Places, logi
     forbidden = defaultdict(list)
     for model, view in urls():
         for codenames in too_little(model, view):
+            if (model, view) == ("message", "changelist"):  # The view permission of any job table opens the list.
+                codenames = type(codenames)(name for name in codenames if name not in JOB_VIEWS)
             forbidden[codenames].append(address(model, view, places))
     before, promote_parked = dump(), []
     for number, (codenames, paths) in enumerate(forbidden.items()):
@@ -228,7 +231,7 @@ def test_the_permissions_of_a_page_suffice_to_open_it(places: Places, login: Log
         for model, view in views:
             if (model, view) == ("queuestate", "history"):
                 QueueState.objects.create(queue="default")
-            status = client.get(address(model, view, places)).status_code
+            status = client.get(address(model, view, places), follow=view == "changelist").status_code
             # No workflow waits here and no task may be enqueued. The permission matrix opens those two pages.
             leads_on = (model, view) == ("queuestate", "change") or view in {"send", "enqueue"}
             if status != (302 if leads_on else 200):

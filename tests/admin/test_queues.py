@@ -15,6 +15,7 @@ from django_pgbus.models import Level, QueueState
 from django_pgbus.queues import stats
 from tests.admin import rows
 from tests.admin.conftest import Login
+from tests.admin.markup import listed_ids
 
 pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
 PAGE = "admin:pgbus_queuestate_changelist"
@@ -50,7 +51,7 @@ def test_counts_match_the_stats_and_link_to_their_rows(admin_client: Client) -> 
     numbers = [str(queue.ready), str(queue.running), str(queue.delayed), str(queue.dead)]
     assert [cells[index]["text"] for index in (0, 2, 3, 4)] == numbers == ["3", "1", "1", "1"]
     for index, number in ((0, 3), (2, 1), (3, 1), (4, 1)):
-        assert admin_client.get(cells[index]["url"]).context["cl"].result_count == number
+        assert len(listed_ids(admin_client, cells[index]["url"])) == number
 
 
 def test_each_queue_shows_its_state(admin_client: Client) -> None:

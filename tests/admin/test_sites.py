@@ -74,7 +74,8 @@ def links(text: str) -> set[str]:
 def test_a_custom_admin_site_links_only_to_itself(places: Places, sites: None, admin_client: Client) -> None:
     for address in every_page(places, "office"):
         assert address.startswith("/office/")
-        response = admin_client.get(address)
+        response = admin_client.get(address, follow=True)
+        assert response.request["PATH_INFO"].startswith("/office/")
         assert response.status_code == 200
         assert not [link for link in links(response.content.decode()) if link.startswith("/admin/")], address
     response = admin_client.post(f"/office/pgbus/deadletter/{places.dead.pk}/redrive/", {"post": "yes"})
@@ -95,6 +96,9 @@ def test_under_a_script_prefix_every_link_has_it(places: Places, admin_client: C
     try:
         for address in every_page(places, "admin"):
             response = admin_client.get(address.removeprefix("/shop"), SCRIPT_NAME="/shop")
+            if response.status_code == 302:  # A table's list URL leads to the job list.
+                assert response["Location"].startswith("/shop/admin/pgbus/message/?")
+                continue
             assert response.status_code == 200
             rooted = {link for link in links(response.content.decode()) if link.startswith("/")}
             assert rooted
@@ -140,7 +144,7 @@ def test_without_time_zones_pages_show_local_times(admin_client: Client) -> None
         reverse("admin:pgbus_batch_change", args=[ended.pk]),
         reverse("admin:app_list", args=["pgbus"]),
     ):
-        assert admin_client.get(address).status_code == 200
+        assert admin_client.get(address, follow=True).status_code == 200
 
 
 # --- the list of our pages ----------------------------------------------------------------------------

@@ -15,6 +15,7 @@ from django_pgbus.models import BlockedExecution, LimitOverride, Message, Semaph
 from django_pgbus.queues.requirements import UNREGISTERED_WORKER
 from django_pgbus.reporting.health import Status, health_report
 from django_pgbus.tasks.masking import MASK
+from tests.admin.markup import listed_ids
 from tests.admin.test_locks import address, limited, shown
 from tests.cli.terminal import document, pgbus
 from tests.observability.mcp.asking import ask
@@ -66,7 +67,7 @@ def test_a_halted_key_is_reported_with_its_dead_letter(admin_client):
     assert (document("show", behind)["status"], document("show", behind)["blocked_by"]) == ("key halted", [dead])
     assert "halts" in document("show", dead)["reason"]
     assert "halts its key" in admin_client.get(reverse("admin:pgbus_deadletter_change", args=[dead])).text
-    assert "halts its key" in admin_client.get(reverse("admin:pgbus_deadletter_changelist")).text
+    assert "halts its key" in admin_client.get(reverse("admin:pgbus_deadletter_changelist"), follow=True).text
     why = ask("pgbus_why", id=behind)
     assert str(dead) in why["answer"][0]
     assert {one["action"] for one in why["may_press"]} == {"Retry", "Cancel"}
@@ -112,7 +113,7 @@ def test_an_open_breaker_is_explained_and_resumed(admin_client):
     assert "Resume" in [one["action"] for one in ask("pgbus_why", id=job.id)["may_press"]]
     assert (health_report().status, health_report().parked.number) == (Status.DEGRADED, 1)
     (row,) = shown(admin_client)["stopped"]["rows"]
-    assert [one.pk for one in admin_client.get(row["parked_url"]).context["cl"].result_list] == [int(job.id)]
+    assert listed_ids(admin_client, row["parked_url"]) == [int(job.id)]
     admin_client.post(row["resume_url"], {"post": "yes"})
     assert (document("locks")["stopped"], LogEntry.objects.count()) == ([], 1)
     assert document("show", job.id)["status"] != "breaker open"

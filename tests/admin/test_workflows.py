@@ -224,7 +224,9 @@ def test_names_keys_and_values_are_escaped(admin_client):
 def test_a_receive_without_a_timeout_shows_no_due_time(admin_client):
     id = started(echoes, "ping")
     year = str(Delayed.objects.get().due_at.year)
-    lists = [admin_client.get(reverse(f"admin:pgbus_{model}_changelist")) for model in ("message", "delayed")]
+    lists = [
+        admin_client.get(reverse(f"admin:pgbus_{model}_changelist"), follow=True) for model in ("message", "delayed")
+    ]
     for response in (*lists, page(admin_client, id)):
         assert "no timeout" in response.content.decode()
         assert f", {year} " not in response.content.decode().replace("\xa0", " ")

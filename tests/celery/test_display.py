@@ -56,7 +56,7 @@ def test_the_admin_finds_and_shows_a_job(admin_client, model, options):
     id = tasks.echo.apply_async(["wanted"], **options).id
     job, name = model.objects.get().id, f"admin:pgbus_{model._meta.model_name}"
     tasks.echo.apply_async(["unrelated"], **options)
-    listed = admin_client.get(reverse(f"{name}_changelist"), {"q": id}).text
+    listed = admin_client.get(reverse(f"{name}_changelist"), {"q": id}, follow=True).text
     assert ("wanted" in listed, "unrelated" in listed) == (True, False)
     assert "This is an event ID" not in listed
     page = admin_client.get(reverse(f"{name}_change", args=[job])).text

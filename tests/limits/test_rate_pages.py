@@ -8,6 +8,7 @@ from django.urls import reverse
 from django_pgbus import limits_rate, task
 from django_pgbus.limits.concurrency import stats
 from django_pgbus.reporting.formatting import period
+from tests.admin.markup import listed_ids
 from tests.limits.constrained import enqueue
 from tests.limits.test_rates import claim_waiting
 
@@ -27,7 +28,7 @@ def test_the_locks_page_lists_keys_and_links_to_their_jobs(admin_client):
     rows = response.context["rates"]["rows"]
     assert [(row["key"], row["waiting"]) for row in rows] == [("<b>", "2"), ("quiet", "0")]
     assert b"<code>&lt;b&gt;</code>" in response.content
-    assert [job.id for job in admin_client.get(rows[0]["waiting_url"]).context["cl"].result_list] == ids[1:3]
+    assert listed_ids(admin_client, rows[0]["waiting_url"]) == ids[1:3]
     assert [row["key"] for row in admin_client.get(reverse(LOCKS), {"q": "quiet"}).context["rates"]["rows"]] == [
         "quiet"
     ]
@@ -43,7 +44,7 @@ def test_a_secret_in_a_key_stays_masked(admin_client):
         reverse("admin:pgbus_blockedexecution_changelist"),
         reverse("admin:pgbus_blockedexecution_change", args=[id]),
     ):
-        content = admin_client.get(url).content.decode()
+        content = admin_client.get(url, follow=True).content.decode()
         assert "account-" in content
         assert token not in content
 

@@ -14,6 +14,7 @@ from django_pgbus.queues import requirements
 from django_pgbus.reporting import health
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_enqueued
+from tests.admin.markup import listed_ids
 from tests.doctor.support import findings, worker_row
 from tests.jobs import noop
 from tests.queueing import COMMITTED, claim, dead_letter, put, state
@@ -153,7 +154,7 @@ def test_the_doctor_the_health_report_and_the_admin_show_the_waiting_job(admin_c
     assert health.health_report().status is health.Status.DEGRADED
     listing = f"{reverse('admin:pgbus_blockedexecution_changelist')}?waits_for=feature"
     assert listing in admin_client.get(reverse("admin:app_list", args=["pgbus"])).content.decode()
-    assert [job.id for job in admin_client.get(listing).context["cl"].result_list] == [id]
+    assert listed_ids(admin_client, listing) == [id]
 
     worker_row(features="teleport")
     assert [one.grade for one in findings("features")] == [Grade.WARN]

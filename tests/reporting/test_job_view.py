@@ -107,7 +107,7 @@ def test_lists_mask_the_summary_of_the_last_error(admin_client):
         rows.a_dead_letter(**failing(fields), batch_id=batch.pk)
     urls = [reverse(f"admin:pgbus_{name}_changelist") for name in ("message", "deadletter", "subscription", "error")]
     for url in (*urls, reverse("admin:pgbus_batch_change", args=[batch.pk])):
-        page = admin_client.get(url).content.decode()
+        page = admin_client.get(url, follow=True).content.decode()
         assert f"{OPEN} {MASK}" in page, url
         assert SECRET not in page, url
 
