@@ -87,7 +87,7 @@ def install(site: Any) -> None:
 
 def _get_app_list(site: AdminSite, own: Any, request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
     # Look the class's method up on each call, because some projects replace it in their URLconf.
-    app_list = (own or partial(type(site).get_app_list, site))(request, *args, **kwargs)
+    app_list = (own or partial(site.__class__.get_app_list, site))(request, *args, **kwargs)
     if not isinstance(app_list, list):
         return app_list
     return [_arranged(app, request) if app.get("app_label") == "pgbus" else app for app in app_list]
