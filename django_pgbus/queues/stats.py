@@ -185,10 +185,9 @@ def soonest_ids(reason: str) -> list[int]:
     ]
 
 
-def ids_by_due_time(offset: int, limit: int, *, queue: str | None = None, latest_first: bool = False) -> list[int]:
+def ids_by_due_time(offset: int, limit: int, *, queue: str | None = None) -> list[int]:
     """Return one page of the ids of delayed jobs, in order of their due time."""
-    statement = stats_sql.DUE_LAST if latest_first else stats_sql.DUE_FIRST
-    return [row.id for row in statement.rows(queue=queue, offset=offset, limit=limit)]
+    return [row.id for row in stats_sql.DUE_FIRST.rows(queue=queue, offset=offset, limit=limit)]
 
 
 def _queue_stats(row: Any) -> QueueStats:

@@ -331,7 +331,8 @@ SOONEST = Statement(
 # page. `bound` therefore reads a `share` of each queue and takes the n-th of those jobs: the page cannot end after it.
 # Each round reads a share eight times as large, but only up to the previous bound. At most n / share queues filled the
 # previous share, so a round reads at most 9 * n rows. Queues that sort after the bound's queue lose a tie with it.
-_BY_DUE_TIME = """
+DUE_FIRST = Statement(
+    sql="""
     WITH RECURSIVE later AS (
         SELECT coalesce(%(queue)s::text, (SELECT min(queue) FROM pgbus_delayed)) AS queue
         UNION ALL
@@ -340,7 +341,7 @@ _BY_DUE_TIME = """
         WHERE later.queue IS NOT NULL AND %(queue)s::text IS NULL
     ), bound AS (
         SELECT (%(offset)s::int + %(limit)s::int) / greatest(count(queue), 1) + 1 AS share,
-               '{end}'::timestamptz AS due_at, max(queue) AS queue
+               'infinity'::timestamptz AS due_at, max(queue) AS queue
         FROM later
         UNION ALL
         SELECT bound.share * 8, coalesce(nth.due_at, bound.due_at), coalesce(nth.queue, bound.queue)
@@ -351,11 +352,12 @@ _BY_DUE_TIME = """
             CROSS JOIN LATERAL (
                 SELECT waiting.due_at
                 FROM pgbus_delayed AS waiting
-                WHERE waiting.queue = later.queue AND waiting.due_at {within}
-                ORDER BY waiting.due_at {direction}
+                WHERE waiting.queue = later.queue
+                  AND waiting.due_at <= bound.due_at - (later.queue > bound.queue)::int * interval '1 microsecond'
+                ORDER BY waiting.due_at
                 LIMIT bound.share
             ) AS entry
-            ORDER BY entry.due_at {direction}, later.queue
+            ORDER BY entry.due_at, later.queue
             OFFSET %(offset)s::int + %(limit)s::int - 1
             LIMIT 1
         ) AS nth ON true
@@ -369,18 +371,17 @@ _BY_DUE_TIME = """
         FROM (
             SELECT waiting.id, waiting.due_at
             FROM pgbus_delayed AS waiting
-            WHERE waiting.queue = later.queue AND waiting.due_at {within}
-            ORDER BY waiting.due_at {direction}
+            WHERE waiting.queue = later.queue
+              AND waiting.due_at <= bound.due_at - (later.queue > bound.queue)::int * interval '1 microsecond'
+            ORDER BY waiting.due_at
             LIMIT %(offset)s::int + %(limit)s::int
         ) AS entry
     ) AS head
-    ORDER BY head.due_at {direction}, later.queue, head.place
+    ORDER BY head.due_at, later.queue, head.place
     OFFSET %(offset)s::int
     LIMIT %(limit)s::int
     """
-_TIE = "(later.queue > bound.queue)::int * interval '1 microsecond'"
-DUE_FIRST = Statement(sql=_BY_DUE_TIME.format(direction="ASC", end="infinity", within=f"<= bound.due_at - {_TIE}"))
-DUE_LAST = Statement(sql=_BY_DUE_TIME.format(direction="DESC", end="-infinity", within=f">= bound.due_at + {_TIE}"))
+)
 
 # Counts the overdue and the retrying jobs of each queue. Reads only the delayed jobs that are due first. Overdue jobs,
 # and retries due within minutes, are among those.

@@ -172,9 +172,8 @@ def delayed_rows_read() -> int:
         return cursor.fetchone()[0]
 
 
-@pytest.mark.parametrize("latest_first", [False, True])
 @pytest.mark.parametrize("second", ["n", "0", "n % 7", "n % 60 * 1000 + n / 60", "-(n % 60 * 1000 + n / 60)"])
-def test_a_page_by_due_time_is_exact_without_reading_every_queue_to_its_depth(second, latest_first) -> None:
+def test_a_page_by_due_time_is_exact_without_reading_every_queue_to_its_depth(second) -> None:
     """The queues are interleaved, tied, or due one after the other."""
     with connection.cursor() as cursor:
         cursor.execute(f"""
@@ -183,14 +182,14 @@ def test_a_page_by_due_time_is_exact_without_reading_every_queue_to_its_depth(se
             FROM generate_series(0, 5999) AS n
         """)
         cursor.execute("SET LOCAL enable_seqscan = off; SET LOCAL enable_sort = off; SET LOCAL jit = off")
-    jobs = Delayed.objects.order_by("-due_at" if latest_first else "due_at", "queue")
+    jobs = Delayed.objects.order_by("due_at", "queue")
     keys = {id: (due_at, queue) for id, due_at, queue in jobs.values_list("id", "due_at", "queue")}
     ids = []
     for offset in range(0, 100, 20):
         before = delayed_rows_read()
-        ids += stats.ids_by_due_time(offset, 20, latest_first=latest_first)
+        ids += stats.ids_by_due_time(offset, 20)
         assert delayed_rows_read() - before < 3000
     assert len(set(ids)) == 100
     assert [keys[id] for id in ids] == [*keys.values()][:100]
-    last = stats.ids_by_due_time(5990, 20, latest_first=latest_first)
+    last = stats.ids_by_due_time(5990, 20)
     assert [keys[id] for id in last] == [*keys.values()][5990:]

@@ -19,6 +19,7 @@ from asgiref.sync import sync_to_async
 from django.contrib.admin.utils import quote
 from django.core.exceptions import BadRequest, PermissionDenied
 from django.core.handlers.asgi import ASGIRequest
+from django.db import OperationalError
 from django.http import (
     HttpRequest,
     HttpResponseBase,
@@ -49,6 +50,8 @@ from django_pgbus.jobs.stats import KeyUsers, ListedJob
 from django_pgbus.limits import secret_keys
 from django_pgbus.limits.concurrency.models import Semaphore
 from django_pgbus.postgres.keys import stored
+from django_pgbus.postgres.retrying import sqlstate
+from django_pgbus.postgres.timeouts import CANCELED
 from django_pgbus.progress import reporting as progress
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.models import BlockedExecution, Message
@@ -229,7 +232,7 @@ class AllJobsAdmin(BaseJobAdmin):
         if not cursor and (page.cut_short or not found.cursor):
             page.matches = Count(len(found.jobs), page.cut_short)
         elif not page.cut_short:
-            counted = count_matches(wanted, min(max(deadline - monotonic(), 0), COUNT_SECONDS), COUNT_STEPS)
+            counted = count_matches(wanted, min(max(deadline - monotonic(), 0), COUNT_SECONDS))
             page.matches = Count(max(counted.number, len(found.jobs)), counted.more)
         if search.text and not search.has_filters and not cursor:
             self._add_exact_matches(request, search.text, page)
@@ -343,7 +346,7 @@ def _ordered(search: JobSearch, wanted: JobFilter, number: int) -> JobPage | Non
         return None
     jobs = {job.id: job for job in _load(ids, [stats.STATES[wanted.states[0]]])}
     page = JobPage(jobs=[jobs[id] for id in ids[:PER_PAGE] if id in jobs], order=order)
-    counted = count_matches(wanted, COUNT_SECONDS, COUNT_STEPS)
+    counted = count_matches(wanted, COUNT_SECONDS)
     page.matches = Count(max(counted.number, len(ids)), counted.more)
     if len(ids) > PER_PAGE and offset + PER_PAGE < MAX_COUNT:
         page.following = {"p": number + 1}
@@ -367,12 +370,13 @@ def _download(request: HttpRequest, wanted: JobFilter | None) -> StreamingHttpRe
     )
 
 
-def count_matches(wanted: JobFilter, seconds: float, steps: int | None = None) -> Count:
+def count_matches(wanted: JobFilter, seconds: float) -> Count:
     """Count the matching jobs for about `seconds`. A statement timeout gives a lower bound of zero instead of an error."""
     try:
-        with bounded():
-            return count(wanted, seconds=seconds, steps=steps)
-    except PageTimeoutError:
+        return count(wanted, seconds=seconds, steps=COUNT_STEPS)
+    except OperationalError as error:
+        if sqlstate(error) != CANCELED:
+            raise
         return Count(0, more=True)
 
 
