@@ -726,7 +726,7 @@ JOBS = Statement(
     UNION ALL
     SELECT letter.id, 'dead', 'dead', letter.queue, letter.priority, letter.task, letter.attempts,
            letter.batch_id, letter.event_id, letter.topic, letter.enqueued_at,
-           letter.died_at, NULL, letter.reason, '', '', NULL,
+           letter.died_at, NULL, letter.reason, '', '', letter.constraints::text,
            false, false, NULL, letter.worker,
            letter.errors -> -1 ->> 'exception', right(letter.errors -> -1 ->> 'traceback', 2000), NULL
     FROM pgbus_dead_letters AS letter

@@ -43,7 +43,7 @@ def test_lists_show_no_arguments(admin_client: Client) -> None:
 @pytest.mark.parametrize("make", [rows.a_message, rows.a_running, rows.a_delayed, rows.an_archived, rows.a_dead_letter])
 def test_a_removed_task_shows_its_path_and_hides_its_arguments(make: Any, admin_client: Client) -> None:
     job = make(task=rows.GONE, payload=rows.payload(SECRET))
-    listed = admin_client.get(reverse(f"admin:pgbus_{job._meta.model_name}_changelist"))
+    listed = admin_client.get(reverse(f"admin:pgbus_{job._meta.model_name}_changelist"), follow=True)
     for text in (page(admin_client, job), listed.content.decode()):
         assert rows.GONE in text
         assert "cannot be imported here" in text

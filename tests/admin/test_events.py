@@ -151,7 +151,7 @@ def test_the_cards_show_counts_and_link_to_the_lists(admin_client: Client) -> No
         list_of = listed_ids(admin_client, cards[label]["url"])
         assert made[which].pk in list_of
         assert len(list_of) == 2
-        assert all(job.topic for job in list_of)
+        assert all(row["topic"] for row in admin_client.get(cards[label]["url"]).context["rows"])
 
 
 def test_capped_counts_are_marked_as_capped(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -227,7 +227,7 @@ class AllJobsAdmin(BaseJobAdmin):
         page.cut_short = bool(found.cursor) and len(found.jobs) < PER_PAGE
         if page.cut_short:
             page.coverage = _coverage_text(found)
-        elif not found.cursor:
+        elif not found.cursor and (search.text or cursor):
             page.coverage = gettext("The search is complete: no older job matches.")
         if not cursor and (page.cut_short or not found.cursor):
             page.matches = Count(len(found.jobs), page.cut_short)
