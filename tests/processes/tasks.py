@@ -334,6 +334,7 @@ async def achanges_everything_else() -> None:
 @task
 def counts_logged_queries() -> int:
     """Return the total length of the query logs of this process's connections."""
+    gc.unfreeze()  # manage.py freezes the objects of the startup, which hides them from get_objects().
     return sum(len(thing.queries_log) for thing in gc.get_objects() if isinstance(thing, BaseDatabaseWrapper))
 
 
