@@ -152,6 +152,16 @@ def _stat(pid: int) -> tuple[str, int] | None:
     return None
 
 
+def _session_members(leader: int) -> list[int]:
+    """Return the processes of a session. Tests poll this, and reading every process's `stat` file is much slower."""
+    found = []
+    for name in filter(str.isdigit, os.listdir("/proc")):
+        with contextlib.suppress(OSError):
+            if os.getsid(int(name)) == leader:
+                found.append(int(name))
+    return found
+
+
 def alive(pid: int) -> bool:
     """Return whether a process is running. A zombie does not count."""
     stat = _stat(pid)
@@ -229,12 +239,10 @@ class RunWorker:
     def children(self) -> list[int]:
         """Return the pids of the running worker processes in ascending order."""
         found = []
-        for entry in Path("/proc").iterdir():
-            if entry.name.isdigit():
-                pid = int(entry.name)
-                stat = _stat(pid)
-                if stat and stat[1] == self.pid and stat[0] not in "ZX" and _is_spawned(pid):
-                    found.append(pid)
+        for pid in _session_members(self.pid):
+            stat = _stat(pid)
+            if stat and stat[1] == self.pid and stat[0] not in "ZX" and _is_spawned(pid):
+                found.append(pid)
         self._known |= set(found)
         return sorted(found)
 
