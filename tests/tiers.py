@@ -55,7 +55,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     result = yield
     if not config.option.all:
         deselect_later_tiers(config, items)
-    spread_long_tests(items)
+    start_with_process_tests(items, int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1")))
     return result
 
 
@@ -71,18 +71,31 @@ def mark_further_cases(items: list[pytest.Item]) -> None:
             seen.add(test)
 
 
-def spread_long_tests(items: list[pytest.Item]) -> None:
+def start_with_process_tests(items: list[pytest.Item], workers: int) -> None:
     """
-    Spread the longest tests over the first half of the run, so that none is still running when the others have ended.
+    Make all xdist workers but one start with tests of real processes, while the last one runs the other tests.
 
-    xdist gives each process a consecutive part of the list, and an idle process takes tests from the end of another's part.
-    pytest-django sorts the slow tests that commit to the back, so tests there can start at any time.
+    Process tests wait much of the time, and the other tests use the cores meanwhile. The run then ends with short tests,
+    which divide evenly. The longest tests load the machine most, so one worker runs them one after another.
+
+    xdist gives each worker a consecutive part of the list, and an idle worker takes tests from the end of another's part.
     """
-    long = [item for item in items if item.get_closest_marker("processes") and timeout_of(item) >= LONG_TIMEOUT_SECONDS]
-    for item in long:
-        items.remove(item)
-    for number, item in enumerate(long):
-        items.insert(number * len(items) // (2 * len(long)), item)
+    if workers < 2:
+        return
+    total = len(items)
+    processes = [item for item in items if item.get_closest_marker("processes")]
+    long = [item for item in processes if timeout_of(item) >= LONG_TIMEOUT_SECONDS]
+    short = [item for item in processes if timeout_of(item) < LONG_TIMEOUT_SECONDS]
+    openings = [long] if long else []
+    shares = max(1, workers - 1 - len(openings))
+    openings += [short[number::shares] for number in range(shares)]
+    items[:] = [item for item in items if not item.get_closest_marker("processes")]
+    start = end = 0
+    for number, opening in enumerate(openings):
+        position = max(start, end)
+        items[position:position] = opening
+        end = position + len(opening)
+        start += (total - start) // (workers - number)
 
 
 def timeout_of(item: pytest.Item) -> float:
