@@ -136,7 +136,7 @@ def _keys_that_may_be_stopped(job: Any) -> list[str]:
     return []
 
 
-HALTS_ITS_KEY: Final = _("It halts its key: no later job of the key starts until this one is redriven or discarded.")
+HALTS_ITS_KEY: Final = _("It halts its key: no later job of the key starts until this one is retried or cancelled.")
 LEASE_EXPIRED: Final = _("Worker %(worker)s stopped responding. The job will be requeued and run again.")
 LEASE_EXPIRED_UNSERVED: Final = _(
     "Worker %(worker)s stopped responding, and no other worker serves queue %(queue)s. The job will run again "
@@ -153,7 +153,7 @@ LEASE_EXPIRED_DISCARDED: Final = _(
     "Worker %(worker)s stopped responding. The job will be discarded and will not run again."
 )
 DISCARD_REQUESTED: Final = _(
-    "Discard requested, but the job is still running on worker %(worker)s. A sync task stops only if it checks "
+    "Cancellation was requested, but the job is still running on worker %(worker)s. A sync task stops only if it checks "
     "is_cancelled() or was cancelled with force. If the job finishes without noticing, it counts as succeeded."
 )
 RUNNING_ON_WORKER: Final = _("The job is running on worker %(worker)s.")
@@ -222,8 +222,8 @@ FINISHED_REASONS: Final = {
 }
 
 DEAD_LETTER_REASONS: Final = {
-    "exhausted": "The job failed its last attempt. It runs again only if an operator redrives it.",
-    "gave_up": "The job failed without using its remaining attempts. It runs again only if an operator redrives it.",
+    "exhausted": "The job failed its last attempt. It runs again only if an operator retries it.",
+    "gave_up": "The job failed without using its remaining attempts. It runs again only if an operator retries it.",
 }
 DISCARD_REASONS: Final = {
     "cancelled": "The job was cancelled by cancel() or discarded by an operator, and will not run again.",

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Sequence
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from time import monotonic
 from typing import Any, Final
 
@@ -37,6 +37,7 @@ MAX_LINKED_ROWS: Final = 50_000  # the same for a batch, an event, a key, a queu
 STEP_TIMEOUT_MS: Final = 1_000
 SMALLEST_STEP_TIMEOUT_MS: Final = 3_000
 COMMIT_MARGIN: Final = timedelta(seconds=1)  # how long before its commit a job may have been given its timestamp
+RECENT: Final = timedelta(hours=1)
 INDEXED_BY_TIME: Final = (PARKED, DONE, DEAD)
 
 
@@ -197,7 +198,8 @@ class Scan:
                 running = queue_stats.running_ids()
                 if len(running) < queue_stats.MAX_COUNT:
                     among[MESSAGES] = sorted(running)
-            if self.filter.since or self.filter.until:
+            # A period without a start that ends about now, as that of an action does, holds nearly every job.
+            if self.filter.since or (self.filter.until and self.filter.until < datetime.now(UTC) - RECENT):
                 among |= self._in_period(self.filter.since, self.places)
             self._among = among
         elif self._among_at is not None and len(self.places) > 1:

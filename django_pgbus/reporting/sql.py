@@ -333,7 +333,7 @@ GROUPS = Statement(
         WHERE %(dead)s::bool
           AND died_at >= coalesce(%(since)s::timestamptz, '-infinity')
           AND died_at < coalesce(%(until)s::timestamptz, 'infinity')
-          AND (%(ids)s::bigint[] IS NULL OR id = ANY (%(ids)s::bigint[]))
+          AND %(ids)s::bigint[] IS NULL
     ), beyond AS (
         SELECT at FROM letters WHERE at < coalesce(%(at)s::timestamptz, 'infinity')
         ORDER BY at DESC OFFSET %(reach)s::int LIMIT 1
@@ -356,6 +356,11 @@ GROUPS = Statement(
                 )
                 UNION ALL
                 (SELECT * FROM letters WHERE at = (SELECT at FROM beyond) ORDER BY id DESC LIMIT %(reach)s::int + 1)
+                UNION ALL
+                -- Given ids have their own branch. Ordered by time, they would be sought in the whole index on died_at.
+                SELECT id, task, queue, died_at, true
+                FROM pgbus_dead_letters
+                WHERE %(dead)s::bool AND id = ANY (%(ids)s::bigint[])
                 UNION ALL
                 (
                     SELECT id, task, queue, NULL, reason = 'retry'

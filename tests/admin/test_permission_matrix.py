@@ -390,6 +390,7 @@ def decisions(every: list[Page]) -> list[Page]:
     to = {
         "pgbus_schedule_resume": lambda address: re.sub(r"/\d+/", f"/{paused}/", address),
         "pgbus_message_hand_back": lambda address: re.sub(r"/\d+/", f"/{running}/", address),
+        "pgbus_message_force_cancel": lambda address: re.sub(r"/\d+/", f"/{running}/", address),
         "pgbus_archived_discard": lambda address: re.sub(r"/\d+/", f"/{RESTARTED}/", address),
         "pgbus_queuestate_pause": lambda address: address.replace("q007", "q001"),
         "pgbus_streamlog_rewind": lambda address: f"{address}&to=beginning",

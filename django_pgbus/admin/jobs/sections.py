@@ -74,7 +74,7 @@ def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[st
             "holder": str(slot.message_id) if waits else "",
             "holder_url": page.link(request, Message, "change", quote(slot.message_id)) if waits else "",
             "since": formatting.timestamp(slot.taken_at),
-            "until": gettext("the dead letter is redriven or discarded")
+            "until": gettext("the dead letter is retried or cancelled")
             if any(stop.job == slot.message_id for stop in job.situation.stopped)
             else _until(slot, job.situation.pauses.now),
         }

@@ -168,7 +168,7 @@ class Selection:
     def run(self, posted: QueryDict) -> HttpResponse:
         """Change the next jobs. Report the result if one request was enough, or else render the progress page."""
         progress = ActionProgress.of(posted) or ActionProgress(total=0, about=True)
-        ids, start, cursor = self.ids, parsed_id(posted.get("cursor", "")), ""
+        ids, start, cursor = self.ids, parsed_id(posted.get("cursor", "")) if self.filter else None, ""
         if self.filter:
             # An exact total is a limit: the action never processes more jobs than the operator confirmed.
             remaining = stats.MAX_JOB_ID if progress.about else progress.total - progress.processed
