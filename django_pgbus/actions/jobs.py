@@ -380,6 +380,16 @@ def _cancel(ids: list[int], state: str, terms: Terms, *, force: bool = False) ->
     yield gettext("it has already ended"), outcome.gone
 
 
+def _not_restarted(job: Any) -> Text:
+    """A model's row shows a restart in its result. A listed job comes without its result, so it needs a query."""
+    if isinstance(job, ListedJob):
+        restarted = bool(operations.successors([job.id]))
+    else:
+        result = job.view.result if getattr(job, "result", None) is not None else None
+        restarted = isinstance(result, dict) and list(result) == ["restarted_as"]
+    return "" if restarted else gettext("it has already ended")
+
+
 CANCEL: Final = JobAction(
     name="discard",
     label=_("Cancel"),
@@ -414,7 +424,7 @@ CANCEL_SERIES: Final = replace(
     CANCEL,
     label=_("Cancel the latest job of this series"),
     permissions={"succeeded": "pgbus.discard_job"},
-    objection=lambda job: "" if job.event_id is None and operations.successors([job.id]) else _("it has already ended"),
+    objection=_not_restarted,
     notes=lambda ids, partial=False: losses(list(operations.successors(ids).values())),
 )
 

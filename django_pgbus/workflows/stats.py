@@ -62,14 +62,14 @@ class AtStake:
     workflows, compensated: the jobs that have stored a step, without and with a job registered by on_cancel().
     members: the jobs that a batch or a gather still waits for.
     links: the jobs that other links of a chain follow.
-    keys: the different keys for which the parked jobs wait.
+    several_keys: whether the parked jobs wait for more than one key.
     """
 
     workflows: int
     compensated: int
     members: int
     links: int
-    keys: int
+    several_keys: bool
     partial: bool
 
 

@@ -127,7 +127,7 @@ AT_STAKE = Statement(
                WHERE CASE WHEN job.unread THEN false ELSE job.payload::text
                    ~ '^[{](?:"options":[^}]*[}],)?"chain":[{]"ids":[[][0-9,]+[]],"next":[[][{]' END
            ) AS links,
-           count(DISTINCT job.key) AS keys,
+           coalesce(min(job.key) <> max(job.key), false) AS several_keys,
            coalesce(bool_or(job.unread), false) AS partial
     FROM job
     LEFT JOIN LATERAL (SELECT true AS found FROM pgbus_steps WHERE job_id = job.id LIMIT 1) AS step ON true

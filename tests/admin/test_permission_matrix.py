@@ -27,7 +27,7 @@ from django.urls import get_resolver, path
 from django_pgbus.models import Archived, BlockedExecution, Delayed, Message, Schedule
 from django_pgbus.workflows.models import StoredStep, WorkflowWait
 from tests.admin.permissions import DECISIONS, EDITORS, VIEWS
-from tests.admin.rows import now
+from tests.admin.rows import a_message, now
 from tools.scale import pages
 from tools.scale.pages import MONITORS, OURS, Examples, NoExample
 from tools.scale.seed import analyze, seed
@@ -127,7 +127,6 @@ def _of_monitor(kind: Kind, who: Who, method: str) -> int:
 
 
 NOOP: Final = "tests.jobs.noop"
-RESTARTED: Final = 0  # the id of a job that has restarted, which must be lower than its successor's
 KINDS: Final = {
     "changelist": Kind.LIST,
     "change": Kind.FORM,
@@ -243,9 +242,11 @@ def seeded(django_db_setup: None, django_db_blocker: Any) -> Iterator[list[Page]
             StoredStep.objects.create(
                 **wait, name="paid", kind="receive", number=0, state="waiting", atomic=False, started_at=now()
             )
-        successor = Message.objects.filter(leased_until__isnull=True).latest("pk")
+        earlier = a_message().pk  # A job that has restarted has a lower id than its successor.
+        Message.objects.filter(pk=earlier).delete()
+        successor = a_message()
         Archived.objects.create(
-            id=RESTARTED,
+            id=earlier,
             queue=successor.queue,
             priority=0,
             task=successor.task,
@@ -386,12 +387,13 @@ def decisions(every: list[Page]) -> list[Page]:
     found = [page for page in every if page.kind is Kind.DECISION]
     assert len(found) == len(DECISIONS)
     running = Message.objects.filter(leased_until__isnull=False).earliest("pk").pk
+    restarted = Archived.objects.latest("pk").pk
     paused = Schedule.objects.filter(paused_at__isnull=False).earliest("pk").pk
     to = {
         "pgbus_schedule_resume": lambda address: re.sub(r"/\d+/", f"/{paused}/", address),
         "pgbus_message_hand_back": lambda address: re.sub(r"/\d+/", f"/{running}/", address),
         "pgbus_message_force_cancel": lambda address: re.sub(r"/\d+/", f"/{running}/", address),
-        "pgbus_archived_discard": lambda address: re.sub(r"/\d+/", f"/{RESTARTED}/", address),
+        "pgbus_archived_discard": lambda address: re.sub(r"/\d+/", f"/{restarted}/", address),
         "pgbus_queuestate_pause": lambda address: address.replace("q007", "q001"),
         "pgbus_streamlog_rewind": lambda address: f"{address}&to=beginning",
     }

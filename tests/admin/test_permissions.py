@@ -116,7 +116,7 @@ def address(model: str, view: str, places: Places) -> str:
     if view == "entry":
         return reverse(f"admin:pgbus_{model}_{view}", args=[places.stream.pk, places.failed.pk])
     keys = {
-        "message": places.ready.pk,
+        "message": (places.running if view in {"hand_back", "force_cancel"} else places.ready).pk,
         "delayed": places.delayed.pk,
         "archived": places.archived.pk,
         "deadletter": places.dead.pk,
@@ -234,6 +234,8 @@ def test_the_permissions_of_a_page_suffice_to_open_it(places: Places, login: Log
             status = client.get(address(model, view, places), follow=view == "changelist").status_code
             # No workflow waits here and no task may be enqueued. The permission matrix opens those two pages.
             leads_on = (model, view) == ("queuestate", "change") or view in {"send", "enqueue"}
+            # These two do not apply to the job here, which is already due or has not restarted. The matrix opens them too.
+            leads_on |= (model, view) in {("blockedexecution", "run_now"), ("archived", "discard")}
             if status != (302 if leads_on else 200):
                 wrong.append((model, view, status))
             if (model, view) == ("queuestate", "history"):

@@ -202,7 +202,7 @@ class Selection:
         """Return whether the action cancels the parked jobs of several keys, or may do so among `more` jobs."""
         if not (self.action.destroys and "parked" in self.terms.states) or (self.filter and self.filter.key):
             return False
-        return more or (len(ids) > 1 and at_stake(ids).keys > 1)
+        return more or (len(ids) > 1 and at_stake(ids).several_keys)
 
     def _criteria(self, ids: Sequence[int]) -> dict[Text, str]:
         if self.search is None or self.filter is None:
