@@ -112,7 +112,7 @@ class _Term:
         forms += [str(UUID(text))] if _UUID_WITHOUT_HYPHENS.fullmatch(text) else []
         forms = list(filter(None, dict.fromkeys(forms)))
         pairs = pairs_in(text)
-        patterns = list(map(_preselecting, forms))
+        patterns = [_preselecting(form.removeprefix("=") or form) for form in forms]  # A positional value has no "=".
         for name, value in list(pairs.items())[:1]:  # Any one of the pairs is enough to preselect.
             if isinstance(value, (list, dict)):  # The spacing inside the stored value is unknown.
                 patterns.append(_preselecting(name))

@@ -3,14 +3,17 @@
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from django.urls import reverse
 from django.utils import timezone, translation
 from django.utils.formats import date_format
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.management.cli import console
+from django_pgbus.queues.models import Message
 from django_pgbus.reporting import inputs
 from django_pgbus.reporting.filters import JobFilter
 from tests.admin import rows
+from tests.cli.terminal import pgbus
 
 LANGUAGES = ("en", "de", "fr")
 
@@ -75,3 +78,14 @@ def test_a_filter_is_corrected_from_recent_jobs():
     found, hint = inputs.corrected(JobFilter(task="charge"))
     assert found is None
     assert "shop.tasks.charge" in hint
+
+
+@pytest.mark.django_db
+def test_a_name_in_another_case_changes_no_job_and_gets_a_hint(admin_client):
+    kept = rows.a_message(queue="mail")
+    assert "'mail'" in pgbus("cancel", "--queue", "Mail", "--yes").err
+    rows.a_message(queue="Mail")
+    pgbus("cancel", "--queue", " Mail ", "--yes")
+    assert [job.pk for job in Message.objects.all()] == [kept.pk]
+    errors = reverse("admin:pgbus_error_changelist")
+    assert "'mail'" in admin_client.get(errors, {"queue": "MAIL"}).context["task_hint"]

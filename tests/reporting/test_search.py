@@ -369,7 +369,7 @@ def test_a_positional_argument_is_found_by_its_name():
     ship(47110), ship(-4711), ship(2), ship(3)
     assert ids(text="order_id=4711") == ids(text='"order_id": 4711') == wanted
     assert ids(text=f"order_id={ORDER}") == ids(text='note=["a", "b"]') == [by_uuid]
-    assert ids(text="note 4711") == [as_note, wanted[0]]
+    assert ids(text="=4711 note") == ids(text="note 4711") == [as_note, wanted[0]]
     assert fetched("order_id=4711") == [as_note, *wanted]
 
 

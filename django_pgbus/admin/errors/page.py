@@ -30,6 +30,7 @@ from django_pgbus.admin.jobs.tabs import tabs
 from django_pgbus.queues.models import Message
 from django_pgbus.reporting import errors
 from django_pgbus.reporting.errors import ErrorGroup, ErrorGroups, GroupState
+from django_pgbus.reporting.inputs import corrected
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.tasks.results import parsed_id
 
@@ -67,7 +68,6 @@ class ErrorsAdmin(GroupActionAdmin):
             "title": _("Errors"),
             "tabs": tabs(self, request, "errors"),
             "chosen": {name: formatting.printable(value) for name, value in chosen.items()},
-            "task_hint": task_hint(chosen.get("task", "")),
             "periods": [
                 {"label": label, "url": _query(chosen, since=since, until=""), "chosen": _is_period(chosen, since)}
                 for since, label in PERIODS.items()
@@ -93,6 +93,7 @@ class ErrorsAdmin(GroupActionAdmin):
                 filter, cursor=cursor, seconds=max(deadline - monotonic(), 0), limit=GROUPS_PER_PAGE, offset=offset
             )
             context |= {
+                "task_hint": "" if found.groups else corrected(filter)[1] or task_hint(filter.task),
                 "rows": [self._row(request, group, chosen, cursor) for group in found.groups],
                 "tasks": sorted({formatting.printable(group.task) for group in found.groups}),
                 "totals": list(_totals(found, states)),
