@@ -202,5 +202,4 @@ logging.getLogger("django_pgbus").addFilter(_use_stored_traceback)
 signals.receiver_error_masks.append(_masked_receiver_error)
 signals.on_receiver_error.append(_receiver_failed)
 for _name in ("django_pgbus", "django.dispatch", task_signals.logger.name):
-    logging.getLogger(_name).addFilter(escape_record)
-    isolate(logging.getLogger(_name))
+    isolate(logging.getLogger(_name), escape_record)

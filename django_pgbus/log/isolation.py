@@ -18,9 +18,14 @@ from django_pgbus.exceptions import JobCancelled, TaskSuperseded, TaskTimeout
 from django_pgbus.signals import write_to_stderr
 
 
-def isolate(logger: logging.Logger) -> None:
-    """Make `logger` write the errors of its filters and handlers to standard error, and carry on with the others."""
-    vars(logger).update(filter=partial(_filter, logger), callHandlers=partial(_call_handlers, logger))
+def isolate(logger: logging.Logger, *last_filters: Any) -> None:
+    """
+    Make `logger` write the errors of its filters and handlers to standard error, and carry on with the others.
+
+    `last_filters` run after the logger's own. They stay out of `logger.filters`, where `tasks/listeners.py` would take
+    them for readers and send Django's signals for every job.
+    """
+    vars(logger).update(filter=partial(_filter, logger, last_filters), callHandlers=partial(_call_handlers, logger))
 
 
 def handlers_of(logger: logging.Logger) -> list[logging.Handler]:
@@ -28,9 +33,9 @@ def handlers_of(logger: logging.Logger) -> list[logging.Handler]:
     return logger.handlers + (handlers_of(logger.parent) if logger.propagate and logger.parent else [])
 
 
-def _filter(logger: logging.Logger, record: logging.LogRecord) -> Any:
+def _filter(logger: logging.Logger, last_filters: tuple[Any, ...], record: logging.LogRecord) -> Any:
     one = logging.Filterer()
-    for each in logger.filters:
+    for each in (*logger.filters, *last_filters):
         one.filters = [each]
         try:
             if not (result := one.filter(record)):
