@@ -126,7 +126,7 @@ def test_from_the_batches_to_a_member_without_a_mouse(batches: Batches, opened: 
     page = opened(reverse("admin:pgbus_batch_changelist"))
     for selector, url in (
         (f"a[href*='/batch/{batches.open.pk}/change/']", f"**/batch/{batches.open.pk}/change/**"),
-        (".pgbus-cards a[href*='state=ready']", "**/message/?batch=*"),
+        (".pgbus-cards a[href*='state=ready']", "**/message/?state=ready&batch=*"),
         (f"a[href*='/message/{batches.member.pk}/change/']", f"**/message/{batches.member.pk}/change/**"),
         (f".field-member_of a[href*='/batch/{batches.open.pk}/change/']", f"**/batch/{batches.open.pk}/change/**"),
     ):

@@ -43,6 +43,8 @@ STATUS: Final = {
     "delete": 403,
     "moved": 302,
     "pgbus_queuestate_change": 302,
+    "pgbus_archived_discard": 302,  # The sample job has not restarted.
+    "pgbus_blockedexecution_run_now": 302,  # The sample job is already due.
     **{f"pgbus_{name}_changelist": 302 for name in ("delayed", "blockedexecution", "deadletter", "archived")},
     "pgbus_message_enqueue": 302,  # No task is allowed.
     "send": 302,  # No step is named.
@@ -254,6 +256,8 @@ def _of_pattern(route: str, pattern: URLPattern, examples: Examples) -> Iterator
     if "<" in route:
         every = examples.objects(model)
         rows = every if kind == "change" else dict([*every.items()][:1])
+        if name in {"pgbus_message_hand_back", "pgbus_message_force_cancel"}:
+            rows = {"running": every["running"]}
         for label, pk in rows.items():
             yield Page(f"{name} of the {label}", f"/{_filled(route, pk, examples)}", status)
         return
