@@ -344,7 +344,7 @@ def _lock_problems(found: Mapping[str, Any]) -> Iterator[Problem]:
         )
         yield Problem("halted_keys", text % _counted(halted), "semaphore", "#stopped")
     for key in found.get("stuck") or ():
-        text = gettext("Jobs are parked behind the lock %(key)s, and none has got it for %(age)s.")
+        text = gettext("Jobs have been parked behind the lock %(key)s for %(age)s, and it has not been released.")
         text %= {"key": key.label[:MAX_NAME_CHARACTERS], "age": age(key.seconds)}
         yield Problem("stuck_lock", text, "uniquenesskey" if key.unique else "semaphore", _search(key.reference))
 

@@ -90,7 +90,7 @@ def _failing() -> Findings:
     for schedule in stats.newest(state="failing", limit=MAX_FINDINGS):
         definition = schedule.definition
         if not schedule.error:  # Only a warning, so that a dead letter does not block the deployment of its fix.
-            text = f"the last finished job of {definition.name!r} is a dead letter"
+            text = f"the jobs of {definition.name!r} are failing"
             yield Finding(Grade.WARN, SUBJECT, text, "Run `manage.py pgbus errors` to see why.", definition.name)
             continue
         yield Finding(

@@ -6,6 +6,7 @@ returned as microseconds since 1970, which does not depend on USE_TZ or on the s
 """
 
 from django_pgbus.postgres import Statement
+from django_pgbus.schedules.history import MAX_RUNS
 
 # The columns that store.read_row() expects.
 _ROW = """
@@ -472,18 +473,21 @@ PURGE_VERSIONS = Statement(
 # --- The read-only statements behind stats.py ---------------------------------------------------------------
 # Times are returned as microseconds since 1970, as in sql.py.
 
-# Whether the newest of a schedule's recent jobs that has ended is a dead letter. `IS NULL` on a scalar subquery keeps each
-# test one lookup by primary key, where EXISTS could hash a whole table.
-_LAST_JOB_DIED = """
+# Whether the newest of a schedule's recent jobs that has ended is a dead letter. A frequent schedule may enqueue ten jobs
+# before one runs out of attempts, so the oldest counts as dead while it waits for a retry. `IS NULL` on a scalar subquery
+# keeps each test one lookup by primary key, where EXISTS could hash a whole table.
+_LAST_JOB_DIED = f"""
     (SELECT true FROM pgbus_archive WHERE id = last_job_id) IS NULL AND (
         SELECT (SELECT true FROM pgbus_dead_letters WHERE id = run.job)
+               OR (SELECT true FROM pgbus_delayed WHERE id = run.job)
         FROM (
             SELECT job::bigint
             FROM jsonb_path_query(jsonb_build_array(jsonb_build_array(last_job_id)) || coalesce(history -> 'runs', '[]'),
                                   '$[*][0] ? (@.type() == "number")') AS job
         ) AS run
         WHERE (SELECT true FROM pgbus_messages WHERE id = run.job) IS NULL
-          AND (SELECT true FROM pgbus_delayed WHERE id = run.job) IS NULL
+          AND (SELECT true FROM pgbus_delayed WHERE id = run.job
+               AND (reason = 'retry' AND id::text = history -> 'runs' -> {MAX_RUNS - 1} ->> 0) IS NOT TRUE) IS NULL
           AND (SELECT true FROM pgbus_blocked_executions WHERE id = run.job) IS NULL
         LIMIT 1
     )"""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from django.urls import reverse
 
 from django_pgbus.models import DeadLetter, Message, RunCount
 from tests.admin import rows
@@ -250,3 +251,14 @@ def test_a_refresh_that_never_answers_is_aborted_and_reported(calm: None, clocke
     page.unroute("**/pgbus/")
     turn(page, clocked)
     assert page.locator(".pgbus-refresh [role=status]").inner_text() == ""
+
+
+def test_the_workers_page_refreshes_itself(strict: None, clocked: Any, opened: Any, complaints: list[str]) -> None:
+    rows.a_worker(name="web", pid=1)
+    page = opened(reverse("admin:pgbus_worker_changelist"))
+    page.locator(BUTTON).click()  # The test browser prefers reduced motion, so refreshing starts paused.
+    rows.a_worker(name="web", pid=2)
+    clocked.run_for(5000)
+    page.get_by_text("web:2").wait_for()
+    keep(page, "workers")
+    assert complaints == []

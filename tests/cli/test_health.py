@@ -177,6 +177,18 @@ def test_a_schedule_keeps_its_newest_runs_and_the_last_job_of_an_older_worker():
     assert (found["runs"][0]["job"], found["schedules"][0]["state"]) == (letter, "failing")
 
 
+@pytest.mark.usefixtures("clock")
+def test_a_frequent_schedule_is_failing_although_its_recent_jobs_are_still_retrying():
+    schedule("one", charge, cron=HOURLY, timezone="UTC", missed="all")
+    fire(at(1))
+    queueing.dead_letter(queueing.claim_one())
+    fire(at(MAX_RUNS + 1))
+    assert document("schedules")["schedules"][0]["state"] == "active"
+    with pytest.raises(TimeoutError):
+        run_enqueued()
+    assert document("schedules")["schedules"][0]["state"] == "failing"
+
+
 def test_an_error_group_keeps_its_first_failure_through_retries_and_a_redrive():
     id = int(charge.enqueue().id)
     firsts = set()

@@ -260,7 +260,7 @@ def _explanation(schedule: Any) -> str:
         case "paused":
             return formatting.paused_by(schedule.paused_by, schedule.paused_at)
         case "failing" if not schedule.error:
-            return gettext("Its last finished job is a dead letter. See the recent runs below.")
+            return gettext("Its jobs are failing. See the recent runs below.")
         case "failing":
             return gettext("Workers cannot enqueue this schedule's job, and keep trying. See the error below.")
         case "late":
