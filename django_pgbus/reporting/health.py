@@ -314,7 +314,9 @@ def _job_problems(found: Mapping[str, Any]) -> Iterator[Problem]:
         if died:
             recent = ngettext("%(number)s is from the last hour.", "%(number)s are from the last hour.", died.number)
             text += " " + recent % _counted(died)
-        yield Problem("recent_dead_letters" if died else "dead_letters", text, "deadletter")
+        yield Problem(
+            "recent_dead_letters" if died else "dead_letters", text, "deadletter", "?since=1h" if died else ""
+        )
     for queue in queues:
         if queue.paused and (queue.ready or queue.delayed):
             text = (

@@ -536,11 +536,12 @@ STUCK_KEYS = Statement(
         UNION ALL
         SELECT 'key', awaited.key, taken.created_at, NULL
         FROM (
-            SELECT DISTINCT key
+            SELECT key
             FROM (
                 SELECT key FROM pgbus_blocked_executions WHERE waits_for = 'key'
                 ORDER BY key, due_at, priority DESC, id LIMIT %(reach)s::int
             ) AS waiter
+            GROUP BY key
         ) AS awaited
         CROSS JOIN LATERAL (SELECT created_at FROM pgbus_uniqueness_keys WHERE key = awaited.key OFFSET 0) AS taken
     ), blocking AS MATERIALIZED (
@@ -572,7 +573,7 @@ STUCK_KEYS = Statement(
         ) AS usual USING (task)
         WHERE blocking.seconds > 3 * coalesce(usual.seconds, 0)
           AND (SELECT true FROM pgbus_dead_letters WHERE id = blocking.holder) IS NULL
-          AND (SELECT value FROM pgbus_limit_overrides WHERE kind = waits_for AND key = blocking.key) IS DISTINCT FROM 0
+          AND (SELECT value = 0 FROM pgbus_limit_overrides WHERE kind = waits_for AND key = blocking.key) IS NOT TRUE
         ORDER BY blocking.seconds DESC, blocking.key
         LIMIT %(limit)s::int
     )

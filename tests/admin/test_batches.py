@@ -530,11 +530,11 @@ def test_discarding_the_lock_of_a_batch_warns_of_another_batch(admin_client: Cli
         noop.enqueue()
     url = unique_rows(admin_client)["orders"]["discard_url"]
     asked = admin_client.get(url).content.decode()
-    assert f"Discard the lock of batch {batch.id}?" in asked
+    assert f"Release the lock of batch {batch.id}?" in asked
     assert "another batch" in asked
     assert UniquenessKey.objects.exists(), "GET changes nothing"
-    assert told(confirm(admin_client, url)) == [f"The lock of batch {batch.id} was discarded."]
-    assert logged() == [("uniquenesskey", "orders", f"The lock that batch {batch.id} held was discarded.")]
+    assert told(confirm(admin_client, url)) == [f"The lock of batch {batch.id} was released."]
+    assert logged() == [("uniquenesskey", "orders", f"The lock that batch {batch.id} held was released.")]
     assert not UniquenessKey.objects.exists()
     with Batch("Orders again", key="orders"):
         noop.enqueue()

@@ -355,7 +355,7 @@ def test_the_index_names_queues_with_handlers_that_nobody_serves(admin_client: C
     rows.a_subscription("orders.paid", queue="@mail")
     rows.a_subscription("orders.#", queue="@events")
     index = reverse("admin:app_list", args=["pgbus"])
-    warning = "Handlers are subscribed to a queue that no running worker serves: @mail."
+    warning = "Handlers are subscribed, and no running worker serves their queue: @mail."
     assert warning not in admin_client.get(index).content.decode(), "that no worker runs is said already"
     rows.a_worker(queues="@events: 5")
     assert warning in admin_client.get(index).content.decode()

@@ -311,7 +311,7 @@ def test_other_warnings_link_to_the_page_that_fixes_them(admin_client: Client, m
     expected = {
         "polling_workers": (listed("worker"), ["1 worker"]),
         "paused_queue": (listed("queuestate"), ["reports", "1 ready job"]),
-        "recent_dead_letters": (listed("error"), ["1 dead letter"]),
+        "recent_dead_letters": (listed("error", "?since=1h"), ["1 dead letter"]),
         "dead_entries": (listed("streamlog"), ["1 dead letter"]),
         "unknown_task": (listed("message", f"?q={rows.GONE}"), [rows.GONE]),
         "long_transaction": ("#pgbus-database", ["14 min 3 s", "4711 (shop-web, shop, idle)"]),

@@ -217,6 +217,7 @@ def test_the_guide_lists_every_json_field(django_capture_on_commit_callbacks):
     arguments = {"show": [letter], "enqueue": ["tests.jobs.noop"], "pause": ["default"], "resume": ["default"]}
     arguments |= {"retry": [letter], "cancel": ["--all", "--dry-run"], "purge": ["default", "--dry-run"]}
     arguments["release"] = [document("locks")["concurrency"][0]["reference"], "--kind", "concurrency", "--dry-run"]
+    arguments |= {"send": ["approval", "true"], "run": ["--all", "--dry-run"], "requeue": ["--all", "--dry-run"]}
     arguments["limit"] = ["rate", "paused", "pause", "--force"]
     django_pgbus.set_concurrency_limit("paused", 0)
     guide = (ROOT / "docs/reference/json-output.md").read_text(encoding="utf-8")

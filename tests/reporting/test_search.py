@@ -24,7 +24,7 @@ pytestmark = [pytest.mark.django_db, pytest.mark.sampled]
 MAKERS = (rows.a_message, rows.a_running, rows.a_delayed, rows.a_parked, rows.an_archived, rows.a_dead_letter)
 NOOP = "tests.jobs.noop"
 SHIP = f"{__name__}.ship"
-NO_RESTRICTIONS = dict.fromkeys(["line_ids", "parked_ids", "done_ids", "dead_ids"])
+NO_RESTRICTIONS = dict.fromkeys(["line_ids", "delayed_ids", "parked_ids", "done_ids", "dead_ids"])
 ORDER = UUID("0192b3f4-aaaa-7000-8000-0123456789ab")
 
 

@@ -35,7 +35,7 @@ def _run(terminal: Terminal, options: Options) -> None:
     shown = ordered[:limit]
     runs = shown[0].runs if name else []
     ids = [*(run.job_id for run in runs), *(one.last_job_id for one in shown if one.last_job_id)]
-    states = {job.id: job.state for job in job_stats.jobs(ids)}
+    states = {job.id: job.state for job in job_stats.jobs(ids)} if ids else {}
     document = {"schedules": [_schedule(one, states) for one in shown], "more": len(found) > len(shown)}
     if name:
         document["runs"] = [{"job": id, "at": at, "manual": manual, "state": states.get(id)} for id, at, manual in runs]
