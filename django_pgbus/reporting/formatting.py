@@ -183,7 +183,8 @@ def printable(text: str, most: int | None = None) -> str:
     if most is not None and len(text) > most:
         left_out = gettext("… truncated (%(number)s characters in total)") % {"number": number(len(text))}
         text = f"{text[:most]}\n{left_out}"
-    return escaped(text, keep_layout=True)
+    # Return a plain str, so that templates also escape a name that was marked as safe.
+    return str.__str__(escaped(text, keep_layout=True))
 
 
 # --- HTML fragments and labels shared by several admin pages ------------------------------------------------

@@ -114,7 +114,8 @@ class EvilExamples(Examples):
             return {"paused": quote(f"{EVIL}q007")}
         if any(field.name == "task" for field in model._meta.fields):
             rows = model._default_manager.order_by("pk").annotate(half=F("pk") % 2)
-            return {label: rows.filter(half=half).first().pk for half, label in enumerate(("gone", "importable"))}
+            found = {label: rows.filter(half=half).first().pk for half, label in enumerate(("gone", "importable"))}
+            return found | ({"running": super().objects(model)["running"]} if name == "message" else {})
         return super().objects(model)
 
 

@@ -161,8 +161,8 @@ def test_the_index_shows_waiting_jobs_and_problems(places: Places, admin_client:
     text = index(admin_client)
     for number, label in ((1, "ready"), (1, "running"), (1, "delayed"), (1, "dead letter"), (2, "workers")):
         assert f"<strong>{number}</strong> {label}" in text
-    assert "1 worker is not receiving notifications and is polling only." in text
-    assert "No worker is running" not in text
+    assert "1 worker is not receiving notifications (polling only): deaf." in text
+    assert "No running worker serves any queue" not in text
 
 
 def test_the_index_shows_numbers_only_of_pages_one_may_see(places: Places, login: Login) -> None:
@@ -179,7 +179,7 @@ def test_the_index_shows_numbers_only_of_pages_one_may_see(places: Places, login
 
 
 def test_without_a_worker_the_index_says_so(admin_client: Client) -> None:
-    assert "No worker is running. Enqueued jobs will not run." in index(admin_client)
+    assert "No running worker serves any queue. Enqueued jobs will not run." in index(admin_client)
 
 
 def test_the_index_opens_without_the_numbers(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
