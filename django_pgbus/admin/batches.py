@@ -308,10 +308,10 @@ def missing_members_notice(found: BatchStats, places: Places) -> str:
     if number <= 0 or found.failed.more or places.dead.more:
         return ""
     text = ngettext(
-        "%(number)s failed member is no longer a dead letter because it was redriven, discarded or removed. A "
-        "redriven job is not counted in this batch again.",
-        "%(number)s failed members are no longer dead letters because they were redriven, discarded or removed."
-        " A redriven job is not counted in this batch again.",
+        "%(number)s failed member is no longer a dead letter because it was retried, cancelled or removed. A "
+        "retried job is not counted in this batch again.",
+        "%(number)s failed members are no longer dead letters because they were retried, cancelled or removed."
+        " A retried job is not counted in this batch again.",
         number,
     )
     return text % {"number": formatting.number(number)}

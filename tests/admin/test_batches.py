@@ -241,7 +241,7 @@ def test_failed_members_that_no_longer_exist_are_reported(admin_client: Client) 
     rows.a_dead_letter(batch_id=batch.pk)
     assert "1 failed member " in page(admin_client, batch)
     rows.a_dead_letter(batch_id=batch.pk)
-    assert "redriven, discarded or removed" not in page(admin_client, batch)
+    assert "retried, cancelled or removed" not in page(admin_client, batch)
 
 
 @pytest.mark.parametrize(

@@ -174,7 +174,7 @@ def _redrive_confirmation(count: Count, group: str) -> Confirmation:
     return Confirmation(
         title=title % number,
         warning=_(
-            "Retryn entries are retried individually and immediately, and their attempt counts are reset. If the "
+            "The entries are retried individually and immediately, and their attempt counts are reset. If the "
             "group orders entries by key, later entries with the same key may already have been handled, so a "
             "retried entry runs out of order."
         ),
