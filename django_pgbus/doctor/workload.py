@@ -169,7 +169,7 @@ def dead_letters() -> Findings:
     by_queue = first_few([f"{queue.dead} in {queue.name!r}" for queue in found], 5)
     text = f"{queue_stats.totals(found).dead} in total ({by_queue}), {recent if recent else 'none'} from the last hour"
     if recent:
-        remedy = "Read their errors on the admin's Dead letters page, fix the cause, then retry or cancel them."
+        remedy = "Read their errors on the admin's Errors page, fix the cause, then retry or cancel them."
         yield Finding(Grade.WARN, "dead letters", text, remedy)
     else:
         yield Finding(Grade.OK, "dead letters", text)

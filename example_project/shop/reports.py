@@ -32,7 +32,7 @@ def report(batch: dict[str, Any]) -> EmailMessage:
 
 
 def broken_rows(batch: dict[str, Any]) -> EmailMessage:
-    """Build the email that lists the failed rows. They are dead letters, which you can redrive in the admin."""
+    """Build the email that lists the failed rows. They are dead letters, which you can retry in the admin."""
     letters = DeadLetter.objects.filter(batch_id=batch["id"]).order_by("id")[:MAX_LISTED_ROWS]
     return EmailMessage(
         subject=f"{batch['description']}: {batch['failed']:,} rows are broken",
