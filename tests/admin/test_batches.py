@@ -534,7 +534,7 @@ def test_discarding_the_lock_of_a_batch_warns_of_another_batch(admin_client: Cli
     assert "another batch" in asked
     assert UniquenessKey.objects.exists(), "GET changes nothing"
     assert told(confirm(admin_client, url)) == [f"The lock of batch {batch.id} was released."]
-    assert logged() == [("uniquenesskey", "orders", f"The lock that batch {batch.id} held was released.")]
+    assert logged() == [("uniquenesskey", "orders", f"The lock of batch {batch.id} was released.")]
     assert not UniquenessKey.objects.exists()
     with Batch("Orders again", key="orders"):
         noop.enqueue()
