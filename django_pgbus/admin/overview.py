@@ -34,11 +34,10 @@ from django_pgbus.queues import stats
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import health
 from django_pgbus.reporting.health import OpenTransaction, Part
-from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.queues import QueueView, queue_views
 from django_pgbus.streams import stats as stream_stats
 from django_pgbus.streams.stats import StreamState
-from django_pgbus.worker.stats import Health
+from django_pgbus.worker.stats import Health, WorkerStats
 
 Pages = Mapping[str, str]  # The URL of each page that the user may view, by the name of its model.
 
@@ -168,7 +167,7 @@ def cards(pages: Pages, found: Mapping[str, Any]) -> Iterator[Card]:
         card = _count_card(pages.get("error", url), lambda n: ngettext("dead letter", "dead letters", n), dead, note)
         yield {**card, "alarm": bool(dead)}
     if url := pages.get("worker"):
-        yield _workers(url, found.get("situation"))
+        yield _workers(url, found.get("workers"))
     if url := pages.get("runcount"):
         yield from _runs(url, found.get("series"), found.get("rates"))
 
@@ -182,10 +181,10 @@ def _parked(url: str, kinds: Mapping[str, Parked] | None) -> Card:
     return _count_card(url, lambda n: ngettext("parked", "parked", n), number, note)
 
 
-def _workers(url: str, situation: SystemSnapshot | None) -> Card:
-    if situation is None:
+def _workers(url: str, workers: Sequence[WorkerStats] | None) -> Card:
+    if workers is None:
         return _card(url, gettext("workers"), None)
-    working = [worker for worker in situation.workers if worker.takes_jobs]
+    working = [worker for worker in workers if worker.takes_jobs]
     threads = sum(worker.capacity for worker in working)
     note = ngettext("%(busy)s of %(number)s thread busy", "%(busy)s of %(number)s threads busy", threads)
     params = {
@@ -254,24 +253,20 @@ def _card(url: str, label: str, number: str | None, note: str = "") -> Card:
 
 def _tables(pages: Pages, found: Mapping[str, Any]) -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield the name and context of each table that the user may view. One whose query failed is marked `unread`."""
-    situation: Any = found.get("situation")
+    workers: Any = found.get("workers")
     queues, streams = found.get("queues"), found.get("streams")
     if url := pages.get("queuestate"):
         rates = found.get("rates")
-        views = (
-            None
-            if queues is None or situation is None
-            else sorted(queue_views(queues, situation.workers), key=_urgency)
-        )
+        views = None if queues is None or workers is None else sorted(queue_views(queues, workers), key=_urgency)
         table = _table(url, views, lambda view: _queue(pages, view, rates or {}), lambda view: view.stats.name)
         yield "queues", {**table, "has_rates": rates is not None}
     if url := pages.get("worker"):
-        workers = situation and sorted(situation.workers, key=lambda worker: WORST_FIRST.index(worker.health))
-        yield "workers", _table(url, workers, partial(worker_row, most_characters=80), lambda worker: 0)
+        ranked = workers and sorted(workers, key=lambda worker: WORST_FIRST.index(worker.health))
+        yield "workers", _table(url, ranked, partial(worker_row, most_characters=80), lambda worker: 0)
         yield "database", _database(found.get("tables"), found.get("held"))
     if url := pages.get("streamlog"):
-        worst = None if streams is None or situation is None else sorted(streams, key=_lag_seconds, reverse=True)
-        yield "streams", _table(url, worst, partial(_stream, url, situation=situation), lambda stream: stream.name)
+        worst = None if streams is None or workers is None else sorted(streams, key=_lag_seconds, reverse=True)
+        yield "streams", _table(url, worst, partial(_stream, url, workers=workers), lambda stream: stream.name)
 
 
 def _table(
@@ -320,7 +315,7 @@ def _queue(pages: Pages, view: QueueView, rates: Mapping[str, float]) -> dict[st
     }
 
 
-def _stream(url: str, stream: StreamState, situation: SystemSnapshot) -> dict[str, Any]:
+def _stream(url: str, stream: StreamState, workers: Sequence[WorkerStats]) -> dict[str, Any]:
     worst = stream.worst
     behind = Count(sum(group.lag > 0 for group in stream.groups), stream.more_groups)
     return {
@@ -332,7 +327,7 @@ def _stream(url: str, stream: StreamState, situation: SystemSnapshot) -> dict[st
         "age": formatting.age(worst.lag_seconds) if worst and worst.lag and worst.lag_seconds is not None else "",
         "of": formatting.printable(worst.name) if worst and worst.lag and len(stream.groups) > 1 else "",
         "dead": formatting.count(stream.dead) if stream.dead else "",
-        "attention": list(stream_labels.stream_warnings(stream, situation)),
+        "attention": list(stream_labels.stream_warnings(stream, workers)),
     }
 
 

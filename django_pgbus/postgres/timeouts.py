@@ -80,13 +80,14 @@ RESTORE_TIME = Statement(sql="SELECT set_config('statement_timeout', %(before)s:
 
 
 @contextmanager
-def time_limited(milliseconds: int) -> Iterator[None]:
+def time_limited(milliseconds: int, *, restore: bool = True) -> Iterator[None]:
     """
     Limit each statement in the block to `milliseconds`.
 
     Use this inside a transaction. After an error, rolling back the transaction or savepoint restores the previous
-    timeout.
+    timeout. `restore=False` saves a statement if the transaction ends with the block.
     """
     before = LIMIT_TIME.row(most=milliseconds).before
     yield
-    RESTORE_TIME.row(before=before)  # Restore the timeout, because the caller's transaction may continue.
+    if restore:
+        RESTORE_TIME.row(before=before)

@@ -171,7 +171,7 @@ class HealthReport:
 
 PARTS: Final[dict[str, Part]] = {
     "queues": Part(_("queues"), lambda: queue_stats.queues(), ("message", "delayed", "deadletter", "queuestate")),
-    "situation": Part(_("workers"), job_status.read_snapshot, ("worker", "queuestate", "streamlog", "subscription")),
+    "workers": Part(_("workers"), worker_stats.workers, ("worker", "queuestate", "streamlog", "subscription")),
     "parked": Part(_("parked jobs"), concurrency_stats.parked, ("blockedexecution",)),
     "stopped": Part(_("halted keys"), stopped_counts, ("semaphore",)),
     "stuck": Part(_("stuck locks"), lambda: stuck_keys(), ("semaphore", "uniquenesskey")),
@@ -204,7 +204,7 @@ def health_report() -> HealthReport:
     return HealthReport(
         problems=[*find_problems(found), *unread],
         queues=found.get("queues"),
-        workers=found["situation"].workers if "situation" in found else None,
+        workers=found.get("workers"),
         parked=None if parked is None else sum((of_kind.number for of_kind in parked.values()), Count(0)),
         oldest_transaction=None if held is None else max((one.seconds for one in held), default=0.0),
         relays=found.get("relays"),
@@ -222,7 +222,7 @@ def find_problems(found: Mapping[str, Any], *, name_workers: bool = True) -> lis
     Without `name_workers`, only the problems of the Workers page name a worker.
     """
     problems = [
-        *(_worker_problems(found, name_workers=name_workers) if found.get("situation") else ()),
+        *(_worker_problems(found, name_workers=name_workers) if "workers" in found else ()),
         *_job_problems(found),
         *_lock_problems(found),
         *_schedule_problems(found.get("schedules") or {}),
@@ -235,7 +235,7 @@ def find_problems(found: Mapping[str, Any], *, name_workers: bool = True) -> lis
 
 def _worker_problems(found: Mapping[str, Any], *, name_workers: bool) -> Iterator[Problem]:
     """Yield the problems of workers, and the work that lacks one. If no worker serves any queue, that is said once."""
-    workers: Sequence[WorkerStats] = found["situation"].workers
+    workers: Sequence[WorkerStats] = found["workers"]
     waiting = [queue for queue in found.get("queues") or () if not queue.paused and (queue.ready or _is_overdue(queue))]
     if any(worker.takes_jobs and worker.queues for worker in workers):
         for view in queue_views(waiting, workers):

@@ -6,7 +6,7 @@ The admin and the MCP server share these decisions and their wording.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 from enum import Enum, auto
@@ -34,7 +34,7 @@ from django_pgbus.streams.stats import (
 )
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.scrubbing import masked_key
-from django_pgbus.worker.stats import is_consumed
+from django_pgbus.worker.stats import WorkerStats, is_consumed
 
 E = TypeVar("E", bound=FailedEntrySummary)
 
@@ -149,9 +149,9 @@ BLOCKER_TEXTS: Final[dict[Blocker, Text]] = {
 }
 
 
-def is_followed(stream: StreamState, group: GroupState, situation: SystemSnapshot) -> bool:
+def is_followed(stream: StreamState, group: GroupState, workers: Sequence[WorkerStats]) -> bool:
     """Return True if a running worker is configured to consume the group."""
-    return is_consumed(f"{stream.name}/{group.name}", situation.workers)
+    return is_consumed(f"{stream.name}/{group.name}", workers)
 
 
 def status_of(group: GroupState, *, followed: bool) -> GroupStatus:

@@ -400,7 +400,7 @@ def test_a_failing_section_does_not_affect_the_others(
     read = {card["label"] for card in response.context["cards"] if card["number"] != formatting.EMPTY_VALUE}
     missing = {
         "queues": {"ready", "oldest ready", "running", "delayed", "dead letters", "dead letter"},
-        "situation": {"worker"},
+        "workers": {"worker"},
         "parked": {"parked"},
         "delays": {"retrying"},
         "series": {"finished per minute"},

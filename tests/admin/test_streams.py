@@ -91,7 +91,7 @@ def only(stream: StreamLog) -> GroupState:
 def standing(stream: StreamLog) -> Any:
     state = stats.stream(stream.pk)
     assert state is not None
-    return stream_labels.standing(state, state.groups[0], read_snapshot())
+    return stream_labels.standing(state, state.groups[0], read_snapshot().workers)
 
 
 def blocked_by(stream: StreamLog) -> list[Blocker]:

@@ -47,9 +47,10 @@ class PageTimeoutError(Exception):
 def bounded(timeout_ms: int | None = None) -> Iterator[None]:
     """Run the block in a transaction with a statement timeout. Raise `PageTimeoutError` if it is exceeded."""
     try:
+        nested = not transaction.get_autocommit(using=database())  # Then the caller's transaction continues.
         with (
             transaction.atomic(using=database()),
-            time_limited(STATEMENT_TIMEOUT_MS if timeout_ms is None else timeout_ms),
+            time_limited(STATEMENT_TIMEOUT_MS if timeout_ms is None else timeout_ms, restore=nested),
         ):
             yield
     except OperationalError as error:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from django.utils.translation import gettext, ngettext
@@ -19,6 +19,7 @@ from django_pgbus.reporting.streams import (
     status_of,
 )
 from django_pgbus.streams.stats import GroupState, HeldByGap, StreamState
+from django_pgbus.worker.stats import WorkerStats
 
 KIB: Final = 1024
 UNITS: Final = (_("B"), _("kB"), _("MB"), _("GB"), _("TB"))
@@ -28,9 +29,9 @@ MAX_LISTED_GROUPS: Final = 3
 TRANSACTION_WARNING_SECONDS: Final = 30.0
 
 
-def standing(stream: StreamState, group: GroupState, situation: SystemSnapshot) -> DisplayStatus:
+def standing(stream: StreamState, group: GroupState, workers: Sequence[WorkerStats]) -> DisplayStatus:
     """Return the group's status label, colour and explanation."""
-    status = status_of(group, followed=is_followed(stream, group, situation))
+    status = status_of(group, followed=is_followed(stream, group, workers))
     kind, label, reason = STATUS_LABELS[status]
     if status is GroupStatus.HALTED:
         reason = halt_reason(group)
@@ -39,12 +40,12 @@ def standing(stream: StreamState, group: GroupState, situation: SystemSnapshot) 
     return DisplayStatus(kind=kind, state=label, reason=reason)
 
 
-def stream_warnings(stream: StreamState, situation: SystemSnapshot) -> Iterator[dict[str, str]]:
+def stream_warnings(stream: StreamState, workers: Sequence[WorkerStats]) -> Iterator[dict[str, str]]:
     """Yield the stream's warnings, each with its text and the `kind` that selects its colour."""
     if not stream.has_log:
         yield {"kind": "lost", "text": gettext("The stream's log table does not exist. Run `migrate` to create it.")}
     for group in stream.groups:
-        status = standing(stream, group, situation)
+        status = standing(stream, group, workers)
         params = {"group": formatting.printable(group.name), "state": status.state}
         if status.kind is StatusKind.LOST or group.paused or group.backoff or not group.begun:
             yield {"kind": status.kind.value, "text": gettext("Group %(group)s: %(state)s.") % params}

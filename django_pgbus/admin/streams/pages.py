@@ -100,7 +100,7 @@ class StreamsAdmin(ObjectActionAdmin):
             "lag_of": formatting.printable(worst.name) if worst and worst.lag and len(stream.groups) > 1 else "",
             "dead": formatting.count(stream.dead) if stream.dead else "",
             "many_dead": stream.dead.number,
-            "warnings": list(stream_labels.stream_warnings(stream, situation)),
+            "warnings": list(stream_labels.stream_warnings(stream, situation.workers)),
         }
 
     # --- one stream ---------------------------------------------------------------------------------------
@@ -122,7 +122,7 @@ class StreamsAdmin(ObjectActionAdmin):
             "crumb": formatting.printable(stream.name),
             "object_url": self.url("change", stream.id),
             "history_url": self.url("history", stream.id),
-            "warnings": list(stream_labels.stream_warnings(stream, situation)),
+            "warnings": list(stream_labels.stream_warnings(stream, situation.workers)),
             "cards": list(_cards(stream)),
             "groups": self._groups(request, stream, situation),
             "chosen": formatting.printable(chosen.name) if chosen else "",
@@ -156,7 +156,7 @@ class StreamsAdmin(ObjectActionAdmin):
                 *([gettext("routes to queues")] if group.routes else []),
             ],
             "importable": consumer_of(stream.name, group.name, group.handler) is not None,
-            "standing": stream_labels.standing(stream, group, situation),
+            "standing": stream_labels.standing(stream, group, situation.workers),
             "command": stream_labels.repair_command(stream.name, group.name) if group.refusal else "",
             "holds": stream_labels.holds(group, situation),
             "committed": formatting.number(group.committed),

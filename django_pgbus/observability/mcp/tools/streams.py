@@ -202,7 +202,7 @@ def _stream(stream: StreamState, situation: SystemSnapshot) -> StreamInfo:
 
 def _group(stream: StreamState, group: GroupState, situation: SystemSnapshot) -> GroupInfo:
     """Convert the state of a consumer group to its MCP response."""
-    followed = is_followed(stream, group, situation)
+    followed = is_followed(stream, group, situation.workers)
     backoff = group.backoff
     return GroupInfo(
         name=formatting.name(group.name),
