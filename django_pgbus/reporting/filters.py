@@ -30,7 +30,7 @@ class JobFilter:
         its last failure, or else the time it was enqueued.
     text: the job's id, or part of its task path, topic, event id, keys, arguments or error messages. Ignores case.
         `name=value` and `"name": value` match the whole name and the whole value. An external id, such as a Celery id,
-        matches only its own jobs.
+        matches only its own jobs. Its words may match separately, unless `phrase` is true.
     name: part of the task path or topic. Ignores case and, unlike `text`, reads no payloads.
     error_group: the id of an error group.
     reason: why the job is delayed or dead, as stored, or "cancelled" or "expired" for a discarded job. Several
@@ -48,6 +48,7 @@ class JobFilter:
     since: datetime | None = None
     until: datetime | None = None
     text: str = field(default="", repr=False)  # An operator may paste a secret, and error trackers send reprs.
+    phrase: bool = False
     name: str = ""
     error_group: str = ""
     reason: str = ""

@@ -55,7 +55,7 @@ class Scan:
         self.scanned = 0
         self.covered_to: datetime | None = None
         self._named = external.find_jobs(filter.text)  # If the text is an external id, only its jobs match.
-        self.matcher = Matcher(filter.text) if filter.text and not self._named else None
+        self.matcher = Matcher(filter.text, phrase=filter.phrase) if filter.text and not self._named else None
         self.states = list(filter.states or STATES)
         if filter.worker is not None:  # Jobs that wait have no worker.
             self.states = [state for state in self.states if state not in ("ready", DELAYED, PARKED)]

@@ -48,17 +48,17 @@ _SHOWN_ESCAPE: Final = re.compile(r"\\(?:[nrt]|x[0-9a-f]{2}|u[0-9a-f]{4})")
 
 class Matcher:
     """
-    A search text. A job matches if it contains the whole text, or each of its words.
+    A search text. A job matches if it contains the whole text or, without `phrase`, each of its words.
 
     `id` is the job id that the text spells, if any. `patterns` are the regular expressions for SQL, which must all match.
     """
 
-    def __init__(self, text: str) -> None:
+    def __init__(self, text: str, *, phrase: bool = False) -> None:
         self.id = parsed_id(text.removeprefix("#"))
         self.codes = Codes()
         self._whole = _Term(text)
         is_json = text[0] in '"{' and pairs_in(text)
-        words = sorted(dict.fromkeys([] if is_json else _WORD.findall(text)), key=len, reverse=True)
+        words = sorted(dict.fromkeys([] if is_json or phrase else _WORD.findall(text)), key=len, reverse=True)
         self._words = [_Term(word) for word in words if word != text]
         # A short pattern without alternatives rules out most jobs, and costs PostgreSQL about half as much.
         ending = [] if is_json or "\\" in text else list(map(_preselecting, _ENDING.findall(text)))

@@ -236,3 +236,10 @@ def test_bad_input_is_a_usage_error(command):
     assert pgbus(*command)[:2] == (2, "")
     assert listed("--state", "ready") == ids
     assert not queue_stats.pauses().queues
+
+
+def test_a_search_of_several_words_cancels_only_jobs_with_the_whole_phrase():
+    meant, other = (jobs.noop.enqueue(text) for text in ("customer 7", "customer 8 owes 700"))
+    assert len(document("jobs", "--search", "customer 7")["jobs"]) == 2
+    assert document("cancel", "--search", "customer 7", "--yes")["discarded"] == 1
+    assert [document("show", job.id)["state"] for job in (meant, other)] == ["discarded", "ready"]

@@ -32,6 +32,13 @@ def test_on_call_pause_a_queue_for_ten_minutes():
     assert timedelta(minutes=9) < ends - stats.pauses().now <= timedelta(minutes=10)
 
 
+@pytest.mark.parametrize("time", ["23:59", "2999-01-01"])
+def test_for_refuses_a_time(time):
+    queueing.put(queue="mail")
+    assert pgbus("pause", "mail", "--for", time).code == 2
+    assert not stats.pauses().queues
+
+
 @pytest.mark.parametrize("before", [None, timedelta(hours=5)])
 def test_a_timed_pause_replaces_a_longer_one_and_says_whose(before):
     pause_queue("mail", "anna", until=before)

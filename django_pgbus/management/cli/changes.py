@@ -68,7 +68,8 @@ def _run(verb: str, action: JobAction, default_states: tuple[str, ...], terminal
         filter = shared.job_filter(options, allowed=tuple(terms.states), default=default_states)
         if options["state"] is None and (state := errors.job_state_of(filter.error_group)) in terms.states:
             filter = replace(filter, states=(str(state),))
-        ids = _matching(terminal, filter)
+        # A script that cancels "customer 7" must not also cancel "customer 8 owes 700".
+        ids = _matching(terminal, replace(filter, phrase=True))
         terms = replace(terms, states=filter.states, seen=pauses().now)
     selection = console.counted(len(ids), "job") + ("" if by_id else f" ({', '.join(terms.states)})")
     asks = not options["yes"] and (len(ids) > 1 or not by_id)

@@ -13,6 +13,7 @@ from django_pgbus.management.cli import console, locks
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Options, Subcommand, UsageError, run_action
 from django_pgbus.management.cli.console import Terminal, reporting_progress
+from django_pgbus.reporting import inputs
 
 
 def _declare_switch(parser: ArgumentParser, *, pauses: bool) -> None:
@@ -23,14 +24,18 @@ def _declare_switch(parser: ArgumentParser, *, pauses: bool) -> None:
         "--key", help="A concurrency or rate key." if pauses else "A paused key, or the key of an open circuit breaker."
     )
     if pauses:
-        add("--until", "--for", metavar="TIME", help="Resume the queue after `30s`, `10min` or `2h`, or at a time.")
+        end = parser.add_mutually_exclusive_group().add_argument
+        end("--for", dest="duration", metavar="DURATION", help="Resume the queue after `30s`, `10min` or `2h`.")
+        end("--until", metavar="TIME", help="Resume the queue at a time, or after a duration.")
         add("--force", action="store_true", help="Pause the queue even if it has never been used.")
 
 
 def _switch(of_queue: Action, of_schedule: Action, terminal: Terminal, options: Options) -> None:
     if sum(options.get(name) is not None for name in ("name", "schedule", "key")) != 1:
         raise UsageError("Expected exactly one of a queue, --schedule or --key.")
-    until = shared.string(options, "until")
+    # The duration is checked here because the action would read "10:00" as a time of day.
+    lasts = shared.parsed({"for": options.get("duration")}, "for", inputs.parse_duration)
+    until = shared.string(options, "until" if lasts is None else "duration")
     if options["name"] is not None:
         run_action(terminal, of_queue, {"name": options["name"], "until": until, "force": options.get("force")})
     elif until:
