@@ -56,7 +56,6 @@ PARTS: Final[dict[str, Part]] = {
     "delays": Part(_("retrying jobs"), stats.delays, ("delayed",)),
     "streams": Part(_("streams"), partial(stream_stats.overview, MAX_STREAMS + 1), ("streamlog",)),
     "series": Part(_("runs in the last hour"), partial(insights.series, Window.HOUR), ("runcount",)),
-    "rates": Part(_("queue throughput"), insights.current_rates, ("runcount",)),
 }
 
 

@@ -29,6 +29,7 @@ from django_pgbus.conf import database
 from django_pgbus.doctor import sql
 from django_pgbus.doctor.vacuum import DEAD_ROWS_THRESHOLD, MAX_TRANSACTION_AGE_SECONDS
 from django_pgbus.events import stats as event_stats
+from django_pgbus.insights.stats import current_rates
 from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.limits.secret_keys import ListedKey
 from django_pgbus.limits.stats import stopped_counts
@@ -148,6 +149,7 @@ class HealthReport:
     oldest_transaction: float | None
     relays: Sequence[RelayStats] | None
     inboxes: Sequence[InboxStats] | None
+    rates: Mapping[str, float] | None = None  # runs per second, by queue
 
     @property
     def status(self) -> Status:
@@ -182,6 +184,7 @@ PARTS: Final[dict[str, Part]] = {
     "inboxes": Part(_("inboxes"), broker_stats.inboxes, ("inboxstate",)),
     "schedules": Part(_("schedules"), lambda: schedule_stats.troubled(MAX_LISTED_NAMES), ("schedule",)),
     "unknown": Part(_("tasks of waiting jobs"), lambda: unknown_tasks(), ("message",)),
+    "rates": Part(_("queue throughput"), current_rates, ("runcount",)),
     "tables": Part(_("tables"), lambda: tables(), ("worker",)),
     "held": Part(_("open transactions"), lambda: long_transactions(0.0), ("worker",)),
 }
@@ -209,6 +212,7 @@ def health_report() -> HealthReport:
         oldest_transaction=None if held is None else max((one.seconds for one in held), default=0.0),
         relays=found.get("relays"),
         inboxes=found.get("inboxes"),
+        rates=found.get("rates"),
     )
 
 
@@ -423,8 +427,11 @@ def _database_problems(found: Mapping[str, Any]) -> Iterator[Problem]:
         yield Problem(
             "long_transaction", text % {"age": age(one.seconds), "name": one.name, "about": one.about}, "database"
         )
+    # Autovacuum takes a minute to notice a burst, so allow the rows that the current rate leaves: two for each run.
+    recent = 2 * sum((found.get("rates") or {}).values()) * MAX_UNVACUUMED_SECONDS
     for table in found.get("tables") or ():
-        if has_many_dead_rows(table) and (table.vacuumed or 0.0) > MAX_UNVACUUMED_SECONDS:
+        overdue = table.vacuumed is None or table.vacuumed > MAX_UNVACUUMED_SECONDS
+        if has_many_dead_rows(table) and overdue and table.dead > recent:
             text = gettext("%(table)s has %(dead)s dead rows and %(live)s live rows. Autovacuum is not keeping up.")
             text %= {"table": table.name, "dead": _number(table.dead), "live": _number(table.live)}
             yield Problem("dead_rows", text, "database")

@@ -154,3 +154,14 @@ def test_health_report_and_overview_agree_on_a_long_transaction(
 
     monkeypatch.setattr(health.sql, "TRANSACTIONS", SimpleNamespace(rows=rows_of))
     assert [bool(told) for told in told_by_both(admin_client)] == [long, long]
+
+
+def test_dead_rows_are_a_problem_unless_a_recent_vacuum_or_a_burst_explains_them():
+    def warns(vacuumed, rate):
+        table = SimpleNamespace(name="pgbus_messages", live=1, dead=20_000, vacuumed=vacuumed)
+        return [one.code for one in health.find_problems({"tables": [table], "rates": {"a": rate}})] == ["dead_rows"]
+
+    assert warns(None, 0.0)
+    assert warns(3600.0, 1.0)
+    assert not warns(30.0, 0.0)
+    assert not warns(3600.0, 300.0)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from argparse import ArgumentParser
+from collections.abc import Mapping
 from contextlib import suppress
 from typing import Final
 
@@ -11,7 +12,6 @@ from django.core.management.base import CommandError
 from django.db import connections
 
 from django_pgbus.conf import database
-from django_pgbus.insights.stats import current_rates
 from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
@@ -71,7 +71,7 @@ def _read() -> Document:
     now = queue_stats.pauses().now  # Unlike the health report, this raises an error if the tables are missing.
     report = health_report()
     workers = report.workers or ()
-    totals, rates = report.totals, current_rates()
+    totals, rates = report.totals, report.rates or {}
     return {
         "now": now,
         "health": report.status.value,
@@ -92,7 +92,7 @@ def _read() -> Document:
     }
 
 
-def _queue(view: QueueView, rates: dict[str, float]) -> Document:
+def _queue(view: QueueView, rates: Mapping[str, float]) -> Document:
     queue = view.stats
     return {
         "name": queue.name,
