@@ -157,7 +157,9 @@ class JobSearch:
             raise InvalidSearchError(str(error)) from error
         if since and until and since > until:
             raise InvalidSearchError(gettext("The start of the time range must be before its end."))
-        exact = {name: self.values.get(name, "") for name in ("task", "queue", "exception", "error_group")}
+        exact: dict[str, Any] = {
+            name: self.values.get(name, "") for name in ("task", "queue", "exception", "error_group")
+        }
         exact |= {name: self.values.get(name, "") for name in ("reason", "waits_for", "kind")}
         key = _stored_key(self.values["key"]) if "key" in self.values else ""
         batch, event = parsed_id(self.values.get("batch", "")), parse_event_id(self.values.get("event", ""))
