@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final
 
 from django.db import transaction
@@ -65,16 +66,12 @@ class ScheduleAction(Action):
         return Result(self.done % {**document, "name": formatting.printable(found.name)}, document=document)
 
 
-def _pause(schedule: Schedule, by: str) -> dict[str, Any]:
-    if not operations.pause_schedule(schedule.name, by=by):
-        raise RefusedError(gettext("The schedule is already paused."))
-    return {"paused": True}
-
-
-def _resume(schedule: Schedule, by: str) -> dict[str, Any]:
-    if not operations.resume_schedule(schedule.name, by=by):
-        raise RefusedError(gettext("The schedule is not paused."))
-    return {"paused": False}
+def _switch(schedule: Schedule, by: str, *, paused: bool) -> dict[str, Any]:
+    if not (operations.pause_schedule if paused else operations.resume_schedule)(schedule.name, by=by):
+        raise RefusedError(
+            gettext("The schedule is already paused.") if paused else gettext("The schedule is not paused.")
+        )
+    return {"paused": paused}
 
 
 def _run(schedule: Schedule, by: str) -> dict[str, Any]:
@@ -100,7 +97,7 @@ PAUSE: Final = ScheduleAction(
     warning=_("No jobs are enqueued until the schedule is resumed. Jobs that are already enqueued still run."),
     done=_("Paused schedule %(name)s."),
     logged=_("Paused."),
-    perform=_pause,
+    perform=partial(_switch, paused=True),
     applies_to=lambda schedule: schedule.paused_at is None,
 )
 RESUME: Final = ScheduleAction(
@@ -111,7 +108,7 @@ RESUME: Final = ScheduleAction(
     warning=_("The schedule continues at its next scheduled time. Runs missed during the pause are skipped."),
     done=_("Resumed schedule %(name)s."),
     logged=_("Resumed."),
-    perform=_resume,
+    perform=partial(_switch, paused=False),
     applies_to=lambda schedule: schedule.paused_at is not None,
 )
 RUN: Final = ScheduleAction(

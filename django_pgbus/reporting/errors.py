@@ -54,7 +54,7 @@ class ErrorGroup:
     task: str
     exception: str
     location: str
-    message: str = field(default="", repr=False)
+    message: str = field(repr=False)
     count: int
     first: datetime
     last: datetime
@@ -167,7 +167,7 @@ def error_groups(
         dead=counts.get("dead", 0),
         retrying=counts.get("retrying", 0),
         scanned=sum(scan.scanned for scan in scans),
-        cursor=_cursor(scans),
+        cursor="".join(f"d{one.micros}_{one.below}" if one.state == "dead" else f"r{one.below}" for one in unfinished),
         unfinished=tuple(scan.state for scan in unfinished),
         covered_to=next((scan.covered_to for scan in unfinished if scan.state == "dead"), None),
     )
@@ -260,14 +260,6 @@ def _positions(cursor: str) -> list[TableScan]:
     return [scan for scan in scans if scan.below]
 
 
-def _cursor(scans: Iterable[TableScan]) -> str:
-    return "".join(
-        f"d{scan.micros}_{scan.below}" if scan.state == "dead" else f"r{scan.below}"
-        for scan in scans
-        if not scan.finished
-    )
-
-
 def _group(state: GroupState, row: Any) -> ErrorGroup:
     digest = hashlib.sha256(json.dumps([row.task, row.exception, row.location]).encode()).hexdigest()
     return ErrorGroup(
@@ -276,6 +268,7 @@ def _group(state: GroupState, row: Any) -> ErrorGroup:
         task=row.task,
         exception=exception_class(row.exception),
         location=row.location,
+        message="",
         count=len(row.ids),
         first=row.first,
         last=row.last,

@@ -60,7 +60,10 @@ class JobFilter:
 
     def __post_init__(self) -> None:
         for name in ("task", "queue", "exception", "text", "name", "error_group", "reason", "waits_for", "key"):
-            _check_string(name, getattr(self, name))
+            if (value := getattr(self, name)) != "" and (problem := key_problem(value)):
+                raise ValueError(f"{name} {problem}.")
+            if (length := len(str(value))) > MAX_CHARACTERS:
+                raise ValueError(f"{name} must have at most {MAX_CHARACTERS:,} characters, got {length:,}.")
         if self.kind not in ("", "events", "workflows"):
             raise ValueError(f"kind must be 'events' or 'workflows', got {short_repr(self.kind)}.")
         since, until = _in_utc("since", self.since), _in_utc("until", self.until)
@@ -74,13 +77,6 @@ class JobFilter:
 def aware(at: datetime) -> datetime:
     """Return `at` with a time zone. Without USE_TZ, the database returns naive times in the current zone."""
     return at if is_aware(at) else make_aware(at)
-
-
-def _check_string(name: str, value: object) -> None:
-    if value != "" and (problem := key_problem(value)):
-        raise ValueError(f"{name} {problem}.")
-    if (length := len(str(value))) > MAX_CHARACTERS:
-        raise ValueError(f"{name} must have at most {MAX_CHARACTERS:,} characters, got {length:,}.")
 
 
 def _states(given: object) -> tuple[str, ...]:

@@ -7,13 +7,13 @@ from datetime import datetime
 from itertools import groupby
 from typing import Any, Final
 
+from django.apps import apps
 from django.utils.formats import date_format, number_format
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString, mark_safe
 from django.utils.timezone import is_aware, localtime
 from django.utils.translation import get_language, gettext, ngettext, pgettext_lazy
 
-from django_pgbus.queues.models import DeadLetter
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting.errors import message_in
 from django_pgbus.reporting.filters import aware
@@ -71,16 +71,13 @@ def decimal(value: float) -> str:
 def percent(share: float) -> str:
     """Format a fraction between 0 and 1 as a percentage. Only exactly 0 and 1 are shown as 0% and 100%."""
     if 0 < share < MIN_SHOWN_FRACTION:
-        shown = number_format(MIN_SHOWN_FRACTION * 100, decimal_pos=2, use_l10n=True)
-        text = gettext("below %(number)s%%") % {"number": shown}
+        text, share, places = gettext("below %(number)s%%"), MIN_SHOWN_FRACTION, 2
     elif 1 - MIN_SHOWN_FRACTION < share < 1:
-        shown = number_format(100 - MIN_SHOWN_FRACTION * 100, decimal_pos=2, use_l10n=True)
-        text = gettext("above %(number)s%%") % {"number": shown}
+        text, share, places = gettext("above %(number)s%%"), 1 - MIN_SHOWN_FRACTION, 2
     else:
-        places = 0 if share in {0, 1} else 1
-        shown = number_format(round(share * 100, places), decimal_pos=places, use_l10n=True)
-        text = gettext("%(number)s%%") % {"number": shown}
-    return _non_breaking(text)
+        text, places = gettext("%(number)s%%"), 0 if share in {0, 1} else 1
+    shown = number_format(round(share * 100, places), decimal_pos=places, use_l10n=True)
+    return _non_breaking(text % {"number": shown})
 
 
 def timestamp(at: datetime | None) -> str:
@@ -136,7 +133,11 @@ def _age(seconds: float) -> str:
         return gettext("%(milliseconds)d ms") % {"milliseconds": round(seconds * 1000)}
     if seconds < 10:
         return gettext("%(seconds)s s") % {"seconds": number_format(seconds, decimal_pos=1, use_l10n=True)}
-    whole = round(seconds)
+    return in_two_units(round(seconds))
+
+
+def in_two_units(whole: int) -> str:
+    """Format a whole number of seconds in its two largest units."""
     if whole < MINUTE:
         return gettext("%(seconds)s s") % {"seconds": whole}
     if whole < HOUR:
@@ -219,7 +220,9 @@ def topic_html(topic: str | None) -> SafeString:
 def dead_letter_summary(reason: str, attempts: int) -> str:
     """Return why a job failed permanently (became a dead letter), and after how many attempts."""
     text = ngettext("%(reason)s, after %(number)s attempt", "%(reason)s, after %(number)s attempts", attempts)
-    label = dict(DeadLetter.Reason.choices).get(reason, reason)
+    # The model is not imported, because asgi.py may import this module (through the MCP server) before Django is set up.
+    model: Any = apps.get_model("pgbus", "DeadLetter")
+    label = dict(model.Reason.choices).get(reason, reason)
     return text % {"reason": label, "number": number(attempts)}
 
 

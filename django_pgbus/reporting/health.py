@@ -19,8 +19,7 @@ from typing import Any, Final
 from urllib.parse import urlencode
 
 from django.db import DatabaseError, transaction
-from django.utils.formats import number_format
-from django.utils.translation import get_language, gettext, ngettext, override
+from django.utils.translation import gettext, ngettext, override
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.brokers import stats as broker_stats
@@ -38,7 +37,7 @@ from django_pgbus.postgres.retrying import is_connection_loss
 from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count, QueueStats, QueueTotals
-from django_pgbus.reporting import job_status
+from django_pgbus.reporting import formatting, job_status
 from django_pgbus.reporting.keys import names_of
 from django_pgbus.reporting.queues import QueueView, queue_views
 from django_pgbus.reporting.sql import STUCK_KEYS
@@ -80,7 +79,6 @@ HOT_TABLES: Final = ("pgbus_messages", "pgbus_delayed", "pgbus_workers", "pgbus_
 # How many of the oldest rows of pgbus_messages, and of pgbus_delayed, are checked for tasks that cannot be imported.
 TASK_SAMPLE_ROWS: Final = 500
 MAX_TASK_PATHS: Final = 50
-MINUTE, HOUR, DAY = 60, 3600, 86400
 
 
 class Status(StrEnum):
@@ -177,7 +175,9 @@ PARTS: Final[dict[str, Part]] = {
     "parked": Part(_("parked jobs"), concurrency_stats.parked, ("blockedexecution",)),
     "stopped": Part(_("halted keys"), stopped_counts, ("semaphore",)),
     "stuck": Part(_("stuck locks"), lambda: stuck_keys(), ("semaphore", "uniquenesskey")),
-    "died": Part(_("dead letters in the last hour"), lambda: queue_stats.recent_dead_letters(HOUR), ("deadletter",)),
+    "died": Part(
+        _("dead letters in the last hour"), lambda: queue_stats.recent_dead_letters(formatting.HOUR), ("deadletter",)
+    ),
     "subscriptions": Part(_("subscriptions"), event_stats.subscriptions, ("subscription",)),
     "alarms": Part(_("stream alerts"), stream_stats.alarms, ("streamlog",)),
     "relays": Part(_("relays"), broker_stats.relays, ("streamlog",)),
@@ -414,7 +414,7 @@ def dropped_text(inbox: InboxStats) -> str:
         "The broker may have deleted %(number)s message before inbox %(name)s read it.",
         "The broker may have deleted %(number)s messages before inbox %(name)s read them.",
         inbox.dropped,
-    ) % {"number": _number(inbox.dropped), "name": inbox.name}
+    ) % {"number": formatting.number(inbox.dropped), "name": inbox.name}
 
 
 def _database_problems(found: Mapping[str, Any]) -> Iterator[Problem]:
@@ -433,7 +433,7 @@ def _database_problems(found: Mapping[str, Any]) -> Iterator[Problem]:
         overdue = table.vacuumed is None or table.vacuumed > MAX_UNVACUUMED_SECONDS
         if has_many_dead_rows(table) and overdue and table.dead > recent:
             text = gettext("%(table)s has %(dead)s dead rows and %(live)s live rows. Autovacuum is not keeping up.")
-            text %= {"table": table.name, "dead": _number(table.dead), "live": _number(table.live)}
+            text %= {"table": table.name, "dead": formatting.number(table.dead), "live": formatting.number(table.live)}
             yield Problem("dead_rows", text, "database")
 
 
@@ -500,29 +500,17 @@ def unknown_tasks() -> list[str]:
 
 def age(seconds: float) -> str:
     """Format a duration in English, using its two largest units."""
-    whole = round(max(0.0, seconds))
-    if whole < MINUTE:
-        return f"{whole} s"
-    if whole < HOUR:
-        return f"{whole // MINUTE} min {whole % MINUTE} s"
-    if whole < DAY:
-        return f"{whole // HOUR} h {whole % HOUR // MINUTE} min"
-    return f"{whole // DAY} d {whole % DAY // HOUR} h"
+    with override(None):
+        return formatting.in_two_units(round(max(0.0, seconds)))
 
 
-def count_with_noun(count: Count | int, one: str, more: str = "") -> str:
-    """Format a count with its English noun: `one` is the singular, and `more` the plural if adding "s" is wrong."""
-    count = count if isinstance(count, Count) else Count(count)
-    return f"{count} {one if count == Count(1) else more or one + 's'}"
-
-
-def _number(value: int) -> str:
-    """Format an integer in the active language. Without one, Django would not group its digits."""
-    return str(number_format(value, use_l10n=True, force_grouping=True)) if get_language() else f"{value:,}"
+def count_with_noun(count: Count | int, noun: str) -> str:
+    """Return "1 job", "2,000 jobs" or "10,000+ jobs"."""
+    return f"{count if isinstance(count, Count) else Count(count)} {noun}{'' if count in (1, Count(1)) else 's'}"
 
 
 def _counted(count: Count) -> dict[str, str]:
-    return {"number": _number(count.shown) + ("+" if count.more else "")}
+    return {"number": formatting.count(count)}
 
 
 def _named(names: Sequence[str], number: int = 0) -> dict[str, str]:
@@ -531,9 +519,9 @@ def _named(names: Sequence[str], number: int = 0) -> dict[str, str]:
     if number > MAX_LISTED_NAMES:
         first = gettext("%(names)s and %(number)s more") % {
             "names": first,
-            "number": _number(number - MAX_LISTED_NAMES),
+            "number": formatting.number(number - MAX_LISTED_NAMES),
         }
-    return {"number": _number(number), "names": first}
+    return {"number": formatting.number(number), "names": first}
 
 
 def _search(text: str) -> str:

@@ -9,7 +9,7 @@ of these are hidden. `masking.py` has the rules for the payload and the errors.
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import cached_property
@@ -51,7 +51,19 @@ MAX_NEIGHBOURS: Final = 20  # the links of a chain that are listed on each side 
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ShownStep:
+class StepFields:
+    """The fields that identify a step. The MCP server publishes them under these names."""
+
+    number: int
+    name: str
+    kind: str
+    state: str
+    atomic: bool
+    key: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ShownStep(StepFields):
     """
     One step, masked. `number` counts from 1 in the order in which the steps first started.
 
@@ -62,12 +74,6 @@ class ShownStep:
     children: the progress of a gather's batch, unless the batch has been deleted.
     """
 
-    number: int
-    name: str
-    kind: str
-    state: str
-    atomic: bool
-    key: str
     value: Any = field(repr=False)
     size: int | None
     too_large: bool
@@ -174,11 +180,8 @@ class JobView(Contents):
         hidden = SensitiveSteps.of(self.code.sensitive)
         of_steps = step_secrets(self.job.id, hidden)
         secrets = None if of_steps is None or self.secrets is None else [*self.secrets, *of_steps]
-        batches = {row.batch_id for row in rows if row.batch_id is not None}
-        children = batch_stats.progress_by_id(batches) if batches else {}
         # If the next link of a chain declares the job's result sensitive, any step may hold that result.
-        masker = _StepMasker(secrets, EVERY_STEP if links.hides_result(self.job.payload) else hidden)
-        shown = [(row, masker.shown(row, children.get(row.batch_id or 0))) for row in rows]
+        shown = list(_masked_steps(rows, secrets, EVERY_STEP if links.hides_result(self.job.payload) else hidden))
         return JobSteps(
             total=rows[0].total,
             steps=[step for row, step in shown if row.listed],
@@ -253,39 +256,40 @@ def step_secrets(id: int, hidden: SensitiveSteps) -> tuple[Any, ...] | None:
     return None if stored is None else tuple(map(decode_result, stored))
 
 
-class _StepMasker:
-    """Masks the steps of one job. `secrets` is None if they are unknown."""
-
-    def __init__(self, secrets: list[Any] | None, hidden: SensitiveSteps) -> None:
-        self._secrets, self._hidden, self._scrub = secrets, hidden, Scrubber(secrets or ())
-        self._mask_key = key_masker(secrets or ())
-
-    def shown(self, row: stats.ListedStep, children: BatchStats | None) -> ShownStep:
+def _masked_steps(
+    rows: Sequence[stats.ListedStep], secrets: list[Any] | None, hidden: SensitiveSteps
+) -> Iterator[tuple[stats.ListedStep, ShownStep]]:
+    """Yield each row with its masked step. `secrets` is None if they are unknown."""
+    batches = {row.batch_id for row in rows if row.batch_id is not None}
+    children = batch_stats.progress_by_id(batches) if batches else {}
+    scrub = Scrubber(secrets or ())
+    mask_key: Callable[[str], str] = (lambda text: MASK) if secrets is None else key_masker(secrets)
+    for row in rows:
         value, size = None, row.size
-        if size is not None and (self._secrets is None or row.name in self._hidden):
+        if size is not None and (secrets is None or row.name in hidden):
             value, size = MASK, 0
         elif row.value is not None:
-            value = _masked_value(row.value, self._scrub)
+            value = _masked_value(row.value, scrub)
             if row.state == "failed" and isinstance(value, dict):
                 value.pop("details", None)  # An attached response may contain secrets that the task does not declare.
-        return ShownStep(
-            number=row.position,
-            name=self._text(row.name),
-            kind=row.kind,
-            state=row.state,
-            atomic=row.atomic,
-            key=self._text(row.key) if row.kind == "receive" and row.key else "",
-            value=value,
-            size=size,
-            too_large=bool(size) and row.value is None,
-            started_at=row.started_at,
-            finished_at=row.finished_at,
-            due_at=row.due_at if row.kind in {"sleep", "receive"} else None,
-            children=children,
+        yield (
+            row,
+            ShownStep(
+                number=row.position,
+                name=mask_key(row.name),
+                kind=row.kind,
+                state=row.state,
+                atomic=row.atomic,
+                key=mask_key(row.key) if row.kind == "receive" and row.key else "",
+                value=value,
+                size=size,
+                too_large=bool(size) and row.value is None,
+                started_at=row.started_at,
+                finished_at=row.finished_at,
+                due_at=row.due_at if row.kind in {"sleep", "receive"} else None,
+                children=children.get(row.batch_id or 0),
+            ),
         )
-
-    def _text(self, text: str) -> str:
-        return MASK if self._secrets is None else self._mask_key(text)
 
 
 def _masked_value(stored: str, scrub: Scrubber) -> Any:

@@ -70,7 +70,8 @@ class SystemSnapshot:
 
     def with_waits(self, jobs: Sequence[Any]) -> SystemSnapshot:
         """Return a copy that knows the suspended workflows and the stopped keys of these jobs, in a few queries."""
-        ids = [job.id for job in jobs if _may_be_suspended(job)]
+        # A suspended job is snoozed or, if it has a concurrency limit, parked until it is due.
+        ids = [job.id for job in jobs if getattr(job, "due_at", None) and getattr(job, "reason", "") in {"snoozed", ""}]
         keys = sorted({key for job in jobs for key in _keys_that_may_be_stopped(job)})
         return replace(
             self,
@@ -122,11 +123,6 @@ def read_snapshot() -> SystemSnapshot:
     return SystemSnapshot(pauses=queue_stats.pauses(), workers=stats.workers())
 
 
-def _may_be_suspended(job: Any) -> bool:
-    """Return whether a job is snoozed, or parked until it is due, as a snoozed job with a concurrency limit is."""
-    return getattr(job, "due_at", None) is not None and getattr(job, "reason", "") in {"snoozed", ""}
-
-
 def _keys_that_may_be_stopped(job: Any) -> list[str]:
     """Return the key that a parked job waits for, or the keys that a dead letter may halt."""
     if getattr(job, "waits_for", ""):
@@ -156,16 +152,12 @@ DISCARD_REQUESTED: Final = _(
     "Cancellation was requested, but the job is still running on worker %(worker)s. A sync task stops only if it checks "
     "is_cancelled() or was cancelled with force. If the job finishes without noticing, it counts as succeeded."
 )
-RUNNING_ON_WORKER: Final = _("The job is running on worker %(worker)s.")
 PAUSED: Final = _("Queue %(queue)s is paused. Workers will not take its jobs until the pause ends.")
-NO_WORKER: Final = _("No worker is running.")
 NOT_SERVED: Final = _("No running worker serves queue %(queue)s.")
 RERUN_IN_ISOLATION: Final = _(
     "The process running this job exited or stopped responding. The job will be rerun in isolation."
 )
 WAITING_FOR_WORKER: Final = _("The job is waiting for the next free worker.")
-OVERDUE: Final = _("The job is due, but no worker is running to move it to its queue.")
-DUE: Final = _("The job is due and will be moved to its queue shortly.")
 
 PARKED_IN_PAUSED_QUEUE: Final = _("Queue %(queue)s is paused. The job stays parked until the queue is resumed.")
 PARKED_UNTIL_DUE: Final = _(
@@ -265,7 +257,12 @@ def describe_queued(job: Any, now: SystemSnapshot) -> DisplayStatus:
         return describe_running(job, now)
     if job.queue in now.pauses.queues:
         return DisplayStatus(kind=StatusKind.WAITING, state=_("queue paused"), reason=PAUSED % {"queue": job.queue})
-    if unserved := _unserved_reason(job.queue, now):
+    if now.unserved([job.queue]):
+        unserved = (
+            NOT_SERVED % {"queue": job.queue}
+            if any(worker.takes_jobs for worker in now.workers)
+            else _("No worker is running.")
+        )
         return DisplayStatus(
             kind=StatusKind.WAITING, state=_("no worker"), reason=unserved, command=runworker_command(job.queue, now)
         )
@@ -277,11 +274,23 @@ def describe_queued(job: Any, now: SystemSnapshot) -> DisplayStatus:
 def describe_running(job: Any, now: SystemSnapshot) -> DisplayStatus:
     """Return the status of a job that a worker has claimed."""
     names = {"worker": now.name_of(job.worker), "queue": job.queue}
-    if is_abandoned(job, now):
-        return _abandoned_status(job, names, now)
+    if not is_abandoned(job, now):
+        if job.discard_requested:
+            return DisplayStatus(kind=StatusKind.RUNNING, state=_("discarding"), reason=DISCARD_REQUESTED % names)
+        return DisplayStatus(
+            kind=StatusKind.RUNNING, state=_("running"), reason=_("The job is running on worker %(worker)s.") % names
+        )
+    reason, command = LEASE_EXPIRED, ""
     if job.discard_requested:
-        return DisplayStatus(kind=StatusKind.RUNNING, state=_("discarding"), reason=DISCARD_REQUESTED % names)
-    return DisplayStatus(kind=StatusKind.RUNNING, state=_("running"), reason=RUNNING_ON_WORKER % names)
+        reason = LEASE_EXPIRED_DISCARDED
+    elif job.leased_until >= now.pauses.now:
+        # The worker may be alive: its supervisor renews the leases while a C call holds the GIL.
+        reason = HEARTBEAT_MISSED
+    elif job.queue in now.pauses.queues:
+        reason = LEASE_EXPIRED_PAUSED
+    elif now.unserved([job.queue]):
+        reason, command = LEASE_EXPIRED_UNSERVED, runworker_command(job.queue, now)
+    return DisplayStatus(kind=StatusKind.LOST, state=_("worker unresponsive"), reason=reason % names, command=command)
 
 
 def is_abandoned(job: Any, now: SystemSnapshot) -> bool:
@@ -294,20 +303,24 @@ def is_abandoned(job: Any, now: SystemSnapshot) -> bool:
 
 def describe_delayed(job: Any, now: SystemSnapshot) -> DisplayStatus:
     """Return the status of a delayed job."""
+    return _describe_timed(job, now, DELAYS.get(job.reason, (job.reason, "")))
+
+
+def _describe_timed(job: Any, now: SystemSnapshot, not_due: tuple[Text, Text]) -> DisplayStatus:
+    """Return the status of a job that has a due time. `not_due` is the default label and reason until then."""
     if job.due_at > now.pauses.now:
-        if suspended := _describe_suspended(job.id, now):
-            return suspended
-        state, reason = DELAYS.get(job.reason, (job.reason, ""))
+        state, reason = WORKFLOW_WAITS.get(now.waits.get(job.id, ""), not_due)
         return DisplayStatus(kind=StatusKind.WAITING, state=state, reason=reason)
-    return _describe_due(job, now)
-
-
-def _describe_due(job: Any, now: SystemSnapshot) -> DisplayStatus:
     if not any(worker.takes_jobs for worker in now.workers):
         return DisplayStatus(
-            kind=StatusKind.LOST, state=_("overdue"), reason=OVERDUE, command=runworker_command(job.queue, now)
+            kind=StatusKind.LOST,
+            state=_("overdue"),
+            reason=_("The job is due, but no worker is running to move it to its queue."),
+            command=runworker_command(job.queue, now),
         )
-    return DisplayStatus(kind=StatusKind.READY, state=_("due"), reason=DUE)
+    return DisplayStatus(
+        kind=StatusKind.READY, state=_("due"), reason=_("The job is due and will be moved to its queue shortly.")
+    )
 
 
 def describe_parked(job: Any, now: SystemSnapshot) -> DisplayStatus:
@@ -316,11 +329,8 @@ def describe_parked(job: Any, now: SystemSnapshot) -> DisplayStatus:
     stop = now.stop_of(job)
     if stop and (job.due_at is None or stop.until) and job.queue not in now.pauses.queues:
         return DisplayStatus(kind=stop_kind(stop), state=stop.state, reason=stop.explain())
-    if job.due_at is not None and job.due_at > now.pauses.now:
-        not_due = DisplayStatus(kind=StatusKind.WAITING, state=_("not due yet"), reason=PARKED_UNTIL_DUE)
-        return _describe_suspended(job.id, now) or not_due
     if job.due_at is not None:
-        return _describe_due(job, now)
+        return _describe_timed(job, now, (_("not due yet"), PARKED_UNTIL_DUE))
     if job.queue in now.pauses.queues:
         return DisplayStatus(
             kind=StatusKind.WAITING, state=_("queue paused"), reason=PARKED_IN_PAUSED_QUEUE % {"queue": job.queue}
@@ -347,39 +357,8 @@ def runworker_command(queue: str, now: SystemSnapshot) -> str:
 
     Omit --queues if no worker is running and a worker started without it would serve the queue.
     """
-    if not any(worker.takes_jobs for worker in now.workers):
-        served_by_default = any(
-            queue_group.serves(queue) for queue_group in parse_queues(get_settings().QUEUES, threads=1)
-        )
-        if served_by_default:
-            return "manage.py runworker"
+    if not any(worker.takes_jobs for worker in now.workers) and any(
+        queue_group.serves(queue) for queue_group in parse_queues(get_settings().QUEUES, threads=1)
+    ):
+        return "manage.py runworker"
     return f"manage.py runworker --queues {shlex.quote(queue)}"
-
-
-def _describe_suspended(id: int, now: SystemSnapshot) -> DisplayStatus | None:
-    if (texts := WORKFLOW_WAITS.get(now.waits.get(id, ""))) is None:
-        return None
-    return DisplayStatus(kind=StatusKind.WAITING, state=texts[0], reason=texts[1])
-
-
-def _abandoned_status(job: Any, names: dict[str, str], now: SystemSnapshot) -> DisplayStatus:
-    """Return the status of a claimed job whose worker stopped responding."""
-    state = _("worker unresponsive")
-    if job.discard_requested:
-        return DisplayStatus(kind=StatusKind.LOST, state=state, reason=LEASE_EXPIRED_DISCARDED % names)
-    if job.leased_until is not None and job.leased_until >= now.pauses.now:
-        # The worker may be alive: its supervisor renews the leases while a C call holds the GIL.
-        return DisplayStatus(kind=StatusKind.LOST, state=state, reason=HEARTBEAT_MISSED % names)
-    if job.queue in now.pauses.queues:
-        return DisplayStatus(kind=StatusKind.LOST, state=state, reason=LEASE_EXPIRED_PAUSED % names)
-    if now.unserved([job.queue]):
-        command = runworker_command(job.queue, now)
-        return DisplayStatus(kind=StatusKind.LOST, state=state, reason=LEASE_EXPIRED_UNSERVED % names, command=command)
-    return DisplayStatus(kind=StatusKind.LOST, state=state, reason=LEASE_EXPIRED % names)
-
-
-def _unserved_reason(queue: str, now: SystemSnapshot) -> Text:
-    """Return a message if no running worker serves `queue`, otherwise an empty string."""
-    if not any(worker.takes_jobs for worker in now.workers):
-        return NO_WORKER
-    return "" if stats.serving(queue, now.workers) else NOT_SERVED % {"queue": queue}

@@ -9,7 +9,7 @@ Stored data is untrusted and may have any structure.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import cached_property
@@ -217,10 +217,17 @@ class Contents:
 
     @property
     def preview(self) -> str:
-        """Return the arguments as one line. It is the mask if they are hidden, or an ellipsis if they were not loaded."""
+        """
+        Return the arguments as a short line such as `42, user="ann", token=********`, escaping unprintable characters.
+
+        It is the mask if they are hidden, or an ellipsis if they were not loaded.
+        """
         if self._shown is None:
             return ELLIPSIS if self._payload is None else MASK
-        return one_line(*arguments_of(self.code, self._shown))
+        (args, kwargs), most = arguments_of(self.code, self._shown), MAX_PREVIEW_CHARACTERS
+        parts = [*map(as_json, args[:most]), *(f"{name}={as_json(kwargs[name])}" for name in list(kwargs)[:most])]
+        line = escaped(", ".join(parts)[: most + 1])
+        return line if len(line) <= most else line[: most - 1] + ELLIPSIS
 
 
 def stored_attempts(errors: Any) -> list[dict[str, Any]]:
@@ -250,14 +257,6 @@ def listed_contents(jobs: Iterable[Any]) -> dict[int, Contents]:
 def argument_previews(jobs: Iterable[Any]) -> dict[int, str]:
     """Return the masked arguments of each job as one line, by id, using one query."""
     return {id: contents.preview for id, contents in listed_contents(jobs).items()}
-
-
-def one_line(args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
-    """Return masked arguments as a short line such as `42, user="ann", token=********`, escaping unprintable characters."""
-    most = MAX_PREVIEW_CHARACTERS
-    parts = [*map(as_json, args[:most]), *(f"{name}={as_json(kwargs[name])}" for name in list(kwargs)[:most])]
-    line = escaped(", ".join(parts)[: most + 1])
-    return line if len(line) <= most else line[: most - 1] + ELLIPSIS
 
 
 def as_json(value: Any, indent: int | None = None) -> str:

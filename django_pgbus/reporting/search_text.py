@@ -11,7 +11,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
-from typing import Any, Final, TypeGuard
+from typing import Any, Final
 from uuid import UUID
 
 from django_pgbus.jobs import constraints
@@ -90,7 +90,9 @@ class Matcher:
             if code.kind == "handler":
                 headers = [value for name, value in shown.document["headers"].items() if name not in TRACE_HEADERS]
                 # The correlation and causation headers usually hold event ids.
-                yield from (UUID(one) if _is_uuid(one) else one for one in _strings(headers))
+                yield from (
+                    UUID(one) if isinstance(one, str) and _UUID.fullmatch(one) else one for one in _strings(headers)
+                )
         bound = constraints.readable(job.constraints)
         keys = {rule.label for rule in bound.rules}
         yield from (masked_key(key, secrets) for key in {*keys, bound.name_of(job.key)} if key)
@@ -146,10 +148,6 @@ class _Term:
 
 def _preselecting(text: str) -> str:
     return "".join(map(_as_stored, text[:MAX_PRESELECTED_CHARACTERS]))
-
-
-def _is_uuid(found: object) -> TypeGuard[str]:
-    return isinstance(found, str) and _UUID.fullmatch(found) is not None
 
 
 def _strings(pending: list[Any]) -> Iterator[str | tuple[str, Any]]:

@@ -192,41 +192,32 @@ def explain_blockers(
     group: GroupState, situation: SystemSnapshot, clock: Callable[[datetime], str], age: Callable[[float], str]
 ) -> Iterator[str]:
     """Yield a sentence for each blocker. `clock` and `age` format its timestamps and durations."""
-    formats: dict[type, Any] = {
-        int: partial(number_format, use_l10n=True, force_grouping=True),
-        datetime: clock,
-        str: escaped,
-    }
+    number = partial(number_format, use_l10n=True, force_grouping=True)
     for blocker, hold in blockers(group):
-        values = {
-            name: formats.get(type(value), lambda same: same)(value)
-            for name, value in _blocker_values(hold, situation).items()
-        }
-        yield str(BLOCKER_TEXTS[blocker]) % {
-            **values,
-            "who": gettext(" (%(name)s)") % {"name": values["who"]} if values.get("who") else "",
-            "age": "" if values.get("age") is None else gettext(", open for %(age)s") % {"age": age(values["age"])},
-        }
-
-
-def _blocker_values(hold: Hold, situation: SystemSnapshot) -> dict[str, Any]:
-    """Return the unformatted values that a sentence about a blocker can mention. Positions are the only integers."""
-    match hold:
-        case HeldByLease():
-            worker = situation.name_of(hold.worker)
-            return {"low": hold.low, "high": hold.high, "worker": worker, "time": hold.claimed_at, "until": hold.until}
-        case HeldByEntry():
-            return {"position": hold.position, "time": hold.due_at}
-        case HeldByGap(writer=Writer() as writer):
-            return {
-                "position": hold.position,
-                "name": writer.gid,
-                "pid": str(writer.pid),
-                "database": writer.database or "",
-                "who": writer.application or writer.role,
-                "age": writer.seconds,
+        if isinstance(hold, HeldByLease):
+            values = {
+                "low": number(hold.low),
+                "high": number(hold.high),
+                "worker": escaped(situation.name_of(hold.worker)),
+                "time": clock(hold.claimed_at),
+                "until": clock(hold.until),
             }
-    return {"position": hold.position}
+        elif isinstance(hold, HeldByEntry):
+            values = {"position": number(hold.position), "time": clock(hold.due_at)}
+        else:
+            values = {"position": number(hold.position), **(_writer_values(hold.writer, age) if hold.writer else {})}
+        yield str(BLOCKER_TEXTS[blocker]) % values
+
+
+def _writer_values(writer: Writer, age: Callable[[float], str]) -> dict[str, str]:
+    who = writer.application or writer.role
+    return {
+        "name": escaped(writer.gid or ""),
+        "pid": str(writer.pid),
+        "database": escaped(writer.database or ""),
+        "who": gettext(" (%(name)s)") % {"name": escaped(who)} if who else "",
+        "age": "" if writer.seconds is None else gettext(", open for %(age)s") % {"age": age(writer.seconds)},
+    }
 
 
 def _blocker(hold: Hold) -> Blocker:

@@ -8,7 +8,6 @@ from django.utils import timezone, translation
 from django.utils.formats import date_format
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.management.cli import console
 from django_pgbus.queues.models import Message
 from django_pgbus.reporting import inputs
 from django_pgbus.reporting.filters import JobFilter
@@ -44,7 +43,9 @@ def test_printed_times_are_read_back(language, zone):
     with translation.override(language), timezone.override(zone):
         for month in range(1, 13):
             at = datetime(2030, month, 3, month * 2 - 2, month % 2 * 30, tzinfo=timezone.get_current_timezone())
-            printed = [formatting.timestamp(at), console.timestamp(at), date_format(at, "DATETIME_FORMAT")]
+            with translation.override(None):
+                in_a_terminal = formatting.timestamp(at)
+            printed = [formatting.timestamp(at), in_a_terminal, date_format(at, "DATETIME_FORMAT")]
             printed += [at.isoformat(), f"{at.astimezone(UTC):%Y-%m-%d %H:%M:%S} utc"]
             assert {text: inputs.parse_time(text) for text in printed} == dict.fromkeys(printed, at)
         now = timezone.now().replace(microsecond=0)

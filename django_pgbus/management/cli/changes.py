@@ -20,13 +20,13 @@ from django_pgbus.actions import jobs as actions
 from django_pgbus.actions import schedules
 from django_pgbus.actions.jobs import JobAction, Tally, Terms
 from django_pgbus.jobs import operations
-from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError, run_action
 from django_pgbus.management.cli.console import Terminal, reporting_progress
 from django_pgbus.queues.stats import Count, pauses
 from django_pgbus.reporting import errors
 from django_pgbus.reporting.formatting import counted
+from django_pgbus.reporting.health import count_with_noun
 from django_pgbus.reporting.search import JobFilter, matching_ids
 from django_pgbus.tasks.lookup import autodiscover
 
@@ -71,7 +71,7 @@ def _run(verb: str, action: JobAction, default_states: tuple[str, ...], terminal
         # A script that cancels "customer 7" must not also cancel "customer 8 owes 700".
         ids = _matching(terminal, replace(filter, phrase=True))
         terms = replace(terms, states=filter.states, seen=pauses().now)
-    selection = console.counted(len(ids), "job") + ("" if by_id else f" ({', '.join(terms.states)})")
+    selection = count_with_noun(len(ids), "job") + ("" if by_id else f" ({', '.join(terms.states)})")
     asks = not options["yes"] and (len(ids) > 1 or not by_id)
     for note in action.notes(ids) if ids and (asks or options["dry_run"]) else ():
         terminal.note(note)
@@ -92,7 +92,7 @@ def _run(verb: str, action: JobAction, default_states: tuple[str, ...], terminal
     }
     terminal.result(document, partial(_render, f"{verb} {selection}", tally))
     if tally.unchanged:
-        raise CommandError(f"Could not {verb} {console.counted(len(tally.unchanged), 'job')}.")
+        raise CommandError(f"Could not {verb} {count_with_noun(len(tally.unchanged), 'job')}.")
 
 
 def _matching(terminal: Terminal, filter: JobFilter) -> list[int]:
@@ -100,7 +100,7 @@ def _matching(terminal: Terminal, filter: JobFilter) -> list[int]:
     ids: set[int] = set()
     for batch in matching_ids(filter):
         ids.update(batch)
-        terminal.progress(f"Searching: {console.counted(len(ids), 'job')} found so far.")
+        terminal.progress(f"Searching: {count_with_noun(len(ids), 'job')} found so far.")
     if not ids:
         shared.explain_no_match(terminal, filter)
     return sorted(ids)  # Oldest first, so that retried jobs keep their order.

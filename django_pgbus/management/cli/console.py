@@ -14,7 +14,6 @@ from typing import Any, Final
 from uuid import UUID
 
 from django.core.management.base import CommandError, OutputWrapper
-from django.utils import timezone
 
 from django_pgbus.management.cli.base import Document, UsageError
 from django_pgbus.queues.stats import Count
@@ -172,16 +171,6 @@ def _padded(text: str, size: int, *, right: bool) -> str:
     text = clipped(text, size)
     padding = " " * (size - width(text))
     return padding + text if right else text + padding
-
-
-def counted(number: int, noun: str, *, more: bool = False) -> str:
-    """Return "1 job" or "2,000 jobs". `more` marks the number as a lower bound."""
-    return f"{number:,}{'+' if more else ''} {noun}{'' if number == 1 and not more else 's'}"
-
-
-def timestamp(at: datetime | None) -> str:
-    """Return a time in the project's time zone, to the second."""
-    return "" if at is None else f"{timezone.localtime(aware(at)):%Y-%m-%d %H:%M:%S %Z}"
 
 
 def relative(at: datetime | None, now: datetime) -> str:

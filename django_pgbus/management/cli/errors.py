@@ -10,7 +10,9 @@ from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
-from django_pgbus.reporting.errors import ErrorGroup, error_groups
+from django_pgbus.reporting.errors import error_groups
+from django_pgbus.reporting.formatting import timestamp
+from django_pgbus.reporting.health import count_with_noun
 
 STATES: Final = ("dead", "delayed")
 
@@ -29,10 +31,24 @@ def _run(terminal: Terminal, options: Options) -> None:
     except ValueError as error:
         raise UsageError(str(error)) from error
     while not found.complete and time.monotonic() < deadline:
-        terminal.progress(f"Read {console.counted(found.scanned, 'job')}.")
+        terminal.progress(f"Read {count_with_noun(found.scanned, 'job')}.")
         found = found.merged(error_groups(filter, cursor=found.cursor))
     document = {
-        "groups": [_group(group) for group in found.groups[:limit]],
+        "groups": [
+            {
+                "id": group.id,
+                "state": group.state,
+                "count": group.count,
+                "task": group.task,
+                "exception": group.exception,
+                "message": group.message,
+                "location": group.location or None,
+                "first_at": group.first,
+                "last_at": group.last,
+                "job": group.sample_id,
+            }
+            for group in found.groups[:limit]
+        ],
         "more": found.total > limit,
         "scanned": found.scanned,
         "cursor": found.cursor or None,
@@ -42,26 +58,11 @@ def _run(terminal: Terminal, options: Options) -> None:
         return
     if not found.complete:
         terminal.note(
-            f"The counts cover only the newest {console.counted(found.scanned, 'job')}. Raise --timeout, or count the "
+            f"The counts cover only the newest {count_with_noun(found.scanned, 'job')}. Raise --timeout, or count the "
             f"older ones with --cursor={found.cursor}"
         )
     elif not found.groups:
         shared.explain_no_match(terminal, filter)
-
-
-def _group(group: ErrorGroup) -> Document:
-    return {
-        "id": group.id,
-        "state": group.state,
-        "count": group.count,
-        "task": group.task,
-        "exception": group.exception,
-        "message": group.message,
-        "location": group.location or None,
-        "first_at": group.first,
-        "last_at": group.last,
-        "job": group.sample_id,
-    }
 
 
 def _render(terminal: Terminal, document: Document) -> None:
@@ -72,7 +73,7 @@ def _render(terminal: Terminal, document: Document) -> None:
         terminal.line(f"  {console.error_line(group['exception'], group['message'])}")
         if group["location"]:
             terminal.line(f"  at {group['location']}")
-        terminal.line(f"  first {console.timestamp(group['first_at'])}, last {console.timestamp(group['last_at'])}")
+        terminal.line(f"  first {timestamp(group['first_at'])}, last {timestamp(group['last_at'])}")
         terminal.line(f"  group {group['id']}, latest job {group['job']}")
     if document["more"]:
         terminal.note("There are more groups. Raise --limit to see them.")

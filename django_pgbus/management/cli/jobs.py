@@ -18,6 +18,8 @@ from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.reporting import export, job_status, search
+from django_pgbus.reporting.formatting import timestamp
+from django_pgbus.reporting.health import count_with_noun
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import exception_class
 from django_pgbus.tasks.lookup import autodiscover
@@ -63,7 +65,7 @@ def _run(terminal: Terminal, options: Options) -> None:
         cursor, scanned, full = found.cursor, scanned + found.scanned, len(jobs) >= limit and not soonest
         if not cursor or full or time.monotonic() >= deadline:
             break
-        terminal.progress(f"Read {console.counted(scanned, 'job')}.")
+        terminal.progress(f"Read {count_with_noun(scanned, 'job')}.")
     snapshot = job_status.read_snapshot().with_waits(jobs)
     document = {
         "jobs": list(_described(jobs, snapshot)),
@@ -77,8 +79,8 @@ def _run(terminal: Terminal, options: Options) -> None:
     if cursor and full:
         terminal.note(f"More jobs may match. Raise --limit, or continue with --cursor={cursor}")
     elif cursor:
-        back_to = f", back to {console.timestamp(found.covered_to)}" if found.covered_to else ""
-        terminal.note(f"Time ran out after {console.counted(scanned, 'job')}{back_to}. Continue with --cursor={cursor}")
+        back_to = f", back to {timestamp(found.covered_to)}" if found.covered_to else ""
+        terminal.note(f"Time ran out after {count_with_noun(scanned, 'job')}{back_to}. Continue with --cursor={cursor}")
     elif not jobs:
         shared.explain_no_match(terminal, filter)
 

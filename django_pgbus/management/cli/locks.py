@@ -19,6 +19,7 @@ from django_pgbus.management.cli.console import Terminal
 from django_pgbus.postgres.keys import MAX_KEY_BYTES, stored
 from django_pgbus.reporting import inputs
 from django_pgbus.reporting import keys as key_names
+from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.keys import MAX_KEYS, Search
 from django_pgbus.tasks.masking import MASK
 
@@ -97,7 +98,7 @@ def _run(terminal: Terminal, options: Options) -> None:
 def _render(terminal: Terminal, locks: Document) -> None:
     tables = {
         ("~stopped key", "cause", ">parked", "halted by job", "next start"): [
-            (*(one[field] for field in ("key", "cause", "parked", "job")), console.timestamp(one["until"]))
+            (*(one[field] for field in ("key", "cause", "parked", "job")), timestamp(one["until"]))
             for one in locks["stopped"]
         ],
         ("~uniqueness key", "strategy", "held by", ">held for", ">parked"): [

@@ -15,10 +15,10 @@ from typing import Any, Final, TypeVar
 from uuid import UUID
 
 from django_pgbus.jobs.stats import MAX_JOB_ID, STATES
-from django_pgbus.management.cli import console
 from django_pgbus.management.cli.base import Options, UsageError
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.reporting import errors, external, inputs
+from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.search import JobFilter
 from django_pgbus.reprs import short_repr
 from django_pgbus.worker import stats as worker_stats
@@ -97,9 +97,7 @@ def job_filter(options: Options, *, allowed: Sequence[str] = tuple(STATES), defa
     values = {name: string(options, name).strip() for name in ("task", "queue", "error", "search", "group")}
     since, until = parsed(options, "since", inputs.parse_time), parsed(options, "until", inputs.parse_time)
     if since and until and since > until:
-        raise UsageError(
-            f"--since must be before --until, got {console.timestamp(since)} and {console.timestamp(until)}."
-        )
+        raise UsageError(f"--since must be before --until, got {timestamp(since)} and {timestamp(until)}.")
     try:
         if values["group"]:
             errors.state_of(values["group"])  # Otherwise a mistyped id would only match nothing.

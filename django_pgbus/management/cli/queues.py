@@ -9,11 +9,12 @@ from typing import Final
 from django_pgbus.actions import queues, schedules
 from django_pgbus.actions.base import Action, Data, Operator, Result
 from django_pgbus.jobs.operations import QueueContents
-from django_pgbus.management.cli import console, locks
+from django_pgbus.management.cli import locks
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Options, Subcommand, UsageError, run_action
 from django_pgbus.management.cli.console import Terminal, reporting_progress
 from django_pgbus.reporting import inputs
+from django_pgbus.reporting.health import count_with_noun
 
 
 def _declare_switch(parser: ArgumentParser, *, pauses: bool) -> None:
@@ -54,7 +55,9 @@ class _Purge(queues.Purge):
 
     def carry_out(self, found: QueueContents, data: Data, log: Operator) -> Result:
         if data["dry_run"]:
-            jobs = console.counted(found.purgeable.number, "job", more=found.purgeable.more)
+            jobs = (
+                f"{found.purgeable.number:,}+ jobs" if found.purgeable.more else count_with_noun(found.purgeable, "job")
+            )
             text, asked = f"Would cancel {jobs} in queue {found.queue}. Nothing was changed.", self.ask(found)
             notes = [note for note in (asked.stern and asked.warning, asked.aside) if note]
             return Result(text, False, notes, self.document(found) | {"dry_run": True}, idempotent=True)

@@ -12,6 +12,7 @@ from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand
 from django_pgbus.management.cli.console import Terminal
+from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.inputs import suggestion
 from django_pgbus.schedules import stats
 from django_pgbus.schedules.stats import ScheduleStats
@@ -74,7 +75,7 @@ def _render(terminal: Terminal, document: Document) -> None:
                 if one["cron"]
                 else f"every {console.duration(one['every_seconds'])}",
                 one["state"],
-                console.timestamp(one["next_run_at"]),
+                timestamp(one["next_run_at"]),
                 console.duration(one["late_seconds"]) if one["late_seconds"] >= 1 else "",
                 one["last_job"],
                 one["last_job_state"],
@@ -89,7 +90,7 @@ def _render(terminal: Terminal, document: Document) -> None:
             ("run", ">job", "outcome", "note"),
             (
                 (
-                    console.timestamp(run["at"]),
+                    timestamp(run["at"]),
                     run["job"],
                     run["state"] or "no longer stored",
                     "manual" if run["manual"] else "",

@@ -18,6 +18,8 @@ from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.management.cli.jobs import summary
+from django_pgbus.reporting.formatting import timestamp
+from django_pgbus.reporting.health import count_with_noun
 from django_pgbus.reporting.job import JobView, ShownStep, read_job
 from django_pgbus.reporting.masking import as_json
 from django_pgbus.tasks.lookup import autodiscover
@@ -104,7 +106,7 @@ def _render(terminal: Terminal, job: Document, *, all_errors: bool, start: int |
         "Batch": job["batch"],
         "Topic": job["topic"],
         "Event": job["event_id"],
-        **{name.capitalize(): console.timestamp(job[f"{name}_at"]) for name in ("enqueued", "due", "started", "ended")},
+        **{name.capitalize(): timestamp(job[f"{name}_at"]) for name in ("enqueued", "due", "started", "ended")},
     }
     facts = {name: value for name, value in facts.items() if value}
     size = max(map(len, facts))
@@ -114,11 +116,11 @@ def _render(terminal: Terminal, job: Document, *, all_errors: bool, start: int |
     for error in job["errors"] if all_errors else job["errors"][:1]:
         terminal.line()
         attempt = "An attempt" if error["attempt"] is None else f"Attempt {error['attempt']}"
-        at = f" at {console.timestamp(error['failed_at'])}" if error["failed_at"] else ""
+        at = f" at {timestamp(error['failed_at'])}" if error["failed_at"] else ""
         terminal.line(f"{attempt} failed{at} with {error['exception']}:")
         terminal.block(error["traceback"])
     if not all_errors and (earlier := len(job["errors"][1:])):
-        terminal.note(f"Pass --all-errors to see {console.counted(earlier, 'earlier error')}.")
+        terminal.note(f"Pass --all-errors to see {count_with_noun(earlier, 'earlier error')}.")
 
 
 def _step(step: ShownStep) -> Document:
@@ -142,7 +144,7 @@ def _render_steps(terminal: Terminal, job: Document, start: int | None) -> None:
         (
             (
                 *(step[field] for field in ("number", "name", "kind", "state")),
-                console.timestamp(step["started_at"]),
+                timestamp(step["started_at"]),
                 console.duration(step["finished_at"] and (step["finished_at"] - step["started_at"]).total_seconds()),
                 _value(step),
                 _detail(step),
@@ -169,7 +171,7 @@ def _value(step: Document) -> str:
 
 
 def _detail(step: Document) -> str:
-    due = console.timestamp(step["due_at"])
+    due = timestamp(step["due_at"])
     if step["kind"] == "receive":
         return f"message key {step['key']}, {f'timeout at {due}' if due else 'no timeout'}"
     if batch := step["children"]:

@@ -18,6 +18,7 @@ from django_pgbus.management.cli.base import Document, Options, Subcommand, Usag
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.postgres.retrying import CONNECTION_ERRORS
 from django_pgbus.queues import stats as queue_stats
+from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.health import health_report
 from django_pgbus.reporting.queues import QueueView, queue_views
 from django_pgbus.worker.stats import Health
@@ -112,7 +113,7 @@ def _queue(view: QueueView, rates: Mapping[str, float]) -> Document:
 
 
 def _render(terminal: Terminal, status: Document) -> None:
-    terminal.line(f"{status['health']} at {console.timestamp(status['now'])}")
+    terminal.line(f"{status['health']} at {timestamp(status['now'])}")
     for reason in status["reasons"]:
         terminal.line(f"  {reason}")
     states = ("ready", "running", "delayed", "parked", "dead")
@@ -160,7 +161,7 @@ def _inbox_summary(inbox: Document) -> str:
 def _note(queue: Document) -> str:
     if queue["paused"]:
         by = f" by {queue['paused_by']}" if queue["paused_by"] else ""
-        until = f" until {console.timestamp(queue['paused_until'])}" if queue["paused_until"] else ""
+        until = f" until {timestamp(queue['paused_until'])}" if queue["paused_until"] else ""
         return f"paused{by}{until}"
     return "no worker" if queue["state"] == "no_worker" else ""
 

@@ -94,7 +94,7 @@ class Command(BaseCommand):
         """Run the subcommand in English, because scripts read its output."""
         terminal = Terminal(self.stdout, self.stderr, as_json=options["json"], quiet=options["verbosity"] == 0)
         try:
-            with translation.override(None), _using(options["database"]), _database_errors():
+            with translation.override(None), _using(options["database"]):
                 SUBCOMMANDS[options["subcommand"]].run(terminal, options)
         except CommandError as error:
             error.args = (escaped(str(error)),)
@@ -115,7 +115,7 @@ def _accept_django_options(parser: ArgumentParser) -> None:
 
 @contextmanager
 def _using(alias: str | None) -> Iterator[None]:
-    """Use another database in the block only, since the process goes on after `call_command()`."""
+    """Use a database, and report its errors. The choice ends with the block, since `call_command()` returns."""
     with restoring_database():
         try:
             use_database(database() if alias is None else alias)
@@ -123,16 +123,11 @@ def _using(alias: str | None) -> Iterator[None]:
             raise UsageError(str(error)) from error
         if (vendor := db.connections[database()].vendor) != "postgresql":
             raise UsageError(f"Expected PostgreSQL, but the database {database()!r} is {vendor}.")
-        yield
-
-
-@contextmanager
-def _database_errors() -> Iterator[None]:
-    try:
-        yield
-    except (db.Error, psycopg.Error) as error:
-        # Later lines of a server's error can quote the statement and its data.
-        reason = str(error).strip().partition("\n")[0]
-        advice = "manage.py migrate" if sqlstate(error) in NOT_MIGRATED else "manage.py pgbus_doctor"
-        message = f"Cannot use the database {database()!r}: {reason}. Run `{advice}`."
-        raise CommandError(message, returncode=base.EXIT_DATABASE) from error
+        try:
+            yield
+        except (db.Error, psycopg.Error) as error:
+            # Later lines of a server's error can quote the statement and its data.
+            reason = str(error).strip().partition("\n")[0]
+            advice = "manage.py migrate" if sqlstate(error) in NOT_MIGRATED else "manage.py pgbus_doctor"
+            message = f"Cannot use the database {database()!r}: {reason}. Run `{advice}`."
+            raise CommandError(message, returncode=base.EXIT_DATABASE) from error

@@ -53,7 +53,10 @@ def with_mcp(application: Application, path: str = "/pgbus/mcp") -> Application:
     at = "/" + path.strip("/")
 
     async def both(scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] == "http" and _path(scope).rstrip("/") == at:
+        if (
+            scope["type"] == "http"
+            and scope.get("path", "").removeprefix(scope.get("root_path") or "").rstrip("/") == at
+        ):
             await mcp_application(scope, receive, send)
         else:
             await application(scope, receive, send)
@@ -108,12 +111,6 @@ def _is_trusted(origin: str) -> bool:
         given.scheme == wildcard.scheme and is_same_domain(given.netloc, wildcard.netloc.lstrip("*"))
         for wildcard in wildcards
     )
-
-
-def _path(scope: Scope) -> str:
-    """Return the request path without the ASGI `root_path` prefix."""
-    path, root = str(scope.get("path", "")), str(scope.get("root_path", ""))
-    return path.removeprefix(root) if root and path.startswith(root) else path
 
 
 async def _answer(send: Send, status: int, text: str, headers: dict[str, str]) -> None:

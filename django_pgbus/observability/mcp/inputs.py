@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any, Final
-from uuid import UUID
+from collections.abc import Callable
+from typing import Annotated, Any, Final, TypeVar
 
 from pydantic import AfterValidator, Field
 
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.postgres.keys import key_problem
 from django_pgbus.tasks.results import parsed_id
+
+T = TypeVar("T")
 
 MAX_ROWS: Final = 100
 MAX_INPUT_CHARACTERS: Final = 1_000
@@ -50,9 +52,9 @@ def before_of(given: Any) -> int:
     return 2**63 - 1 if given is None else known_id(given, "`before` (pass `next` from the previous response)")
 
 
-def event_id(given: str) -> UUID:
-    """Return an event id as a UUID, or raise `Refused` if it is invalid."""
+def parsed(parse: Callable[[str], T], given: str, refusal: str) -> T:
+    """Return what `parse` makes of an argument, or raise `Refused`. Its own error would repeat the client's value."""
     try:
-        return UUID(given)
+        return parse(given)
     except ValueError:
-        raise Refused("Invalid event id: expected a UUID, such as 0192b3f4-0000-7000-8000-0123456789ab.") from None
+        raise Refused(refusal) from None

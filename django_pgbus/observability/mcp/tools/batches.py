@@ -50,22 +50,22 @@ def pgbus_batches(
     limit: inputs.Limit = 20,
 ) -> Batches:
     """List batches with their job counts. Pass `id` to get one batch and the states of its unfinished jobs."""
-    if id is not None:
-        return _one(inputs.known_id(id, "batch id"))
-    found = stats.newest(inputs.before_of(before), limit + 1)
+    if id is None:
+        found = stats.newest(inputs.before_of(before), limit + 1)
+    else:
+        wanted = inputs.known_id(id, "batch id")
+        found = [one for one in stats.newest(min(wanted + 1, 2**63 - 1), 1) if one.id == wanted]
     standing = stats.progress_by_id(one.id for one in found[:limit])
+    if id is not None and not standing:
+        raise Refused("There is no batch with this id. Either it never existed, or it has finished and was deleted.")
     return Batches(
-        batches=[_batch(one, standing[one.id], None) for one in found[:limit] if one.id in standing],
+        batches=[
+            _batch(one, standing[one.id], None if id is None else stats.member_counts(one.id))
+            for one in found[:limit]
+            if one.id in standing
+        ],
         next=found[limit - 1].id if len(found) > limit else None,
     )
-
-
-def _one(id: int) -> Batches:
-    found = [one for one in stats.newest(min(id + 1, 2**63 - 1), 1) if one.id == id]
-    standing = stats.progress_by_id([id])
-    if not found or id not in standing:
-        raise Refused("There is no batch with this id. Either it never existed, or it has finished and was deleted.")
-    return Batches(batches=[_batch(found[0], standing[id], stats.member_counts(id))], next=None)
 
 
 def _batch(opened: BatchSummary, standing: BatchStats, places: Places | None) -> BatchInfo:

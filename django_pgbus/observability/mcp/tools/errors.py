@@ -25,23 +25,12 @@ ScanCursor = Annotated[inputs.Text, Field(description="To read older jobs, pass 
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ErrorGroupInfo:
+class ErrorGroupInfo(errors.ErrorGroup):
     """
     Jobs in one state that failed in the same task, with the same exception class, on the same line.
 
     `message` is the error message of the job `sample_id`, which failed last. Pass that id to pgbus_job.
     """
-
-    id: str
-    state: Literal["dead", "retrying"]
-    task: str
-    exception: str
-    location: str
-    message: str
-    count: int
-    first: datetime
-    last: datetime
-    sample_id: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -14,7 +14,6 @@ from django_pgbus.events import stats
 from django_pgbus.events.stats import Copy, Counts
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
-from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job import published_event
 from django_pgbus.reporting.job_status import SystemSnapshot
@@ -77,12 +76,8 @@ class SubscriptionInfo:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class UnroutedTopicInfo:
+class UnroutedTopicInfo(stats.UnroutedTopic):
     """A topic that was published while no handler was subscribed to it, with the number of events and the latest time."""
-
-    topic: str
-    number: Count
-    last_at: datetime
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -122,7 +117,6 @@ def pgbus_events(
 ) -> Events:
     """List the jobs that deliver events to handlers, the subscriptions, and topics that were published without a handler."""
     situation = job_status.read_snapshot()
-    unrouted = stats.unrouted(text, MAX_TOPICS)
     return Events(
         counts=stats.counts(),
         copies=[_copy(copy, situation) for copy in LISTS[where](text, limit)],
@@ -140,7 +134,7 @@ def pgbus_events(
             UnroutedTopicInfo(
                 topic=formatting.name(one.topic), number=one.number, last_at=formatting.known_utc(one.last_at)
             )
-            for one in unrouted
+            for one in stats.unrouted(text, MAX_TOPICS)
         ],
     )
 
@@ -151,7 +145,7 @@ def pgbus_event(
     include_payload: inputs.IncludePayload = False,
 ) -> EventInfo:
     """Describe one event: each handler's job, the idempotency claims and the payload (redacted by default)."""
-    event = inputs.event_id(id)
+    event = inputs.parsed(UUID, id, "Invalid event id: expected a UUID, such as 0192b3f4-0000-7000-8000-0123456789ab.")
     copies = stats.copies(event)
     if not copies:
         raise Refused(

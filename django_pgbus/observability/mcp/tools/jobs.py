@@ -21,7 +21,7 @@ from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.observability.mcp.payloads import REDACTED
 from django_pgbus.progress import reporting as progress
 from django_pgbus.reporting import external, job_status
-from django_pgbus.reporting.job import JobView, ShownStep, read_job
+from django_pgbus.reporting.job import JobView, ShownStep, StepFields, read_job
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import AttemptInfo
 from django_pgbus.reporting.search import JobFilter, find, parse_time
@@ -65,24 +65,25 @@ KINDS: Final = {"task": "task", "handler": "event", "entry": "entry of a stream"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ProgressInfo:
+class ProgressInfo(progress.JobProgress):
     """The progress that a running or finished job last reported. `message` is redacted whenever payloads are."""
-
-    done: int
-    total: int
-    message: str
-    updated_at: datetime
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class JobFields:
-    """The fields that `JobSummary` and `JobInfo` have in common. Their docstrings describe them to clients."""
+class JobStanding:
+    """The fields that begin every answer about a job."""
 
     id: int
     task: str
     queue: str
     state: str
     standing: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobFields(JobStanding):
+    """The fields that `JobSummary` and `JobInfo` have in common. Their docstrings describe them to clients."""
+
     reason: str
     discard_reason: DiscardReason | None
     cancel_requested: bool
@@ -132,7 +133,7 @@ class Jobs:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class StepInfo:
+class StepInfo(StepFields):
     """
     One step of a workflow. `kind` is step, sleep, receive or gather. `state` is waiting, done, timed_out or failed.
 
@@ -141,12 +142,6 @@ class StepInfo:
     a gather, whose results are in their own jobs.
     """
 
-    number: int
-    name: str
-    kind: str
-    state: str
-    atomic: bool
-    key: str
     value: str | None = field(repr=False)
     started_at: datetime
     finished_at: datetime | None
@@ -227,7 +222,11 @@ def pgbus_jobs(
             name=text,
             task=task,
             exception=exception,
-            worker=_worker_id(worker),
+            worker=inputs.parsed(
+                UUID, worker.strip(), "Invalid `worker`: expected a worker's id (a UUID), as pgbus_workers returns it."
+            )
+            if worker
+            else None,
             since=_time("since", since),
             until=_time("until", until),
             error_group=error_group,
@@ -356,17 +355,8 @@ def _common_fields(job: Any, situation: SystemSnapshot) -> dict[str, Any]:
 
 
 def _time(name: str, given: str) -> datetime | None:
-    try:
-        return parse_time(given) if given else None
-    except ValueError:
-        raise Refused(f"Invalid `{name}`: expected an age such as 30m, 1h or 7d, or an ISO 8601 time.") from None
-
-
-def _worker_id(given: str) -> UUID | None:
-    try:
-        return UUID(given.strip()) if given else None
-    except ValueError:
-        raise Refused("Invalid `worker`: expected a worker's id (a UUID), as pgbus_workers returns it.") from None
+    refusal = f"Invalid `{name}`: expected an age such as 30m, 1h or 7d, or an ISO 8601 time."
+    return inputs.parsed(parse_time, given, refusal) if given else None
 
 
 def _progress(reported: progress.JobProgress | None, *, show_message: bool) -> ProgressInfo | None:

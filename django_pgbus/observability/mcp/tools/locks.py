@@ -29,7 +29,15 @@ HOLDER_STATES = {
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Lock:
+class NamedKey:
+    """A key as it is shown, and as a client passes it back."""
+
+    key: str
+    stored_key: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Lock(NamedKey):
     """
     One uniqueness key that is held.
 
@@ -38,8 +46,6 @@ class Lock:
     depending on `holder_kind`, and `holder_is` is its state. `waiting` counts the jobs that wait for the key.
     """
 
-    key: str
-    stored_key: str
     strategy: str
     queue: str
     holder: int
@@ -72,7 +78,7 @@ class HolderInfo:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class LimitedKey:
+class LimitedKey(NamedKey):
     """
     One key with a concurrency limit. `value` counts its held slots. `limit` is null if it is no longer stored.
 
@@ -84,8 +90,6 @@ class LimitedKey:
     open transaction keeps parked jobs from starting.
     """
 
-    key: str
-    stored_key: str
     value: Count
     limit: int | None
     declared_limit: int | None
@@ -105,15 +109,13 @@ class LimitedKey:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Stopped:
+class Stopped(NamedKey):
     """
     A key whose jobs do not start. `cause` is, for example, `halted`, `paused` or `breaker_open`.
 
     `job` is the dead letter that halts the key. `until` is when the next job may start, such as a breaker's probe.
     """
 
-    key: str
-    stored_key: str
     cause: str
     reason: str
     job: int | None

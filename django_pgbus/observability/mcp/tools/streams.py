@@ -24,7 +24,7 @@ from django_pgbus.reporting.streams import (
 )
 from django_pgbus.streams import stats
 from django_pgbus.streams.consumers import consumer_of
-from django_pgbus.streams.stats import FailedEntrySummary, GroupState, LeaseState, StreamState
+from django_pgbus.streams.stats import FailedEntrySummary, GroupState, StreamState
 
 NOT_STARTED: Final = "not started: the group gets a cursor when its first worker starts"
 MAX_ITEMS: Final = 20  # The most leased ranges of entries, and the most failed entries, returned for one stream.
@@ -171,7 +171,18 @@ def pgbus_stream(
     show_payload = payloads.may_show(include_payload)
     return StreamDetails(
         stream=_stream(stream, situation),
-        leases=[_lease(lease, names, situation) for lease in stats.leases(names, MAX_ITEMS)],
+        leases=[
+            RangeInfo(
+                group=formatting.name(names[lease.group_id].name),
+                low=lease.low,
+                high=lease.high,
+                worker=formatting.name(situation.name_of(lease.worker)),
+                claimed_at=formatting.known_utc(lease.claimed_at),
+                until=formatting.known_utc(lease.until),
+                lapsed=lease.expired,
+            )
+            for lease in stats.leases(names, MAX_ITEMS)
+        ],
         failed=[
             _failed(stream, failed, names[failed.group_id], show_payload=show_payload)
             for failed in stats.exceptions(names, MAX_ITEMS)
@@ -224,18 +235,6 @@ def _group(stream: StreamState, group: GroupState, situation: SystemSnapshot) ->
         running=group.running,
         dead_letters=group.dead,
         holds=holds(group, situation),
-    )
-
-
-def _lease(lease: LeaseState, groups: dict[int, GroupState], situation: SystemSnapshot) -> RangeInfo:
-    return RangeInfo(
-        group=formatting.name(groups[lease.group_id].name),
-        low=lease.low,
-        high=lease.high,
-        worker=formatting.name(situation.name_of(lease.worker)),
-        claimed_at=formatting.known_utc(lease.claimed_at),
-        until=formatting.known_utc(lease.until),
-        lapsed=lease.expired,
     )
 
 

@@ -9,12 +9,11 @@ from typing import Final
 
 from django_pgbus.jobs.stats import JobDetails
 from django_pgbus.limits.concurrency import stats as concurrency_stats
-from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.stats import overrides
 from django_pgbus.limits.uniqueness import stats as uniqueness_stats
 from django_pgbus.observability.mcp import formatting, inputs
-from django_pgbus.observability.mcp.tools.jobs import found
+from django_pgbus.observability.mcp.tools.jobs import JobStanding, found
 from django_pgbus.observability.mcp.tools.locks import LimitedKey, Lock, limited_key, lock_of
 from django_pgbus.queues import requirements
 from django_pgbus.queues import stats as queue_stats
@@ -28,7 +27,7 @@ KINDS: Final = {"task": "task", "handler": "event handler", "entry": "stream con
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class WhyAnswer:
+class WhyAnswer(JobStanding):
     """
     An explanation of a job's state. `answer` is a list of sentences, and the other fields are the facts behind them.
 
@@ -38,11 +37,6 @@ class WhyAnswer:
     `may_press` lists actions that an operator can take in the admin.
     """
 
-    id: int
-    task: str
-    queue: str
-    state: str
-    standing: str
     waits: bool
     answer: list[str]
     ahead: Count | None
@@ -123,69 +117,73 @@ def pgbus_why(id: inputs.Id) -> WhyAnswer:
 
 def _answer(context: JobFacts) -> Iterator[str]:
     """Yield the sentences that explain a job's state, starting with the reason for its status."""
-    status = context.view.status
+    job, status = context.job, context.view.status
     yield str(status.reason)
     if status.command:
         yield f"Start a worker: {status.command}"
-    by_state = {"ready": _ready, "running": _running, "delayed": _delayed, "parked": _parked, "dead": _dead}
-    yield from by_state.get(context.job.state, _ended)(context)
-    if context.job.state in WAITING_STATES:
-        yield _paused_by(context)
-    if context.job.state not in {*WAITING_STATES, "running"}:
-        return
-    yield _attempt(context)
+    yield from _times(context)
+    if job.state == "ready" and context.ahead is not None:
+        ahead = formatting.count_with_noun(context.ahead, "job")
+        yield f"Its queue has {ahead} ahead of it." if context.ahead else "The job is next in its queue."
+    elif job.state == "parked":
+        yield from _parked(context)
+    elif job.state == "dead":
+        yield from _dead(context)
+    if job.state in {*WAITING_STATES, "running"}:
+        yield from _unfinished(context)
+
+
+def _times(context: JobFacts) -> Iterator[str]:
+    """Yield when the job entered its state, and when its lease or its delay ends."""
+    job = context.job
+    if job.state in {"ready", "parked"} and job.since:
+        waited = formatting.age((job.now - job.since).total_seconds())
+        yield f"The job has been {job.state} for {waited}, since {formatting.format_timestamp(job.since)}."
+    if job.state == "running" and job.started_at:
+        yield f"A worker claimed the job {_ago(job.started_at, job)}."
+    if job.state == "running" and job.leased_until:
+        expiry = "expired" if job.leased_until < job.now else "expires, unless it is renewed,"
+        yield f"Its lease {expiry} at {formatting.format_timestamp(job.leased_until)}."
+    if job.state in {"delayed", "parked"} and (due_at := context.now.due_at(job)):
+        left = (due_at - job.now).total_seconds()
+        when = f"is due in {formatting.age(left)}" if left > 0 else f"became due {formatting.age(-left)} ago"
+        yield f"The job {when}, at {formatting.format_timestamp(due_at)}."
+    if job.state not in {*WAITING_STATES, "running"} and job.ended_at:
+        when, after = _ago(job.ended_at, job), formatting.count_with_noun(job.attempts, "attempt")
+        yield (
+            f"The job became a dead letter {when}, after {after}." if job.state == "dead" else f"The job ended {when}."
+        )
+
+
+def _ago(at: datetime, job: JobDetails) -> str:
+    return f"{formatting.age((job.now - at).total_seconds())} ago, at {formatting.format_timestamp(at)}"
+
+
+def _unfinished(context: JobFacts) -> Iterator[str]:
+    job = context.job
+    if job.state in WAITING_STATES and (pause := context.now.pauses.queues.get(job.queue)):
+        by = f" by {formatting.name(pause.by)}" if pause.by else ""
+        ends = f" The pause ends by itself at {formatting.format_timestamp(pause.until)}." if pause.until else ""
+        yield f"Queue {formatting.name(job.queue)} was paused{by} at {formatting.format_timestamp(pause.at)}.{ends}"
+    if job.state == "running" or job.attempts:
+        most = "" if context.view.max_attempts is None else f" of {context.view.max_attempts}"
+        yield f"{'This' if job.state == 'running' else 'The next run'} is attempt {_next_attempt(job)}{most}."
     if context.holds:
         yield f"The job holds {' and '.join(context.holds)}."
     if not context.view.code.importable:
         yield (
-            f"This process cannot import the {KINDS[context.view.code.kind]} {formatting.name(context.job.task)}. "
+            f"This process cannot import the {KINDS[context.view.code.kind]} {formatting.name(job.task)}. "
             "It may have been renamed or removed, or is not deployed yet. If the worker cannot import it either, each "
             "attempt fails with ImportError."
         )
 
 
-def _ready(context: JobFacts) -> Iterator[str]:
-    job, ahead = context.job, context.ahead
-    if job.since is not None:
-        yield f"The job has been ready for {_elapsed(job.since, job)}, since {formatting.format_timestamp(job.since)}."
-    if ahead is not None:
-        yield (
-            f"Its queue has {formatting.count_with_noun(ahead, 'job')} ahead of it."
-            if ahead
-            else "The job is next in its queue."
-        )
-
-
-def _running(context: JobFacts) -> Iterator[str]:
-    job = context.job
-    if job.started_at is not None:
-        claimed_at = formatting.format_timestamp(job.started_at)
-        yield f"A worker claimed the job {_elapsed(job.started_at, job)} ago, at {claimed_at}."
-    if job.leased_until is not None:
-        expired = job.leased_until < job.now
-        yield (
-            f"Its lease {'expired' if expired else 'expires, unless it is renewed,'} at "
-            f"{formatting.format_timestamp(job.leased_until)}."
-        )
-
-
-def _delayed(context: JobFacts) -> Iterator[str]:
-    job = context.job
-    if job.due_at is not None and not context.now.waits_without_timeout(job):
-        left = (job.due_at - job.now).total_seconds()
-        when = f"is due in {formatting.age(left)}" if left > 0 else f"became due {formatting.age(-left)} ago"
-        yield f"The job {when}, at {formatting.format_timestamp(job.due_at)}."
-
-
 def _parked(context: JobFacts) -> Iterator[str]:
     job = context.job
-    if job.since is not None:
-        yield f"The job has been parked for {_elapsed(job.since, job)}, since {formatting.format_timestamp(job.since)}."
-    yield from _delayed(context)
     if context.now.stop_of(job):
         yield f"It waits for the key {_key(context)}."
     elif job.waits_for == "key":
-        yield from _behind_lock(context)
+        yield _behind_lock(context)
     elif job.waits_for == "feature":
         yield f"It needs a worker that supports {formatting.name(', '.join(sorted(requirements.parse_key(job.key)[1])))}."
     elif job.waits_for == "rate" and (override := overrides("rate", [job.key], 1).get(job.key)):
@@ -195,30 +193,29 @@ def _parked(context: JobFacts) -> Iterator[str]:
         rate = context.bound.get(BoundRate)
         limit = f" ({rate.to:,} per {rate.per:,.10g} s when it was enqueued)" if rate else ""
         yield f"It waits for the rate limit of the key {_key(context)}{limit}."
-    elif job.waits_for == BoundLimit.waits_for:
-        yield from _behind_limit(context)
+    elif context.limit:
+        yield from _behind_limit(context.limit)
     if context.ahead:
         yield f"This key has {formatting.count_with_noun(context.ahead, 'parked job')} ahead of it."
 
 
-def _behind_lock(context: JobFacts) -> Iterator[str]:
+def _behind_lock(context: JobFacts) -> str:
     lock = context.lock
     if lock is None:
-        yield f"The uniqueness key {_key(context)} is free now. A worker will queue the job within a minute."
-        return
+        return f"The uniqueness key {_key(context)} is free now. A worker will queue the job within a minute."
     held = f"for {formatting.age(lock.held_seconds)}"
-    yield f"The uniqueness key {lock.key} is held by {lock.holder_kind} {lock.holder} ({lock.holder_is}) {held}."
+    return f"The uniqueness key {lock.key} is held by {lock.holder_kind} {lock.holder} ({lock.holder_is}) {held}."
 
 
-def _behind_limit(context: JobFacts) -> Iterator[str]:
-    limit = context.limit
-    if limit is None:
-        return
+def _behind_limit(limit: LimitedKey) -> Iterator[str]:
     if not limit.value:
         yield f"All slots of the key {limit.key} are free now. A worker will queue the job within a minute."
     else:
         most = "an unknown number" if limit.limit is None else str(limit.limit)
-        yield f"The key {limit.key} has {limit.value} of {most} slots in use: {', '.join(_holders(limit))}."
+        holders = [f"job {holder.job} ({holder.lease.value})" for holder in limit.holders]
+        if (others := limit.value.number - len(holders)) > 0:
+            holders.append(f"and {others:,} more")
+        yield f"The key {limit.key} has {limit.value} of {most} slots in use: {', '.join(holders)}."
     if limit.overridden:
         yield "This limit was set at run time and replaces the declared one."
     if limit.silent and not limit.ordered:
@@ -231,21 +228,8 @@ def _behind_limit(context: JobFacts) -> Iterator[str]:
         yield f"No parked job of this key can start until the transaction of {limit.locked_by} ends."
 
 
-def _holders(limit: LimitedKey) -> Iterator[str]:
-    for holder in limit.holders:
-        yield f"job {holder.job} ({holder.lease.value})"
-    if (others := limit.value.number - len(limit.holders)) > 0:
-        yield f"and {others:,} more"
-
-
 def _dead(context: JobFacts) -> Iterator[str]:
     job = context.job
-    if job.ended_at is not None:
-        after = formatting.count_with_noun(job.attempts, "attempt")
-        yield (
-            f"The job became a dead letter {_elapsed(job.ended_at, job)} ago, "
-            f"at {formatting.format_timestamp(job.ended_at)}, after {after}."
-        )
     errors = context.view.attempts
     if errors and errors[0].exception:
         yield f"Its last error was {formatting.name(errors[0].exception)}."
@@ -257,21 +241,6 @@ def _dead(context: JobFacts) -> Iterator[str]:
         )
 
 
-def _ended(context: JobFacts) -> Iterator[str]:
-    job = context.job
-    if job.ended_at is not None:
-        yield f"The job ended {_elapsed(job.ended_at, job)} ago, at {formatting.format_timestamp(job.ended_at)}."
-
-
-def _attempt(context: JobFacts) -> str:
-    job = context.job
-    nth = _next_attempt(job)
-    most = "" if context.view.max_attempts is None else f" of {context.view.max_attempts}"
-    if job.state == "running":
-        return f"This is attempt {nth}{most}."
-    return f"The next run is attempt {nth}{most}." if job.attempts else ""
-
-
 def _next_attempt(job: JobDetails) -> int | None:
     """Return the number of the current or next attempt. A running job's `attempts` already includes the current one."""
     if job.state == "running":
@@ -279,23 +248,8 @@ def _next_attempt(job: JobDetails) -> int | None:
     return job.attempts + 1 if job.state in WAITING_STATES else None
 
 
-def _paused_by(context: JobFacts) -> str:
-    pause = context.now.pauses.queues.get(context.job.queue)
-    if pause is None:
-        return ""
-    by = f" by {formatting.name(pause.by)}" if pause.by else ""
-    ends = f" The pause ends by itself at {formatting.format_timestamp(pause.until)}." if pause.until else ""
-    return (
-        f"Queue {formatting.name(context.job.queue)} was paused{by} at {formatting.format_timestamp(pause.at)}.{ends}"
-    )
-
-
 def _key(context: JobFacts) -> str:
     return formatting.name(context.bound.name_of(context.job.key))
-
-
-def _elapsed(since: datetime, job: JobDetails) -> str:
-    return formatting.age((job.now - since).total_seconds())
 
 
 # --- suggested admin actions ------------------------------------------
