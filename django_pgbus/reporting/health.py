@@ -190,11 +190,10 @@ PARTS: Final[dict[str, Part]] = {
 }
 
 
-@override(None)
 def health_report() -> HealthReport:
     """Return the health report in English. The number of queries is fixed, and a failed one does not prevent the others."""
     found: dict[str, Any] = {}
-    unread = []
+    failed = []
     for name, part in PARTS.items():
         try:
             with transaction.atomic(using=database()):  # A savepoint, so that the caller's transaction survives.
@@ -202,10 +201,13 @@ def health_report() -> HealthReport:
         except DatabaseError as error:
             if is_connection_loss(error):
                 raise
-            unread.append(Problem("unreadable", f"The {part.label} could not be read ({type(error).__name__})."))
+            failed.append((part.label, type(error).__name__))
+    with override(None):  # As a decorator, one instance would hold the previous language of every thread.
+        unread = [Problem("unreadable", f"The {label} could not be read ({cause}).") for label, cause in failed]
+        problems = find_problems(found) + unread
     parked, held = found.get("parked"), found.get("held")
     return HealthReport(
-        problems=[*find_problems(found), *unread],
+        problems=problems,
         queues=found.get("queues"),
         workers=found.get("workers"),
         parked=None if parked is None else sum((of_kind.number for of_kind in parked.values()), Count(0)),
