@@ -321,7 +321,7 @@ PAYLOADS = Statement(
 #
 # A frame is outside the project if it belongs to Python, to pgbus or to an installed package other than the task's. A
 # location has only the last directory of the path, so that a new release directory does not split a group.
-_FIRST_FAILURE = first_failure("job.errors", "jsonb_build_object('exception', job.errors -> -1 -> 'exception')")
+_FIRST_FAILURE = first_failure("errors", "jsonb_build_object('exception', errors -> -1 -> 'exception')")
 _TIME = """(jsonb_path_query_first(
     {}, '$.datetime() ? (@.type() == "timestamp with time zone")', '{{}}', true
 ) #>> '{{}}')::timestamptz"""
@@ -377,9 +377,9 @@ GROUPS = Statement(
         WHERE wanted OR final OR n = %(reach)s::int
         LIMIT %(most)s::int
     ), failures AS (
-        SELECT kept.id, job.task, coalesce(job.errors -> -1 ->> 'exception', '') AS exception,
-               job.worker, coalesce(frame.location, '') AS location,
-               coalesce(kept.at, {_TIME.format("job.errors -> -1 -> 'failed_at'")}, job.enqueued_at) AS at,
+        SELECT id, task, coalesce(errors -> -1 ->> 'exception', '') AS exception,
+               worker, coalesce(location, '') AS location,
+               coalesce(at, {_TIME.format("errors -> -1 -> 'failed_at'")}, enqueued_at) AS at,
                {_TIME.format(_FIRST_FAILURE)} AS first
         FROM kept
         CROSS JOIN LATERAL (
@@ -397,7 +397,7 @@ GROUPS = Statement(
                 SELECT part, '/' || path AS path
                 FROM (
                     SELECT n, part, split_part(part, '"', 1) AS path
-                    FROM unnest(string_to_array(job.errors -> -1 ->> 'traceback', '  File "'))
+                    FROM unnest(string_to_array(errors -> -1 ->> 'traceback', '  File "'))
                          WITH ORDINALITY AS parts (part, n)
                     WHERE n > 1 AND part LIKE '%%", line %%'
                     OFFSET 0
@@ -408,7 +408,7 @@ GROUPS = Statement(
                 LIMIT 1
             ) AS innermost
         ) AS frame ON true
-        WHERE kept.wanted
+        WHERE wanted
         OFFSET 0
     )
     SELECT edge.*, (SELECT count(*) FILTER (WHERE wanted) FROM kept) AS parsed, groups.*
