@@ -182,7 +182,7 @@ def count_one(counter):
     counter.count([outcome(Success, result="null", ended=0.0)], {})
 
 
-def test_counts_are_written_a_second_after_a_pause_and_then_once_per_heartbeat(clock):
+def test_counts_are_written_a_second_after_a_pause_and_then_every_two_seconds(clock):
     counter = Counter(10.0)
     assert counter.write_if_due() == float("inf")
     count_one(counter)
@@ -191,8 +191,8 @@ def test_counts_are_written_a_second_after_a_pause_and_then_once_per_heartbeat(c
     counter.write_if_due()
     assert (RunCount.objects.count(), counter.has_unwritten) == (1, False)
     count_one(counter)
-    assert counter.write_if_due() == 10.0
-    clock.now += 9.5
+    assert counter.write_if_due() == 2.0
+    clock.now += 1.5
     count_one(counter)
     assert counter.write_if_due() == 0.5
     clock.now += 0.5
