@@ -184,7 +184,7 @@ def members_among(filter: JobFilter, ids: Sequence[int]) -> set[int]:
     """Return those of `ids` that belong to the group `filter.error_group`, using one query."""
     scan = TableScan(state=state_of(filter.error_group))
     if ids:
-        scan.advance(filter, len(ids), ids)
+        scan.advance(replace(filter, until=None) if filter.or_when else filter, len(ids), ids)
     return set(scan.ids)
 
 

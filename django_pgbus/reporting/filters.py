@@ -38,6 +38,8 @@ class JobFilter:
     waits_for, key: what a parked job waits for, and the stored key. A secret key must not come from a user's guess.
     batch, event: the id of the job's batch, or of the event that it delivers.
     kind: "events" for jobs that deliver an event, or "workflows" for jobs that have stored a step.
+    or_when: "enqueued" or "failed". An unfinished job that entered its state after `until` also matches if it was
+        enqueued, or first failed, between `since` and `until`. A retried dead letter counts from its next failure.
     """
 
     states: Sequence[str] = ()
@@ -57,6 +59,7 @@ class JobFilter:
     batch: int | None = None
     event: UUID | None = None
     kind: str = ""
+    or_when: str = ""
 
     def __post_init__(self) -> None:
         for name in ("task", "queue", "exception", "text", "name", "error_group", "reason", "waits_for", "key"):

@@ -167,6 +167,7 @@ class Scan:
             worker=filter.worker,
             since=filter.since,
             until=filter.until,
+            or_when=filter.or_when,
             exception=filter.exception,
             name=filter.name,
             reason=filter.reason,

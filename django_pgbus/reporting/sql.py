@@ -186,6 +186,7 @@ WINDOW = Statement(
 #
 # The contents are returned only for a text search. `bytes` is their running total; the result ends with the row that
 # reaches `max_bytes`. The jsonpath filter ignores a `failed_at` that is not a valid time.
+# A retried dead letter keeps its errors and `enqueued_at`. `earlier` counts the errors from before that retry.
 CANDIDATES = Statement(
     sql=r"""
     SELECT id, task, topic, event_id, payload, constraints, key, message_keys, errors, bytes
@@ -205,27 +206,28 @@ CANDIDATES = Statement(
                        CASE WHEN leased_until IS NULL THEN 'ready' ELSE 'running' END AS state,
                        CASE WHEN leased_until IS NOT NULL THEN worker END AS worker,
                        CASE WHEN leased_until IS NULL THEN ready_at ELSE claimed_at END AS since,
-                       %(line_ids)s::bigint[] AS among, batch_id, '' AS reason, '' AS waits_for
+                       %(line_ids)s::bigint[] AS among, batch_id, '' AS reason, '' AS waits_for, enqueued_at,
+                       greatest(attempts - (leased_until IS NOT NULL)::int, 0) AS failures
                 FROM pgbus_messages
                 UNION ALL
                 SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'delayed', '', 'delayed', NULL::uuid,
                        coalesce((jsonb_path_query_first(errors, '$[last].failed_at.datetime()', '{}', true)
                                  #>> '{}')::timestamptz, enqueued_at),
-                       %(delayed_ids)s::bigint[], batch_id, reason::text, ''
+                       %(delayed_ids)s::bigint[], batch_id, reason::text, '', enqueued_at, attempts
                 FROM pgbus_delayed
                 UNION ALL
                 SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'parked', key, 'parked', NULL::uuid,
-                       parked_at, %(parked_ids)s::bigint[], batch_id, '', waits_for::text
+                       parked_at, %(parked_ids)s::bigint[], batch_id, '', waits_for::text, enqueued_at, attempts
                 FROM pgbus_blocked_executions
                 UNION ALL
                 SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'done', '', outcome::text, worker,
                        finished_at, %(done_ids)s::bigint[], batch_id,
                        CASE WHEN outcome <> 'discarded' THEN '' WHEN note = '' THEN 'cancelled'
-                            WHEN note = %(expired)s::text THEN 'expired' ELSE '' END, ''
+                            WHEN note = %(expired)s::text THEN 'expired' ELSE '' END, '', NULL::timestamptz, 0
                 FROM pgbus_archive
                 UNION ALL
                 SELECT id, queue, task, topic, event_id, payload, constraints, errors, 'dead', '', 'dead', worker,
-                       died_at, %(dead_ids)s::bigint[], batch_id, reason::text, ''
+                       died_at, %(dead_ids)s::bigint[], batch_id, reason::text, '', NULL::timestamptz, 0
                 FROM pgbus_dead_letters
             ) AS job
             CROSS JOIN LATERAL (
@@ -248,7 +250,13 @@ CANDIDATES = Statement(
               AND (%(kind)s::text <> 'workflows'
                    OR (SELECT true FROM pgbus_steps WHERE job_id = job.id ORDER BY job_id LIMIT 1))
               AND (%(since)s::timestamptz IS NULL OR job.since >= %(since)s::timestamptz)
-              AND (%(until)s::timestamptz IS NULL OR job.since < %(until)s::timestamptz)
+              AND (%(until)s::timestamptz IS NULL OR job.since < %(until)s::timestamptz
+                   OR (%(or_when)s::text <> '' AND job.enqueued_at < %(until)s::timestamptz
+                       AND tstzrange(%(since)s::timestamptz, %(until)s::timestamptz) @> (
+                           SELECT CASE WHEN %(or_when)s::text = 'enqueued' AND earlier = 0 THEN job.enqueued_at
+                                       ELSE (jsonb_path_query_first(job.errors -> earlier, '$.failed_at.datetime()',
+                                                                    '{}', true) #>> '{}')::timestamptz END
+                           FROM greatest(jsonb_path_query_first(job.errors, '$.size()')::int - job.failures, 0) AS earlier)))
               AND (%(exception)s::text = '' OR %(exception)s::text IN (
                   job.errors -> -1 ->> 'exception', reverse(split_part(reverse(job.errors -> -1 ->> 'exception'), '.', 1))))
               AND (%(name)s::text = '' OR strpos(lower(job.task), lower(%(name)s::text)) > 0

@@ -23,6 +23,8 @@ from django_pgbus.jobs import operations
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.queues.message import Level
 from django_pgbus.queues.stats import interrupted_ids
+from django_pgbus.reporting.errors import error_groups
+from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.tasks import lifecycle
 from tests.admin import rows
 from tests.admin.conftest import Login, Places
@@ -440,3 +442,78 @@ def test_only_its_own_page_redrives_the_child_of_a_cancelled_workflow(admin_clie
     assert families.state_of(child) == {"dead"}
     decide(admin_client, child, "redrive")
     assert families.state_of(child) == {"ready"}
+
+
+@pytest.mark.parametrize("model", ["deadletter", "message"])
+def test_a_text_search_confirmed_on_a_former_list_is_confirmed_again(admin_client, model):
+    make = rows.a_dead_letter if model == "deadletter" else rows.a_message
+    job = make(queue="mail")
+    make(queue="mail", payload=rows.payload(job.pk))
+    query = f"?q={job.pk}&queue=mail"
+    page = select(admin_client, model, "discard", query=query, select_across=1, post="yes")
+    assert not Archived.objects.exists()
+    select(admin_client, model, "discard", query=query, **fields(page))
+    assert Archived.objects.count() == int(fields(page)["total"]) == 2
+
+
+@pytest.mark.parametrize(("state", "cancelled"), [("all", 3), ("delayed", 1)])
+def test_cancel_all_covers_jobs_that_moved_after_the_confirmation(admin_client, state, cancelled):
+    earlier = rows.now() - timedelta(minutes=1)
+    errors = [rows.error(failed_at=earlier.isoformat())]
+    looping = rows.a_delayed(enqueued_at=earlier, errors=errors, attempts=1)
+    ready, failing = rows.a_message(enqueued_at=earlier), rows.a_message(enqueued_at=earlier)
+    dead = rows.a_dead_letter(queue="mail", enqueued_at=earlier, errors=errors)
+    query = f"?queue={ready.queue}&state={state}"
+    data = fields(select(admin_client, "message", "discard", query=query, select_across=1))
+    again = rows.error(failed_at=rows.now().isoformat())
+    Delayed.objects.update(errors=[*errors, again], attempts=2)
+    Message.objects.filter(pk=failing.pk).delete()
+    rows.a_delayed(id=failing.pk, enqueued_at=earlier, errors=[again], attempts=1)
+    Message.objects.update(ready_at=rows.now())
+    DeadLetter.objects.update(queue=ready.queue, died_at=rows.now())
+    rows.a_delayed(enqueued_at=rows.now(), errors=[again], attempts=1)
+    response = select(admin_client, "message", "discard", query=query, **data)
+    assert outcomes(response) == [("success", cancelled)]
+    assert set(Archived.objects.values_list("pk", flat=True)) == set([looping.pk, ready.pk, failing.pk][:cancelled])
+    assert DeadLetter.objects.get() == dead
+
+
+def test_cancelling_an_error_group_covers_a_job_that_failed_again(admin_client):
+    job = rows.a_delayed(reason="retry", errors=[rows.error()], attempts=1)
+    (group,) = error_groups(JobFilter(states=["delayed"])).groups
+    path = reverse("admin:pgbus_error_discard", query={"group": group.id})
+    data = fields(admin_client.get(path))
+    Delayed.objects.update(errors=[rows.error(), rows.error(failed_at=rows.now().isoformat())], attempts=2)
+    admin_client.post(path, data)
+    assert Archived.objects.get().pk == job.pk
+
+
+def test_cancel_all_keeps_a_job_that_was_retried_after_the_confirmation(admin_client):
+    dead = rows.a_dead_letter(enqueued_at=rows.now() - timedelta(minutes=1))
+    query = f"?queue={dead.queue}&state=all"
+    data = fields(select(admin_client, "message", "discard", query=query, select_across=1))
+    decide(admin_client, dead, "redrive")
+    assert outcomes(select(admin_client, "message", "discard", query=query, **data)) == [("warning", 1)]
+    assert Message.objects.get().pk == dead.pk
+
+
+@pytest.mark.parametrize("number", [3, 33])
+def test_an_action_reports_confirmed_jobs_that_no_longer_match(admin_client, small, number):
+    jobs = [rows.a_dead_letter() for _ in range(number)]
+    page = select(admin_client, "deadletter", "discard", select_across=1)
+    jobs[0].delete()
+    page = select(admin_client, "deadletter", "discard", **fields(page))
+    if number == 3:
+        assert outcomes(page) == [("success", 2), ("warning", 1)]
+    else:
+        progress = select(admin_client, "deadletter", "discard", **fields(page)).context["progress"]
+        assert (progress.over, progress.done, progress.left) == (True, 32, 1)
+
+
+@pytest.mark.parametrize("name", ["batch", "kind", "reason", "event", "key", "waits_for"])
+def test_the_errors_page_refuses_each_filter_that_only_the_job_list_has(admin_client, name):
+    query = {"task": rows.a_dead_letter().task, name: "99"}
+    assert admin_client.get(reverse("admin:pgbus_error_changelist", query=query)).context["problem"]
+    path = reverse("admin:pgbus_error_retry", query={**query, "all": "dead"})
+    assert admin_client.post(path, {"post": "yes"}).status_code == 400
+    assert DeadLetter.objects.exists()

@@ -22,7 +22,7 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import SinglePageAdmin, with_statement_timeout
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.jobs.actions import MATCHING_LABELS
-from django_pgbus.admin.jobs.search_form import JobSearch
+from django_pgbus.admin.jobs.search_form import FILTER_LABELS, JobSearch
 from django_pgbus.admin.jobs.selection import act, permitted_states
 from django_pgbus.queues.models import DeadLetter, Delayed
 from django_pgbus.reporting import errors
@@ -32,7 +32,7 @@ from django_pgbus.reporting.job_status import Text
 from django_pgbus.reporting.search import JobFilter, parse_time
 
 FILTERS: Final = ("task", "queue", "exception", "since", "until")
-JOB_LIST_FILTERS: Final = ("q", "state", "worker", "error_group")  # Only the Jobs page has these.
+JOB_LIST_FILTERS: Final = [name for name in FILTER_LABELS if name not in FILTERS]  # Only the Jobs page has these.
 MAX_FILTER_LENGTH: Final = 1_000
 
 MODELS: Final[dict[GroupState, type[Model]]] = {"dead": DeadLetter, "retrying": Delayed}

@@ -23,7 +23,7 @@ from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, HttpResponseNotAllowed, HttpResponseRedirect, QueryDict
 from django.utils.translation import gettext, ngettext, ngettext_lazy
 
-from django_pgbus.actions.jobs import RUN_NOW, JobAction, Tally, Terms, first_matches
+from django_pgbus.actions.jobs import CANCEL, RUN_NOW, UNFINISHED, JobAction, Tally, Terms, first_matches
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.actions import JOBS_PER_TRANSACTION, MAX_LISTED_JOBS, SEEN_AT_FIELD, selected_jobs
 from django_pgbus.admin.common.base import METHODS, PgbusAdmin
@@ -62,6 +62,11 @@ UNCHANGED: Final = ngettext_lazy(
 MORE_UNCHANGED: Final = ngettext_lazy(
     "%(number)s more job was left unchanged.", "%(number)s more jobs were left unchanged.", "count"
 )
+NO_LONGER_MATCHING: Final = ngettext_lazy(
+    "%(number)s job was left unchanged because its state changed after the confirmation was shown.",
+    "%(number)s jobs were left unchanged because their states changed after the confirmation was shown.",
+    "count",
+)
 
 
 def permitted_states(page: PgbusAdmin, request: HttpRequest, action: JobAction) -> list[str]:
@@ -94,8 +99,12 @@ def act(
     visible = [name for name, model in MODELS.items() if page.link(request, model)]
     view = Selection(page, request, action, Terms(states=states, seen=seen, bulk=bulk, places=visible), back)
     try:
-        if isinstance(chosen, JobSearch):
-            view.freeze(JobSearch.of(QueryDict(clean_parameter(posted, "search"))) if "search" in posted else chosen)
+        if isinstance(chosen, JobSearch) and "search" in posted:
+            view.freeze(JobSearch.of(QueryDict(clean_parameter(posted, "search"))), follow=action is CANCEL)
+        elif isinstance(chosen, JobSearch):
+            view.freeze(chosen)
+            if chosen.text:  # A form without `search` is from a table's former list, where a text matched fewer jobs.
+                posted = QueryDict()
         elif not chosen:
             raise InvalidSearchError(gettext("No jobs were selected."))
         else:
@@ -122,8 +131,12 @@ class Selection:
     search: JobSearch | None = None
     filter: JobFilter | None = None
 
-    def freeze(self, search: JobSearch) -> None:
-        """Select the jobs that matched when the confirmation was shown, in the states that the user may change."""
+    def freeze(self, search: JobSearch, *, follow: bool = False) -> None:
+        """
+        Select the jobs that matched when the confirmation was shown, in the states that the user may change.
+
+        `follow` includes the unfinished jobs that have changed state since, such as those in a retry loop.
+        """
         wanted = search.job_filter(stats.PLACES, job_status.read_snapshot()) if search.is_active else None
         states = [state for state in (wanted.states if wanted else ()) if state in self.terms.states]
         if self.action is RUN_NOW and "delayed" in states:  # Most parked jobs are already due, and would be miscounted.
@@ -133,6 +146,12 @@ class Selection:
             raise InvalidSearchError(gettext("No jobs were selected."))
         self.search, self.terms = search, replace(self.terms, states=states)
         self.filter = replace(wanted, states=states, until=min(wanted.until or until, until))
+        if follow and "delayed" in states and not (wanted.until or wanted.worker):
+            # A job can come to match a filter on its state or its error. It then counts only if it was already failing.
+            by_state = wanted.exception or wanted.error_group or wanted.reason or wanted.key or wanted.waits_for
+            self.filter = replace(
+                self.filter, or_when="failed" if by_state or {*UNFINISHED} - {*states} else "enqueued"
+            )
 
     def ask(self, seconds: float, error: str = "") -> HttpResponse:
         """Render the confirmation page, after counting the jobs for about `seconds`."""
@@ -182,13 +201,14 @@ class Selection:
         for at in range(0, len(ids), JOBS_PER_TRANSACTION):
             batch = ids[at : at + JOBS_PER_TRANSACTION]
             self.action.carry_out(batch, self.terms, tally, partial(_log, self.request, together=in_parts))
-        if not in_parts:
-            return self._report(tally)
         progress = progress.advance(ids, len(ids) - len(tally.unchanged), over=not cursor)
+        missing = max(progress.total - progress.processed, 0) if progress.over else 0
+        if not in_parts:
+            return self._report(tally, missing)
         context = {
             "title": self.action.label,
             "crumb": self.action.label,
-            "progress": progress,
+            "progress": replace(progress, left=progress.left + missing),
             "seen": str(self.terms.seen),
             "hidden": self._hidden(progress, cursor),
             "back": self.back,
@@ -219,11 +239,15 @@ class Selection:
         frozen = self.search.query_string(
             state=",".join(self.filter.states),
             worker=self.filter.worker,
-            **{name: at.isoformat() for name in ("since", "until") if (at := getattr(self.filter, name))},
+            **{
+                name: at.isoformat()
+                for name in ("since", "until")
+                if name in self.search.values and (at := getattr(self.filter, name))
+            },
         )
         return [*fields, ("select_across", 1), ("search", frozen[1:]), ("cursor", cursor), *progress.hidden()]
 
-    def _report(self, tally: Tally) -> HttpResponse:
+    def _report(self, tally: Tally, missing: int = 0) -> HttpResponse:
         """Show one message for each effect and for each reason why jobs were left unchanged, and go back."""
         tell = partial(self.page.message_user, self.request, level=messages.WARNING)
         for effect, number in tally.effects.items():
@@ -237,7 +261,9 @@ class Selection:
             tell(UNCHANGED % {**values, "reason": formatting.printable(reason)})
         if rest := sum(map(len, list(reasons.values())[MAX_REASONS:])):
             tell(counted(MORE_UNCHANGED)(rest))
-        if not (tally.effects or reasons):
+        if missing:
+            tell(counted(NO_LONGER_MATCHING)(missing))
+        elif not (tally.effects or reasons):
             tell(gettext("Nothing was changed. This action applies to none of the matching jobs."))
         return HttpResponseRedirect(self.back)
 
