@@ -6,25 +6,27 @@ Importing this package registers the pages with the default admin site. Call `re
 Where each page is:
 
 - `overview.py`: the dashboard on the app's index page.
-- `jobs/`: the combined list (`all_jobs.py`), ready, running, delayed and finished jobs (`pages.py`), jobs that
-  wait for a concurrency slot or a uniqueness key (`parked.py`) and dead letters (`dead_letters.py`).
+- `jobs/`: the one list of jobs (`all_jobs.py`), the pages of a single job (`base.py`, `pages.py`, `parked.py`,
+  `dead_letters.py`), the view of all actions on jobs (`selection.py`), and enqueueing and sending by hand (`by_hand.py`).
 - `errors/`: failed jobs grouped by task, exception class and failing line.
 - `locks.py`: uniqueness, concurrency and rate keys.
 - `schedules/`, `streams/`, `batches.py`, `brokers.py`, `events.py`, `insights.py`, `queues.py`, `workers.py`: the page of
   that name.
-- `common/`: base classes, the menu, query limits and formatting. Templates are in `templates/admin/pgbus/`.
+- `common/`: base classes, the menu, query limits and the view of actions on one object (`objects.py`).
+
+Templates are in `templates/admin/pgbus/`. Formatting, searches and the list of problems are in `django_pgbus/reporting/`.
 
 Only schedules can be added and edited. Every other change is an admin action with a permission, a confirmation page and
-a log entry. To add an action:
+a log entry. Actions that the command line shares are defined in `django_pgbus/actions/`. To add an action:
 
-- On jobs: define a `JobAction` (see `common/actions.py`) in `jobs/actions.py`. List it in the ModelAdmin's `job_actions`.
-  To offer it in the combined list, also add its name to `ACTION_LABELS` in `jobs/selection.py`.
+- On jobs: define a `JobAction` in `django_pgbus/actions/jobs.py`, and add it to `ACTIONS` there. That gives it a route
+  and a button on a job's page. To offer it in the job list, add its name to `MENU_LABELS` in `jobs/actions.py`.
 - On another object, such as a key: subclass `Action` from `django_pgbus/actions/base.py` (`actions/keys.py` has
   examples). List an instance in the page's `object_actions`, and link to it with `action_url`.
 
 Declare the action's permission in `Meta.permissions` of the model that it acts on, and add a migration. Permissions for
 jobs are on `Message` and `DeadLetter` in `django_pgbus/queues/models.py`. Finally, put "pgbus.<codename>" in the
-action's `permission` (on jobs) or `permissions` (on other objects).
+action's `permissions`.
 """
 
 from __future__ import annotations

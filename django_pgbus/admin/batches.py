@@ -5,11 +5,12 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import Any, Final
 
 from django.contrib import admin
 from django.contrib.admin.utils import quote
-from django.db.models import Model, QuerySet
+from django.db.models import QuerySet
 from django.db.models.functions import Left
 from django.http import HttpRequest
 from django.utils.html import format_html
@@ -18,7 +19,7 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import PgbusAdmin
+from django_pgbus.admin.common.base import PgbusAdmin, timestamp_field
 from django_pgbus.admin.common.lists import ChoiceFilter
 from django_pgbus.admin.jobs.base import MAX_DESCRIPTION_CHARACTERS
 from django_pgbus.admin.jobs.labels import MODELS, last_error
@@ -64,6 +65,8 @@ class BatchAdmin(PgbusAdmin):
     search_fields = ("id",)  # Only enables the search box; get_search_results() does the search.
     search_help_text = _("An ID")
     sortable_by = ("number",)
+    opened = timestamp_field("created_at", _("created at"))
+    finished = timestamp_field("finished_at", _("finished at"))
 
     # --- the list -----------------------------------------------------------------------------------------
 
@@ -86,11 +89,14 @@ class BatchAdmin(PgbusAdmin):
         id = parsed_id(term)
         return queryset.none() if id is None else queryset.filter(pk=id), False
 
-    def attach_display_data(self, rows: Sequence[Any]) -> None:
+    def attach_display_data(self, request: HttpRequest, rows: Sequence[Any]) -> None:
         """Store each batch's job counts and status on the batch object, for the list's columns."""
         known = stats.progress_by_id([row.pk for row in rows])
         for row in rows:
-            row.stats = known.get(row.pk) or _stats_from_row(row)
+            # If the batch was deleted after its row was read, use the counts stored in that row.
+            row.stats = known.get(row.pk) or BatchStats(
+                id=row.pk, total=Count(row.total), succeeded=Count(row.succeeded), failed=Count(row.failed)
+            )
             row.standing = standing(row)
 
     @admin.display(description=_("ID"), ordering="id")
@@ -130,11 +136,6 @@ class BatchAdmin(PgbusAdmin):
         """Return "finished" or the number of unfinished jobs in the batch."""
         return status_html(obj.standing)
 
-    @admin.display(description=_("created at"))
-    def opened(self, obj: Any) -> str:
-        """Return when the batch was created."""
-        return formatting.timestamp(obj.created_at)
-
     @admin.display(description=_("finished at"))
     def ended(self, obj: Any) -> str:
         """Return when the batch finished, omitting the date if the batch was created on the same day."""
@@ -142,18 +143,13 @@ class BatchAdmin(PgbusAdmin):
         day, _space, time = finished.rpartition(" ")
         return (time if opened.startswith(f"{day} ") else finished) or self.get_empty_value_display()
 
-    @admin.display(description=_("finished at"))
-    def finished(self, obj: Any) -> str:
-        """Return when the batch finished."""
-        return formatting.timestamp(obj.finished_at) or self.get_empty_value_display()
-
     # --- one batch ----------------------------------------------------------------------------------------
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
         """Return the batch with its counts, its status, and the current workers and paused queues attached."""
         obj = super().get_object(request, object_id, from_field)
         if obj is not None:
-            self.attach_display_data([obj])
+            self.attach_display_data(request, [obj])
             obj.situation = job_status.read_snapshot()
         return obj
 
@@ -219,22 +215,20 @@ class BatchAdmin(PgbusAdmin):
     # --- members ------------------------------------------------------------------------------------------
 
     def _cards(self, request: HttpRequest, batch: Any, places: Places) -> Iterator[dict[str, Any]]:
-        batch_filter = {"batch": batch.pk}
-
-        def card(label: str, number: Count, model: type[Model] | None = None, **query: Any) -> dict[str, Any]:
-            url = self.link(request, model, **batch_filter, **query) if model and number else ""
-            return {"label": label, "number": formatting.count(number), "url": url}
-
-        yield card(ngettext("member", "members", batch.stats.total.number), batch.stats.total)
+        card, total, failed = partial(self.card, request, batch=batch.pk), batch.stats.total, batch.stats.failed
+        yield {"label": ngettext("member", "members", total.number), "number": formatting.count(total), "url": ""}
         if not batch.finished_at:
             yield card(ngettext("ready", "ready", places.ready.number), places.ready, Message, state="ready")
             yield card(ngettext("running", "running", places.running.number), places.running, Message, state="running")
             yield card(ngettext("delayed", "delayed", places.delayed.number), places.delayed, Delayed)
             yield card(ngettext("parked", "parked", places.parked.number), places.parked, BlockedExecution)
         yield card(ngettext("succeeded", "succeeded", batch.stats.succeeded.number), batch.stats.succeeded, Archived)
-        url = self.link(request, DeadLetter, **batch_filter) if places.dead else ""
-        failed = batch.stats.failed
-        yield {**card(ngettext("failed", "failed", failed.number), failed), "url": url, "alarm": bool(failed)}
+        yield {
+            # The link depends on the members that are still dead letters, but the number includes all that failed.
+            **card(ngettext("failed", "failed", failed.number), places.dead, DeadLetter),
+            "number": formatting.count(failed),
+            "alarm": bool(failed),
+        }
 
     def _outstanding(self, request: HttpRequest, batch: Any) -> dict[str, Any]:
         members = stats.outstanding(batch.pk, MAX_MEMBERS + 1)
@@ -270,11 +264,6 @@ class BatchAdmin(PgbusAdmin):
             for member in members[:MAX_MEMBERS]
         ]
         return {"rows": rows, "more": len(members) > MAX_MEMBERS}
-
-
-def _stats_from_row(row: Any) -> BatchStats:
-    """Return the counts stored in the batch's own row. Used if the batch was deleted after that row was read."""
-    return BatchStats(id=row.pk, total=Count(row.total), succeeded=Count(row.succeeded), failed=Count(row.failed))
 
 
 def standing(batch: Any) -> DisplayStatus:

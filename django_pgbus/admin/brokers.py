@@ -73,7 +73,7 @@ class BrokersAdmin(SinglePageAdmin):
             **row,
             "url": self.link(request, StreamLog, "change", stream.id, group=group.name),
             "standing": stream_labels.standing(stream, group, situation.workers),
-            "holds": stream_labels.holds(group, situation),
+            "holds": list(stream_labels.holds(group, situation)),
             "age": "" if group.lag_seconds is None else formatting.age(group.lag_seconds),
             "dead": formatting.count(group.dead) if group.dead else "",
             "many_dead": group.dead.number,

@@ -7,7 +7,8 @@ claims (the records that keep a handler from processing an event twice).
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, Final
 from uuid import UUID
 
@@ -22,13 +23,13 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.objects import ObjectActionAdmin
 from django_pgbus.admin.common.params import clean_parameter
 from django_pgbus.admin.jobs.event_copies import copy_rows, visible
-from django_pgbus.admin.jobs.labels import last_error, why_skipped
+from django_pgbus.admin.jobs.labels import why_skipped
 from django_pgbus.admin.jobs.search_form import parse_event_id
 from django_pgbus.conf import database
 from django_pgbus.events import stats, subscriptions
 from django_pgbus.events.handlers import handler_at
 from django_pgbus.events.models import Subscription
-from django_pgbus.events.stats import ClaimStats, Copy, Counts, Skipped, SubscriptionStats
+from django_pgbus.events.stats import ClaimStats, Copy, Counts, Skipped
 from django_pgbus.queues.models import Archived, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
@@ -122,42 +123,27 @@ class EventsAdmin(ObjectActionAdmin):
         A claim records that an idempotent handler is processing or has processed the event.
         """
         copies = visible(self, request, stats.copies(event, stats.MAX_COPIES + 1))
-        shown = copies[: stats.MAX_COPIES]
-        more = len(copies) > len(shown)
         claims = stats.claims_of(event) if self.has_all(request, VIEW_CLAIMS) else None
         return {
             "event": str(event),
-            "copies": {
-                "rows": self._rows(request, shown, now),
-                "most": formatting.number(len(shown)) if more else "",
-                "lists": [],
-            },
+            "copies": {**self._table(request, copies, stats.MAX_COPIES, now), "lists": []},
             "claims": None if claims is None else {"rows": [self._claim(request, claim, now) for claim in claims]},
         }
 
     def _list_context(self, request: HttpRequest, search: str, now: SystemSnapshot) -> dict[str, Any]:
         """Return the context for every section that the user may view."""
-        pending = dead = processed = None
-        if self._can_view(request, Message, Delayed):
-            lists = [(_("Jobs"), Message), (_("Delayed jobs"), Delayed)]
-            pending = self._section(request, stats.pending(search, MAX_ROWS + 1), now, lists)
-        if self._can_view(request, DeadLetter):
-            dead = self._section(request, stats.dead(search, MAX_ROWS + 1), now, [(_("Dead letters"), DeadLetter)])
-        if self._can_view(request, Archived):
-            lists = [(_("Finished jobs"), Archived)]
-            processed = self._section(request, stats.processed(search, MAX_ROWS + 1), now, lists)
-        unrouted = stats.unrouted(search, stats.MAX_TOPICS + 1)
+        section = partial(self._section, request, search, now)
         # The numbers of events that handlers skipped as duplicates. These counts cannot be filtered by a search term, so
         # they are hidden during a search.
         skipped = [] if search else [one for one in stats.skipped() if one.number]
         return {
-            "cards": [] if search else list(self._cards(request, stats.counts(), skipped)),
-            "pending": pending,
-            "dead": dead,
-            "processed": processed,
+            "cards": [] if search else self._cards(request, stats.counts(), skipped),
+            "pending": section(stats.pending, {Message: _("Jobs"), Delayed: _("Delayed jobs")}),
+            "dead": section(stats.dead, {DeadLetter: _("Dead letters")}),
+            "processed": section(stats.processed, {Archived: _("Finished jobs")}),
             "claims": self._claims(request, search, now),
             "subscriptions": self._subscriptions(request, search, now),
-            "unhandled": self._unhandled(unrouted),
+            "unhandled": self._unhandled(search),
             "skipped": [
                 {
                     "reason": SKIP_REASON_LABELS.get(one.reason, one.reason),
@@ -171,38 +157,42 @@ class EventsAdmin(ObjectActionAdmin):
 
     # --- copies -------------------------------------------------------------------------------------------
 
-    def _can_view(self, request: HttpRequest, *models: type[Model]) -> bool:
-        return all(self.link(request, model) for model in models)
-
     def _section(
-        self, request: HttpRequest, copies: list[Copy], now: SystemSnapshot, lists: Sequence[tuple[Any, type[Model]]]
-    ) -> dict[str, Any]:
-        return {
-            "rows": self._rows(request, copies[:MAX_ROWS], now),
-            "most": formatting.number(MAX_ROWS) if len(copies) > MAX_ROWS else "",
-            "lists": [{"label": label, "url": self.link(request, model, kind="events")} for label, model in lists],
-        }
+        self,
+        request: HttpRequest,
+        search: str,
+        now: SystemSnapshot,
+        find: Callable[[str, int], list[Copy]],
+        lists: dict[type[Model], Any],
+    ) -> dict[str, Any] | None:
+        """Return a table of jobs with links to their `lists`, or None unless the user may view all of those."""
+        links = [{"label": label, "url": self.link(request, model, kind="events")} for model, label in lists.items()]
+        if not all(link["url"] for link in links):
+            return None
+        return {**self._table(request, find(search, MAX_ROWS + 1), MAX_ROWS, now), "lists": links}
 
-    def _rows(self, request: HttpRequest, copies: list[Copy], now: SystemSnapshot) -> list[dict[str, Any]]:
-        rows = copy_rows(self, request, copies, now)
-        dead = listed_contents(copy for copy in copies if copy.place == "dead")
-        for row, copy in zip(rows, copies, strict=True):
-            row["error"] = last_error(dead[copy.id]) if copy.id in dead else ""
-        return rows
+    def _table(self, request: HttpRequest, copies: list[Copy], most: int, now: SystemSnapshot) -> dict[str, Any]:
+        errors = listed_contents(copy for copy in copies if copy.place == "dead")
+        return formatting.first_rows(copy_rows(self, request, copies, now, errors), most)
 
-    def _cards(self, request: HttpRequest, counts: Counts, skipped: Sequence[Skipped]) -> Iterator[dict[str, Any]]:
-        def card(label: Any, number: Count, model: type[Model], *, alarm: bool = False, **query: str) -> dict[str, Any]:
-            url = self.link(request, model, kind="events", **query) if number else ""
-            return {"label": label, "number": formatting.count(number), "url": url, "alarm": alarm and bool(number)}
-
-        yield card(ngettext("ready", "ready", counts.ready.number), counts.ready, Message, state="ready")
-        yield card(ngettext("running", "running", counts.running.number), counts.running, Message, state="running")
-        yield card(ngettext("delayed", "delayed", counts.delayed.number), counts.delayed, Delayed)
-        yield card(ngettext("dead letter", "dead letters", counts.dead.number), counts.dead, DeadLetter, alarm=True)
-        yield card(ngettext("processed", "processed", counts.processed.number), counts.processed, Archived)
+    def _cards(self, request: HttpRequest, counts: Counts, skipped: Sequence[Skipped]) -> list[dict[str, Any]]:
+        card = partial(self.card, request, kind="events")
         total = sum((one.number for one in skipped), Count(0))
-        skips = ngettext("skipped", "skipped", total.number)
-        yield {"label": skips, "number": formatting.count(total), "url": "#skipped" if total else ""}
+        return [
+            card(ngettext("ready", "ready", counts.ready.number), counts.ready, Message, state="ready"),
+            card(ngettext("running", "running", counts.running.number), counts.running, Message, state="running"),
+            card(ngettext("delayed", "delayed", counts.delayed.number), counts.delayed, Delayed),
+            {
+                **card(ngettext("dead letter", "dead letters", counts.dead.number), counts.dead, DeadLetter),
+                "alarm": bool(counts.dead),
+            },
+            card(ngettext("processed", "processed", counts.processed.number), counts.processed, Archived),
+            {
+                "label": ngettext("skipped", "skipped", total.number),
+                "number": formatting.count(total),
+                "url": "#skipped" if total else "",
+            },
+        ]
 
     # --- claims -------------------------------------------------------------------------------------------
 
@@ -210,10 +200,10 @@ class EventsAdmin(ObjectActionAdmin):
         if not self.has_all(request, VIEW_CLAIMS):
             return None
         counts = stats.counters()
-        found = stats.claims(search, MAX_ROWS + 1)
         return {
-            "rows": [self._claim(request, claim, now) for claim in found[:MAX_ROWS]],
-            "most": formatting.number(MAX_ROWS) if len(found) > MAX_ROWS else "",
+            **formatting.first_rows(
+                [self._claim(request, claim, now) for claim in stats.claims(search, MAX_ROWS + 1)], MAX_ROWS
+            ),
             "running": formatting.count(counts.running),
             "silent": formatting.count(counts.silent),
             "completed": formatting.count(counts.completed),
@@ -253,31 +243,27 @@ class EventsAdmin(ObjectActionAdmin):
     # --- subscriptions ------------------------------------------------------------------------------------
 
     def _subscriptions(self, request: HttpRequest, search: str, now: SystemSnapshot) -> dict[str, Any]:
-        found = stats.subscriptions(search, stats.MAX_SUBSCRIPTIONS + 1)
         may_unbind = self.may(request, UNBIND)
-        shown = found[: stats.MAX_SUBSCRIPTIONS]
-        return {
-            "rows": [self._subscription(one, now, may_unbind=may_unbind) for one in shown],
-            "may_unbind": may_unbind,
-            "most": formatting.number(len(shown)) if len(found) > len(shown) else "",
-        }
-
-    def _subscription(self, one: SubscriptionStats, now: SystemSnapshot, *, may_unbind: bool) -> dict[str, Any]:
-        return {
-            "pattern": formatting.printable(one.pattern),
-            "path": path_html(one.handler),
-            "name": formatting.printable(one.handler),
-            "importable": handler_at(one.handler) is not None,
-            "idempotent": one.idempotent,
-            "queue": formatting.printable(one.queue),
-            "serving": _serving(one.queue, now),
-            "declared": formatting.timestamp(one.declared_at),
-            "unbind_url": self.action_url(UNBIND, handler=one.handler, pattern=one.pattern) if may_unbind else "",
-        }
+        rows = [
+            {
+                "pattern": formatting.printable(one.pattern),
+                "path": path_html(one.handler),
+                "name": formatting.printable(one.handler),
+                "importable": handler_at(one.handler) is not None,
+                "idempotent": one.idempotent,
+                "queue": formatting.printable(one.queue),
+                "serving": _serving(one.queue, now),
+                "declared": formatting.timestamp(one.declared_at),
+                "unbind_url": self.action_url(UNBIND, handler=one.handler, pattern=one.pattern) if may_unbind else "",
+            }
+            for one in stats.subscriptions(search, stats.MAX_SUBSCRIPTIONS + 1)
+        ]
+        return {**formatting.first_rows(rows, stats.MAX_SUBSCRIPTIONS), "may_unbind": may_unbind}
 
     # --- topics with no handler ---------------------------------------------------------------------------
 
-    def _unhandled(self, found: list[stats.UnroutedTopic]) -> dict[str, Any]:
+    def _unhandled(self, search: str) -> dict[str, Any]:
+        found = stats.unrouted(search, stats.MAX_TOPICS + 1)
         shown = found[: stats.MAX_TOPICS]
         handled = stats.handled(one.topic for one in shown)
         return {
@@ -298,7 +284,6 @@ def _serving(queue: str, now: SystemSnapshot) -> dict[str, str]:
     """Return the label and colour that show whether the queue is paused, served by a worker, or not served."""
     if queue in now.pauses.queues:
         return {"kind": "waiting", "state": gettext("paused")}
-    workers = worker_stats.serving(queue, now.workers)
-    if not workers:
+    if not worker_stats.serving(queue, now.workers):
         return {"kind": "lost", "state": gettext("no worker")}
     return {"kind": "ready", "state": gettext("served")}

@@ -9,7 +9,6 @@ from itertools import islice
 from typing import Any, Final
 
 from django.contrib.admin.utils import quote, unquote
-from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import URLPattern
 from django.utils import timezone
@@ -21,7 +20,7 @@ from django_pgbus.actions.base import Action, Confirmation, Data, Operator, Resu
 from django_pgbus.actions.queues import PAUSE, RESUME, Purge
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.actions import SEEN_AT_FIELD
-from django_pgbus.admin.common.base import PgbusAdmin, SinglePageAdmin
+from django_pgbus.admin.common.base import PgbusAdmin, SinglePageAdmin, viewing
 from django_pgbus.admin.common.objects import action_view
 from django_pgbus.admin.common.params import parse_timestamp
 from django_pgbus.admin.common.progress import ActionProgress
@@ -76,12 +75,11 @@ class QueueAdmin(SinglePageAdmin):
             "most": formatting.number(stats.MAX_QUEUES) if len(queues) >= stats.MAX_QUEUES else "",
         }
 
+    @viewing
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
     ) -> HttpResponse:
         """Redirect to the list of queues. Queues have no detail page, but admin log entries link to this URL."""
-        if not self.has_view_permission(request):
-            raise PermissionDenied
         return HttpResponseRedirect(self.url("changelist"))
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:

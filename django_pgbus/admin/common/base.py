@@ -2,7 +2,7 @@
 The base class of all pgbus admin pages.
 
 Pages are read-only by default, and a GET request never changes anything. Changes are made through admin actions
-(`actions.py`), each with a permission, a confirmation page and a log entry. Queries have size and time limits
+(`objects.py`), each with a permission, a confirmation page and a log entry. Queries have size and time limits
 (`limits.py`). Pages work on any AdminSite and under any URL prefix, and contain no inline scripts or styles.
 """
 
@@ -23,11 +23,12 @@ from django.template.response import TemplateResponse
 from django.urls import NoReverseMatch, URLPattern, path, reverse
 from django.utils.translation import gettext as _
 
-from django_pgbus.admin.common import menu
+from django_pgbus.admin.common import formatting, menu
 from django_pgbus.admin.common.limits import BoundedPaginator, PageTimeoutError, bounded
 from django_pgbus.admin.common.lists import NEW_ADMIN_MARKUP, BoundedChangeList
 from django_pgbus.conf import database
 from django_pgbus.postgres.keys import key_problem
+from django_pgbus.queues.stats import Count
 from django_pgbus.reprs import escaped
 
 if TYPE_CHECKING:
@@ -88,6 +89,16 @@ def escaping_controls(view: Callable[..., Any]) -> Callable[..., Any]:
         return response
 
     return wrapper
+
+
+def timestamp_field(name: str, label: Any) -> Any:
+    """Return a ModelAdmin method that shows the row's timestamp `name`, including its seconds."""
+
+    @admin.display(description=label)
+    def show(self: PgbusAdmin, obj: Any) -> str:
+        return formatting.timestamp(getattr(obj, name)) or self.get_empty_value_display()
+
+    return show
 
 
 class PgbusAdmin(ModelAdmin):
@@ -153,16 +164,13 @@ class PgbusAdmin(ModelAdmin):
         """Return the change list class that limits its queries."""
         return BoundedChangeList
 
-    def attach_display_data(self, rows: Sequence[Any]) -> None:
+    def attach_display_data(self, request: HttpRequest, rows: Sequence[Any]) -> None:
         """Set extra attributes for display on the rows of one list page. Overrides must use a fixed number of queries."""
 
     @with_statement_timeout
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
         """Render the change list."""
-        response = super().changelist_view(request, extra_context)
-        if isinstance(response, TemplateResponse) and "cl" in (context := response.context_data or {}):
-            self.extend_list_context(request, context)
-        return response
+        return super().changelist_view(request, extra_context)
 
     @with_statement_timeout
     def change_view(
@@ -173,9 +181,6 @@ class PgbusAdmin(ModelAdmin):
         if isinstance(response, TemplateResponse) and "original" in (context := response.context_data or {}):
             self.extend_detail_context(request, context)
         return response
-
-    def extend_list_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
-        """Extend the template context of the change list. A hook for subclasses."""
 
     def extend_detail_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
         """Extend the template context of the detail page. A hook for subclasses."""
@@ -223,6 +228,11 @@ class PgbusAdmin(ModelAdmin):
         if query and name == "changelist" and hasattr(other, "search_url"):  # The job tables share one list.
             return str(other.search_url(urlencode(query)))
         return f"{address}?{urlencode(query)}" if query else address
+
+    def card(self, request: HttpRequest, label: str, number: Count, model: type[Model], **query: Any) -> dict[str, Any]:
+        """Return a card with a number of jobs. It links to their list, unless there are none."""
+        url = self.link(request, model, **query) if number else ""
+        return {"label": label, "number": formatting.count(number), "url": url}
 
 
 class SinglePageAdmin(PgbusAdmin):

@@ -57,7 +57,7 @@ class BoundedChangeList(ChangeList):
         if paginator.more or not (self.query or self.has_active_filters):
             # Make Django hide the result count beside the search field, because counting stops at a limit and could mislead.
             self.full_result_count = self.result_count
-        self.model_admin.attach_display_data(self.result_list)  # type: ignore[attr-defined]
+        self.model_admin.attach_display_data(request, self.result_list)  # type: ignore[attr-defined]
 
 
 class ChoiceFilter(SimpleListFilter):

@@ -69,7 +69,11 @@ class ErrorsAdmin(GroupActionAdmin):
             "tabs": tabs(self, request, "errors"),
             "chosen": {name: formatting.printable(value) for name, value in chosen.items()},
             "periods": [
-                {"label": label, "url": _query(chosen, since=since, until=""), "chosen": _is_period(chosen, since)}
+                {
+                    "label": label,
+                    "url": _query(chosen, since=since, until=""),
+                    "chosen": chosen.get("since", "") == since and "until" not in chosen,
+                }
                 for since, label in PERIODS.items()
             ],
         }
@@ -99,7 +103,10 @@ class ErrorsAdmin(GroupActionAdmin):
                 "totals": list(_totals(found, states)),
                 "retry_all": self._retry_all(request, found, chosen, partial=bool(cursor or found.cursor)),
                 **_coverage(found, chosen, cursor),
-                **_paging(found, chosen, cursor, offset),
+                "larger_url": _query(chosen, cursor=cursor, offset=max(0, offset - GROUPS_PER_PAGE)) if offset else "",
+                "smaller_url": _query(chosen, cursor=cursor, offset=offset + GROUPS_PER_PAGE)
+                if offset + GROUPS_PER_PAGE < found.total
+                else "",
             }
         return context
 
@@ -135,10 +142,6 @@ def _query(chosen: Mapping[str, str], **changes: Any) -> str:
     return "?" + urlencode({name: value for name, value in {**chosen, **changes}.items() if value})
 
 
-def _is_period(chosen: Mapping[str, str], since: str) -> bool:
-    return chosen.get("since", "") == since and "until" not in chosen
-
-
 def _totals(found: ErrorGroups, states: Sequence[GroupState]) -> Iterator[str]:
     texts = [(ngettext("%(number)s group", "%(number)s groups", found.total), found.total)]
     if "dead" in states:
@@ -167,12 +170,4 @@ def _coverage(found: ErrorGroups, chosen: Mapping[str, str], cursor: str) -> dic
         "coverage": sentences,
         "continue_url": found.cursor and _query(chosen, cursor=found.cursor),
         "restart_url": cursor and _query(chosen),
-    }
-
-
-def _paging(found: ErrorGroups, chosen: Mapping[str, str], cursor: str, offset: int) -> dict[str, str]:
-    end = offset + GROUPS_PER_PAGE
-    return {
-        "larger_url": _query(chosen, cursor=cursor, offset=max(0, offset - GROUPS_PER_PAGE)) if offset else "",
-        "smaller_url": _query(chosen, cursor=cursor, offset=end) if end < found.total else "",
     }

@@ -16,9 +16,10 @@ from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.actions.jobs import ACTIONS, CANCEL, CANCEL_SERIES, RETRY, RUN_NOW, JobAction
 from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
+from django_pgbus.admin.jobs.labels import TABLES
 from django_pgbus.admin.jobs.search_form import JobSearch
 from django_pgbus.admin.jobs.selection import act, permitted_states
-from django_pgbus.jobs import stats
+from django_pgbus.jobs import operations, stats
 from django_pgbus.queues.stats import MAX_COUNT
 from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.job_status import Text
@@ -41,7 +42,7 @@ MATCHING_LABELS: Final[dict[JobAction, Text]] = {
 class JobActionAdmin(PgbusAdmin):
     """The admin of one job table, with a route for each action that applies to its jobs."""
 
-    place: ClassVar[str]
+    place: ClassVar[str]  # the table, as `jobs.stats` names it
 
     def job_actions(self) -> list[JobAction]:
         """Return the actions on the jobs of this table."""
@@ -54,7 +55,8 @@ class JobActionAdmin(PgbusAdmin):
 
     def current_url(self, request: HttpRequest, pk: Any) -> str:
         """Return the URL of the job's page, which changes with its state, or "" if the user cannot view one."""
-        raise NotImplementedError
+        found = operations.find(pk)
+        return self.link(request, TABLES[found.state], "change", quote(pk)) if found else ""
 
     def get_urls(self) -> list[URLPattern]:
         """Add a confirmation URL for each action to Django's URLs."""

@@ -83,7 +83,6 @@ COUNT_SECONDS: Final = 0.15
 COUNT_STEPS: Final = 10
 
 
-NO_KEY_MATCHES: Final = KeyUsers()
 Note = dict[str, Text]
 
 
@@ -99,7 +98,7 @@ class JobPage:
     jobs: Sequence[ListedJob] = ()
     notes: list[Note] = field(default_factory=list)
     following: dict[str, Any] = field(default_factory=dict)
-    key: KeyUsers = NO_KEY_MATCHES
+    key: KeyUsers = field(default_factory=KeyUsers)
     coverage: str = ""
     cut_short: bool = False
     matches: Count | None = None
@@ -159,7 +158,7 @@ class AllJobsAdmin(BaseJobAdmin):
                 return _download(request, wanted)
             tab_links = tabs(self, request, tab_of(search), url)
             if not search.is_active:
-                found, wanted = self._newest(unsearched, below or stats.MAX_JOB_ID), None
+                found, wanted = _newest(unsearched, below or stats.MAX_JOB_ID), None
             elif wanted:
                 found = _ordered(search, wanted, number) or self._searched(request, search, wanted, cursor, deadline)
         except InvalidSearchError as error:
@@ -206,14 +205,6 @@ class AllJobsAdmin(BaseJobAdmin):
         }
         return self.page(request, "jobs.html", context | extra_context)
 
-    def _newest(self, places: Sequence[str], below: int) -> JobPage:
-        ids, notes = _newest_ids(places, below)
-        return JobPage(
-            jobs=_load(ids[:PER_PAGE], places),
-            notes=notes,
-            following={"below": ids[PER_PAGE - 1]} if len(ids) > PER_PAGE else {},
-        )
-
     def _searched(
         self, request: HttpRequest, search: JobSearch, wanted: JobFilter, cursor: str, deadline: float
     ) -> JobPage:
@@ -232,8 +223,7 @@ class AllJobsAdmin(BaseJobAdmin):
         if not cursor and (page.cut_short or not found.cursor):
             page.matches = Count(len(found.jobs), page.cut_short)
         elif not page.cut_short:
-            counted = count_matches(wanted, min(max(deadline - monotonic(), 0), COUNT_SECONDS))
-            page.matches = Count(max(counted.number, len(found.jobs)), counted.more)
+            page.matches = count_matches(wanted, min(max(deadline - monotonic(), 0), COUNT_SECONDS), len(found.jobs))
         if search.text and not search.has_filters and not cursor:
             self._add_exact_matches(request, search.text, page)
         elif not page.jobs and (pk := parsed_id(search.text)) and (url := self.current_url(request, pk)):
@@ -260,7 +250,7 @@ class AllJobsAdmin(BaseJobAdmin):
         found = stats.at_key(key, PER_PAGE)
         if key == search and found.jobs and stored(key) in keys.names_of(found.jobs):
             # The key contains a sensitive value, and a match would confirm a guess. Only its encrypted reference finds it.
-            return NO_KEY_MATCHES
+            return KeyUsers()
         unique = self.has_all(request, "pgbus.view_uniquenesskey")
         return KeyUsers(
             parked=found.parked if self.link(request, BlockedExecution) else (),
@@ -273,26 +263,24 @@ class AllJobsAdmin(BaseJobAdmin):
         """Yield notices about the jobs and batches that hold or wait for the searched key."""
         locks = self.link(request, Semaphore, q=search)
         if key.slots:
-            text_values = {"number": _capped_count(number := len(key.slots))}
             text = ngettext(
                 "%(number)s job holds a concurrency slot of this key.",
                 "%(number)s jobs hold a concurrency slot of this key.",
-                number,
+                len(key.slots),
             )
-            yield {"text": text % text_values, "url": locks}
+            yield {"text": text % {"number": _capped_count(len(key.slots))}, "url": locks}
         if key.locks:
             yield {"text": gettext("Job %(id)s holds this uniqueness key.") % {"id": key.locks[0]}, "url": locks}
         for batch in key.batches:
             url = self.link(request, Batch, "change", quote(batch))
             yield {"text": gettext("Batch %(id)s holds this uniqueness key.") % {"id": batch}, "url": url}
         if key.parked:
-            text_values = {"number": _capped_count(number := len(key.parked))}
             text = ngettext(
                 "%(number)s job is parked, waiting for this key.",
                 "%(number)s jobs are parked, waiting for this key.",
-                number,
+                len(key.parked),
             )
-            yield {"text": text % text_values, "url": locks}
+            yield {"text": text % {"number": _capped_count(len(key.parked))}, "url": locks}
 
     def _rows(
         self, request: HttpRequest, search: JobSearch, found: JobPage, now: SystemSnapshot
@@ -314,11 +302,11 @@ class AllJobsAdmin(BaseJobAdmin):
                 "id": str(job.id),
                 "text": formatting.shortened(str(job), 200),
                 "url": self.link(request, MODELS[job.place], "change", quote(job.id)),
-                "path": cells.task(job.task),
+                "path": cells.filter_link(formatting.path_html(job.task), task=job.task),
                 "arguments": arguments_html(contents.preview),
                 "found": code.importable,
                 "topic": job_labels.topic(job),
-                "queue": cells.queue(job.queue),
+                "queue": cells.filter_link(formatting.printable(job.queue), queue=job.queue),
                 "worker": cells.worker(None if job.state == "ready" else job.worker, now),
                 "standing": status,
                 "progress": progress_bar(job.id, reported.get(job.id), status, contents, in_list=True),
@@ -346,11 +334,10 @@ def _ordered(search: JobSearch, wanted: JobFilter, number: int) -> JobPage | Non
         return None
     jobs = {job.id: job for job in _load(ids, [stats.STATES[wanted.states[0]]])}
     page = JobPage(jobs=[jobs[id] for id in ids[:PER_PAGE] if id in jobs], order=order)
-    counted = count_matches(wanted, COUNT_SECONDS)
-    page.matches = Count(max(counted.number, len(ids)), counted.more)
+    page.matches = count_matches(wanted, COUNT_SECONDS, len(ids))
     if len(ids) > PER_PAGE and offset + PER_PAGE < MAX_COUNT:
         page.following = {"p": number + 1}
-    elif len(ids) > PER_PAGE or counted.more or counted.number > offset + len(ids):
+    elif len(ids) > PER_PAGE or page.matches.more or page.matches.number > offset + len(ids):
         page.coverage = gettext("More jobs may match. Add a filter, or download the list to get them all.")
     return page
 
@@ -370,14 +357,15 @@ def _download(request: HttpRequest, wanted: JobFilter | None) -> StreamingHttpRe
     )
 
 
-def count_matches(wanted: JobFilter, seconds: float) -> Count:
-    """Count the matching jobs for about `seconds`. A statement timeout gives a lower bound of zero instead of an error."""
+def count_matches(wanted: JobFilter, seconds: float, known: int) -> Count:
+    """Count the matching jobs for about `seconds`. The result is at least `known`, even after a statement timeout."""
     try:
-        return count(wanted, seconds=seconds, steps=COUNT_STEPS)
+        counted = count(wanted, seconds=seconds, steps=COUNT_STEPS)
     except OperationalError as error:
         if sqlstate(error) != CANCELED:
             raise
-        return Count(0, more=True)
+        return Count(known, more=True)
+    return Count(max(counted.number, known), counted.more)
 
 
 def _load(ids: Sequence[int], places: Sequence[str]) -> list[ListedJob]:
@@ -406,23 +394,27 @@ def _capped_count(number: int) -> str:
     return f"{formatting.number(number)}{'+' if number >= PER_PAGE else ''}"
 
 
-def _newest_ids(places: Sequence[str], below: int) -> tuple[list[int], list[Note]]:
+def _newest(places: Sequence[str], below: int) -> JobPage:
     """
-    Query all job tables together or, if that times out, each separately.
+    Return the newest jobs below an id. Query all job tables together or, if that times out, each separately.
 
     Add a notice to the page for each table whose own query times out too.
     """
+    notes: list[Note] = []
     try:
         with bounded(QUICK_TIMEOUT_MS):
-            return stats.newest(places, PER_PAGE + 1, below), []
+            ids = stats.newest(places, PER_PAGE + 1, below)
     except PageTimeoutError:
-        ids: set[int] = set()
-        notes: list[Note] = []
+        ids = []
         for place in places:
             try:
                 with bounded(PER_TABLE_TIMEOUT_MS):
-                    ids.update(stats.newest([place], PER_PAGE + 1, below))
+                    ids = sorted({*ids, *stats.newest([place], PER_PAGE + 1, below)}, reverse=True)
             except PageTimeoutError:
                 text = gettext("Not shown because the query took too long: %(place)s.") % {"place": TABLE_LABELS[place]}
                 notes.append({"text": text, "url": ""})
-        return sorted(ids, reverse=True)[: PER_PAGE + 1], notes
+    return JobPage(
+        jobs=_load(ids[:PER_PAGE], places),
+        notes=notes,
+        following={"below": ids[PER_PAGE - 1]} if len(ids) > PER_PAGE else {},
+    )

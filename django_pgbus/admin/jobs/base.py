@@ -7,7 +7,7 @@ finished jobs and dead letters.
 
 from __future__ import annotations
 
-from typing import Any, ClassVar, Final
+from typing import Any, Final
 from uuid import UUID
 
 from django.contrib import admin, messages
@@ -22,6 +22,7 @@ from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.base import timestamp_field
 from django_pgbus.admin.jobs import by_hand
 from django_pgbus.admin.jobs.event_copies import EventCopiesAdmin
 from django_pgbus.admin.jobs.labels import TABLES, is_event_copy, progress_bar
@@ -62,7 +63,8 @@ HELP_TEXTS: Final = {
 class BaseJobAdmin(EventCopiesAdmin):
     """The page of a job in one table. The URL of a job that has moved to another table redirects there."""
 
-    place: ClassVar[str]  # the table, as `jobs.stats` names it
+    enqueued = timestamp_field("enqueued_at", _("enqueued at"))
+    started = timestamp_field("started_at", _("started at"))
 
     def standing(self, row: Any) -> DisplayStatus:
         """Return the status of a job of this table."""
@@ -130,27 +132,20 @@ class BaseJobAdmin(EventCopiesAdmin):
     def get_fieldsets(self, request: HttpRequest, obj: Any = None) -> Any:
         """Return the fieldsets. The batch and constraint fields are included only if the job has them."""
         found = super().get_fieldsets(request, obj)
-        if obj is not None and is_event_copy(obj):
+        if obj is None:
+            return found
+        if is_event_copy(obj):
             return self.event_fieldsets(found, obj)
-        if obj is not None and obj.view.external_id:
-            (name, task), *others = found
-            found = [(name, {**task, "fields": (*task["fields"], "external_id")}), *others]
-        if obj is not None and obj.batch_id is not None:
-            (name, task), *others = found
-            parent = ("child_of",) if obj.parent_id else ()
-            found = [(name, {**task, "fields": (*task["fields"], *parent, "member_of")}), *others]
-        fields = tuple(map(_rule_field, obj.view.keys.rules)) if obj is not None else ()
+        (name, task), *others = found
+        optional = {"external_id": obj.view.external_id, "child_of": obj.parent_id, "member_of": obj.batch_shown}
+        found = [(name, {**task, "fields": (*task["fields"], *filter(optional.get, optional))}), *others]
+        fields = tuple(map(_rule_field, obj.view.keys.rules))
         return [*found, (_("Constraints"), {"fields": fields})] if fields else found
 
     @admin.display(description=_("task"))
     def task_path(self, obj: Any) -> SafeString:
         """Return the task's path, with a warning if it cannot be imported."""
         return self.handler_path(obj)
-
-    @admin.display(description=_("enqueued at"))
-    def enqueued(self, obj: Any) -> str:
-        """Return when the job was first enqueued."""
-        return formatting.timestamp(obj.enqueued_at)
 
     @admin.display(description=_("external ID"))
     def external_id(self, obj: Any) -> str:
@@ -178,11 +173,6 @@ class BaseJobAdmin(EventCopiesAdmin):
                 _("hidden: the task cannot be imported here"),
             )
         return format_html("<pre>{}</pre>", text)
-
-    @admin.display(description=_("started at"))
-    def started(self, obj: Any) -> str:
-        """Return when the job's last run started."""
-        return formatting.timestamp(obj.started_at) or self.get_empty_value_display()
 
     @admin.display(description=_("worker"))
     def worker_name(self, obj: Any) -> str:
@@ -215,24 +205,14 @@ class BaseJobAdmin(EventCopiesAdmin):
     ) -> HttpResponseRedirect | HttpResponse:
         """Redirect to the job's current page. Jobs move between tables as their state changes."""
         pk = parsed_id(unquote(object_id))
-        if pk is not None and (found := self._moved_notice(request, pk)):
+        found = None if pk is None else operations.find(pk)
+        model = TABLES[found.state] if found else self.model
+        if model is not self.model and (url := self.link(request, model, "change", pk)):
             if "X-Pgbus-Refresh" not in request.headers:  # A page that refreshes itself follows the job silently.
-                self.message_user(request, found["text"], messages.INFO)
-            return HttpResponseRedirect(found["url"] + (f"?{request.GET.urlencode()}" if request.GET else ""))
+                self.message_user(request, MOVED_MESSAGES[model] % {"id": pk}, messages.INFO)
+            return HttpResponseRedirect(url + (f"?{request.GET.urlencode()}" if request.GET else ""))
         missing: HttpResponse = super()._get_obj_does_not_exist_redirect(request, opts, object_id)  # type: ignore[misc]
         return missing
-
-    def current_url(self, request: HttpRequest, pk: Any) -> str:
-        """Return the URL of the job's page, which changes with its state, or "" if the user cannot view one."""
-        found = operations.find(pk)
-        return self.link(request, TABLES[found.state], "change", quote(pk)) if found else ""
-
-    def _moved_notice(self, request: HttpRequest, pk: int) -> dict[str, str]:
-        found = operations.find(pk)
-        if found is None or TABLES[found.state] is self.model:
-            return {}
-        url = self.link(request, TABLES[found.state], "change", quote(pk))
-        return {"url": url, "text": MOVED_MESSAGES[TABLES[found.state]] % {"id": pk}} if url else {}
 
 
 def _worker_link(job: Any, worker: UUID | str) -> str:

@@ -8,7 +8,7 @@ from django.contrib import admin
 from django.utils.translation import gettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
-from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.base import timestamp_field
 from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
 from django_pgbus.jobs.stats import DEAD
 from django_pgbus.reporting import job_status
@@ -38,7 +38,4 @@ class DeadLetterAdmin(AllJobsAdmin):
         """Return the reason why the job became a dead letter."""
         return str(obj.get_reason_display())
 
-    @admin.display(description=_("failed at"))
-    def died(self, obj: Any) -> str:
-        """Return when the job became a dead letter."""
-        return formatting.timestamp(obj.died_at)
+    died = timestamp_field("died_at", _("failed at"))

@@ -7,7 +7,7 @@ jobs. A copy's page shows the published event and links to the other handlers' c
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from django.contrib import admin
@@ -19,7 +19,7 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
-from django_pgbus.admin.common.base import PgbusAdmin
+from django_pgbus.admin.common.base import PgbusAdmin, timestamp_field
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.actions import JobActionAdmin, jobs_page
 from django_pgbus.events import stats
@@ -28,7 +28,7 @@ from django_pgbus.events.stats import MAX_COPIES, Copy
 from django_pgbus.queues.models import Delayed
 from django_pgbus.reporting.formatting import path_html, topic_html
 from django_pgbus.reporting.job_status import SystemSnapshot
-from django_pgbus.reporting.masking import Code, Codes
+from django_pgbus.reporting.masking import Code, Codes, Contents
 
 # Maps a field of the detail page to the fields shown instead if the job delivers an event. The result has no
 # replacement, because a handler's return value is not stored.
@@ -41,7 +41,11 @@ def visible(page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy]) -> l
 
 
 def copy_rows(
-    page: PgbusAdmin, request: HttpRequest, copies: Sequence[Copy], situation: SystemSnapshot
+    page: PgbusAdmin,
+    request: HttpRequest,
+    copies: Sequence[Copy],
+    situation: SystemSnapshot,
+    errors: Mapping[int, Contents],
 ) -> list[dict[str, Any]]:
     """Return template rows for jobs that deliver events. Links and buttons are included only if the user has permission."""
     codes = Codes()
@@ -62,7 +66,7 @@ def copy_rows(
                 "event_url": page.link(request, Subscription, q=copy.event_id),
                 "standing": job_labels.standing(copy, situation),
                 "due": _due(copy, code),
-                "error": "",
+                "error": job_labels.last_error(errors[copy.id]) if copy.id in errors else "",
                 "published": gettext("%(age)s ago")
                 % {"age": formatting.between(copy.enqueued_at, situation.pauses.now)},
                 "ended": formatting.clock(copy.ended_at),
@@ -96,6 +100,8 @@ def _part(job: Any, name: str) -> Any:
 class EventCopiesAdmin(JobActionAdmin):
     """Add the event's fields to the detail page of a job that delivers an event to a handler."""
 
+    published = timestamp_field("enqueued_at", _("published at"))
+
     def event_fieldsets(self, found: Sequence[Any], obj: Any) -> list[Any]:
         """Adapt the fieldsets to a job that delivers an event: replace task fields by event fields, and drop the result."""
         once = ("counts_once",) if obj.constraints is not None else ()
@@ -122,20 +128,12 @@ class EventCopiesAdmin(JobActionAdmin):
             return
         copies = stats.copies(job.event_id, MAX_COPIES + 1)
         others = [copy for copy in visible(self, request, copies) if copy.id != job.pk]
-        context["pgbus_copies"] = {
-            "rows": copy_rows(self, request, others[:MAX_COPIES], job.situation),
-            "most": formatting.number(MAX_COPIES) if len(others) > MAX_COPIES else "",
-        }
+        context["pgbus_copies"] = formatting.first_rows(copy_rows(self, request, others, job.situation, {}), MAX_COPIES)
 
     @admin.display(description=_("topic"))
     def topic_text(self, obj: Any) -> SafeString:
         """Return the topic under which the event was published, or a placeholder."""
         return topic_html(obj.topic)
-
-    @admin.display(description=_("published at"))
-    def published(self, obj: Any) -> str:
-        """Return when the event was published."""
-        return formatting.timestamp(obj.enqueued_at)
 
     @admin.display(description=_("event"))
     def event_text(self, obj: Any) -> SafeString | str:

@@ -25,7 +25,7 @@ from django_pgbus.progress.reporting import JobProgress
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.export import last_traceback
-from django_pgbus.reporting.formatting import dead_letter_summary, path_html
+from django_pgbus.reporting.formatting import dead_letter_summary
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
 from django_pgbus.reporting.masking import Code, Contents, exception_class
 
@@ -54,15 +54,13 @@ def standing(job: Any, now: SystemSnapshot, *, has_code: bool = True) -> Display
     if job.place == stats.DEAD:
         return job_status.describe_dead(job, now, dead_letter_summary(job.reason, job.attempts))
     if job.place == stats.DONE:
-        return ended(job.state, job.reason, job.attempts)
+        return ended(job.state, job.reason)
     return job_status.flag_missing_task(job_status.describe_job(job, now), has_code=has_code)
 
 
-def ended(state: str, reason: str, attempts: int) -> DisplayStatus:
-    """Return the status of a job that has ended. `reason` is a dead letter's reason or a finished job's note."""
+def ended(state: str, reason: str) -> DisplayStatus:
+    """Return the status of a finished job. `reason` is its note."""
     match state:
-        case "dead":
-            return job_status.describe_finished(state, dead_letter_summary(reason, attempts))
         case Archived.Outcome.SKIPPED:
             return job_status.describe_finished(state, why_skipped(reason))
         case Archived.Outcome.DISCARDED:
@@ -193,31 +191,24 @@ class Cells:
     jobs_url: str
     workers_url: str
 
-    def task(self, path: str) -> SafeString | str:
-        """Return the task's path."""
-        return self._filter_link(path_html(path), task=path)
-
-    def queue(self, name: str) -> SafeString | str:
-        """Return the queue's name."""
-        return self._filter_link(formatting.printable(name), queue=name)
-
     def error(self, exception: str | None, summary: str) -> SafeString | str:
         """Return the one-line summary of an error, which starts with the name of its class."""
         name = formatting.printable((exception or "").rpartition(".")[2])
         if not exception or not name or not summary.startswith(name):
             return summary
-        return format_html("{}{}", self._filter_link(name, exception=exception), summary.removeprefix(name))
+        return format_html("{}{}", self.filter_link(name, exception=exception), summary.removeprefix(name))
 
     def worker(self, id: UUID | None, snapshot: SystemSnapshot) -> SafeString | str:
         """Return the worker's name, linked to its row on the Workers page. A worker without a row links to its jobs."""
         if id is None:
             return ""
         if (name := snapshot.name_of(id)) == str(id):
-            return self._filter_link(name[:SHORT_ID_CHARACTERS], worker=name)
+            return self.filter_link(name[:SHORT_ID_CHARACTERS], worker=name)
         name = formatting.printable(name)
         return formatting.link(self.workers_url and f"{self.workers_url}#worker-{id}", name)
 
-    def _filter_link(self, content: SafeString | str, **change: str) -> SafeString | str:
+    def filter_link(self, content: SafeString | str, **change: str) -> SafeString | str:
+        """Return the content as a link to this list with one more filter."""
         url = self.jobs_url + self.search.query_string(**change)
         title = gettext("Filter by this value")
         return format_html('<a class="pgbus-filter-link" href="{}" title="{}">{}</a>', url, title, content)

@@ -14,6 +14,7 @@ from django.utils.translation import gettext, ngettext, pgettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.admin.common import formatting
+from django_pgbus.admin.common.base import timestamp_field
 from django_pgbus.admin.jobs import labels as job_labels
 from django_pgbus.admin.jobs.all_jobs import AllJobsAdmin
 from django_pgbus.jobs.stats import DELAYED, DONE, MESSAGES, discard_reason
@@ -90,10 +91,7 @@ class MessageAdmin(AllJobsAdmin):
             else self.get_empty_value_display()
         )
 
-    @admin.display(description=_("leased until"))
-    def lease(self, obj: Any) -> str:
-        """Return when the job's lease expires unless the worker renews it."""
-        return formatting.timestamp(obj.leased_until) or self.get_empty_value_display()
+    lease = timestamp_field("leased_until", _("leased until"))
 
 
 class DelayedAdmin(AllJobsAdmin):
@@ -145,13 +143,14 @@ class ArchivedAdmin(AllJobsAdmin):
             {"fields": ("queue", "priority", "attempts", "delivery", "worker_name", "started", "enqueued")},
         ),
     )
+    finished = timestamp_field("finished_at", _("finished at"))
 
     def standing(self, row: Any) -> DisplayStatus:
         """Return the job's outcome as a status."""
         if discard_reason(row.outcome, row.note) == "other":
             return job_status.describe_finished(row.outcome, _("The job was discarded and will not run again."))
         if row.outcome != Archived.Outcome.SUCCEEDED:
-            return job_labels.ended(row.outcome, row.note, row.attempts)
+            return job_labels.ended(row.outcome, row.note)
         took = formatting.between(row.started_at, row.finished_at)
         reason = gettext("Its last run took %(age)s.") % {"age": took} if took else ""
         return job_status.describe_finished(row.outcome, reason)
@@ -160,11 +159,6 @@ class ArchivedAdmin(AllJobsAdmin):
     def ran_for(self, obj: Any) -> str:
         """Return how long the job's last run took."""
         return formatting.between(obj.started_at, obj.finished_at) or self.get_empty_value_display()
-
-    @admin.display(description=_("finished at"))
-    def finished(self, obj: Any) -> str:
-        """Return when the job finished."""
-        return formatting.timestamp(obj.finished_at)
 
     @admin.display(description=_("note"))
     def note_text(self, obj: Any) -> str:

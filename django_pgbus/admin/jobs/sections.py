@@ -44,12 +44,13 @@ UNTIL_FINISHED: Final = UniquenessKey.Strategy.UNTIL_FINISHED
 
 def lock_rows(page: PgbusAdmin, request: HttpRequest, job: Any) -> list[dict[str, Any]]:
     """Return rows for the locks that a job holds or waits for, limited to the kinds that the user may view."""
-    rows: list[dict[str, Any]] = []
-    if page.has_all(request, "pgbus.view_semaphore"):
-        rows += _slots(page, request, job)
-    if page.has_all(request, "pgbus.view_uniquenesskey"):
-        rows += _keys(page, request, job)
-    return rows
+    kinds = {"pgbus.view_semaphore": _slots, "pgbus.view_uniquenesskey": _keys}
+    return [
+        row
+        for permission, rows in kinds.items()
+        if page.has_all(request, permission)
+        for row in rows(page, request, job)
+    ]
 
 
 def _slots(page: PgbusAdmin, request: HttpRequest, job: Any) -> Iterator[dict[str, Any]]:
@@ -135,20 +136,19 @@ class TimelineStep:
 def timeline(job: Any) -> list[dict[str, Any]]:
     """Return template rows for the job's steps in order, each with the time since the previous step."""
     now: datetime = job.situation.pauses.now
-    known = sorted([*_past(job), *_present(job), *_deadline(job)], key=lambda step: step.at)
-    shown = []
-    for step, before in zip(known, [None, *known], strict=False):
-        shown.append(
-            {
-                "time": formatting.timestamp(step.at),
-                "later": f"+{formatting.between(before.at, step.at)}" if before else "",
-                "text": step.text,
-                "detail": step.detail,
-                "kind": step.kind,
-                "ahead": step.at > now,
-            }
-        )
-    return shown
+    present = PRESENT_STEPS[job._meta.concrete_model](job)
+    known = sorted([*_past(job), *present, *_deadline(job)], key=lambda step: step.at)
+    return [
+        {
+            "time": formatting.timestamp(step.at),
+            "later": f"+{formatting.between(before.at, step.at)}" if before else "",
+            "text": step.text,
+            "detail": step.detail,
+            "kind": step.kind,
+            "ahead": step.at > now,
+        }
+        for step, before in zip(known, [None, *known], strict=False)
+    ]
 
 
 def _past(job: Any) -> Iterator[TimelineStep]:
@@ -162,10 +162,8 @@ def _past(job: Any) -> Iterator[TimelineStep]:
         text = gettext("Attempt %(number)s failed") % {"number": number} if number else gettext("An attempt failed")
         took = formatting.between(attempt.started_at, attempt.failed_at)
         summary = formatting.error_summary(attempt.exception, attempt.traceback)
-        worker = job.situation.name_of(attempt.worker) if attempt.worker else ""
         after = gettext("after %(age)s") % {"age": took} if took else ""
-        on = gettext("on %(worker)s") % {"worker": formatting.printable(worker)} if worker else ""
-        prefix = " ".join(part for part in (after, on) if part)
+        prefix = " ".join(part for part in (after, _on_worker(job, attempt.worker)) if part)
         detail = ": ".join(part for part in (prefix, summary) if part)
         yield TimelineStep(at=failed_at, text=text, detail=detail, kind="lost")
 
@@ -183,30 +181,13 @@ def _deadline(job: Any) -> Iterator[TimelineStep]:
         )
 
 
-def _present(job: Any) -> Iterator[TimelineStep]:
-    """Yield the steps that led to the job's current state, and any known upcoming step."""
-    if isinstance(job, Message):
-        yield from _ready_or_running(job)
-    elif isinstance(job, Delayed):
-        yield from _delayed(job)
-    elif isinstance(job, BlockedExecution):
-        yield from _parked(job)
-    elif isinstance(job, Archived):
-        yield from _finished(job)
-    elif isinstance(job, DeadLetter):
-        yield from _run(job)
-        yield TimelineStep(
-            at=job.died_at, text=_("Became a dead letter"), detail=str(job.get_reason_display()), kind="lost"
-        )
-
-
 def _ready_or_running(job: Any) -> Iterator[TimelineStep]:
     of_queue = gettext("in queue %(queue)s") % {"queue": formatting.printable(job.queue)}
     yield TimelineStep(at=job.ready_at, text=_("Ready"), detail=of_queue, kind="ready")
     if job.leased_until is None:
         return
     if job.claimed_at is not None:
-        yield TimelineStep(at=job.claimed_at, text=_("Claimed"), detail=_on_worker(job), kind="running")
+        yield TimelineStep(at=job.claimed_at, text=_("Claimed"), detail=_on_worker(job, job.worker), kind="running")
     if job.leased_until < job.situation.pauses.now:
         yield TimelineStep(at=job.leased_until, text=_("Lease expired: the worker stopped responding"), kind="lost")
     else:
@@ -247,16 +228,33 @@ def _finished(job: Any) -> Iterator[TimelineStep]:
         yield TimelineStep(at=job.finished_at, text=str(job.get_outcome_display()), detail=note, kind="ready")
 
 
+def _died(job: Any) -> Iterator[TimelineStep]:
+    yield from _run(job)
+    yield TimelineStep(
+        at=job.died_at, text=_("Became a dead letter"), detail=str(job.get_reason_display()), kind="lost"
+    )
+
+
+# For each table, the steps that led to the job's current state, and any known upcoming step.
+PRESENT_STEPS: Final = {
+    Message: _ready_or_running,
+    Delayed: _delayed,
+    BlockedExecution: _parked,
+    Archived: _finished,
+    DeadLetter: _died,
+}
+
+
 def _run(job: Any) -> Iterator[TimelineStep]:
     if job.started_at is not None:
-        yield TimelineStep(at=job.started_at, text=_("Last run started"), detail=_on_worker(job), kind="running")
+        yield TimelineStep(
+            at=job.started_at, text=_("Last run started"), detail=_on_worker(job, job.worker), kind="running"
+        )
 
 
-def _on_worker(job: Any) -> str:
-    """Return "on <worker name>", or "" if the job has no worker."""
-    if not job.worker:
-        return ""
-    return gettext("on %(worker)s") % {"worker": formatting.printable(job.situation.name_of(job.worker))}
+def _on_worker(job: Any, worker: Any) -> str:
+    """Return "on <worker name>", or "" if there is no worker."""
+    return gettext("on %(worker)s") % {"worker": formatting.printable(job.situation.name_of(worker))} if worker else ""
 
 
 def _match_awareness(at: datetime | None, other: datetime) -> datetime | None:

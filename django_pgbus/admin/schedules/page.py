@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, ClassVar, Final
 
@@ -150,11 +150,10 @@ class ScheduleAdmin(PgbusAdmin):
         term = search_term.strip()
         return queryset.filter(Q(name__icontains=term) | Q(task__icontains=term)) if term else queryset, False
 
-    def extend_list_context(self, request: HttpRequest, context: dict[str, Any]) -> None:
+    def attach_display_data(self, request: HttpRequest, rows: Sequence[Any]) -> None:
         """Attach to each schedule the outcome of its last run, loading all those jobs in one query."""
-        schedules = context["cl"].result_list
-        jobs = JobLinks(self, request, [schedule.last_job_id for schedule in schedules])
-        for schedule in schedules:
+        jobs = JobLinks(self, request, [schedule.last_job_id for schedule in rows])
+        for schedule in rows:
             schedule.last_outcome = last_outcome(schedule, jobs)
 
     @admin.display(description=_("name and task"), ordering="name")
@@ -189,7 +188,7 @@ class ScheduleAdmin(PgbusAdmin):
 
     @admin.display(description=_("last outcome"))
     def outcome(self, obj: Any) -> Any:
-        """Return the outcome of the last run, which extend_list_context() attached to the row."""
+        """Return the outcome of the last run, which attach_display_data() attached to the row."""
         return obj.last_outcome
 
 
@@ -256,18 +255,15 @@ def detail_context(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> di
 
 
 def _explanation(schedule: Any) -> str:
-    match schedule.state:
-        case "paused":
-            return formatting.paused_by(schedule.paused_by, schedule.paused_at)
-        case "failing" if not schedule.error:
-            return gettext("Its jobs are failing. See the recent runs below.")
-        case "failing":
-            return gettext("Workers cannot enqueue this schedule's job, and keep trying. See the error below.")
-        case "late":
-            return gettext("Its next run is overdue. Check that a worker with the current code is running.")
-        case "removed":
-            return gettext("No running worker declares this schedule, so it does not run.")
-    return gettext("Workers enqueue a job at each scheduled time.")
+    return {
+        "active": gettext("Workers enqueue a job at each scheduled time."),
+        "paused": formatting.paused_by(schedule.paused_by, schedule.paused_at),
+        "failing": gettext("Workers cannot enqueue this schedule's job, and keep trying. See the error below.")
+        if schedule.error
+        else gettext("Its jobs are failing. See the recent runs below."),
+        "late": gettext("Its next run is overdue. Check that a worker with the current code is running."),
+        "removed": gettext("No running worker declares this schedule, so it does not run."),
+    }[schedule.state]
 
 
 def _buttons(admin: PgbusAdmin, request: HttpRequest, schedule: Any) -> list[dict[str, Any]]:

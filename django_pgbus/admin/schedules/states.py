@@ -112,11 +112,10 @@ class JobLinks:
         name = gettext("Job %(id)s") % {"id": id}
         if (state := self._states.get(id)) is None:
             return format_html('{} <span class="pgbus-quiet">{}</span>', name, gettext("no longer stored"))
-        if url := self._admin.link(self._request, TABLES[state], "change", id):
-            name = format_html('<a href="{}">{}</a>', url, name)
+        link = formatting.link(self._admin.link(self._request, TABLES[state], "change", id), name)
         label, kind = JOB_STATES[state]
         return format_html(
-            '<span class="pgbus-state pgbus-{}">{}</span> <span class="pgbus-quiet">{}</span>', kind, label, name
+            '<span class="pgbus-state pgbus-{}">{}</span> <span class="pgbus-quiet">{}</span>', kind, label, link
         )
 
 

@@ -21,7 +21,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from django.utils.text import get_text_list
 from django.utils.timezone import get_default_timezone, is_aware
-from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext, ngettext, ngettext_lazy
 
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
@@ -33,6 +33,11 @@ from django_pgbus.schedules.timing import EPOCH, Timing
 
 MAX_LISTED: Final = 6  # The most times of day, or days of the month, that a description lists.
 MINUTES_PER_DAY: Final = 24 * 60
+INTERVAL_UNITS: Final = {
+    formatting.DAY: ngettext_lazy("Every day", "Every %(number)s days", "count"),
+    formatting.HOUR: ngettext_lazy("Every hour", "Every %(number)s hours", "count"),
+    formatting.MINUTE: ngettext_lazy("Every minute", "Every %(number)s minutes", "count"),
+}
 
 
 def shown_timing(timing: Timing) -> SafeString:
@@ -68,19 +73,11 @@ def describe(timing: Timing) -> str:
 
 def _interval(every: timedelta) -> str:
     seconds = every.total_seconds()
-    if seconds % formatting.DAY == 0:
-        number = int(seconds // formatting.DAY)
-        text = ngettext("Every day", "Every %(number)s days", number)
-    elif seconds % formatting.HOUR == 0:
-        number = int(seconds // formatting.HOUR)
-        text = ngettext("Every hour", "Every %(number)s hours", number)
-    elif seconds % formatting.MINUTE == 0:
-        number = int(seconds // formatting.MINUTE)
-        text = ngettext("Every minute", "Every %(number)s minutes", number)
-    else:
-        text = ngettext("Every second", "Every %(number)s seconds", 1 if seconds == 1 else 2)
-        return text % {"number": number_format(int(seconds) if seconds.is_integer() else seconds)}
-    return text % {"number": formatting.number(number)}
+    for unit, plural in INTERVAL_UNITS.items():
+        if seconds % unit == 0:
+            return formatting.counted(plural)(int(seconds // unit))
+    text = ngettext("Every second", "Every %(number)s seconds", 1 if seconds == 1 else 2)
+    return text % {"number": number_format(int(seconds) if seconds.is_integer() else seconds)}
 
 
 def _step(times: list[int]) -> int | None:

@@ -7,12 +7,12 @@ They apply either to a selection, or to all of a consumer group's dead letters: 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 from typing import Any, Final
 
-from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext, ngettext, ngettext_lazy
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.actions.base import Action, Confirmation, Data, Operator, Result
@@ -50,17 +50,32 @@ class EntryChange:
     Retrying or discarding, and its texts.
 
     `apply` takes entry ids and the user's name, and returns how many entries it changed. `done` and `dead_log` take that
-    number, and return the format of the user's message and of the log entry about a group's dead letters.
+    number, and return the format of the user's message and of the log entry about a group's dead letters. The questions and
+    `button` are lazy plurals.
     """
 
     name: str
     permission: str
     apply: Callable[..., int]
     applies_to: Callable[[FailedEntryDetail], bool]
-    confirmation: Callable[[Count, str], Confirmation]
+    question: Any
+    group_question: Any
+    warning: Text
+    button: Any
     done: Callable[[int], str]
     selection_log: Text
     dead_log: Callable[[int], str]
+
+    def confirmation(self, count: Count, group: str = "", **details: Any) -> Confirmation:
+        """Return the confirmation for selected entries or, with `group`, for that group's dead letters."""
+        values = {"count": count.number, "number": formatting.count(count), "group": group}
+        return Confirmation(
+            title=(self.group_question if group else self.question) % values,
+            warning=self.warning,
+            button=self.button % values,
+            destroys=self is DISCARDING,
+            **details,
+        )
 
     def run(
         self, stream: StreamState, ids: Sequence[int], log: Operator, text: Callable[[Sequence[int], int], str]
@@ -95,8 +110,8 @@ class SelectionAction(Action):
         """Return the confirmation, which lists the first entries."""
         left = len(found.entries) - MAX_LISTED_JOBS
         rows = [_confirmation_row(entry) for entry in found.entries[:MAX_LISTED_JOBS]]
-        return replace(
-            self.change.confirmation(Count(len(found.entries)), ""),
+        return self.change.confirmation(
+            Count(len(found.entries)),
             context={"rows": rows, "not_listed": formatting.number(left) if left > 0 else ""},
         )
 
@@ -131,8 +146,9 @@ class DeadLettersAction(Action):
 
     def ask(self, found: SelectedGroup) -> Confirmation:
         """Return the confirmation. It names the limit if the group has more dead letters than that."""
-        return replace(
-            self.change.confirmation(found.state.dead, found.names["group"]),
+        return self.change.confirmation(
+            found.state.dead,
+            found.names["group"],
             hidden=[("seen", found.stream.now.isoformat())],
             context={"most": formatting.number(MAX_COUNT) if found.state.dead.more else ""},
         )
@@ -161,50 +177,6 @@ def _confirmation_row(entry: FailedEntryDetail) -> SelectedJob:
     return SelectedJob(gettext("entry %(position)s of group %(group)s") % params, found_task=True, preview="")
 
 
-def _redrive_confirmation(count: Count, group: str) -> Confirmation:
-    number = {"number": formatting.count(count), "group": group}
-    title = ngettext("Retry %(number)s dead letter?", "Retry %(number)s dead letters?", count.number)
-    if group:
-        title = ngettext(
-            "Retry %(number)s dead letter of group %(group)s?",
-            "Retry %(number)s dead letters of group %(group)s?",
-            count.number,
-        )
-    button = ngettext("Retry %(number)s dead letter", "Retry %(number)s dead letters", count.number)
-    return Confirmation(
-        title=title % number,
-        warning=_(
-            "The entries are retried individually and immediately, and their attempt counts are reset. If the "
-            "group orders entries by key, later entries with the same key may already have been handled, so a "
-            "retried entry runs out of order."
-        ),
-        button=button % number,
-    )
-
-
-def _discard_confirmation(count: Count, group: str) -> Confirmation:
-    """Return the confirmation texts for discarding selected entries or, with `group`, that group's dead letters."""
-    number = {"number": formatting.count(count), "group": group}
-    title = ngettext("Discard %(number)s failed entry?", "Discard %(number)s failed entries?", count.number)
-    if group:
-        title = ngettext(
-            "Discard %(number)s dead letter of group %(group)s?",
-            "Discard %(number)s dead letters of group %(group)s?",
-            count.number,
-        )
-    button = ngettext("Discard %(number)s failed entry", "Discard %(number)s failed entries", count.number)
-    return Confirmation(
-        title=title % number,
-        warning=_(
-            "The group treats a discarded entry as handled. Its handler will not receive the entry again unless the "
-            "group is rewound. The entry stays in the stream until retention removes it. Entries that are currently "
-            "running are not discarded."
-        ),
-        button=button % number,
-        destroys=True,
-    )
-
-
 def _log_params(entries: Sequence[FailedEntryDetail], done: int) -> dict[str, str]:
     """Return the placeholder values for an admin log entry. Only the first few positions and groups are named."""
     positions = ", ".join(formatting.number(entry.position) for entry in entries[:MAX_LOGGED_NAMES])
@@ -222,7 +194,16 @@ REDRIVING: Final = EntryChange(
     permission="pgbus.redrive_entry",
     apply=retry_entries.redrive,
     applies_to=lambda entry: entry.status == "dead",
-    confirmation=_redrive_confirmation,
+    question=ngettext_lazy("Retry %(number)s dead letter?", "Retry %(number)s dead letters?", "count"),
+    group_question=ngettext_lazy(
+        "Retry %(number)s dead letter of group %(group)s?", "Retry %(number)s dead letters of group %(group)s?", "count"
+    ),
+    warning=_(
+        "The entries are retried individually and immediately, and their attempt counts are reset. If the "
+        "group orders entries by key, later entries with the same key may already have been handled, so a "
+        "retried entry runs out of order."
+    ),
+    button=ngettext_lazy("Retry %(number)s dead letter", "Retry %(number)s dead letters", "count"),
     done=lambda n: ngettext("%(number)s dead letter will be retried.", "%(number)s dead letters will be retried.", n),
     selection_log=_("Retried %(number)s of %(groups)s: %(positions)s."),
     dead_log=lambda n: ngettext(
@@ -234,7 +215,18 @@ DISCARDING: Final = EntryChange(
     permission="pgbus.discard_entry",
     apply=retry_entries.discard,
     applies_to=lambda entry: entry.status != "running",
-    confirmation=_discard_confirmation,
+    question=ngettext_lazy("Discard %(number)s failed entry?", "Discard %(number)s failed entries?", "count"),
+    group_question=ngettext_lazy(
+        "Discard %(number)s dead letter of group %(group)s?",
+        "Discard %(number)s dead letters of group %(group)s?",
+        "count",
+    ),
+    warning=_(
+        "The group treats a discarded entry as handled. Its handler will not receive the entry again unless the "
+        "group is rewound. The entry stays in the stream until retention removes it. Entries that are currently "
+        "running are not discarded."
+    ),
+    button=ngettext_lazy("Discard %(number)s failed entry", "Discard %(number)s failed entries", "count"),
     done=lambda n: ngettext("%(number)s failed entry was discarded.", "%(number)s failed entries were discarded.", n),
     selection_log=_("Discarded %(number)s of %(groups)s: %(positions)s."),
     dead_log=lambda n: ngettext(

@@ -138,7 +138,6 @@ class OverrideRetention(Action):
                 button=_("Keep unhandled entries"),
                 hidden=[("drops", "no")],
             )
-        lagging = [group for group in found.groups if group.lag]
         warning = gettext(
             "Retention will drop the expired entries of stream %(stream)s even if some groups have not handled them. "
             "A group that is behind will never receive those entries. This cannot be undone."
@@ -147,7 +146,7 @@ class OverrideRetention(Action):
             title=gettext("Drop expired entries in stream %(stream)s even if they are unhandled?") % named,
             warning=warning % named,
             stern=True,
-            stands=_lagging_groups_text(lagging),
+            stands=_lagging_groups_text([group for group in found.groups if group.lag]),
             button=_("Drop expired entries"),
             destroys=True,
             hidden=[("drops", "yes")],

@@ -34,7 +34,13 @@ def standing(stream: StreamState, group: GroupState, workers: Sequence[WorkerSta
     status = status_of(group, followed=is_followed(stream, group, workers))
     kind, label, reason = STATUS_LABELS[status]
     if status is GroupStatus.HALTED:
-        reason = halt_reason(group)
+        # The template appends the command that repairs the group.
+        reason = " ".join(
+            [
+                str(HALT_REASON_TEXTS[group.refusal]) if group.refusal else "",
+                gettext("Stop the group's workers and run:"),
+            ]
+        )
     elif status is GroupStatus.PAUSED:
         reason = str(reason) % {"time": formatting.clock(group.paused_at)}
     return DisplayStatus(kind=kind, state=label, reason=reason)
@@ -72,34 +78,18 @@ def stream_warnings(stream: StreamState, workers: Sequence[WorkerStats]) -> Iter
         yield {"kind": "waiting", "text": text % {"names": names}}
 
 
-def halt_reason(group: GroupState) -> str:
-    """Return why the consumer group is halted. The template appends the command from `repair_command()`."""
-    why = HALT_REASON_TEXTS[group.refusal] if group.refusal else ""
-    stop = gettext("Stop the group's workers and run:")  # xgettext does not extract messages from f-strings.
-    return f"{why} {stop}"
-
-
-def repair_command(stream: str, group: str) -> str:
-    """Return the command that restarts a consumer group halted because its saved position does not match the stream."""
-    return f"pgbus_doctor --repair-cursor {formatting.printable(stream)}/{formatting.printable(group)}"
-
-
-def holds(group: GroupState, situation: SystemSnapshot) -> list[str]:
+def holds(group: GroupState, situation: SystemSnapshot) -> Iterator[str]:
     """
-    Return a sentence for each thing that keeps the consumer group from advancing, lowest position first.
+    Yield a sentence for each thing that keeps the consumer group from advancing, lowest position first.
 
     That can be a worker's lease on some entries, a failed entry, or a gap in the stream's positions. A backoff comes first.
     """
-    return [*_backoff_sentences(group), *explain_blockers(group, situation, formatting.clock, formatting.age)]
-
-
-def _backoff_sentences(group: GroupState) -> Iterator[str]:
-    if (backoff := group.backoff) is None:
-        return
-    times = {"since": formatting.clock(backoff.since), "until": formatting.clock(backoff.until)}
-    yield gettext("The handler has been asking to try later since %(since)s. The next try is due at %(until)s.") % times
-    if backoff.reason:
-        yield gettext("Reason: %(reason)s") % {"reason": formatting.printable(backoff.reason)}
+    if backoff := group.backoff:
+        text = gettext("The handler has been asking to try later since %(since)s. The next try is due at %(until)s.")
+        yield text % {"since": formatting.clock(backoff.since), "until": formatting.clock(backoff.until)}
+        if backoff.reason:
+            yield gettext("Reason: %(reason)s") % {"reason": formatting.printable(backoff.reason)}
+    yield from explain_blockers(group, situation, formatting.clock, formatting.age)
 
 
 def lag(group: GroupState) -> str:

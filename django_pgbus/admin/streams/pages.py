@@ -6,7 +6,7 @@ A stream's page shows its consumer groups, failed entries, leases, retention and
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Any, Final
 from urllib.parse import urlencode
 
@@ -36,7 +36,6 @@ from django_pgbus.streams.stats import (
     FailedEntryDetail,
     FailedEntrySummary,
     GroupState,
-    LeaseState,
     PartitionState,
     StreamState,
 )
@@ -123,7 +122,7 @@ class StreamsAdmin(ObjectActionAdmin):
             "object_url": self.url("change", stream.id),
             "history_url": self.url("history", stream.id),
             "warnings": list(stream_labels.stream_warnings(stream, situation.workers)),
-            "cards": list(_cards(stream)),
+            "cards": _cards(stream),
             "groups": self._groups(request, stream, situation),
             "chosen": formatting.printable(chosen.name) if chosen else "",
             "failed": self._failed(request, stream, groups),
@@ -157,8 +156,10 @@ class StreamsAdmin(ObjectActionAdmin):
             ],
             "importable": consumer_of(stream.name, group.name, group.handler) is not None,
             "standing": stream_labels.standing(stream, group, situation.workers),
-            "command": stream_labels.repair_command(stream.name, group.name) if group.refusal else "",
-            "holds": stream_labels.holds(group, situation),
+            "command": formatting.printable(f"pgbus_doctor --repair-cursor {stream.name}/{group.name}")
+            if group.refusal
+            else "",
+            "holds": list(stream_labels.holds(group, situation)),
             "committed": formatting.number(group.committed),
             "claimed": formatting.number(group.claimed) if group.claimed != group.committed else "",
             "lag": formatting.number(group.lag),
@@ -167,18 +168,22 @@ class StreamsAdmin(ObjectActionAdmin):
             "failed": formatting.count(failed) if failed else "",
             "dead": formatting.count(group.dead) if group.dead else "",
             "many": {"leases": group.leases.number, "failed": failed.number, "dead": group.dead.number},
-            "decisions": list(self._group_buttons(request, stream, group)),
+            "decisions": self._group_buttons(request, stream, group),
         }
 
-    def _group_buttons(self, request: HttpRequest, stream: StreamState, group: GroupState) -> Iterator[dict[str, Any]]:
-        about = {"stream": stream.id, "group": group.name}
-        switches = [RESUME] if group.paused else [RESUME, PAUSE] if group.backoff else [PAUSE]
-        offered: list[Action] = [*switches, *([REWIND] if group.begun and group.claimed else [])]
-        if group.dead:
-            offered += [REDRIVE_DEAD, DISCARD_DEAD]
-        for action in offered:
-            if self.may(request, action):
-                yield {"label": action.label, "url": self.action_url(action, **about)}
+    def _group_buttons(self, request: HttpRequest, stream: StreamState, group: GroupState) -> list[dict[str, Any]]:
+        applies: dict[Action, Any] = {
+            RESUME: group.paused or group.backoff,
+            PAUSE: not group.paused,
+            REWIND: group.begun and group.claimed,
+            REDRIVE_DEAD: group.dead,
+            DISCARD_DEAD: group.dead,
+        }
+        return [
+            {"label": action.label, "url": self.action_url(action, stream=stream.id, group=group.name)}
+            for action in applies
+            if applies[action] and self.may(request, action)
+        ]
 
     def _failed(self, request: HttpRequest, stream: StreamState, groups: Sequence[GroupState]) -> dict[str, Any]:
         """Return the context for the table of these groups' failed entries, with the actions that the user may run."""
@@ -200,23 +205,31 @@ class StreamsAdmin(ObjectActionAdmin):
         }
 
     def _failed_row(self, stream: StreamState, entry: FailedEntrySummary, group: str) -> dict[str, Any]:
-        kind, state = _state(entry)
         return {
+            **_summary(entry),
             "id": str(entry.id),
-            "position": formatting.number(entry.position),
             "url": self.url("entry", stream.id, entry.id),
             "group": formatting.printable(group),
-            "kind": kind.value,
-            "state": state,
-            "when": _when(entry),
-            "attempts": formatting.number(entry.attempts),
             "error": error_summary(entry.exception, entry.traceback),
             "key": "" if entry.key is None else formatting.shortened(entry.key, MAX_KEY_LENGTH),
         }
 
     def _leases(self, groups: Sequence[GroupState], situation: SystemSnapshot) -> dict[str, Any]:
         names = {group.id: group.name for group in groups}
-        rows = [_lease(lease, names[lease.group_id], situation) for lease in stats.leases(names, stats.MAX_LISTED + 1)]
+        rows = [
+            {
+                "range": gettext("after %(low)s up to %(high)s")
+                % {"low": formatting.number(lease.low), "high": formatting.number(lease.high)},
+                "group": formatting.printable(names[lease.group_id]),
+                "worker": formatting.printable(situation.name_of(lease.worker)),
+                "claimed": formatting.clock(lease.claimed_at),
+                "kind": "lost" if lease.expired else "running",
+                "state": (gettext("expired %(time)s") if lease.expired else gettext("valid until %(time)s"))
+                % {"time": formatting.clock(lease.until)},
+                "reclaims": formatting.number(lease.reclaims) if lease.reclaims > 0 else "",
+            }
+            for lease in stats.leases(names, stats.MAX_LISTED + 1)
+        ]
         return formatting.first_rows(rows, stats.MAX_LISTED)
 
     def _retention(self, request: HttpRequest, stream: StreamState, parts: Sequence[PartitionState]) -> dict[str, Any]:
@@ -278,17 +291,12 @@ class StreamsAdmin(ObjectActionAdmin):
         """Return the context for a failed entry's page, with sensitive values masked in its key, payload and traceback."""
         consumer = consumer_of(stream.name, entry.group, entry.handler)
         content = stats.content(stream.id, entry) if stream.has_log else EntryContent(payload=None, appended_at=None)
-        kind, state = _state(entry)
         entry, document = masked_entry(entry, consumer, content.payload)
         traceback = formatting.printable(entry.traceback, MAX_CHARACTERS)
         return {
-            "kind": kind.value,
-            "state": state,
-            "when": _when(entry),
+            **_summary(entry),
             "path": path_html(entry.handler),
             "importable": consumer is not None,
-            "position": formatting.number(entry.position),
-            "attempts": formatting.number(entry.attempts),
             "key": None if entry.key is None else formatting.printable(entry.key),
             "appended": formatting.timestamp(content.appended_at),
             "since": formatting.timestamp(entry.created_at),
@@ -300,46 +308,50 @@ class StreamsAdmin(ObjectActionAdmin):
         }
 
 
-def _cards(stream: StreamState) -> Iterator[dict[str, Any]]:
-    """Yield a stream's summary cards: newest position, entries kept, size, worst lag, retries and dead letters."""
-    worst = stream.worst
-    yield {"label": _("newest position"), "number": formatting.number(stream.head)}
-    oldest = ""
-    if stream.oldest_seconds is not None:
-        oldest = gettext("oldest %(age)s") % {"age": formatting.age(stream.oldest_seconds)}
-    yield {
-        "label": _("entries kept (estimate)"),
-        "number": formatting.number(formatting.rounded(stream.entries)),
-        "note": oldest,
-    }
+def _cards(stream: StreamState) -> list[dict[str, Any]]:
+    """Return a stream's summary cards: newest position, entries kept, size, worst lag, retries and dead letters."""
+    oldest, waited = stream.oldest_seconds, stream.worst.lag_seconds if stream.worst else None
     parts = ngettext("%(number)s partition", "%(number)s partitions", stream.partitions.number)
-    yield {
-        "label": _("on disk"),
-        "number": stream_labels.size(stream.bytes),
-        "note": parts % {"number": formatting.count(stream.partitions)},
-    }
-    age = formatting.age(worst.lag_seconds) if worst and worst.lag_seconds is not None else ""
-    lag = formatting.number(max((group.lag for group in stream.groups), default=0))
-    note = gettext("oldest has waited %(age)s") % {"age": age} if age else ""
-    yield {"label": _("worst lag"), "number": lag, "note": note}
     waiting = sum((group.ready + group.running for group in stream.groups), Count(0))
-    yield {"label": _("retrying"), "number": formatting.count(waiting), "url": "#failed" if waiting else ""}
-    dead = stream.dead
-    yield {
-        "label": ngettext("dead letter", "dead letters", dead.number),
-        "number": formatting.count(dead),
-        "url": "#failed" if dead else "",
-        "alarm": bool(dead),
-    }
+    return [
+        {"label": _("newest position"), "number": formatting.number(stream.head)},
+        {
+            "label": _("entries kept (estimate)"),
+            "number": formatting.number(formatting.rounded(stream.entries)),
+            "note": "" if oldest is None else gettext("oldest %(age)s") % {"age": formatting.age(oldest)},
+        },
+        {
+            "label": _("on disk"),
+            "number": stream_labels.size(stream.bytes),
+            "note": parts % {"number": formatting.count(stream.partitions)},
+        },
+        {
+            "label": _("worst lag"),
+            "number": formatting.number(max((group.lag for group in stream.groups), default=0)),
+            "note": "" if waited is None else gettext("oldest has waited %(age)s") % {"age": formatting.age(waited)},
+        },
+        {"label": _("retrying"), "number": formatting.count(waiting), "url": "#failed" if waiting else ""},
+        {
+            "label": ngettext("dead letter", "dead letters", stream.dead.number),
+            "number": formatting.count(stream.dead),
+            "url": "#failed" if stream.dead else "",
+            "alarm": bool(stream.dead),
+        },
+    ]
 
 
-def _state(entry: FailedEntrySummary) -> tuple[StatusKind, Text]:
-    """Return the entry's status category and label."""
+def _summary(entry: FailedEntrySummary) -> dict[str, Any]:
+    """Return what the table and the entry's own page both show."""
+    kind, state = ENTRY_LABELS.get(entry.status, (StatusKind.WAITING, entry.status))
     if entry.status == "ready" and not entry.attempts and not entry.failed_at:
-        return StatusKind.WAITING, _("waiting") if entry.key is None else _(
-            "waiting for an earlier entry with the same key"
-        )
-    return ENTRY_LABELS.get(entry.status, (StatusKind.WAITING, entry.status))
+        state = _("waiting") if entry.key is None else _("waiting for an earlier entry with the same key")
+    return {
+        "kind": kind.value,
+        "state": state,
+        "when": _when(entry),
+        "position": formatting.number(entry.position),
+        "attempts": formatting.number(entry.attempts),
+    }
 
 
 def _when(entry: FailedEntrySummary) -> str:
@@ -353,20 +365,6 @@ def _when(entry: FailedEntrySummary) -> str:
         # The entry has not been attempted because it waits for an earlier entry, so it has no due time.
         return ""
     return gettext("due %(time)s") % {"time": formatting.clock(entry.due_at)}
-
-
-def _lease(lease: LeaseState, group: str, situation: SystemSnapshot) -> dict[str, Any]:
-    return {
-        "range": gettext("after %(low)s up to %(high)s")
-        % {"low": formatting.number(lease.low), "high": formatting.number(lease.high)},
-        "group": formatting.printable(group),
-        "worker": formatting.printable(situation.name_of(lease.worker)),
-        "claimed": formatting.clock(lease.claimed_at),
-        "kind": "lost" if lease.expired else "running",
-        "state": (gettext("expired %(time)s") if lease.expired else gettext("valid until %(time)s"))
-        % {"time": formatting.clock(lease.until)},
-        "reclaims": formatting.number(lease.reclaims) if lease.reclaims > 0 else "",
-    }
 
 
 def _partitions(stream: StreamState, parts: Sequence[PartitionState]) -> dict[str, Any]:
