@@ -47,14 +47,13 @@ class BoundedChangeList(ChangeList):
     def get_results(self, request: HttpRequest) -> None:
         """Load one page of rows and attach their display data."""
         super().get_results(request)
-        paginator = self.paginator
-        assert isinstance(paginator, BoundedPaginator)
-        self.shown = paginator.shown
+        assert isinstance(self.paginator, BoundedPaginator)
+        self.shown = self.paginator.shown
         self.paging_limit = formatting.number(self.result_count)
         self.has_new_markup = NEW_ADMIN_MARKUP
         self.result_list = list(self.result_list)
         self.show_admin_actions = bool(self.result_list)
-        if paginator.more or not (self.query or self.has_active_filters):
+        if self.paginator.more or not (self.query or self.has_active_filters):
             # Make Django hide the result count beside the search field, because counting stops at a limit and could mislead.
             self.full_result_count = self.result_count
         self.model_admin.attach_display_data(request, self.result_list)  # type: ignore[attr-defined]

@@ -26,7 +26,7 @@ from django_pgbus.admin.common.base import timestamp_field
 from django_pgbus.admin.jobs import by_hand
 from django_pgbus.admin.jobs.event_copies import EventCopiesAdmin
 from django_pgbus.admin.jobs.labels import TABLES, is_event_copy, progress_bar
-from django_pgbus.admin.jobs.sections import chain_context, first_step, lock_rows, steps_context, timeline
+from django_pgbus.admin.jobs.sections import STEP_PARAMETER, chain_context, lock_rows, steps_context, timeline
 from django_pgbus.batches.models import Batch
 from django_pgbus.conf import database
 from django_pgbus.events.models import Subscription
@@ -84,7 +84,7 @@ class BaseJobAdmin(EventCopiesAdmin):
         if obj is not None:
             masked = keys.masked_constraints([(obj.pk, obj.task, obj.constraints)])
             obj.constraints = masked.get(obj.pk, obj.constraints)
-            obj.view = JobView(obj, first_step(request))
+            obj.view = JobView(obj, parsed_id(request.GET.get(STEP_PARAMETER, "")))
             obj.code, obj.situation = obj.view.code, obj.view.snapshot
             obj.standing = self.standing(obj)
             obj.batch_shown, obj.parent_id = self._batch(request, obj.batch_id)

@@ -34,7 +34,6 @@ from django_pgbus.limits.uniqueness.models import UniquenessKey
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.reporting.job import PAGE_SIZE, JobSteps, ShownStep
 from django_pgbus.reporting.job_status import StatusKind, Text
-from django_pgbus.tasks.results import parsed_id
 
 # --- The concurrency slots and uniqueness keys that the job holds or waits for ------------------------------
 
@@ -311,11 +310,6 @@ LINK_STATES: Final = {
     "pending": _("not enqueued"),
     "deleted": _("finished and since deleted"),
 }
-
-
-def first_step(request: HttpRequest) -> int | None:
-    """Return the number of the first step that the request asks for, if any."""
-    return parsed_id(request.GET.get(STEP_PARAMETER, ""))
 
 
 def _step_url(number: int) -> str:

@@ -116,6 +116,7 @@ class StreamsAdmin(ObjectActionAdmin):
         groups = stream.groups if chosen is None else (chosen,)
         situation = job_status.read_snapshot()
         parts = stats.partitions(stream)
+        rows = [self._group(request, stream, group, situation) for group in stream.groups]
         context = {
             "title": gettext("Stream %(name)s") % {"name": formatting.printable(stream.name)},
             "crumb": formatting.printable(stream.name),
@@ -123,7 +124,11 @@ class StreamsAdmin(ObjectActionAdmin):
             "history_url": self.url("history", stream.id),
             "warnings": list(stream_labels.stream_warnings(stream, situation.workers)),
             "cards": _cards(stream),
-            "groups": self._groups(request, stream, situation),
+            "groups": {
+                "rows": rows,
+                "decides": any(row["decisions"] for row in rows),
+                "most": formatting.number(len(rows)) if stream.more_groups else "",
+            },
             "chosen": formatting.printable(chosen.name) if chosen else "",
             "failed": self._failed(request, stream, groups),
             "leases": self._leases(groups, situation),
@@ -131,14 +136,6 @@ class StreamsAdmin(ObjectActionAdmin):
             "partitions": _partitions(stream, parts),
         }
         return self.page(request, "streams/stream.html", {**context, **(extra_context or {})})
-
-    def _groups(self, request: HttpRequest, stream: StreamState, situation: SystemSnapshot) -> dict[str, Any]:
-        rows = [self._group(request, stream, group, situation) for group in stream.groups]
-        return {
-            "rows": rows,
-            "decides": any(row["decisions"] for row in rows),
-            "most": formatting.number(len(rows)) if stream.more_groups else "",
-        }
 
     def _group(
         self, request: HttpRequest, stream: StreamState, group: GroupState, situation: SystemSnapshot
