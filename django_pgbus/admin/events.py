@@ -212,28 +212,21 @@ class EventsAdmin(ObjectActionAdmin):
     def _claim(self, request: HttpRequest, claim: ClaimStats, now: SystemSnapshot) -> dict[str, Any]:
         """Return the row for an idempotency claim: the record that a handler is processing or has processed an event."""
         if claim.completed_at is not None:
-            kind, state = "ready", gettext("completed %(time)s") % {"time": formatting.clock(claim.completed_at)}
+            kind, state = "ready", gettext("completed %(time)s")
         elif claim.silent:
-            kind, state = (
-                "lost",
-                gettext("unresponsive since %(time)s") % {"time": formatting.clock(claim.leased_until)},
-            )
+            kind, state = "lost", gettext("unresponsive since %(time)s")
         elif claim.leased_until is None or claim.leased_until < now.pauses.now:
             # The worker has not renewed its lease on the event in time, but it is not yet reported as unresponsive: after
             # PostgreSQL restarts, workers get one lease period to renew their leases.
-            kind, state = (
-                "waiting",
-                gettext("lease not renewed since %(time)s") % {"time": formatting.clock(claim.leased_until)},
-            )
+            kind, state = "waiting", gettext("lease not renewed since %(time)s")
         else:
-            text = gettext("running, leased until %(time)s")
-            kind, state = "running", text % {"time": formatting.clock(claim.leased_until)}
+            kind, state = "running", gettext("running, leased until %(time)s")
         return {
             "path": path_html(claim.handler),
             "event": str(claim.event_id),
             "event_url": self.link(request, Subscription, q=claim.event_id),
             "kind": kind,
-            "state": state,
+            "state": state % {"time": formatting.clock(claim.completed_at or claim.leased_until)},
             "job": str(claim.message_id),
             # Link to the page for running jobs, which redirects if the job has since moved to another table.
             "url": self.link(request, Message, "change", quote(claim.message_id)),

@@ -268,7 +268,10 @@ class AllJobsAdmin(BaseJobAdmin):
                 "%(number)s jobs hold a concurrency slot of this key.",
                 len(key.slots),
             )
-            yield {"text": text % {"number": _capped_count(len(key.slots))}, "url": locks}
+            yield {
+                "text": text % {"number": formatting.count(Count(len(key.slots), len(key.slots) >= PER_PAGE))},
+                "url": locks,
+            }
         if key.locks:
             yield {"text": gettext("Job %(id)s holds this uniqueness key.") % {"id": key.locks[0]}, "url": locks}
         for batch in key.batches:
@@ -280,7 +283,10 @@ class AllJobsAdmin(BaseJobAdmin):
                 "%(number)s jobs are parked, waiting for this key.",
                 len(key.parked),
             )
-            yield {"text": text % {"number": _capped_count(len(key.parked))}, "url": locks}
+            yield {
+                "text": text % {"number": formatting.count(Count(len(key.parked), len(key.parked) >= PER_PAGE))},
+                "url": locks,
+            }
 
     def _rows(
         self, request: HttpRequest, search: JobSearch, found: JobPage, now: SystemSnapshot
@@ -388,10 +394,6 @@ def _holds(job: ListedJob, key: KeyUsers) -> str:
     if job.id in key.slots:
         return gettext("Holds a concurrency slot of this key.")
     return gettext("Holds this uniqueness key.") if job.id in key.locks else ""
-
-
-def _capped_count(number: int) -> str:
-    return f"{formatting.number(number)}{'+' if number >= PER_PAGE else ''}"
 
 
 def _newest(places: Sequence[str], below: int) -> JobPage:
