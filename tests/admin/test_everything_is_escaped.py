@@ -175,7 +175,13 @@ def test_markup_is_escaped_on_every_page(client: Client) -> None:
 @pytest.mark.slow
 @pytest.mark.usefixtures("short_lists")
 def test_markup_is_escaped_on_every_variant_of_a_list(client: Client) -> None:
-    assert_escaped(client, [page for page in of_admin() if is_list_variant(page)])
+    variants = [page for page in of_admin() if is_list_variant(page)]
+    exports = [page for page in variants if "export=csv" in page.address]
+    for page in exports:  # A browser does not render these, so only control characters matter.
+        response = client.get(page.address)
+        assert response["Content-Type"].startswith("text/csv"), page.name
+        assert not {*CONTROLS} & {*response.getvalue().decode()}, page.name
+    assert_escaped(client, [page for page in variants if page not in exports])
 
 
 def assert_escaped(client: Client, visited: list[Page]) -> None:
@@ -187,7 +193,7 @@ def assert_escaped(client: Client, visited: list[Page]) -> None:
         assert not {*CONTROLS} & {*SENT_BACK.sub("", text)}, page.name
         assert "&amp;lt;" not in text, f"{page.name} escapes twice"
         told[page.name] = ESCAPED in text
-    may_be = ("searched", "history", "index")  # finds nothing, or nobody has done anything yet
+    may_be = ("searched", "of no task", "history", "index")  # finds nothing, or nobody has done anything yet
     silent = [name for name, shown in told.items() if not shown and not any(part in name for part in may_be)]
     # An empty form shows nothing stored. Nor does the Brokers page without BROKERS; tests/brokers checks its escaping.
     assert [name for name in silent if name not in {"pgbus_schedule_add", "pgbus_inboxstate_changelist"}] == []
