@@ -62,7 +62,10 @@ def test_a_long_statement_is_not_parsed_by_the_driver(used):
 
 def test_the_drivers_query_cache_can_hold_every_statement_of_an_application():
     long = [name for name, statement in all_statements() if len(statement.sent.encode()) > MAX_CACHED_CHARACTERS]
-    assert long == ["django_pgbus.limits.sql.HAND_OVER"]  # Only the completer's dedicated connection sends it.
+    assert long == [
+        "django_pgbus.limits.sql.HAND_OVER",  # Only the completer's dedicated connection sends it.
+        "django_pgbus.reporting.sql.CANDIDATES",  # Only operators' searches send it, and it reads thousands of rows.
+    ]
 
 
 def test_no_literal_spans_the_lines_of_a_statement_that_is_sent_without_indentation():
