@@ -17,6 +17,8 @@ from django_pgbus.models import Archived, Batch, BlockedExecution, DeadLetter, D
 from tests.admin import rows
 from tests.admin.stream_rows import a_group, a_stream
 from tests.sessions import exceed_statement_timeout
+from tools.scale import measure
+from tools.scale.pages import Page
 
 pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 
@@ -72,6 +74,7 @@ OF_A_STREAM = [
        SELECT gen_random_uuid(), {group}, n, n + 1, gen_random_uuid(), statement_timestamp()
        FROM generate_series(1, %s) AS n""",
 ]
+JOB_LIST = re.compile(r"/(message|delayed|archived|deadletter|blockedexecution)/(\?|$)")
 LISTS = {
     "message": [
         "",
@@ -159,11 +162,19 @@ def test_twenty_thousand_rows_take_as_many_queries_as_ten(admin_client: Client) 
     rows.a_worker()
     StreamLog.objects.all().delete()
     seed(10)
-    few = {address: len(sent) for address, sent in asked(admin_client).items()}
+    few = {address: len(sent) for address, sent in asked(admin_client).items() if not JOB_LIST.search(address)}
     seed(20_000)
-    many = {address: len(sent) for address, sent in asked(admin_client).items()}
+    many = {address: len(sent) for address, sent in asked(admin_client).items() if not JOB_LIST.search(address)}
     assert many == few
     assert max(many.values()) <= 25
+    # A job list reads in steps until its page is full, so it has a limit instead of a constant number of queries.
+    for address in filter(JOB_LIST.search, pages()):
+        final = admin_client.get(address).get("Location", address)
+        listed = measure.visit(admin_client, Page(address, final, scans=True), times=1)
+        assert listed.status == 200, address
+        assert listed.queries <= measure.MOST_QUERIES, address
+        assert listed.steps <= measure.MOST_STEPS, address
+        assert listed.step_queries <= measure.MOST_STEP_QUERIES, address
 
 
 @pytest.mark.usefixtures("short_lists")
