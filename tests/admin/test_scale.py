@@ -35,8 +35,9 @@ def test_every_page_answers_with_the_same_query_count_over_many_rows() -> None:
 
     assert [visit for visit in many.values() if visit.status != visit.expected] == []
     assert few.keys() <= many.keys()
-    # A search counts its matches only if they fill the page, so its queries depend on the rows.
-    fixed = {name: visit.queries for name, visit in few.items() if not visit.scans}
+    # A search counts its matches only if they fill the page, and a job list looks for stopped keys only if it shows a
+    # parked job. The queries of that page therefore depend on the rows, and only have the limits below.
+    fixed = {name: visit.queries for name, visit in few.items() if not name.startswith("pgbus_message_changelist")}
     assert fixed == {name: many[name].queries for name in fixed}
     assert [visit for visit in many.values() if visit.steps > (MOST_STEPS if visit.scans else 0)] == []
     assert 0 < max(visit.step_queries for visit in many.values()) <= MOST_STEP_QUERIES
