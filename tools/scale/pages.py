@@ -272,6 +272,11 @@ def _of_pattern(route: str, pattern: URLPattern, examples: Examples) -> Iterator
     for label, query in asked.items():
         parameters = QueryDict(urlencode(query))
         scans = name == "pgbus_message_changelist" and (JobSearch.of(parameters).is_active or "export" in query)
+        scans |= name in {
+            "pgbus_error_retry",
+            "pgbus_error_discard",
+            "pgbus_queuestate_purge",
+        }  # They count by a search.
         address = f"/{route}?{urlencode(query)}".rstrip("?")
         yield Page(f"{name} {label}".rstrip(), address, status, scans=scans)
 
