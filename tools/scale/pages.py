@@ -37,6 +37,8 @@ from django_pgbus.reporting.search import JobFilter
 
 OURS: Final = "admin/pgbus/"
 CHOICES: Final = 2  # of a filter that are asked for
+# The confirmations that find their jobs with a job search.
+SEARCHING: Final = {"pgbus_error_retry", "pgbus_error_discard", "pgbus_queuestate_purge"}
 # Only schedules are added or deleted in our pages; an address without its end, a queue and a job table's list redirect.
 STATUS: Final = {
     "add": 403,
@@ -259,7 +261,7 @@ def _of_pattern(route: str, pattern: URLPattern, examples: Examples) -> Iterator
         if name in {"pgbus_message_hand_back", "pgbus_message_force_cancel"}:
             rows = {"running": every["running"]}
         for label, pk in rows.items():
-            yield Page(f"{name} of the {label}", f"/{_filled(route, pk, examples)}", status)
+            yield Page(f"{name} of the {label}", f"/{_filled(route, pk, examples)}", status, scans=name in SEARCHING)
         return
     if status != 200:
         asked: dict[str, dict[str, Any]] | None = {"": {}}
@@ -272,11 +274,7 @@ def _of_pattern(route: str, pattern: URLPattern, examples: Examples) -> Iterator
     for label, query in asked.items():
         parameters = QueryDict(urlencode(query))
         scans = name == "pgbus_message_changelist" and (JobSearch.of(parameters).is_active or "export" in query)
-        scans |= name in {
-            "pgbus_error_retry",
-            "pgbus_error_discard",
-            "pgbus_queuestate_purge",
-        }  # They count by a search.
+        scans |= name in SEARCHING
         address = f"/{route}?{urlencode(query)}".rstrip("?")
         yield Page(f"{name} {label}".rstrip(), address, status, scans=scans)
 
