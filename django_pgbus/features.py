@@ -37,12 +37,17 @@ def installed() -> list[AppConfig]:
 
 def modules(name: str) -> tuple[ModuleType, ...]:
     """Import and return the module called `name` of every feature that has one."""
-    return _modules(name) if apps.apps_ready else _modules.__wrapped__(name)
+    return _modules(name, _packages() if apps.apps_ready else _packages.__wrapped__())
 
 
 @cache
-def _modules(name: str) -> tuple[ModuleType, ...]:
-    packages = [*(f"django_pgbus.{feature}" for feature in FEATURES), *(config.name for config in installed())]
+def _packages() -> tuple[str, ...]:
+    """Return the features' packages as `django.setup()` finds them. A test case's `available_apps` may hide one later."""
+    return (*(f"django_pgbus.{feature}" for feature in FEATURES), *(config.name for config in installed()))
+
+
+@cache
+def _modules(name: str, packages: tuple[str, ...]) -> tuple[ModuleType, ...]:
     paths = (f"{package}.{name}" for package in packages)
     return tuple(import_module(path) for path in paths if find_spec(path))
 
