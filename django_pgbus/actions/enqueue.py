@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from typing import Any, Final
 
 from django import forms
+from django.apps import apps
 from django.db import transaction
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
@@ -25,7 +26,6 @@ from django_pgbus.actions.base import (
 from django_pgbus.conf import database
 from django_pgbus.exceptions import ConcurrencyLimitExceeded, JobNotUnique, PgbusError
 from django_pgbus.jobs import stats
-from django_pgbus.queues.models import Message
 from django_pgbus.reporting import formatting
 from django_pgbus.tasks.backend import PgbusBackend
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, InvalidTask, task_enqueued
@@ -115,7 +115,10 @@ class Enqueue(Action):
             named = {**document, "time": formatting.timestamp(job.due_at)}
             # A debounced call creates no job, but postpones the existing one and replaces its arguments.
             if changed := created or bool(getattr(data["task"], "debounce", None)):
-                log(Message(id=job.id, task=job.task), gettext("Enqueued %(task)s by hand.") % named)
+                log(
+                    apps.get_model("pgbus", "Message")(id=job.id, task=job.task),
+                    gettext("Enqueued %(task)s by hand.") % named,
+                )
         if not created:
             text = _("No new job was created: job %(id)s has the same uniqueness or debounce key.")
         elif job.due_at:

@@ -10,9 +10,10 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from django import forms
+from django.apps import apps
 from django.db import transaction
 from django.http import QueryDict
 from django.utils.translation import gettext, ngettext, ngettext_lazy
@@ -24,14 +25,12 @@ from django_pgbus.conf import database
 from django_pgbus.jobs import parked
 from django_pgbus.limits import promoting, secret_keys
 from django_pgbus.limits.concurrency import stats as concurrency_stats
-from django_pgbus.limits.concurrency.models import Semaphore
 from django_pgbus.limits.concurrency.stats import KeyStats
 from django_pgbus.limits.rate.policy import MAX_PER_SECONDS, MAX_TO, MIN_PER_SECONDS
 from django_pgbus.limits.rate.stats import RateStats
 from django_pgbus.limits.secret_keys import ListedKey
 from django_pgbus.limits.stats import StoppedKey
 from django_pgbus.limits.uniqueness import keys as unique_keys
-from django_pgbus.limits.uniqueness.models import UniquenessKey
 from django_pgbus.limits.uniqueness.stats import LockStats
 from django_pgbus.postgres.keys import StoredKey
 from django_pgbus.queues.stats import MAX_COUNT, Count
@@ -39,6 +38,9 @@ from django_pgbus.reporting import formatting
 from django_pgbus.reporting import keys as key_names
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.tasks.results import parsed_id
+
+if TYPE_CHECKING:
+    from django_pgbus.limits.concurrency.models import Semaphore
 
 VIEW_LIMITED: Final = "pgbus.view_semaphore"
 VIEW_UNIQUE: Final = "pgbus.view_uniquenesskey"
@@ -52,7 +54,7 @@ DISCARDED: Final = formatting.counted(
 
 
 def _logged_as(key: ListedKey) -> Semaphore:
-    return Semaphore(key=key.reference, name=key.name)
+    return apps.get_model("pgbus", "Semaphore")(key=key.reference, name=key.name)
 
 
 def _seen_at(data: Data) -> str | None:
@@ -244,7 +246,7 @@ class DiscardLock(Action):
                 "Batch %(id)s will continue unchanged. Once its uniqueness key is free, another batch with this key can"
                 " run at the same time, so the same work may be done twice. This cannot be undone."
             )
-        elif found.strategy == UniquenessKey.Strategy.WHILE_EXECUTING:
+        elif found.strategy == apps.get_model("pgbus", "UniquenessKey").Strategy.WHILE_EXECUTING:
             warning = gettext(
                 "Job %(id)s will continue unchanged. Once its uniqueness key is free, another job with this key can run"
                 " at the same time, so the same work may be done twice. This cannot be undone."
@@ -271,7 +273,9 @@ class DiscardLock(Action):
                 transaction.on_commit(partial(promoting.promote_parked, (), [found.key]), using=database(), robust=True)
             return held
 
-        if not log.change(UniquenessKey(key=found.reference, name=found.name), discard, text):
+        if not log.change(
+            apps.get_model("pgbus", "UniquenessKey")(key=found.reference, name=found.name), discard, text
+        ):
             raise RefusedError(self.gone)
         return Result(text, document={"key": found.label, "kind": "uniqueness", "released": 1})
 

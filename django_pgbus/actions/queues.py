@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from django import forms
+from django.apps import apps
 from django.db import transaction
 from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
@@ -18,7 +19,6 @@ from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.operations import PurgedBatch, QueueContents
 from django_pgbus.queues import queue, stats
-from django_pgbus.queues.models import QueueState
 from django_pgbus.queues.stats import QueuePause
 from django_pgbus.reporting import formatting, inputs
 from django_pgbus.reporting.filters import JobFilter
@@ -85,7 +85,9 @@ class Pause(QueueAction):
         until = data["until"]
         with transaction.atomic(using=database()):
             # The lock keeps a concurrent pause from being replaced without a note.
-            QueueState.objects.using(database()).select_for_update().filter(queue=found).first()
+            apps.get_model("pgbus", "QueueState").objects.using(database()).select_for_update().filter(
+                queue=found
+            ).first()
             before = stats.pauses().queues.get(found)
             if before and until is not None:
                 queue.resume(found)
@@ -99,7 +101,7 @@ class Pause(QueueAction):
             named = {"queue": found, "time": formatting.timestamp(after.until)}
             if changed := before is None or before.until != after.until:
                 entry = gettext("Paused until %(time)s.") % named if after.until else gettext("Paused.")
-                log(QueueState(queue=found), entry)
+                log(apps.get_model("pgbus", "QueueState")(queue=found), entry)
         if not changed:
             text = gettext("Nothing was changed: queue %(queue)s was already paused.")
         elif after.until:
@@ -141,7 +143,11 @@ class Resume(QueueAction):
 
     def carry_out(self, found: str, data: Data, log: Operator) -> Result:
         """Resume the queue."""
-        done = log.change(QueueState(queue=found), lambda: operations.resume_queue(found, log.by), gettext("Resumed."))
+        done = log.change(
+            apps.get_model("pgbus", "QueueState")(queue=found),
+            lambda: operations.resume_queue(found, log.by),
+            gettext("Resumed."),
+        )
         text = gettext("Queue %(queue)s was resumed.") if done else gettext("Queue %(queue)s was not paused.")
         document = {"queue": found, "paused": False, "was_paused": done, "paused_until": None}
         return Result(text % {"queue": found}, bool(done), document=document, idempotent=True)
@@ -196,7 +202,7 @@ class Purge(QueueAction):
                 "Purged %(number)s jobs (IDs from %(first)s to %(last)s).",
                 len(ids),
             ) % {"number": formatting.number(len(ids)), "first": ids[0], "last": ids[-1]}
-            log(QueueState(queue=found.queue), text)
+            log(apps.get_model("pgbus", "QueueState")(queue=found.queue), text)
 
         return operations.purge_queue(found.queue, seen_at, after=after, record=record)
 

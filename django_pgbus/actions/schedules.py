@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
+from django.apps import apps
 from django.db import transaction
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
@@ -18,8 +19,10 @@ from django_pgbus.exceptions import InvalidSchedule, ScheduleDoesNotExist
 from django_pgbus.reporting import formatting, inputs
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.schedules import operations
-from django_pgbus.schedules.models import Schedule
 from django_pgbus.tasks.lookup import task_at
+
+if TYPE_CHECKING:
+    from django_pgbus.schedules.models import Schedule
 
 MAX_COMPARED_NAMES: Final = 10_000
 
@@ -41,7 +44,7 @@ class ScheduleAction(Action):
 
     def find(self, query: Data) -> Schedule | None:
         """Return the schedule. Its name may differ in case if no other schedule matches."""
-        schedules = Schedule.objects.using(database()).only("name", "task")
+        schedules = apps.get_model("pgbus", "Schedule").objects.using(database()).only("name", "task")
         if found := schedules.filter(name=query["name"]).first():
             return found
         names = schedules.order_by("name").values_list("name", flat=True)[:MAX_COMPARED_NAMES]

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 from uuid import uuid4
 
 from django import forms
+from django.apps import apps
 from django.db import transaction
 from django.utils.translation import gettext
 from django.utils.translation import gettext_lazy as _
@@ -14,12 +15,14 @@ from django_pgbus.actions.base import Action, Confirmation, Data, JSONField, Ope
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.jobs import stats as job_stats
-from django_pgbus.queues.models import Message
 from django_pgbus.reporting import formatting
 from django_pgbus.reporting.job import JobView
 from django_pgbus.tasks.masking import MASK
 from django_pgbus.workflows import sending, stats, waking
 from django_pgbus.workflows.waiting import require_key
+
+if TYPE_CHECKING:
+    from django_pgbus.queues.models import Message
 
 
 class Recipient(NamedTuple):
@@ -99,7 +102,7 @@ def _awaited(id: int | None, number: int | None) -> Recipient | None:
     stored = {step.position: step.key for step in stats.page(id, start=number, limit=1, max_bytes=0) if step.listed}
     for step in JobView(job).steps.awaited:
         if (step.number, step.kind, step.state) == (number, "receive", "waiting") and (key := stored.get(number)):
-            return Recipient(key, step.key, Message(id=id, task=job.task))
+            return Recipient(key, step.key, apps.get_model("pgbus", "Message")(id=id, task=job.task))
     return None
 
 
