@@ -181,6 +181,7 @@ def test_a_page_by_due_time_is_exact_without_reading_every_queue_to_its_depth(se
             SELECT 'q' || 10 + n % 60, 'a.task', '{{}}', 'scheduled', now() + make_interval(secs => {second})
             FROM generate_series(0, 5999) AS n
         """)
+        cursor.execute("ANALYZE pgbus_delayed")  # Otherwise the plan depends on the statistics that earlier tests left.
         cursor.execute("SET LOCAL enable_seqscan = off; SET LOCAL enable_sort = off; SET LOCAL jit = off")
     jobs = Delayed.objects.order_by("due_at", "queue")
     keys = {id: (due_at, queue) for id, due_at, queue in jobs.values_list("id", "due_at", "queue")}
