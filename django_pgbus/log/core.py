@@ -119,6 +119,7 @@ PART_LABELS = {
     "consumer": "job fetch loop",
     "follower": "stream consumer",
     "deadlines": "timeout watcher",
+    "live": "reader of live updates",
 }
 
 

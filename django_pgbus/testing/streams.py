@@ -182,7 +182,7 @@ class _InlineGroup:
         if _in_atomic_block():
             self.fence.passable = self.fence.settled
         else:
-            leases.may_pass_gaps(self.group, self.fence)
+            self.fence.may_pass_gaps(self.group.stream)
         return row, system
 
     def _claim_retry(self) -> RetryEntry | None:

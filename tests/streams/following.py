@@ -84,7 +84,7 @@ class Claimer:
         self.fence.settled = max(self.fence.settled, row.settled_head)
         self.fence.prove(row.xmin, (row.pending_head, row.pending_xid))
         self.claimed = row.claimed
-        leases.may_pass_gaps(self.group, self.fence)
+        self.fence.may_pass_gaps(self.group.stream)
         return row
 
     def claim(self, token: uuid.UUID | None = None) -> RangeClaim:

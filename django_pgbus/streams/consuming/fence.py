@@ -75,6 +75,19 @@ class Fence:
                 self.settled = head
         self.observations = [(head, xid) for head, xid in self.observations if head > self.settled]
 
+    def may_pass_gaps(self, stream: int) -> bool:
+        """
+        Return whether the next claim may skip the missing positions whose transactions are known to have ended.
+
+        It may not while a partition is being attached, because that partition's entries could look missing.
+
+        Call this after `prove()` and before the claim. `sql.IS_REPARTITIONED` explains why.
+        """
+        proven = self.settled
+        if proven > self.passable and not sql.IS_REPARTITIONED.of(stream).tuples()[0][0]:
+            self.passable = proven
+        return self.passable == proven
+
     @property
     def wants_more(self) -> bool:
         """

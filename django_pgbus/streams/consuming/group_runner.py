@@ -274,7 +274,7 @@ class GroupRunner:
         assert self.group is not None
         if self.fence.settled <= self.claimed:
             return False
-        return leases.may_pass_gaps(self.group, self.fence) or self.fence.passable > self.claimed
+        return self.fence.may_pass_gaps(self.group.stream) or self.fence.passable > self.claimed
 
     def _next_entry_exists(self) -> bool:
         assert self.group is not None

@@ -227,20 +227,6 @@ def claim(
     return RangeClaim(range=held, claimed=high, freed=bool(freed))
 
 
-def may_pass_gaps(group: GroupId, fence: Fence) -> bool:
-    """
-    Return whether the next claim may skip the missing positions whose transactions are known to have ended.
-
-    It may not while a partition is being attached, because that partition's entries could look missing.
-
-    Call this after `fence.prove()` and before the claim. `sql.IS_REPARTITIONED` explains why.
-    """
-    proven = fence.settled
-    if proven > fence.passable and not sql.IS_REPARTITIONED.of(group.stream).tuples()[0][0]:
-        fence.passable = proven
-    return fence.passable == proven
-
-
 def reclaim(group: GroupId, *, worker: uuid.UUID, lease: float, token: uuid.UUID) -> Range | None:
     """Take over and return the first range of entries whose lease expired, if any. Locks: stream_leases (skipping)."""
     found = sql.RECLAIM.tuples(group=group.id, worker=worker, lease=f"{lease} seconds", token=token)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+import weakref
 from collections.abc import Callable
 from typing import Any, Final
 
@@ -32,6 +33,7 @@ class ListenLoop(Loop):
         # Lets stop() interrupt the wait for notifications. Only the object's wake-up pipe is used, not its signal
         # handlers. The pipe is never emptied, because a stop is final.
         self._interrupt = ShutdownRequests()
+        weakref.finalize(self, self._interrupt.close).atexit = False  # A web process creates many listeners over time.
         self._next_test = 0.0
         self.is_receiving: bool | None = None
 

@@ -136,7 +136,7 @@ def _claims(entries: int) -> dict[str, float]:
             (row,) = groups.probe([group.id], system)
             claimed = row.claimed
             fence.prove(row.xmin, (row.pending_head, row.pending_xid))
-            leases.may_pass_gaps(group, fence)
+            fence.may_pass_gaps(group.stream)
             continue
         claimed = claim.claimed
         found += len(claim.range.rows)

@@ -1,0 +1,156 @@
+"""
+Share two database connections among all the open responses of an ASGI process.
+
+A `Feed` polls for all clients that follow the same stream, or any job. Its queries run on the `Reader` thread, and a
+second thread listens for notifications. Everything else runs in the event loop and needs no locks. The threads start with
+the first client, which is after any fork, and stop when there has been no client for `IDLE_SECONDS`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import threading
+import time
+from collections.abc import Callable, Hashable
+from concurrent.futures import Future
+from typing import Any, Final, TypeVar
+
+from django_pgbus.worker.loops.base import ConnectedLoop, Loop
+from django_pgbus.worker.loops.listener import ListenLoop
+
+T = TypeVar("T")
+
+POLL_SECONDS: Final = 0.5
+# The shortest time between two polls of a feed. It exceeds the time for which a busy producer skips notifications.
+MIN_POLL_SECONDS: Final = 0.1
+IDLE_SECONDS = 10.0
+# An open response ends after this time at most, so that the client's next request is authorized again.
+MAX_RESPONSE_SECONDS = 60.0
+KEEPALIVE_SECONDS = 15.0
+STALLED_SECONDS = 10.0  # A client that accepts no data for this long is disconnected.
+
+_hubs: dict[asyncio.AbstractEventLoop, Hub] = {}
+
+
+class Feed:
+    """Polls the database for a set of clients, and wakes them after each poll."""
+
+    def __init__(self, hub: Hub) -> None:
+        self.hub = hub
+        self.clients: set[Any] = set()
+        self.due = asyncio.Event()  # Set this to poll early.
+        self.polled = asyncio.Event()
+        # An empty context, because the task outlives the request that started it.
+        self.task = asyncio.create_task(self._run(), context=contextvars.Context())
+
+    async def poll(self) -> bool:
+        """Read the changes, and return whether to poll again at once."""
+        raise NotImplementedError
+
+    async def _run(self) -> None:
+        used_at = time.monotonic()
+        while self.clients or time.monotonic() - used_at < IDLE_SECONDS:
+            began = time.monotonic()
+            used_at = began if self.clients else used_at
+            was_due = self.due.is_set()
+            self.due.clear()
+            has_more = await self.poll()
+            self.polled.set()
+            self.polled.clear()
+            await asyncio.sleep(0 if has_more else began + MIN_POLL_SECONDS - time.monotonic())
+            if not (has_more or was_due):  # After a notification, one more poll finds the commits that sent none.
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(began + POLL_SECONDS - time.monotonic()):
+                        await self.due.wait()
+
+
+class Hub:
+    """The feeds and background threads of one event loop."""
+
+    def __init__(self) -> None:
+        self.feeds: dict[Hashable, Feed] = {}
+        self._loop = asyncio.get_running_loop()
+        self._reader = Reader()
+        self._listener: ListenLoop | None = None
+        _start(self._reader)
+
+    def listen(self) -> None:
+        """Poll a stream's feed whenever its producers send a notification."""
+        if self._listener is None:
+            self._listener = ListenLoop(self._on_notifications, on_connected=lambda: None)
+            self._listener.outage = self._reader.outage
+            _start(self._listener)
+
+    async def call(self, function: Callable[..., T], *args: Hashable) -> T | None:
+        """Call a function on the reader's connection. Return None if the database is unreachable."""
+        result: T | None = await asyncio.wrap_future(self._reader.submit(function, args))
+        return result
+
+    def remove_idle_feeds(self, task: asyncio.Task[None]) -> None:
+        """Forget the feeds that have ended. After the last one, close the connections."""
+        self.feeds = {key: feed for key, feed in self.feeds.items() if not feed.task.done()}
+        if not self.feeds and _hubs.get(self._loop) is self:
+            del _hubs[self._loop]
+            for loop in filter(None, (self._reader, self._listener)):
+                loop.stop()
+
+    def _on_notifications(self, notifications: list[Any]) -> None:
+        streams = [one[1] for one in notifications if isinstance(one, list) and len(one) == 2 and one[0] == "stream"]
+        for feed in list(self.feeds.values()):
+            if getattr(feed, "stream_id", -1) in streams and not feed.due.is_set():
+                with contextlib.suppress(RuntimeError):  # The event loop has just been closed.
+                    self._loop.call_soon_threadsafe(feed.due.set)
+
+
+def feed_for(kind: Callable[..., Feed], *args: Hashable) -> Feed:
+    """Return this event loop's feed of a class and its arguments, and start it if necessary."""
+    loop = asyncio.get_running_loop()
+    hub = _hubs.get(loop) or _hubs.setdefault(loop, Hub())
+    feed = hub.feeds.get((kind, args))
+    if feed is None or feed.task.done():
+        feed = hub.feeds[kind, args] = kind(hub, *args)
+        feed.task.add_done_callback(hub.remove_idle_feeds)
+    return feed
+
+
+class Reader(ConnectedLoop):
+    """Runs functions on one dedicated connection. Equal calls that have not started share one result."""
+
+    part = "live"
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._calls: dict[tuple[Callable[..., Any], tuple[Hashable, ...]], Future[Any]] = {}
+
+    def submit(self, function: Callable[..., Any], args: tuple[Hashable, ...]) -> Future[Any]:
+        """Queue a call, and return the future of its result."""
+        new: Future[Any] = Future()
+        new.set_running_or_notify_cancel()  # A client that disconnects must not cancel the call for the others.
+        future = self._calls.setdefault((function, args), new)
+        self.wake()
+        return future
+
+    def work(self) -> float:
+        """Run the queued calls. Their errors go to the callers, unless the connection was lost."""
+        for function, args in list(self._calls):
+            future = self._calls.pop((function, args))
+            try:
+                future.set_result(function(*args))
+            except Exception as error:
+                if self.is_loss(error):
+                    future.set_result(None)
+                    raise
+                future.set_exception(error)
+        return float("inf")
+
+    def on_error(self, error: BaseException) -> float:
+        """Answer the queued calls with None, so that their responses go on during an outage."""
+        for key in list(self._calls):
+            self._calls.pop(key).set_result(None)
+        return super().on_error(error)
+
+
+def _start(loop: Loop) -> None:
+    threading.Thread(target=loop.run, name=f"pgbus-{loop.part}", daemon=True).start()

@@ -1,0 +1,207 @@
+"""`job_response()`: send the status and progress of a job, a chain or a batch to a browser."""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import asdict, dataclass, replace
+from http import HTTPStatus
+from typing import Any, Final, NamedTuple
+
+from asgiref.sync import sync_to_async
+from django.http import HttpRequest
+from django.http.response import HttpResponseBase
+from django.template import loader
+
+from django_pgbus.batches import counts
+from django_pgbus.batches.batch import Batch
+from django_pgbus.jobs import operations
+from django_pgbus.live import hub, responses, sql
+from django_pgbus.tasks import results
+from django_pgbus.tasks.backend import is_foreign
+from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult, TaskResult
+from django_pgbus.workflows.chain_results import ChainResult
+
+DONE: Final = "done"  # the name and the id of the last event
+
+
+def job_response(
+    request: HttpRequest,
+    job_id: AnyTaskResult | ChainResult | Batch | str | int,
+    template: str | None = None,
+    context: Mapping[str, Any] | None = None,
+) -> HttpResponseBase:
+    """
+    Return a response that sends a job's status and progress as server-sent events, until the job ends.
+
+    `job_id` is a job's id or result, a `ChainResult` or a `Batch`. Each update is JSON, or else the rendered `template`.
+    Only a template can show the return value and the errors.
+    """
+    last_id = request.headers.get("Last-Event-ID", "")
+    client = JobClient(request, _subject(job_id), template and loader.get_template(template), context or {}, last_id)
+    # EventSource reconnects whenever a response ends, unless the status is 204.
+    return responses.refusal(HTTPStatus.NO_CONTENT) if last_id == DONE else responses.respond(request, client)
+
+
+class Subject(NamedTuple):
+    """What a client follows: one job, the links of a chain, or a batch. It is empty if nothing can have that id."""
+
+    jobs: tuple[int, ...] = ()
+    batch: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class State:
+    """The data of an update. `job_id` is that of the job or the chain's current link, and is not sent."""
+
+    status: str = "UNKNOWN"
+    percent: int | None = None
+    done: int | None = None
+    total: int | None = None
+    failed: int = 0
+    message: str = ""
+    job_id: int | None = None
+
+    @property
+    def is_finished(self) -> bool:
+        """Return whether no further update will follow."""
+        return self.status not in {"READY", "RUNNING"}
+
+
+def _subject(given: Any) -> Subject:
+    if isinstance(given, Batch):
+        return Subject(batch=given.id)
+    if isinstance(given, TaskResult) and is_foreign(given):
+        return Subject()
+    ids = map(results.job_id_of, given.job_ids if isinstance(given, ChainResult) else [given])
+    return Subject(jobs=tuple(id for id in ids if id is not None))
+
+
+def read_states(subjects: Collection[Subject]) -> dict[Subject, State]:
+    """Return the current states, using one query for all jobs and chains, and one for all batches."""
+    job_ids = sorted({id for subject in subjects for id in subject.jobs})
+    jobs = {row.id: row for row in sql.JOB_STATES.rows(ids=job_ids)} if job_ids else {}
+    batch_ids = {subject.batch for subject in subjects if subject.batch is not None}
+    batches = {one.id: _batch_state(one) for one in counts.totals(batch_ids)} if batch_ids else {}
+    return {one: batches.get(one.batch or 0) or _chain_state(one.jobs, jobs) for one in subjects}
+
+
+def _job_state(row: Any) -> State:
+    status = results.STATUS[row.state].value
+    percent = 100 if status == "SUCCESSFUL" else None if row.done is None else _percent(row.done, row.total)
+    return State(status, percent, row.done, row.total, message=row.message or "", job_id=row.id)
+
+
+def _chain_state(ids: tuple[int, ...], jobs: Mapping[int, Any]) -> State:
+    """Return the state of a job, or that of a chain, whose `done` and `total` count links."""
+    index = next((index for index in reversed(range(len(ids))) if ids[index] in jobs), None)
+    if index is None:
+        return State()
+    link = _job_state(jobs[ids[index]])
+    if len(ids) == 1:
+        return link
+    done, status = index + (link.status == "SUCCESSFUL"), link.status
+    if status == "READY" and index:
+        status = "RUNNING"
+    elif status == "SUCCESSFUL" and done < len(ids):  # The next link was deleted.
+        status = "FAILED"
+    percent = (100 * index + (link.percent or 0)) // len(ids)
+    return replace(link, status=status, percent=percent, done=done, total=len(ids))
+
+
+def _batch_state(totals: counts.BatchTotals) -> State:
+    status = "RUNNING" if totals.finished_at is None else "FAILED" if totals.failed else "SUCCESSFUL"
+    done = totals.succeeded + totals.failed
+    return State(status, _percent(done, totals.total), done, totals.total, totals.failed)
+
+
+def _percent(done: int, total: int) -> int:
+    return 100 if done >= total else done * 100 // total
+
+
+class JobFeed(hub.Feed):
+    """Polls everything that the job responses of a process follow. Workers store progress only once a second."""
+
+    def __init__(self, shared: hub.Hub) -> None:
+        super().__init__(shared)
+        self.states: dict[Subject, State] = {}
+        self.error: Exception | None = None
+
+    async def poll(self) -> bool:
+        """Read the states of all subjects."""
+        try:
+            self.states = await self.hub.call(read_states, frozenset(one.subject for one in self.clients)) or {}
+            self.error = None
+        except Exception as error:
+            self.error = error
+        return False
+
+
+class JobClient(responses.Client):
+    """The last update that one browser has received."""
+
+    def __init__(
+        self, request: HttpRequest, subject: Subject, template: Any, context: Mapping[str, Any], last_id: str
+    ) -> None:
+        self.subject = subject
+        self._request = request
+        self._template = template
+        self._context = context
+        self._last_id = last_id
+        self._state: State | None = None
+
+    def poll(self) -> Iterator[bytes]:
+        """Yield the current state, unless the browser already has it."""
+        yield self._events(read_states([self.subject])[self.subject])
+
+    def feed(self) -> hub.Feed:
+        """Return the feed of all jobs, and make it poll soon if the browser has no state yet."""
+        feed = hub.feed_for(JobFeed)
+        if not self._last_id:
+            feed.due.set()
+        return feed
+
+    async def receive(self, feed: JobFeed) -> bytes:
+        """Wait for the next poll, and return the new state if it has changed."""
+        await feed.polled.wait()
+        if feed.error is not None:
+            raise RuntimeError("Could not read the state of the jobs for live updates.") from feed.error
+        state = feed.states.get(self.subject)
+        if state is None or state == self._state:
+            return b""
+        if not self._template:
+            return self._events(state)
+        return await sync_to_async(self._events_and_release, thread_sensitive=True)(state)
+
+    def _events_and_release(self, state: State) -> bytes:
+        try:
+            return self._events(state)
+        finally:
+            responses.release_connections()
+
+    def _events(self, state: State) -> bytes:
+        # The id is a checksum of the state, so any process can tell whether the browser has seen it.
+        id = f"{zlib.crc32(ascii(state).encode()):08x}"
+        update = b"" if id == self._last_id else responses.event(self._data(state), id=id)
+        self._state, self._last_id, self.is_finished = state, id, state.is_finished
+        return update + responses.event(DONE, id=DONE, name=DONE) if state.is_finished else update
+
+    def _data(self, state: State) -> Any:
+        data = asdict(state)
+        job_id = data.pop("job_id")
+        if not self._template:
+            return data
+
+        # A template calls these functions, so the job is loaded only if it asks for one of them.
+        def result() -> AnyTaskResult | None:
+            found = operations.find(job_id) if job_id else None
+            return None if found is None else results.stored(found, DEFAULT_TASK_BACKEND_ALIAS)
+
+        def return_value() -> Any:
+            return found.return_value if state.status == "SUCCESSFUL" and (found := result()) else None
+
+        def errors() -> list[Any]:
+            return found.errors if (found := result()) else []
+
+        extra = {"is_finished": state.is_finished, "return_value": return_value, "errors": errors}
+        return self._template.render({**self._context, **data, **extra}, self._request)

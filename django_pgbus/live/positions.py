@@ -1,0 +1,195 @@
+"""
+Read a stream in order for a reader that stores nothing in the database, without skipping an entry that commits late.
+
+A gap is passed only when the stream's `Fence` has proven it final. Unlike a consumer group, this module makes its
+observations from the transactions that are appending to the stream. That needs no transaction id, so it also works in
+a request's transaction. docs/architecture/streams.md has the proof.
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from typing import Any, Final, NamedTuple
+
+from asgiref.sync import sync_to_async
+
+from django_pgbus.exceptions import ConsumeRefused
+from django_pgbus.live import sql
+from django_pgbus.streams import logs, partitions
+from django_pgbus.streams.consuming.fence import Fence
+from django_pgbus.streams.entry import Entry
+from django_pgbus.streams.stream import Stream, check_stream_name
+from django_pgbus.tasks.payload import decode_value
+
+PAGE_ENTRIES: Final = 1000
+PAGE_BYTES: Final = 2 << 20
+# How long `position()` waits for the appends that are in progress. Afterwards it returns an earlier position.
+APPEND_WAIT_SECONDS: Final = 0.25
+APPEND_POLL_SECONDS: Final = 0.02
+# The identity of a cursor that no process can resume from. Its client is reset once its position is final.
+UNPROVEN: Final = "unproven"
+_CURSOR: Final = re.compile(r"([0-9]{1,18})(?:-([0-9a-z]{1,32}))?")
+
+_fences: dict[str, Fence] = {}  # by stream name
+
+
+class Cursor(NamedTuple):
+    """A position, with the identity of the server and sequence that issued it. An empty identity matches any."""
+
+    position: int
+    identity: str
+
+    def __str__(self) -> str:
+        return f"{self.position}-{self.identity}" if self.identity else str(self.position)
+
+    @classmethod
+    def parse(cls, text: str) -> Cursor | None:
+        """Return the cursor that `str()` turned into this text, or None if the text is malformed."""
+        found = _CURSOR.fullmatch(text)
+        return cls(int(found[1]), found[2] or "") if found else None
+
+
+@dataclass(frozen=True, slots=True)
+class Page:
+    """The next entries of a stream, and the cursor to continue from."""
+
+    end: Cursor
+    entries: Sequence[Entry] = ()
+    size: int = 0  # characters in the payloads
+    has_more: bool = False
+    is_reset: bool = False  # The reader may have missed entries before `end`.
+
+
+def position(stream: Stream | str) -> str:
+    """
+    Return a position from which `stream_response()` misses nothing, to pass to it as `?after=`.
+
+    Call this before reading the data of the page. Entries that the page already shows may be sent again.
+    """
+    with _reading(name_of(stream)) as reader:
+        return str(reader.final_cursor())
+
+
+async def aposition(stream: Stream | str) -> str:
+    """See position()."""
+    return await sync_to_async(position, thread_sensitive=True)(stream)
+
+
+def name_of(stream: Stream | str) -> str:
+    """Return the name of a stream that is given as an object or a name. Raises InvalidStream."""
+    return stream.name if isinstance(stream, Stream) else check_stream_name(stream)
+
+
+def read_page(name: str, cursor: Cursor | None) -> Page:
+    """Return the entries after `cursor` that no other entry can still precede. Without a cursor, only find a start."""
+    with _reading(name) as reader:
+        if cursor is None:
+            return Page(reader.final_cursor())
+        page = reader.read(cursor.position)
+        if not page.entries and reader.state.head > cursor.position and reader.pass_gap(cursor.position):
+            page = reader.read(cursor.position)
+        if cursor.identity in {"", page.end.identity} and not reader.has_lost(cursor.position, page):
+            return page
+        start = reader.final_cursor()
+        # While a long append hides the start, a page that reloads would only be reset again.
+        waits_for = min(cursor.position, reader.state.head) if cursor.identity == UNPROVEN else 0
+        if start.identity == UNPROVEN or start.position < waits_for:
+            return Page(cursor)
+        return Page(start, has_more=True, is_reset=True)
+
+
+@contextmanager
+def _reading(name: str) -> Iterator[_Reader]:
+    """Lend a reader a copy of the stream's fence, so that threads need no lock. A lost update only repeats a check."""
+    shared = _fences.get(name) or Fence()
+    reader = _Reader(name, replace(shared, observations=list(shared.observations)))
+    yield reader
+    if partitions.in_autocommit():  # A transaction treats its own appends as final, which is not true for others.
+        _fences[name] = reader.fence
+
+
+class _Reader:
+    """Reads one stream on this thread's connection. `state` describes the stream as of the latest `read()`."""
+
+    def __init__(self, name: str, fence: Fence) -> None:
+        self.fence = fence
+        self.state: Any = None
+        self._name = name
+        self._id = logs.find(name).id
+
+    def read(self, after: int, limit: int = PAGE_ENTRIES) -> Page:
+        """Return the entries after a position, up to the first gap that may not be passed."""
+        fence = self.fence
+        rows = sql.READ_ENTRIES.of(self._id).rows(
+            stream=self._id, after=after, final=max(after, fence.passable), limit=limit, bytes=PAGE_BYTES
+        )
+        self.state = state = rows[0]
+        _check_connection(state)
+        if state.identity != fence.server:
+            self.fence = Fence(server=state.identity)
+            if fence.passable > after:  # The statement relied on what another server had proven.
+                return self.read(after, limit)
+        if state.position is None:
+            return Page(Cursor(after, state.identity))
+        last = rows[-1].position
+        if after <= self.fence.settled < last:
+            self.fence.settled = last
+        entries = [Entry(self._name, row.position, decode_value(row.payload), row.appended_at) for row in rows]
+        return Page(Cursor(last, state.identity), entries, sum(len(row.payload) for row in rows), state.head > last)
+
+    def pass_gap(self, after: int) -> bool:
+        """Return whether another `read()` may get past the gap that stopped the last one."""
+        before = max(after, self.fence.passable)
+        self._observe()
+        if self.fence.settled > before:
+            self.fence.may_pass_gaps(self._id)
+        return self.fence.passable > before
+
+    def has_lost(self, after: int, page: Page) -> bool:
+        """Return whether `after` was never issued, or retention may have removed the entries that followed it."""
+        is_final_gap = self.fence.passable > after and not (page.entries and page.entries[0].position == after + 1)
+        return bool(after > self.state.head or (is_final_gap and self._may_have_expired(after)))
+
+    def final_cursor(self) -> Cursor:
+        """Return the highest position that is known to be final, or an UNPROVEN cursor if that is far behind the head."""
+        self.read(0, limit=0)
+        # Wait only once for the same transactions, or a long one would slow down every request.
+        deadline = time.monotonic() + (0 if self.fence.observations else APPEND_WAIT_SECONDS)
+        while not self._observe():
+            if time.monotonic() >= deadline:
+                self.read(self.fence.settled)  # Consecutive visible entries are final too.
+                self.read(settled := self.fence.settled, limit=0)
+                if (behind := self.state.head - settled) > PAGE_ENTRIES or (behind and self._may_have_expired(settled)):
+                    return Cursor(self.state.head, UNPROVEN)
+                break
+            time.sleep(APPEND_POLL_SECONDS)
+        return Cursor(self.fence.settled, self.state.identity)
+
+    def _observe(self) -> bool:
+        """Update the fence from the appends that are in progress. Return whether all positions up to the head are final."""
+        fence, head = self.fence, self.state.head
+        if fence.settled < head and (found := sql.APPENDERS.of(self._id).row()).identity == fence.server:
+            following = (found.newest or 0) + 1
+            fence.observe(head, following)
+            fence.prove(found.oldest or 1 << 63, (head, following))
+        return bool(fence.settled >= head)
+
+    def _may_have_expired(self, after: int) -> bool:
+        # Retention removes the oldest entries first. Otherwise its gaps look like those of rolled-back appends.
+        return not self.state.has_earlier and bool(after or self.state.outlived_retention)
+
+
+def _check_connection(state: Any) -> None:
+    if state.is_standby:
+        raise ConsumeRefused("Live updates must read a stream on the primary, but this connection leads to a standby.")
+    if not state.may_read_sequence:
+        raise ConsumeRefused("Live updates must read the stream's sequence. Grant SELECT on it to the database role.")
+    if state.keeps_snapshot and not partitions.in_autocommit():
+        raise ConsumeRefused(
+            "live.position() needs READ COMMITTED, because an older snapshot would hide entries before the position. "
+            "Call it before the transaction begins."
+        )

@@ -1,0 +1,83 @@
+"""The SQL that reads jobs and streams for browsers. None of it locks a row or takes a transaction id."""
+
+from django_pgbus.postgres import Statement
+from django_pgbus.progress.sql import READ as READ_PROGRESS
+from django_pgbus.queues.fragments import SERVER_IDENTITY
+from django_pgbus.streams.logs_sql import LogStatement
+from django_pgbus.workflows.children_sql import STORED_LINKS
+
+# Reads the state and progress of jobs from one snapshot, so a job that moves between tables is found exactly once.
+JOB_STATES = Statement(
+    sql=f"""
+    SELECT job.id, job.state, progress.done, progress.total, progress.message, progress.updated_at
+    FROM ({STORED_LINKS.sql}) AS job
+    LEFT JOIN ({READ_PROGRESS.sql}) AS progress ON progress.job_id = job.id
+    """
+)
+
+# Changes whenever a stream's positions may be issued again: after a restart or failover, or with a new sequence.
+_IDENTITY = f"""left(encode(sha256(convert_to(
+               {SERVER_IDENTITY} || '/' || pg_relation_filenode('pgbus_stream_0_position'), 'UTF8'
+           )), 'hex'), 12)"""
+
+# Reads the entries after `after`, up to the first missing position above `final`. Every row also describes the stream. If
+# there is no such entry, the only row has a NULL position. The entry that exceeds `bytes` is the last one returned.
+READ_ENTRIES = LogStatement(
+    sql=f"""
+    WITH visible AS (
+        SELECT entry.*,
+               count(*) FILTER (WHERE entry.position > %(final)s::bigint) OVER so_far AS above_final,
+               sum(pg_column_size(entry.payload)) OVER so_far - pg_column_size(entry.payload) AS bytes_before
+        FROM (
+            SELECT position, payload, appended_at
+            FROM pgbus_stream_0
+            WHERE position > %(after)s::bigint
+            ORDER BY position
+            LIMIT %(limit)s::int
+        ) AS entry
+        WINDOW so_far AS (ORDER BY entry.position ROWS UNBOUNDED PRECEDING)
+    ), stream AS MATERIALIZED (
+        SELECT {_IDENTITY} AS identity,
+               coalesce(pg_sequence_last_value('pgbus_stream_0_position'), 0) AS head,
+               coalesce((SELECT min(position) FROM pgbus_stream_0) <= %(after)s::bigint, false) AS has_earlier,
+               (
+                   SELECT created_at + retention < statement_timestamp() FROM pgbus_streams WHERE id = %(stream)s::bigint
+               ) IS TRUE AS outlived_retention,
+               pg_is_in_recovery() AS is_standby,
+               has_sequence_privilege('pgbus_stream_0_position', 'USAGE, SELECT') AS may_read_sequence,
+               current_setting('transaction_isolation') <> 'read committed' AS keeps_snapshot
+    )
+    SELECT stream.*, visible.position, visible.payload::text AS payload,
+           (extract(epoch FROM visible.appended_at) * 1000000)::bigint AS appended_at
+    FROM stream
+    LEFT JOIN visible
+        ON visible.position <= %(final)s::bigint + visible.above_final AND visible.bytes_before < %(bytes)s::bigint
+    ORDER BY visible.position
+    """
+)
+
+# Returns the lowest and highest id of the other sessions' transactions that may have taken a position of this stream. Such a
+# transaction locks the stream's sequence until it ends, and also its own id. pg_locks shows 32 bits of an id, so the
+# rest is taken from the snapshot.
+APPENDERS = LogStatement(
+    sql=f"""
+    WITH held AS MATERIALIZED (
+        SELECT virtualtransaction, database, relation, transactionid
+        FROM pg_locks
+        WHERE granted AND pid IS DISTINCT FROM pg_backend_pid()
+    ), appender AS (
+        SELECT min(known::text::bigint + age(known::xid) - age(held.transactionid)) AS xid
+        FROM held, pg_snapshot_xmin(pg_current_snapshot()) AS known
+        WHERE held.transactionid IS NOT NULL
+          AND held.virtualtransaction IN (
+              SELECT virtualtransaction
+              FROM held
+              WHERE relation = 'pgbus_stream_0_position'::regclass
+                AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+          )
+        GROUP BY held.virtualtransaction
+    )
+    SELECT min(xid) AS oldest, max(xid) AS newest, {_IDENTITY} AS identity
+    FROM appender
+    """
+)
