@@ -133,15 +133,16 @@ class EventsAdmin(ObjectActionAdmin):
     def _list_context(self, request: HttpRequest, search: str, now: SystemSnapshot) -> dict[str, Any]:
         """Return the context for every section that the user may view."""
         section = partial(self._section, request, search, now)
+        counters = stats.counters()
         # The numbers of events that handlers skipped as duplicates. These counts cannot be filtered by a search term, so
         # they are hidden during a search.
-        skipped = [] if search else [one for one in stats.skipped() if one.number]
+        skipped = [] if search else [one for one in counters.skipped if one.number]
         return {
             "cards": [] if search else self._cards(request, stats.counts(), skipped),
             "pending": section(stats.pending, {Message: _("Jobs"), Delayed: _("Delayed jobs")}),
             "dead": section(stats.dead, {DeadLetter: _("Dead letters")}),
             "processed": section(stats.processed, {Archived: _("Finished jobs")}),
-            "claims": self._claims(request, search, now),
+            "claims": self._claims(request, search, now, counters),
             "subscriptions": self._subscriptions(request, search, now),
             "unhandled": self._unhandled(search),
             "skipped": [
@@ -196,10 +197,11 @@ class EventsAdmin(ObjectActionAdmin):
 
     # --- claims -------------------------------------------------------------------------------------------
 
-    def _claims(self, request: HttpRequest, search: str, now: SystemSnapshot) -> dict[str, Any] | None:
+    def _claims(
+        self, request: HttpRequest, search: str, now: SystemSnapshot, counts: stats.Counters
+    ) -> dict[str, Any] | None:
         if not self.has_all(request, VIEW_CLAIMS):
             return None
-        counts = stats.counters()
         return {
             **formatting.first_rows(
                 [self._claim(request, claim, now) for claim in stats.claims(search, MAX_ROWS + 1)], MAX_ROWS

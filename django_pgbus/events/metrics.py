@@ -60,12 +60,11 @@ def read_idempotency(readings: Readings) -> None:
     counts = stats.counters()
     for state in ("running", "silent", "completed"):
         readings.set(CLAIMS, getattr(counts, state), state)
-    by_reason, unrouted = stats.skipped_and_unrouted()
-    for skipped in by_reason:
+    for skipped in counts.skipped:
         readings.set(SKIPPED, skipped.number, skipped.reason)
         readings.set(EVENT_COUNT, skipped.number, "skipped", skipped.reason)
-    readings.set(UNROUTED, unrouted)
-    readings.set(EVENT_COUNT, unrouted, "unrouted", "no_handler")
+    readings.set(UNROUTED, counts.unrouted)
+    readings.set(EVENT_COUNT, counts.unrouted, "unrouted", "no_handler")
 
 
 SECTIONS: Final = (

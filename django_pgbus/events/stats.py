@@ -145,17 +145,19 @@ MAX_TOPICS: Final = 50
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ClaimCounts:
+class Counters:
     """
-    The number of idempotency claims in each state.
+    The numbers of idempotency claims in each state, of skipped duplicates, and of events that matched no handler.
 
     `running` and `silent` claims are both pending. The lease of a `running` claim is valid, and that of a `silent` claim
-    has expired because its worker stopped renewing it.
+    has expired because its worker stopped renewing it. `unrouted` covers the topics published within `ARCHIVE_RETENTION`.
     """
 
     running: Count
     silent: Count
     completed: Count
+    skipped: list[Skipped]
+    unrouted: Count
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -195,14 +197,21 @@ class UnroutedTopic:
     last_at: datetime
 
 
-def counters() -> ClaimCounts:
-    """Return the number of idempotency claims in each state."""
-    row = stats_sql.COUNTERS.row(limit=MAX_COUNT, lease=_lease())
+def counters() -> Counters:
+    """Count the idempotency claims, the skipped duplicates and the events without a handler, using one query."""
+    rows = stats_sql.COUNTERS.rows(limit=MAX_COUNT, lease=_lease())
+    skipped = {
+        row.reason: Skipped(reason=row.reason, number=Count(row.amount, row.rows > MAX_COUNT), last_at=row.last_at)
+        for row in rows
+    }
+    row = rows[0]
     more = row.pending > MAX_COUNT
-    return ClaimCounts(
+    return Counters(
         running=Count.capped(row.pending - row.silent, MAX_COUNT, more=more),
         silent=Count.capped(row.silent, MAX_COUNT, more=more),
         completed=Count.capped(row.completed, MAX_COUNT),
+        unrouted=skipped.pop(None).number,
+        skipped=list(skipped.values()),
     )
 
 
@@ -214,21 +223,6 @@ def claims(text: str = "", most: int = MAX_CLAIMS) -> list[ClaimStats]:
 def claims_of(event: UUID, most: int = MAX_CLAIMS) -> list[ClaimStats]:
     """Return the idempotency claims of all handlers for one event, ordered by handler path."""
     return _claims(stats_sql.OF_EVENT.rows(event=event, most=most, lease=_lease()))
-
-
-def skipped() -> list[Skipped]:
-    """Return, for each reason, how many jobs of idempotent handlers were skipped as duplicates."""
-    return skipped_and_unrouted()[0]
-
-
-def skipped_and_unrouted() -> tuple[list[Skipped], Count]:
-    """Return `skipped()`, and how many events matched no handler among the topics published within `ARCHIVE_RETENTION`."""
-    found = {
-        row.reason: Skipped(reason=row.reason, number=Count(row.amount, row.rows > MAX_COUNT), last_at=row.last_at)
-        for row in stats_sql.SKIPPED.rows(limit=MAX_COUNT)
-    }
-    unrouted = found.pop(None).number
-    return list(found.values()), unrouted
 
 
 def unrouted(text: str = "", most: int = MAX_TOPICS) -> list[UnroutedTopic]:

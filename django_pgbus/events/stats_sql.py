@@ -263,11 +263,40 @@ HANDLED = Statement(
 # --- The read-only statements behind `stats.py` -------------------------------------------------------------
 # Each reads a bounded number of rows.
 
+# Count, for each reason, the handler jobs that were skipped as duplicates. The result is a lower bound if a reason has more
+# than `limit` rows, which happens until the periodic sweep merges them. The row without a reason counts the events that
+# matched no handler.
+_SKIPPED = """
+    SELECT kind.reason, counted.amount, counted.rows, counted.last_at
+    FROM (VALUES ('completed'), ('cached'), ('owned')) AS kind (reason)
+    CROSS JOIN LATERAL (
+        SELECT coalesce(sum(first.amount), 0)::bigint AS amount, count(*) AS rows, max(first.last_at) AS last_at
+        FROM (
+            SELECT one.amount, one.last_at
+            FROM pgbus_event_counts AS one
+            WHERE one.status = 'skipped'
+              AND one.reason = kind.reason
+            ORDER BY one.status, one.reason, one.name
+            LIMIT %(limit)s::int + 1
+        ) AS first
+    ) AS counted
+    UNION ALL
+    SELECT NULL, coalesce(sum(first.amount), 0)::bigint, count(*), NULL
+    FROM (
+        SELECT one.amount
+        FROM pgbus_event_counts AS one
+        WHERE one.status = 'unrouted'
+        ORDER BY one.status, one.reason, one.name
+        LIMIT %(limit)s::int + 1
+    ) AS first
+"""
+
 # Count the idempotency claims in each state. A pending claim is `silent` if its lease and its job's lease have both
-# expired, which means that its worker has stopped sending heartbeats.
+# expired, which means that its worker has stopped sending heartbeats. Each row of `_SKIPPED` repeats these counts.
 COUNTERS = Statement(
     sql=f"""
-    SELECT pending.number AS pending,
+    SELECT skipped.reason, skipped.amount, skipped.rows, skipped.last_at,
+           pending.number AS pending,
            pending.silent,
            (
                SELECT count(*)
@@ -294,6 +323,7 @@ COUNTERS = Statement(
         ) AS first
         LEFT JOIN pgbus_messages AS holder ON holder.id = first.message_id AND holder.delivery = first.delivery
     ) AS pending
+    CROSS JOIN ({_SKIPPED}) AS skipped
     """
 )
 
@@ -368,36 +398,6 @@ OF_EVENT = Statement(
                                       AND holder.id = claim.message_id
                                       AND holder.delivery = claim.delivery
     ORDER BY claim.handler
-    """
-)
-
-# Count, for each reason, the handler jobs that were skipped as duplicates. The result is a lower bound if a reason has more
-# than `limit` rows, which happens until the periodic sweep merges them. The row without a reason counts the events that
-# matched no handler.
-SKIPPED = Statement(
-    sql="""
-    SELECT kind.reason, counted.amount, counted.rows, counted.last_at
-    FROM (VALUES ('completed'), ('cached'), ('owned')) AS kind (reason)
-    CROSS JOIN LATERAL (
-        SELECT coalesce(sum(first.amount), 0)::bigint AS amount, count(*) AS rows, max(first.last_at) AS last_at
-        FROM (
-            SELECT one.amount, one.last_at
-            FROM pgbus_event_counts AS one
-            WHERE one.status = 'skipped'
-              AND one.reason = kind.reason
-            ORDER BY one.status, one.reason, one.name
-            LIMIT %(limit)s::int + 1
-        ) AS first
-    ) AS counted
-    UNION ALL
-    SELECT NULL, coalesce(sum(first.amount), 0)::bigint, count(*), NULL
-    FROM (
-        SELECT one.amount
-        FROM pgbus_event_counts AS one
-        WHERE one.status = 'unrouted'
-        ORDER BY one.status, one.reason, one.name
-        LIMIT %(limit)s::int + 1
-    ) AS first
     """
 )
 

@@ -239,9 +239,11 @@ OF_TRANSACTIONS: Final = (
 
 def read_database(readings: Readings) -> None:
     """Read the statistics of the pgbus tables and the age of the oldest transaction."""
-    for table in postgres_stats.tables(model._meta.db_table for model in apps.get_app_config("pgbus").get_models()):
+    names = [model._meta.db_table for model in apps.get_app_config("pgbus").get_models()]
+    tables, transactions = postgres_stats.tables_and_transactions(names)
+    for table in tables:
         readings.set_each(OF_TABLES, table, table.name)
-    readings.set_each(OF_TRANSACTIONS, postgres_stats.transactions())
+    readings.set_each(OF_TRANSACTIONS, transactions)
 
 
 SECTIONS: Final = (

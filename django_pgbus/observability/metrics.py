@@ -143,5 +143,5 @@ def open_snapshot() -> Iterator[ScrapeSnapshot]:
     with transaction.atomic(using=database()):
         if begins:
             ONE_SNAPSHOT.count()
-        with time_limited(STATEMENT_TIMEOUT_MS):
+        with time_limited(STATEMENT_TIMEOUT_MS, restore=not begins):
             yield ScrapeSnapshot()

@@ -31,8 +31,7 @@ TABLES = Statement(
 
 # The ages of the oldest open transaction and the oldest snapshot. Snapshots of all databases count, because they hold
 # back the vacuum of shared rows. A replication slot holds back vacuum for as long as it exists, even if it is unused.
-TRANSACTIONS = Statement(
-    sql="""
+_TRANSACTIONS = """
     SELECT greatest(0, max(held.seconds))::float8 AS oldest,
            greatest(0, max(held.behind))::bigint AS held_back
     FROM (
@@ -54,5 +53,13 @@ TRANSACTIONS = Statement(
         SELECT NULL, age(slot.xmin)
         FROM pg_replication_slots AS slot
     ) AS held
+"""
+
+TABLES_AND_TRANSACTIONS = Statement(
+    sql=f"""
+    SELECT *
+    FROM ({_TRANSACTIONS}) AS transactions
+    LEFT JOIN ({TABLES.sql}) AS tables ON true
+    ORDER BY tables.name
     """
 )

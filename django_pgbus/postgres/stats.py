@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from typing import Any
 
 from django_pgbus.postgres import sql
 
@@ -35,9 +36,14 @@ class Transactions:
 
 def tables(names: Iterable[str]) -> list[TableStats]:
     """Return statistics for the named tables, sorted by name. Tables that do not exist are omitted."""
-    return [TableStats(**row._asdict()) for row in sql.TABLES.rows(names=sorted(names))]
+    return [_table(row) for row in sql.TABLES.rows(names=sorted(names))]
 
 
-def transactions() -> Transactions:
-    """Return the ages of the oldest transaction and the oldest snapshot, ignoring the current session."""
-    return Transactions(**sql.TRANSACTIONS.row()._asdict())
+def tables_and_transactions(names: Iterable[str]) -> tuple[list[TableStats], Transactions]:
+    """Return `tables()`, and the ages of the other sessions' oldest transaction and snapshot, using one query."""
+    rows = sql.TABLES_AND_TRANSACTIONS.rows(names=sorted(names))
+    return [_table(row) for row in rows if row.name], Transactions(oldest=rows[0].oldest, held_back=rows[0].held_back)
+
+
+def _table(row: Any) -> TableStats:
+    return TableStats(name=row.name, live=row.live, dead=row.dead, size=row.size, vacuumed=row.vacuumed)
