@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from datetime import datetime
 from typing import Any, Final
 
@@ -39,8 +40,9 @@ class QueueAction(Action):
             raise RefusedError(str(error), invalid=True) from error
         if name in known or query.get("force") or len(known) >= stats.MAX_QUEUES:
             return name
-        if self.any_case and len(alike := [one for one in known if one.casefold() == name.casefold()]) == 1:
-            return alike[0]
+        if self.any_case:
+            with suppress(ValueError):
+                return inputs.resolve_name(name, known)
         text = gettext("There is no queue %(queue)s.") % {"queue": name}
         raise RefusedError(f"{text} {inputs.suggestion(name, known)}".strip())
 
