@@ -631,8 +631,9 @@ def test_the_query_count_does_not_grow_with_the_rows(admin_client: Client) -> No
             reverse("admin:pgbus_message_change", args=[job.pk]),
         ]
         counts = []
-        for path in paths:
-            admin_client.get(path)
+        for asked_for in paths:
+            # The lists of the other job tables redirect to the job list.
+            path = admin_client.get(asked_for).get("Location", asked_for)
             with CaptureQueriesContext(connection) as queries:
                 assert admin_client.get(path).status_code == 200
             counts.append(len(queries))
