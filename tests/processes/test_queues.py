@@ -141,7 +141,11 @@ def test_jobs_behind_long_jobs_are_not_claimed_repeatedly(runworker):
 @pytest.mark.slow
 def test_an_idle_worker_runs_few_queries_and_writes_one_row_per_heartbeat(runworker):
     def numbers() -> dict[str, int]:
-        written = execute("SELECT relname, n_tup_ins + n_tup_upd + n_tup_del FROM pg_stat_user_tables")
+        # The task's own table is left out, because the session of its thread reports those rows up to ten seconds late.
+        written = execute(
+            "SELECT relname, n_tup_ins + n_tup_upd + n_tup_del FROM pg_stat_user_tables"
+            " WHERE relname <> 'process_test_runs'"
+        )
         asked = value("SELECT xact_commit + xact_rollback FROM pg_stat_database WHERE datname = current_database()")
         connection.close()  # tells what this session did
         return {"asked": asked, **dict(written)}
