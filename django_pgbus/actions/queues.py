@@ -83,22 +83,14 @@ class Pause(QueueAction):
         )
 
     def carry_out(self, found: str, data: Data, log: Operator) -> Result:
-        """Pause the queue. Workers never see it running in between. Locks: queue_states."""
-        until = data["until"]
+        """Pause the queue."""
         with transaction.atomic(using=database()):
-            # The lock keeps a concurrent pause from being replaced without a note.
-            apps.get_model("pgbus", "QueueState").objects.using(database()).select_for_update().filter(
-                queue=found
-            ).first()
-            before = stats.pauses().queues.get(found)
-            if before and until is not None:
-                queue.resume(found)
             try:
-                operations.pause_queue(found, log.by, until=until)
+                before, after = operations.replace_pause(found, log.by, data["until"])
             except ValueError:
                 text = gettext("A pause with an end may last at most %(days)s days.")
                 raise RefusedError(text % {"days": queue.MAX_TIMED_PAUSE.days}, invalid=True) from None
-            if (after := stats.pauses().queues.get(found)) is None:
+            if after is None:
                 raise RefusedError(gettext("Nothing was changed: the end must be in the future."), invalid=True)
             named = {"queue": found, "time": formatting.timestamp(after.until)}
             if changed := before is None or before.until != after.until:

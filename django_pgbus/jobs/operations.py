@@ -19,9 +19,9 @@ from django_pgbus.jobs.outcomes import Discarded, DiscardedRow, EndedJob, FoundJ
 from django_pgbus.jobs.recover import requeue
 from django_pgbus.jobs.sql import FIND
 from django_pgbus.postgres import atomically, retrying
-from django_pgbus.queues import queue, sql, wake
+from django_pgbus.queues import queue, sql, stats, wake
 from django_pgbus.queues.queue import check_name
-from django_pgbus.queues.stats import Count
+from django_pgbus.queues.stats import Count, QueuePause
 
 MAX_CANCEL_TRIES: Final = 100  # a try misses a job that is moving to another table, or is restarting
 MAX_DISCARDS_PER_TRANSACTION: Final = 500  # when discarding a workflow's children, or all jobs that wait for one key
@@ -178,6 +178,28 @@ def pause_queue(name: str, by: str = "", *, until: datetime | timedelta | None =
         return
     wake.once_committed(lambda: wake.notify([["queue", name]]))
     signals.queue_paused.send_robust(sender=None, queue=name, by=by, until=ends)
+
+
+def replace_pause(
+    name: str, by: str, until: datetime | timedelta | None
+) -> tuple[QueuePause | None, QueuePause | None]:
+    """
+    Pause a queue like pause_queue(), but replace the end of a pause that is in effect, even with an earlier one.
+
+    Return the pauses before and after. If `until` has passed, nothing changes and the second is None.
+
+    Locks: queue_states.
+    """
+    with transaction.atomic(using=database()):
+        sql.LOCK_QUEUE_STATE.count(queue=check_name(name))
+        before = stats.pauses().queues.get(name)
+        if before and until is not None:
+            queue.resume(name)
+        pause_queue(name, by, until=until)
+        after = stats.pauses().queues.get(name)
+        if after is None:
+            transaction.set_rollback(True, using=database())
+    return before, after
 
 
 def resume_queue(name: str, by: str = "") -> bool:

@@ -946,6 +946,16 @@ DISCARD_DEAD = Statement(
     locks=("dead_letters",),
 )
 
+# Locks a queue's row, and creates it if necessary so that two first pauses also wait for each other.
+LOCK_QUEUE_STATE = Statement(
+    sql="""
+    INSERT INTO pgbus_queue_states AS state (queue, paused_by)
+    VALUES (%(queue)s::text, '')
+    ON CONFLICT (queue) DO UPDATE SET paused_by = state.paused_by
+    """,
+    locks=("queue_states",),
+)
+
 # Pauses a queue until it is resumed. This replaces a timed pause.
 PAUSE = Statement(
     sql="""

@@ -392,6 +392,7 @@ CASES: dict[str, list[Case]] = {
     ],
     "jobs.operations.discard_dead": [lambda w: partial(operations.discard_dead, [w.dead.id, halt_a_key()])],
     "jobs.operations.pause_queue": [lambda w: partial(operations.pause_queue, "other")],
+    "jobs.operations.replace_pause": [lambda w: partial(operations.replace_pause, "paused", "ann", timedelta(hours=1))],
     "jobs.operations.resume_queue": [lambda w: partial(operations.resume_queue, "paused")],
     "jobs.parked.park": [
         lambda w: partial(parked.park, [parked.ParkRequest(w.limited_running, limit_of(w.limited_running), None)])
