@@ -95,6 +95,17 @@ def test_a_free_slot_is_not_left_idle():
     assert red(limited(0, 1), limited(4, 5), *busy()) == set()
 
 
+def test_a_job_with_a_slot_waits_only_for_the_backlog_ahead_of_it():
+    def promoted(moment):
+        moves, one = limited(4, 5)
+        return [enters(0, "parked"), enters(moment), *moves[1:]], one
+
+    assert red(limited(0, 1), promoted(1), job("backlog", 0.5, 3.9, 4)) == set()
+    assert red(limited(0, 1), promoted(1), job("backlog", 1.5, 3.9, 4)) == {"slot-idle"}
+    assert red(limited(0, 1), promoted(1), job("backlog", 0.5, 1.5, 4)) == {"slot-idle"}
+    assert red(limited(0, 1), promoted(3.8), job("backlog", 0.5, 3.9, 4)) == {"slot-idle"}
+
+
 def test_every_slot_of_a_key_is_used():
     assert red(limited(0, 4, 2), limited(0, 4, 2), limited(4, 5, 2)) == set()
     assert red(limited(0, 4, 2), limited(4, 5, 2)) == {"slot-idle"}

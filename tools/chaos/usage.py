@@ -2,7 +2,7 @@
 Check that limits are used: a waiting job starts when its limit allows it and a thread can run it.
 
 The checks judge only the time in which a start was certainly possible, and `summary()` says how much time that was. They
-read the jobs' own records and their claims, so they do not depend on where or how a job waits.
+read the jobs' own records and their claims, so they do not depend on how a limit is implemented.
 """
 
 from __future__ import annotations
@@ -85,6 +85,11 @@ class _Timeline:
         self.pids = {run.worker: run.pid for run in records.runs}
         self.free = _union(self._free_threads())
         self.faults = _union(self._faults())
+        self.backlog = [
+            (moves[0].at, moves[1].at)
+            for id, sent in records.sent.items()
+            if sent.kind in {"backlog", "computing"} and len(moves := records.moves[id]) > 1
+        ]
 
     def rates(self) -> dict[str, RateUse]:
         found = {}
@@ -110,7 +115,8 @@ class _Timeline:
         found = {}
         for (key, allowed), ids in jobs.items():
             judged = self._judged([self._wait(id) for id in ids], self.free)
-            found[key] = SlotUse(judged, _without(judged, _covered(map(self._hold, ids), allowed)))
+            held = [*map(self._hold, ids), *map(self._behind_backlog, ids)]
+            found[key] = SlotUse(judged, _without(judged, _covered(held, allowed)))
         return found
 
     def _judged(self, waits: list[Span], available: list[Span]) -> list[Span]:
@@ -131,6 +137,12 @@ class _Timeline:
         if claims := self._interrupted_claims(id):
             return min(runs[0].began, *claims), last
         return runs[0].began, runs[-1].ended or last
+
+    def _behind_backlog(self, id: int) -> Span:
+        """Return the time in which a job had its slot, but free threads had to take the backlog that was queued before it."""
+        queued, left = next(pair for pair in pairwise(self.records.moves[id]) if pair[0].place == "line")
+        ahead = [claimed for enqueued, claimed in self.backlog if enqueued < queued.at and not queued.leased]
+        return queued.at, min(left.at, max(ahead, default=queued.at))
 
     def _interrupted_claims(self, id: int) -> list[datetime]:
         names = KILLS | STOPS | LOSSES | SILENCES
