@@ -139,8 +139,9 @@ class _Timeline:
         return runs[0].began, runs[-1].ended or last
 
     def _behind_backlog(self, id: int) -> Span:
-        """Return the time in which a job had its slot, but free threads had to take the backlog that was queued before it."""
-        queued, left = next(pair for pair in pairwise(self.records.moves[id]) if pair[0].place == "line")
+        """Return the time in which a job had its slot, but free threads had to take the older backlog first."""
+        moves = self.records.moves[id]
+        queued, left = next((pair for pair in pairwise(moves) if pair[0].place == "line"), (moves[-1], moves[-1]))
         ahead = [claimed for enqueued, claimed in self.backlog if enqueued < queued.at and not queued.leased]
         return queued.at, min(left.at, max(ahead, default=queued.at))
 
