@@ -68,7 +68,7 @@ else:
     from django_pgbus.embedded import EmbeddedPostgres
 
     DATABASES = {"default": EmbeddedPostgres(SHOP_HOME / ".pgdata").start().database()}
-DATABASES["default"].setdefault("CONN_MAX_AGE", 60)
+DATABASES["default"].setdefault("CONN_MAX_AGE", env.int("CONN_MAX_AGE", default=60))
 DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 
 TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}

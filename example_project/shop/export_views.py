@@ -1,18 +1,17 @@
-"""Pages to start, watch, cancel and download an export. `cancel()` and `get_progress()` leave permissions to the view."""
+"""Pages to start, watch, cancel and download an export. `cancel()` and `live` leave permissions to the view."""
 
 from __future__ import annotations
 
-from dataclasses import asdict
 from uuid import UUID
 
 from django.contrib.auth.decorators import login_required, permission_required
 from django.db.models import QuerySet
-from django.http import HttpRequest, HttpResponse, JsonResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseBase
 from django.shortcuts import get_object_or_404, redirect, render
 from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_POST, require_safe
 
-from django_pgbus import cancel
+from django_pgbus import cancel, live
 from shop import exports
 from shop.models import Export
 
@@ -54,12 +53,10 @@ def detail(request: HttpRequest, pk: UUID) -> HttpResponse:
 
 
 @require_safe
-@never_cache
 @logged_in
-def progress(request: HttpRequest, pk: UUID) -> JsonResponse:
-    """Return the export's status as JSON, for `export.js`."""
-    status = exports.status(get_object_or_404(visible_to(request), pk=pk))
-    return JsonResponse({**asdict(status), "is_active": status.is_active})
+def progress(request: HttpRequest, pk: UUID) -> HttpResponseBase:
+    """Send the export's progress until its job has ended."""
+    return live.job_response(request, get_object_or_404(visible_to(request), pk=pk).job_id)
 
 
 @require_POST

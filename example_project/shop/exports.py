@@ -20,7 +20,7 @@ from django.db import transaction
 from django.db.models import Count, Max
 from django.utils import timezone
 
-from django_pgbus import JobCancelled, get_progress, is_cancelled, report_progress, task
+from django_pgbus import JobCancelled, is_cancelled, report_progress, task
 from shop.models import Export, Order
 
 if django.VERSION >= (6,):
@@ -48,8 +48,6 @@ class Status:
 
     state: str
     message: str
-    done: int = 0
-    total: int = 0
 
     @property
     def is_active(self) -> bool:
@@ -86,7 +84,7 @@ def start(owner: Any) -> Export:
 def status(export: Export) -> Status:
     """Return the state of an export. A finished export does not depend on its job, which pgbus deletes after a week."""
     if export.finished_at is not None:
-        return Status("finished", f"Finished. Orders exported: {export.orders:,}.", export.orders, export.orders)
+        return Status("finished", f"Finished. Orders exported: {export.orders:,}.")
     try:
         result = export_orders.get_result(export.job_id)
     except TaskResultDoesNotExist:
@@ -98,9 +96,7 @@ def status(export: Export) -> Status:
             return Status("cancelled", "The export was cancelled.")
         return Status("failed", "The export failed.")
     # SUCCESSFUL also arrives here if the job ended after `export` was read. The page's next request finds the file.
-    if (progress := get_progress(result)) is None:
-        return Status("running", "Starting.")
-    return Status("running", f"Exported {progress.done:,} of {progress.total:,} orders.", progress.done, progress.total)
+    return Status("running", "Exporting.")
 
 
 def as_cell(value: Any) -> Any:

@@ -40,15 +40,24 @@ class Imported:
     refused: list[tuple[int, str]] = field(default_factory=list)
 
 
-def import_file(path: Path, *, chunk: int = 500, on_chunk: Callable[[Imported], None] | None = None) -> Imported:
+def import_file(
+    path: Path,
+    *,
+    name: str = "",
+    owner: int | None = None,
+    chunk: int = 500,
+    on_chunk: Callable[[Imported], None] | None = None,
+) -> Imported:
     """
     Enqueue one job per row of the file in a single transaction, and return the result.
 
-    `on_chunk` is called after each chunk, before anything is committed.
+    An upload has its original `name`, and the id of its user as `owner`. `on_chunk` is called after each chunk, before
+    anything is committed.
     """
     imported = Imported()
-    name = _escape(path.name)
-    with Batch(TITLE + name, properties={"file": name}, on_finish=mail_report, on_failure=mail_broken_rows) as batch:
+    name = _escape(name or path.name)
+    properties = {"file": name, "owner": owner}
+    with Batch(TITLE + name, properties=properties, on_finish=mail_report, on_failure=mail_broken_rows) as batch:
         for lines in _chunks(rows.read(path), chunk):
             _send(lines, imported)
             if on_chunk:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+
 from django.db.models import Count
 
 from django_pgbus.models import Batch, BlockedExecution, DeadLetter, Delayed, Message
@@ -56,6 +58,12 @@ def remaining_steps() -> int:
     unfinished = open_jobs()
     remaining = sum(number * steps(job) for job, number in unfinished.items() if job not in CHILDREN)
     return reports + (remaining or sum(unfinished.values()))  # A child can outlast a parent that failed.
+
+
+def has_uploads() -> bool:
+    """Return whether a user has uploaded an order file."""
+    imports = Batch.objects.filter(description__startswith=TITLE)
+    return any(json.loads(text).get("owner") for text in imports.values_list("properties", flat=True))
 
 
 def last_error(letter: DeadLetter) -> str:

@@ -17,7 +17,7 @@ from django_pgbus.models import Archived, DeadLetter
 from shop.jobs import PATH, last_error
 
 TO: Final = "office@shop.example.com"
-MAX_LISTED_ROWS: Final = 100  # The most rows that one email lists.
+MAX_LISTED_ROWS: Final = 100  # The most rows that one email or page lists.
 
 
 def report(batch: dict[str, Any]) -> EmailMessage:
@@ -33,13 +33,18 @@ def report(batch: dict[str, Any]) -> EmailMessage:
 
 def broken_rows(batch: dict[str, Any]) -> EmailMessage:
     """Build the email that lists the failed rows. They are dead letters, which you can retry in the admin."""
-    letters = DeadLetter.objects.filter(batch_id=batch["id"]).order_by("id")[:MAX_LISTED_ROWS]
     return EmailMessage(
         subject=f"{batch['description']}: {batch['failed']:,} rows are broken",
-        body="".join(f"{last_error(letter)}\n" for letter in letters),
+        body="".join(f"{error}\n" for error in row_errors(batch["id"])),
         to=[TO],
         headers={"Message-ID": f"<broken-rows-{batch['id']}@shop.example.com>"},
     )
+
+
+def row_errors(batch_id: int) -> list[str]:
+    """Return the errors of an import's first failed rows."""
+    letters = DeadLetter.objects.filter(batch_id=batch_id).order_by("id")[:MAX_LISTED_ROWS]
+    return [last_error(letter).removeprefix("shop.rows.BrokenRowError: ") for letter in letters]
 
 
 def send(letter: EmailMessage) -> str:

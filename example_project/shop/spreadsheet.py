@@ -35,7 +35,7 @@ def read_table(path: Path, columns: Sequence[str]) -> Iterator[tuple[int, dict[s
     encoding, errors = ("utf-16", "replace") if is_utf16 else ("utf-8-sig", "surrogateescape")
     with path.open(encoding=encoding, errors=errors) as file:
         lines = enumerate(file, start=1)
-        delimiter, header = _find_header(path, lines, columns)
+        delimiter, header = _find_header(lines, columns)
         for number, line in lines:
             values = _fields(line, delimiter)
             if not any(values):
@@ -46,23 +46,26 @@ def read_table(path: Path, columns: Sequence[str]) -> Iterator[tuple[int, dict[s
             yield number, row
 
 
-def _find_header(path: Path, lines: Iterator[tuple[int, str]], columns: Sequence[str]) -> tuple[str, list[str]]:
+def _find_header(lines: Iterator[tuple[int, str]], columns: Sequence[str]) -> tuple[str, list[str]]:
     """Consume the lines up to the header, and return its delimiter and column names."""
-    missing = list(columns)
+    missing, is_binary = list(columns), False
     for number, line in itertools.islice(lines, MAX_HEADER_LINE):
+        is_binary = is_binary or "\x00" in line
         for delimiter in DELIMITERS:
             header = [re.sub(r"[\s_-]+", "_", name.lower()) for name in _fields(line, delimiter)]
             missing = min(missing, [name for name in columns if name not in header], key=len)
             if missing:
                 continue
             if repeated := [name for name in columns if header.count(name) > 1]:
-                raise HeaderError(f"{path}, line {number}: the column {repeated[0]} appears twice. Remove one.")
+                raise HeaderError(f"The column {repeated[0]} appears twice in line {number}. Remove one.")
             # A delimiter at the end of the header does not add a column. A value there means that the row has shifted.
             while not header[-1]:
                 header.pop()
             return delimiter, header
+    if is_binary:
+        raise HeaderError("Expected a CSV file, but found binary data or an unknown encoding. Save it as CSV in UTF-8.")
     raise HeaderError(
-        f"{path}: expected a header with the columns {', '.join(columns)} in the first {MAX_HEADER_LINE} lines. "
+        f"Expected a header with the columns {', '.join(columns)} in the first {MAX_HEADER_LINE} lines. "
         f"Missing: {', '.join(missing)}."
     )
 

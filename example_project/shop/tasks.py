@@ -47,6 +47,7 @@ def import_order(row: dict[str, Any], line: int | None = None) -> dict[str, Any]
     """Validate one row of the file and enqueue `write_order` for it."""
     try:
         order = rows.validate(row)
+        orders.check_unchanged(order)  # `write_order` checks this too, but its failures are not counted in the batch.
     except rows.BrokenRowError as error:
         raise rows.BrokenRowError(f"line {line}: {error}" if line else str(error)) from None
     write_order.enqueue(order.as_json())

@@ -10,7 +10,7 @@ from shop.models import Customer, Order, Payment, Receipt
 
 
 def front(request: HttpRequest) -> HttpResponse:
-    """Render the front page, with the shop's totals and links to the admin and the exports."""
+    """Render the front page, with the shop's totals and links to its other pages."""
     counts = {
         "Orders": Order.objects.count(),
         "Customers": Customer.objects.count(),

@@ -29,7 +29,10 @@ class Gate:
                 return []
             self.active += 1
         try:
-            return self.application(environ, start_response)
+            response = self.application(environ, start_response)
+            if response.get("Content-Type") == "text/event-stream":  # A live response runs its queries when it is read.
+                response.streaming_content = list(response.streaming_content)
+            return response
         finally:
             with self.changed:
                 self.active -= 1

@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 from django.urls import reverse
+from shop import uploads
 
 from django_pgbus.models import BlockedExecution, DeadLetter, Message, Semaphore, Slot, UniquenessKey
 from tests.admin import rows
@@ -23,6 +24,7 @@ from tests.browser.measured import a_week_of_runs
 from tests.browser.published import published_events
 from tests.browser.shop import a_busy_shop
 from tests.browser.streamed import some_streams
+from tests.browser.test_shop_import import import_until_the_invalid_row
 
 pytestmark = [pytest.mark.browser, pytest.mark.django_db(transaction=True, databases="__all__")]
 
@@ -127,6 +129,18 @@ def test_take(name: str, admin_user: Any, opened: Any, page: Any) -> None:
     FOLDER.mkdir(exist_ok=True)
     box = {"x": 0, "y": 0, "width": page.viewport_size["width"], "height": min(height, MAX_HEIGHT_PIXELS)}
     shown.screenshot(path=FOLDER / f"{name}.png", full_page=True, clip=box)
+
+
+@pytest.mark.urls("config.urls")
+def test_take_live_import(opened: Any) -> None:
+    lines = uploads.sample().splitlines()
+    lines[186] = "an invalid row, at which the jobs stop"
+    page = opened(reverse("import-upload"))
+    page.set_viewport_size({"width": 760, "height": 680})
+    import_until_the_invalid_row(page, "\n".join(lines))
+    page.locator("progress[value='62']").wait_for()
+    page.get_by_role("cell", name=lines[185].partition(",")[0]).wait_for()
+    page.screenshot(path=FOLDER / "live-import.png")
 
 
 def _delete_escaping_fixtures() -> None:

@@ -37,7 +37,7 @@ def test_one_export_is_cancelled_and_another_is_downloaded(strict, opened, tmp_p
         for _ in range(2):
             bar.and_(page.locator(f":not([value='{seen}'])")).wait_for()
             previous, seen = seen, int(bar.get_attribute("value"))
-            assert previous < seen < int(bar.get_attribute("max")) == 600
+            assert previous < seen < int(bar.get_attribute("max")) == 100
         keep(page, "shop-export-running")
         page.get_by_role("button", name="Cancel").click()
         page.get_by_text("The export was cancelled.").wait_for()

@@ -21,7 +21,7 @@ from shop.demo.progress import Progress
 from shop.demo.workers import Workers
 from shop.gateway import Gateway
 from shop.importing import Imported, import_file
-from shop.jobs import open_jobs, remaining_steps
+from shop.jobs import has_uploads, open_jobs, remaining_steps
 
 MIN_POLL_SECONDS = 0.1  # Shortest pause between progress queries. Slow queries lengthen it.
 # Longest pause between progress queries. It is short so that the demo kills workers at the planned time.
@@ -69,6 +69,10 @@ def run(plan: Plan, out: OutputWrapper) -> bool:
         progress.print_line(f"Workers: {plan.workers} x manage.py runworker, logging to {logs()}")
         repeated = watch(plan, workers, imported, progress)
         stopped = [] if plan.serve else workers.stop()
+        if server is not None and has_uploads():
+            progress.print_line("\nSkipped the summary: it checks one file, and another was uploaded during the run.")
+            keep_serving(plan, server, workers, progress)
+            return True
         summary = close(plan.file, imported, gateway, killed=workers.killed, again=again, repeated=repeated)
         summary.require("exit codes of the workers", stopped, [0] * len(stopped))
         summary.require("whether a worker was killed", workers.killed > 0, imported.enqueued > 0)
@@ -189,6 +193,7 @@ def open_site(plan: Plan, stack: ExitStack, environment: dict[str, str], progres
     progress.print_line(
         f"\nThe admin: http://{plan.address}/admin/   The Workers page lists process ids. Try kill -9 on one."
     )
+    progress.print_line(f"After the summary, upload your own orders at http://{plan.address}/imports/")
     if progress.is_terminal and sys.stdin.isatty():
         progress.print_line("The orders are enqueued. Press Enter to start the workers.")
         sys.stdin.readline()
@@ -198,8 +203,9 @@ def open_site(plan: Plan, stack: ExitStack, environment: dict[str, str], progres
 def keep_serving(plan: Plan, server: subprocess.Popen[bytes], workers: Workers, progress: Progress) -> None:
     """Keep the web server, the workers and the gateway running until Ctrl-C."""
     try:
+        progress.print_line(f"\nUpload an order file and watch it arrive: http://{plan.address}/imports/")
         progress.print_line(
-            f"\nThe admin is still at http://{plan.address}/admin/   (Ctrl-C stops the site and the workers)"
+            f"The admin is still at http://{plan.address}/admin/   (Ctrl-C stops the site and the workers)"
         )
         while server.poll() is None:
             for line in workers.restart_exited():

@@ -1,4 +1,4 @@
-"""Serve the shop's site during the demo, so that you can watch the jobs in the admin."""
+"""Serve the shop's site during the demo, so that you can upload orders and watch the jobs in the admin."""
 
 from __future__ import annotations
 
@@ -29,11 +29,16 @@ def check_free(address: str) -> None:
 @contextmanager
 def served(address: str, *, log: Path, environment: dict[str, str]) -> Iterator[subprocess.Popen[bytes]]:
     """
-    Start `runserver` with its output in `log`, and yield the process once it accepts connections.
+    Start uvicorn with its output in `log`, and yield the process once it accepts connections.
 
     Raise SiteError if the server does not start.
     """
-    command = [sys.executable, str(MANAGE), "runserver", "--noreload", address]
+    host, port = _host_and_port(address)
+    command = [
+        *(sys.executable, "-m", "uvicorn", "config.asgi:application", "--app-dir", str(MANAGE.parent)),
+        *("--host", host, "--port", str(port), "--lifespan", "off"),
+        *("--timeout-graceful-shutdown", "1"),  # Otherwise uvicorn waits up to a minute for live responses to end.
+    ]
     deadline = time.monotonic() + START_TIMEOUT_SECONDS
     with (
         log.open("wb") as output,
@@ -49,12 +54,16 @@ def served(address: str, *, log: Path, environment: dict[str, str]) -> Iterator[
             site.terminate()
 
 
-def _accepts_connections(address: str) -> bool:
+def _host_and_port(address: str) -> tuple[str, int]:
     host, _, port = address.rpartition(":")
     if not (host and port.isdecimal() and 0 < int(port) < 2**16):
         raise SiteError(f"Invalid --address {address!r}: expected a host and port, such as 127.0.0.1:8001.")
+    return host.strip("[]"), int(port)
+
+
+def _accepts_connections(address: str) -> bool:
     try:
-        socket.create_connection((host.strip("[]"), int(port)), timeout=1).close()
+        socket.create_connection(_host_and_port(address), timeout=1).close()
     except OSError:
         return False
     return True

@@ -39,7 +39,7 @@ class Command(BaseCommand):
             metavar="SECONDS",
             help="Kill a worker process at this interval. By default, only one process is killed.",
         )
-        parser.add_argument("--serve", action="store_true", help="Also serve the admin, and keep running until Ctrl-C.")
+        parser.add_argument("--serve", action="store_true", help="Also serve the site, and keep running until Ctrl-C.")
         parser.add_argument(
             "--address", default="127.0.0.1:8000", help="Host and port for --serve (default: 127.0.0.1:8000)."
         )

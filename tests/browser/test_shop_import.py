@@ -1,0 +1,68 @@
+"""The example shop's upload, under WSGI: the bar advances to 100% and the orders arrive."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import pytest
+from django.db import connections
+from playwright.sync_api import expect
+from shop.rows import BrokenRowError
+from shop.streams import ledger
+
+from django_pgbus.testing import run_enqueued
+from tests.browser.checks import keep
+from tests.example.test_uploads import HEADER
+
+# All databases: the live server's requests close the connections that earlier tests left open.
+pytestmark = [
+    pytest.mark.browser,
+    pytest.mark.django_db(transaction=True, databases="__all__"),
+    pytest.mark.urls("config.urls"),
+]
+
+TIMEOUT_MILLISECONDS = 30_000
+
+
+def run_jobs(*queues: str) -> None:
+    """Run the jobs in another thread, because each would open its own connection beside Playwright's event loop."""
+    with ThreadPoolExecutor(1) as thread:
+        try:
+            thread.submit(run_enqueued, queues).result()
+        finally:
+            thread.submit(connections.close_all)
+
+
+def import_until_the_invalid_row(page: Any, text: str) -> None:
+    """Upload a file, and run its jobs up to the first that fails."""
+    ledger.ensure()  # The suite's flush removes it.
+    page.get_by_label("Order file").set_input_files(
+        {"name": "new-orders.csv", "mimeType": "text/csv", "buffer": text.encode()}
+    )
+    page.get_by_role("button", name="Import").click()
+    page.wait_for_url("**/imports/*/")
+    with pytest.raises(BrokenRowError):
+        run_jobs("orders", "imports")
+
+
+def test_the_bar_reaches_100_percent_and_the_orders_arrive(strict, opened):
+    page = opened("/")
+    page.get_by_role("link", name="Import an order file").click()
+    amounts = ["1.50", "2.50", "<b>", "4.50"]
+    rows = [f"{number},7,2024-06-17,1,{amount}\n" for number, amount in enumerate(amounts, start=1)]
+    import_until_the_invalid_row(page, HEADER + "".join(rows))
+
+    bar, numbers = page.get_by_role("progressbar"), page.locator("#orders td:first-child")
+    expect(bar).to_have_attribute("value", "75", timeout=TIMEOUT_MILLISECONDS)
+    expect(numbers).to_have_text(["2", "1"], timeout=TIMEOUT_MILLISECONDS)
+    keep(page, "shop-import-running")
+
+    run_jobs("imports")
+    page.get_by_role("listitem").filter(has_text="'<b>'").wait_for()  # `done` has reloaded the page.
+    assert (bar.get_attribute("value"), bar.get_attribute("max")) == ("100", "100")
+
+    run_jobs("orders")  # An order can be saved after the batch has finished.
+    expect(numbers).to_have_text(["4", "2", "1"], timeout=TIMEOUT_MILLISECONDS)
+    assert page.locator("#stopped").is_hidden()
+    keep(page, "shop-import-finished")

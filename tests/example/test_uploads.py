@@ -1,0 +1,122 @@
+"""The shop's upload: bad files, the import's page, and who may follow an import."""
+
+from __future__ import annotations
+
+import pytest
+from django.contrib.auth.models import Permission, User
+from django.core.files.uploadedfile import SimpleUploadedFile
+from django.urls import reverse
+from shop import importing, jobs, uploads
+from shop.models import Order
+
+from django_pgbus.models import Batch
+from django_pgbus.testing import run_enqueued
+
+pytestmark = [pytest.mark.django_db, pytest.mark.urls("config.urls"), pytest.mark.extended]
+
+HEADER = "order_id,customer_id,placed_on,quantity,amount\n"
+ROW = "17,3,2024-06-17,2,9.90\n"
+
+
+def log_in(client, name, permissions=("add_order", "view_order"), **fields):
+    user = User.objects.create(username=name, **fields)
+    user.user_permissions.set(Permission.objects.filter(codename__in=permissions))
+    client.force_login(user)
+
+
+def upload(client, content, name="orders.csv"):
+    files = {} if content is None else {"file": SimpleUploadedFile(name, content)}
+    return client.post(reverse("import-upload"), files)
+
+
+def imported(client, content, **options):
+    """Upload a file, run its import and return its page."""
+    address = upload(client, content, **options).url
+    run_enqueued(["imports", "orders"], raise_failures=False)
+    return client.get(address)
+
+
+@pytest.fixture(autouse=True)
+def _ann(client):
+    log_in(client, "ann")
+
+
+BAD_FILES = {
+    "no file": (None, "required"),
+    "empty": (b"", "empty"),
+    "only a header": (HEADER.encode(), "no_rows"),
+    "wrong columns": (b"id,name\n1,x\n", "header"),
+    "binary": (bytes(range(256)) * 8, "header"),
+    "UTF-32": ((HEADER + ROW).encode("utf-32"), "header"),
+    "UTF-16 without a byte order mark": ((HEADER + ROW).encode("utf-16-le"), "header"),
+    "too large": (HEADER.encode().ljust(uploads.MAX_MEGABYTES * 2**20 + 1), "size"),
+    "too many rows": ((HEADER + "1\n" * (uploads.MAX_ROWS + 1)).encode(), "rows"),
+}
+
+
+@pytest.mark.parametrize("kind", BAD_FILES)
+def test_a_bad_file_gets_a_message_and_starts_nothing(client, kind):
+    content, code = BAD_FILES[kind]
+    response = upload(client, content)
+    (error,) = response.context["form"].errors.as_data()["file"]
+    assert error.code == code
+    assert error.messages[0] in response.text
+    assert not Batch.objects.exists()
+
+
+def test_each_sample_has_new_orders(client, monkeypatch):
+    monkeypatch.setattr(uploads, "SAMPLE_ROWS", 2)
+    for expected in (2, 4):
+        imported(client, client.get(reverse("import-sample")).content)
+        assert Order.objects.count() == expected
+
+
+def test_a_row_that_contradicts_a_saved_order_is_listed_as_invalid(client):
+    imported(client, (HEADER + ROW).encode())
+    page = imported(client, (HEADER + ROW.replace("9.90", "1.00")).encode())
+    assert (page.context["progress"].succeeded, page.context["progress"].failed) == (0, 1)
+    (error,) = page.context["errors"]
+    assert error.startswith("line 2")
+
+
+def test_rows_without_a_job_are_still_shown_after_a_reload(client, settings):
+    settings.PGBUS = {"MAX_PAYLOAD_BYTES": 1000}
+    address = upload(client, (HEADER + ROW + ROW + "9" * 2000).encode()).url
+    for page in (client.get(address), client.get(address)):
+        assert page.context["skipped"]["duplicates"] == 1
+        assert "MAX_PAYLOAD_BYTES" in page.text
+
+
+def test_text_stays_text(client):
+    page = imported(client, f"{HEADER}<b>,3,2024-06-17,2,9.90\n".encode(), name="<i>.csv")
+    for tag in ("b", "i"):
+        assert f"&lt;{tag}&gt;" in page.text
+        assert f"<{tag}>" not in page.text
+
+
+def test_only_its_owner_can_follow_an_import(client):
+    upload(client, (HEADER + ROW).encode())
+    addresses = [reverse(name, args=[Batch.objects.get().pk]) for name in ("import", "import-progress")]
+    assert [client.get(address).status_code for address in addresses] == [200, 200]
+    log_in(client, "bob", is_staff=True, is_superuser=True)
+    assert [client.get(address).status_code for address in addresses] == [404, 404]
+    client.logout()
+    assert [client.get(address).status_code for address in addresses] == [302, 302]
+
+
+def test_a_batch_that_is_no_upload_has_no_page(client, tmp_path):
+    (file := tmp_path / "orders.csv").write_text(HEADER + ROW)
+    batch = importing.import_file(file).batch
+    for pk in (batch, batch + 1, 10**30):
+        assert client.get(reverse("import-progress", args=[pk])).status_code == 404
+    assert not jobs.has_uploads()
+    upload(client, file.read_bytes())
+    assert jobs.has_uploads()
+
+
+@pytest.mark.parametrize(("permission", "orders"), [("view_order", 200), ("add_order", 403)])
+def test_uploading_and_following_orders_need_their_permissions(client, permission, orders):
+    log_in(client, "bob", [permission])
+    assert upload(client, (HEADER + ROW).encode()).status_code == 403
+    assert not Batch.objects.exists()
+    assert client.get(reverse("new-orders")).status_code == orders
