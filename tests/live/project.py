@@ -1,0 +1,108 @@
+"""
+A small Django project that serves live updates. `servers.py` runs it as `python -m tests.live.project`.
+
+Its views use the database as real ones do: each request runs in a transaction and loads its session and its user.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+from typing import Any
+from wsgiref import simple_server
+
+import django
+from django.conf import settings
+from django.core.asgi import get_asgi_application
+from django.core.signals import setting_changed
+from django.core.wsgi import get_wsgi_application
+from django.http import HttpResponse
+from django.urls import path
+
+urlpatterns = []
+
+
+def page(request):
+    """Return a page that is long enough for GZipMiddleware."""
+    return HttpResponse(f"<!doctype html><title>Live</title><p>{request.user.username}</p>{' ' * 500}")
+
+
+def job_events(request, job_id):
+    from django_pgbus import live
+
+    return live.job_response(request, job_id)
+
+
+def stream_events(request, name):
+    from django_pgbus import live
+
+    return live.stream_response(
+        request, name, render=lambda entry: None if entry.payload == "hidden" else entry.payload
+    )
+
+
+def configure(request):
+    """Change the client limit and the intervals, so that tests with different needs can share a process."""
+    from django_pgbus.live import hub
+
+    values = json.loads(request.body)
+    settings.PGBUS = {"LIVE_MAX_CLIENTS": values.pop("LIVE_MAX_CLIENTS")}
+    setting_changed.send(None, setting="PGBUS", value=settings.PGBUS, enter=True)
+    for name, value in values.items():
+        assert hasattr(hub, name), name
+        setattr(hub, name, value)
+    return HttpResponse()
+
+
+def set_up(database: dict[str, Any], secret_key: str) -> None:
+    settings.configure(
+        ALLOWED_HOSTS=["127.0.0.1"],
+        DATABASES={"default": {**database, "ATOMIC_REQUESTS": True}},
+        INSTALLED_APPS=[
+            "django.contrib.auth",
+            "django.contrib.contenttypes",
+            "django.contrib.sessions",
+            *(["django_tasks"] if django.VERSION < (6,) else []),
+            "django_pgbus",
+        ],
+        LOGGING={
+            "version": 1,
+            "disable_existing_loggers": False,
+            "handlers": {"console": {"class": "logging.StreamHandler"}},
+            "root": {"handlers": ["console"]},
+        },
+        MIDDLEWARE=[
+            "django.middleware.gzip.GZipMiddleware",
+            "django.contrib.sessions.middleware.SessionMiddleware",
+            "django.middleware.common.CommonMiddleware",
+            "django.contrib.auth.middleware.AuthenticationMiddleware",
+        ],
+        ROOT_URLCONF=__name__,
+        SECRET_KEY=secret_key,
+        TASKS={"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}},
+    )
+    django.setup()
+    from django.contrib.auth.decorators import login_required
+
+    urlpatterns[:] = [
+        path("", login_required(page)),
+        path("events/jobs/<job_id>/", login_required(job_events)),
+        path("events/streams/<name>/", login_required(stream_events)),
+        path("configure/", configure),
+    ]
+
+
+def serve(kind: str, port: int) -> None:
+    if kind == "wsgi":
+        simple_server.WSGIServer.request_queue_size = 64
+        simple_server.make_server("127.0.0.1", port, get_wsgi_application()).serve_forever()  # It has one thread.
+    else:
+        import uvicorn
+
+        uvicorn.run(get_asgi_application(), host="127.0.0.1", port=port, lifespan="off", timeout_graceful_shutdown=1)
+
+
+if __name__ == "__main__":
+    options = json.load(sys.stdin)
+    set_up(options["database"], options["secret_key"])
+    serve(options["kind"], options["port"])
