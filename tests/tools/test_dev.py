@@ -107,6 +107,19 @@ def test_bench_options_compares_each_option_with_a_plain_drain(postgres_programs
         assert ratio == pytest.approx(result["median"][part] / result["median"][baseline], abs=0.001)
 
 
+@pytest.mark.slow
+@pytest.mark.timeout(300)
+def test_bench_live_delivers_each_entry_once_across_reconnects(postgres_programs):
+    # So short a run can miss the goals for statements and buffers by timing alone, and then exits with 1.
+    output = dev("bench", "live", "--runs=1", "--seconds=2", "--jobs=30", "--json", code=(0, 1))
+    result = json.loads(output.splitlines()[-1])
+    del result["checks"]["more_database_work"]
+    assert result["checks"] == {"missing": 0, "doubled": 0, "out_of_order": 0, "unwanted": 0, "never_reconnected": 0}
+    assert (result["median"]["few_events"], result["median"]["many_events"]) == (10 * 20, 30 * 20)
+    assert result["median"]["few_connections"] == result["median"]["many_connections"] == 2
+    assert result["median"]["many_statements_s"] > 0
+
+
 @pytest.mark.processes
 @pytest.mark.timeout(300)
 def test_chaos_injects_faults_and_finds_no_violation(postgres_programs):

@@ -39,6 +39,7 @@ TAKES: Final = {
     "batch": Takes(5, 15, runs=SOME),
     "events": Takes(5, 40, runs=SOME),
     "relay": Takes(10, 15),
+    "live": Takes(5, 35, runs=SOME),
     "budget": Takes(5, 60, runs=1),
 }
 

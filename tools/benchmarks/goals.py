@@ -1,4 +1,4 @@
-"""The goals P1 to P14 in words, in their order, and whether they are reached."""
+"""The goals P1 to P15 in words, in their order, and whether they are reached."""
 
 from __future__ import annotations
 
@@ -166,6 +166,16 @@ GOALS: Final = {
             "P14.drain_kept": Part(1.5, "drain, with persistent connections"),
             "P14.cpu": Part(1.0, "CPU per job at 20 a second, with default settings", at_most=True),
             "P14.cpu_kept": Part(1.0, "the same with persistent connections", at_most=True),
+        },
+    ),
+    "P15": Wanted(
+        "Database work for 1,000 live clients of one process, relative to 10",
+        "live",
+        {
+            # Reads follow notifications and timers, so their number varies a little.
+            "P15.statements": Part(1.1, "statements a second", at_most=True),
+            "P15.buffers": Part(1.1, "buffers a second", at_most=True),
+            "P15.connections": Part(0, "additional connections", "", at_most=True),
         },
     ),
 }

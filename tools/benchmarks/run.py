@@ -5,7 +5,7 @@ Run a benchmark and print its results.
     python tools/benchmarks/run.py all --json record.json [--only NAMES | --resume]
 
 BENCH is everyday, jobs, enqueue, latency, depth, snapshot, idle, commits, burst, hotkey, streams, schedules, rates,
-options, workflows, batch, events, relay, budget or all.
+options, workflows, batch, events, relay, live, budget or all.
 
 `--json` prints a JSON object after the table. `--json FILE` saves the results after each benchmark, and `--only`,
 `--resume` or a single BENCH update an existing file. README.md explains the output.
@@ -119,7 +119,9 @@ def parser() -> argparse.ArgumentParser:
     made.add_argument("--resume", action="store_true", help="with `all`: run only the missing or failed benchmarks")
     made.add_argument("--runs", type=int, help="number of runs (default 5; 3 for everyday and workflows)")
     made.add_argument(
-        "--jobs", type=int, help="jobs per run (latency: samples; streams: entries to claim; schedules: schedules)"
+        "--jobs",
+        type=int,
+        help="jobs per run (latency: samples; streams: entries to claim; schedules: schedules; live: clients)",
     )
     made.add_argument("--rows", type=int, default=1_000_000, help="number of existing rows (depth, snapshot)")
     made.add_argument("--seconds", type=float, help="duration of a run, for timed benchmarks")

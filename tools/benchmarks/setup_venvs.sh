@@ -26,7 +26,7 @@ make() {
     fi
 }
 
-make pgbus -e "$root[orjson]" 'psycopg[binary]' 'py-spy>=0.4'
+make pgbus -e "$root[orjson,nats]" 'psycopg[binary]' 'py-spy>=0.4' uvicorn
 make sql 'psycopg[binary]' orjson
 make pgqueuer 'pgqueuer[asyncpg,psycopg]' uvloop 'psycopg[binary]'
 make procrastinate procrastinate 'psycopg[binary,pool]'
