@@ -18,9 +18,8 @@ from dataclasses import replace
 from importlib import metadata
 from itertools import pairwise
 from typing import Any, Final
-from unittest import mock
 
-from tools.benchmarks import machine
+from tools.benchmarks import machine, turns
 from tools.benchmarks.bench import Bench
 from tools.benchmarks.cases.rates import cost
 from tools.benchmarks.event_source import EventSource
@@ -29,6 +28,8 @@ from tools.benchmarks.goals import reached
 from tools.benchmarks.report import Report
 from tools.benchmarks.server import Database
 from tools.benchmarks.systems import OURS, Worker
+
+Call = Callable[..., Any]
 
 FEW, MANY = 10, 1000
 RATE: Final = 100  # entries a second
@@ -87,17 +88,20 @@ def run(bench: Bench) -> Report:
 def turn(bench: Bench, clients: int, seconds: float, checks: Counter[str]) -> dict[str, Any]:
     """Measure a new server on a new database, and add any faults to `checks`."""
     bench.counters.clear()
-    with bench.fresh(OURS) as database:
-        position = LIVE.run(bench.counters, database, "create")
-        database.settle()
-        with Worker(LIVE, bench.counters, database, str(seconds * LIFETIME_SHARE)) as server:
-            return asyncio.run(measure(bench, database, server, position, clients, int(seconds * RATE), checks))
+    with (
+        bench.fresh(OURS) as database,
+        Worker(LIVE, bench.counters, database, str(seconds * LIFETIME_SHARE)) as server,
+        turns.served(LIVE.python, LIVE.module, LIVE.environment(bench.counters, database) | PRODUCER) as producer,
+    ):
+        return asyncio.run(measure(bench, database, server, producer, clients, int(seconds * RATE), checks))
 
 
 async def measure(
-    bench: Bench, database: Database, server: Worker, position: str, clients: int, entries: int, checks: Counter[str]
+    bench: Bench, database: Database, server: Worker, producer: Call, clients: int, entries: int, checks: Counter[str]
 ) -> dict[str, Any]:
     """Connect the clients, append the entries, and return the figures of the turn."""
+    position = producer("create")
+    database.settle()
     port_file = bench.counters.folder / "port"
     if not await wait_until(server, lambda: port_file.exists() and bool(port_file.read_text())):
         raise server.failed("did not start in time")
@@ -111,25 +115,25 @@ async def measure(
             await asyncio.sleep(1 / CONNECTS_A_SECOND)
         if not await wait_until(server, lambda: all(source.responses for source in sources)):
             raise server.failed("did not answer every client in time")
-        commits, figures = await produce(bench, database, server, entries)
+        commits, figures = await produce(bench, database, server, producer, entries)
         await wait_until(server, lambda: all(s.responses > 1 and len(s.events) >= len(wanted[s]) for s in sources))
         for follower in followers:
             follower.cancel()
     return figures | deliveries(wanted, commits, checks)
 
 
-async def produce(bench: Bench, database: Database, server: Worker, entries: int) -> tuple[list[float], dict[str, Any]]:
-    """Run the producer. Return the times of its commits, and what the server used meanwhile."""
+async def produce(
+    bench: Bench, database: Database, server: Worker, producer: Call, entries: int
+) -> tuple[list[float], dict[str, Any]]:
+    """Append the entries. Return the times of their commits, and what the server used meanwhile."""
     connections, memory = 0, 0.0
     before, began, clients_cpu = cost(bench, database, server), time.monotonic(), time.process_time()
-    with mock.patch.dict("os.environ", PRODUCER):
-        arguments = (bench.counters, database, "append", entries, RATE, SHOPS)
-        producer = asyncio.create_task(asyncio.to_thread(LIVE.run, *arguments))
-        while not producer.done():
-            connections = max(connections, bench.server.admin.execute(CONNECTIONS, [database.name]).fetchall()[0][0])
-            memory = max(memory, machine.resident(server.pid))
-            await asyncio.wait([producer], timeout=0.1)
-    commits, took = producer.result(), time.monotonic() - began
+    appending = asyncio.create_task(asyncio.to_thread(producer, "append", entries, RATE, SHOPS))
+    while not appending.done():
+        connections = max(connections, bench.server.admin.execute(CONNECTIONS, [database.name]).fetchall()[0][0])
+        memory = max(memory, machine.resident(server.pid))
+        await asyncio.wait([appending], timeout=0.1)
+    commits, took = appending.result(), time.monotonic() - began
     return commits, {
         "entries_s": (len(commits) - 1) / (commits[-1] - commits[0]),
         **{figure: (value - before[figure]) / took for figure, value in cost(bench, database, server).items()},

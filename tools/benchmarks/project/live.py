@@ -14,7 +14,7 @@ from django.urls import path
 
 from django_pgbus import Stream, live
 from django_pgbus.live import hub
-from tools.benchmarks import counters
+from tools.benchmarks import counters, turns
 from tools.benchmarks.payload import ARGUMENTS
 from tools.benchmarks.project import driver
 
@@ -48,6 +48,7 @@ def work(lifetime: str) -> None:
 
 def create() -> str:
     """Create the stream with an entry that no client wants, and return the position after it."""
+    orders.ensure()
     orders.append({"shop": None})
     return live.position(orders)
 
@@ -63,3 +64,7 @@ def append(count: int, rate: int, shops: int) -> list[float]:
             transaction.on_commit(lambda: commits.append(time.time()))
             orders.append({**ARGUMENTS, "number": number, "shop": number % shops})
     return commits
+
+
+def serve() -> None:
+    turns.serve(create, append)
