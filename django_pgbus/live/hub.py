@@ -17,6 +17,7 @@ from collections.abc import Callable, Hashable
 from concurrent.futures import Future
 from typing import Any, Final, TypeVar
 
+from django_pgbus.postgres.own_connection import BY_INDEX
 from django_pgbus.worker.loops.base import ConnectedLoop, Loop
 from django_pgbus.worker.loops.listener import ListenLoop
 
@@ -123,6 +124,10 @@ class Reader(ConnectedLoop):
     def __init__(self) -> None:
         super().__init__()
         self._calls: dict[tuple[Callable[..., Any], tuple[Hashable, ...]], Future[Any]] = {}
+
+    def connected(self) -> None:
+        """Disable sequential scans. One that was planned for a small stream would stay in use as the stream grows."""
+        BY_INDEX.hold()
 
     def submit(self, function: Callable[..., Any], args: tuple[Hashable, ...]) -> Future[Any]:
         """Queue a call, and return the future of its result."""
