@@ -116,7 +116,10 @@ async def measure(
         if not await wait_until(server, lambda: all(source.responses for source in sources)):
             raise server.failed("did not answer every client in time")
         commits, figures = await produce(bench, database, server, producer, entries)
-        await wait_until(server, lambda: all(s.responses > 1 and len(s.events) >= len(wanted[s]) for s in sources))
+        # Entries count as missing only once no more arrive, so that a slow server is not taken for a faulty one.
+        received = -1
+        while received < (received := sum(len(source.events) for source in sources)):
+            await wait_until(server, lambda: all(s.responses > 1 and len(s.events) >= len(wanted[s]) for s in sources))
         for follower in followers:
             follower.cancel()
     return figures | deliveries(wanted, commits, checks)
