@@ -336,7 +336,7 @@ def test_a_busy_worker_applies_a_change_whose_caller_died_after_the_commit(monke
     started.clear()
     for number in range(10):
         enqueue(long, number)
-    with a_worker(threads=8, poll=60.0):
+    with a_worker(threads=8, poll=60.0, beat=0.2):  # Only a heartbeat records that the worker is listening.
         try:
             until(lambda: len(started) == 2)
             until(lambda: Worker.objects.filter(listening=True).exists())

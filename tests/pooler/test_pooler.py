@@ -22,6 +22,7 @@ pytestmark = [
 @pytest.mark.parametrize("listen", [pytest.param("direct", marks=pytest.mark.slow), "none"])
 def test_the_core_works_through_a_transaction_pooler(listen):
     command = [sys.executable, "tools/pooler/run.py", "--listen", listen, "--short", "-q", "--tb=short"]
+    command += ["-m", "not mutation"]  # Whether a test detects a missing safeguard does not depend on the pooler.
     environment = {name: text for name, text in os.environ.items() if not name.startswith(("PYTEST_", "DATABASE_URL"))}
     done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True)
     print(done.stdout[-6000:], done.stderr[-2000:])
