@@ -20,6 +20,10 @@ class Event(NamedTuple):
     def json(self):
         return json.loads(self.data)
 
+    @property
+    def position(self):
+        return int(self.id.partition("-")[0])
+
 
 class Browser:
     """Requests one view again and again, and remembers the last event's id."""

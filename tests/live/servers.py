@@ -59,6 +59,7 @@ http {{
     server {{
         listen 127.0.0.1:{port};
         location / {{ proxy_pass http://{upstream}; }}
+        location /plain/ {{ proxy_pass http://{upstream}/; }}
         {locations}
     }}
 }}

@@ -1,4 +1,4 @@
-"""Clients for server-sent events, which parse them as the HTML standard describes."""
+"""Clients that read server-sent events from a real server."""
 
 from __future__ import annotations
 
@@ -8,28 +8,19 @@ import io
 import socket
 import threading
 from collections.abc import Iterator
-from typing import NamedTuple
 
+from tests.live.reading import Browser, Event
 from tests.processes.harness import TIMEOUT_SECONDS, until
 
 RECONNECT_SECONDS = 0.1  # A browser waits as long as `retry:` says, which would only slow the tests down.
-
-
-class Event(NamedTuple):
-    name: str
-    data: str
-    id: str
-
-    @property
-    def position(self) -> int:
-        return int(self.id.partition("-")[0])
 
 
 class Response:
     """One request. Only iterating reads the body, so a test can also play a client that has stopped reading."""
 
     def __init__(self, port: int, path: str, headers: dict[str, str], last_id: str = "") -> None:
-        self.last_id, self.retry, self.comments = last_id, None, 0
+        self.retry, self.comments = None, 0
+        self._browser = Browser(None, last_id)
         self._connection = http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_SECONDS)
         headers = {"Accept-Encoding": "gzip", **headers, **({"Last-Event-ID": last_id} if last_id else {})}
         try:
@@ -42,6 +33,10 @@ class Response:
         self.status, self.headers = self.body.status, self.body.headers
         self._events = self._parse()
 
+    @property
+    def last_id(self) -> str:
+        return self._browser.last_id
+
     def __iter__(self) -> Iterator[Event]:
         return self
 
@@ -53,28 +48,18 @@ class Response:
         with contextlib.suppress(http.client.IncompleteRead, ConnectionError):
             for line in io.TextIOWrapper(self.body, encoding="utf-8", newline=None):
                 if line.endswith("\n"):
-                    yield line[:-1]
+                    yield line
 
     def _parse(self) -> Iterator[Event]:
-        name, data, id = "", [], self.last_id
+        block: list[str] = []
         for line in self._lines():
-            field, _, value = line.partition(":")
-            value = value.removeprefix(" ")
-            if not line:
-                self.last_id = id
-                if data:
-                    yield Event(name or "message", "\n".join(data), id)
-                name, data = "", []
-            elif field == "event":
-                name = value
-            elif field == "data":
-                data.append(value)
-            elif field == "id":
-                id = value
-            elif field == "retry":
-                self.retry = int(value)
-            elif not field:
-                self.comments += 1
+            block.append(line)
+            self.comments += line.startswith(":")
+            if line.startswith("retry:"):
+                self.retry = int(line.removeprefix("retry:"))
+            elif line == "\n":
+                yield from self._browser.parse("".join(block).encode())
+                block.clear()
 
     def interrupt(self) -> None:
         """Disconnect, and so wake another thread that is reading."""

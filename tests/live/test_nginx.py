@@ -29,11 +29,11 @@ def nginx(visitor):
 
 def test_each_update_arrives_while_the_response_is_open(nginx, visitor):
     orders = a_stream()
-    response = visitor.get(nginx, path_of(orders))
-    assert response.headers["Server"].startswith("nginx")
+    as_in_the_guide = visitor.get(nginx, path_of(orders))
+    with_defaults = visitor.get(nginx, "/plain" + path_of(orders))  # Here only a header stops nginx from buffering.
     for number in (1, 2, 3):
         orders.append(number)
-        assert next(response).data == str(number)
+        assert (next(as_in_the_guide).data, next(with_defaults).data) == (str(number), str(number))
 
 
 def test_a_client_misses_and_repeats_nothing_when_the_server_restarts(nginx, visitor):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import itertools
-import json
 import threading
 
 import pytest
@@ -90,7 +89,7 @@ def take(response, count):
 
 
 def states(client):
-    updates = [json.loads(event.data) for event in client.events if event.name == "message"]
+    updates = [event.json for event in client.events if event.name == "message"]
     return [(update["status"], update["percent"]) for update in updates]
 
 
@@ -236,7 +235,7 @@ def test_200_clients_share_two_connections_which_close_after_they_leave(asgi, vi
     watchers = [visitor.get(asgi, f"/events/jobs/{job.id}/") for _ in range(20)]
     orders.append(1)
     assert [take(reader, 1) for reader in readers] == [["1"]] * 180
-    assert [json.loads(next(watcher).data)["status"] for watcher in watchers] == ["READY"] * 20
+    assert [next(watcher).json["status"] for watcher in watchers] == ["READY"] * 20
 
     until(lambda: (harness.sessions("pgbus live"), harness.sessions("pgbus listen"), harness.sessions()) == (1, 1, 2))
     orders.append(2)
