@@ -178,6 +178,10 @@ class WorkflowRun:
             self.end_sync_call(is_new_error=True)
             self.failures.append(Failure(store_failure))
 
+    def read_error_of(self, call: threads.PoolCall) -> None:
+        """Record that the code has read a pool call's error. Catching it moves past the errors of its siblings too."""
+        self.failures.append(Failure(already_stored, pool_call=call))
+
     def stop_at_next_step(self, error: BaseException) -> None:
         """End the run with `error` if the code moves past it. It is not stored, so a replay would take another path."""
         self._postponed = self._postponed or error
@@ -499,10 +503,7 @@ def in_order(function: Callable[P, T]) -> Callable[P, T]:
         try:
             value = function(*args, **kwargs)
         except BaseException as error:
-            is_outcome = isinstance(error, Exception) and not isinstance(error, INTERRUPTS)
-            run.end_sync_call(waits=is_outcome)
-            if is_outcome and threads.current_pool_call() is not None:
-                run.failures.append(Failure(already_stored))
+            run.end_sync_call(waits=isinstance(error, Exception) and not isinstance(error, INTERRUPTS))
             raise
         run.end_sync_call()
         return value

@@ -469,3 +469,18 @@ def test_catching_a_stored_error_of_a_thread_makes_the_errors_of_its_siblings_fi
             workflows.sleep("nap", 60)
 
     assert (run_to_end(workflow).status, charge.call_count) == ("SUCCESSFUL", 1)
+
+
+@in_threads
+def test_catching_any_error_of_a_thread_makes_the_errors_of_its_siblings_final():
+    charge = fails_once()
+
+    def workflow():
+        with ThreadPoolExecutor() as pool:
+            futures = [submit(pool, int, "not a number"), submit(pool, workflows.step, "charge", charge)]
+        try:
+            return [future.result() for future in futures]
+        except ValueError:
+            workflows.sleep("nap", 60)
+
+    assert (run_to_end(workflow).status, charge.call_count) == ("SUCCESSFUL", 1)

@@ -245,6 +245,8 @@ def _read_future(origin: _Origin, original: Any, future: Any, timeout: float | N
     finally:
         if (call := getattr(future, "pgbus_call", None)) is not None and future.done():
             call.readers.setdefault(current_pool_call(), time.monotonic())
+            if call.has_raised and origin.job.workflow is not None:
+                origin.job.workflow.read_error_of(call)
         del future  # The future holds its exception, whose traceback holds this frame.
 
 
