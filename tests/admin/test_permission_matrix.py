@@ -63,6 +63,7 @@ class Kind(StrEnum):
     APP = "app"
     LIST = "changelist"
     JOBS = "jobs"  # the list of all jobs, which knows what it is asked with
+    TABLE = "table"  # the list of one job table, which redirects to the list of all jobs
     DETAIL = "change"
     FORM = "form"  # the page of a row, by Django's view of a form
     MOVED = "moved"  # an address without its end
@@ -111,9 +112,9 @@ def expected(page: Page, who: Who, method: str) -> int:
             if who is not Who.SUPERUSER:
                 return 403
             return 200 if method in {*READING, "post"} else 405  # a POST without confirmation is asked about
-        case Kind.JOBS if sees and method not in READING:
+        case Kind.JOBS | Kind.TABLE if sees and method not in READING:
             return 403 if method == "post" else 405  # a POST names an action that the person may take
-        case Kind.LEADING if sees:
+        case Kind.LEADING | Kind.TABLE if sees:
             return 302
     return 200 if sees else 403
 
@@ -141,6 +142,7 @@ KINDS: Final = {
 }
 SPECIAL: Final = {
     "pgbus_message_changelist": Kind.JOBS,
+    **{f"pgbus_{model}_changelist": Kind.TABLE for model in ("delayed", "blockedexecution", "archived", "deadletter")},
     "pgbus_streamlog_change": Kind.DETAIL,  # ours, where others are forms of Django's
     "pgbus_queuestate_change": Kind.LEADING,
     "pgbus_schedule_change": Kind.DETAIL,
