@@ -56,6 +56,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if not config.option.all:
         deselect_later_tiers(config, items)
     start_with_process_tests(items, int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1")))
+    allow_slow_tests_more_time(items)
     return result
 
 
@@ -96,6 +97,13 @@ def start_with_process_tests(items: list[pytest.Item], workers: int) -> None:
         items[position:position] = opening
         end = position + len(opening)
         start += (total - start) // (workers - number)
+
+
+def allow_slow_tests_more_time(items: list[pytest.Item]) -> None:
+    """Raise the default timeout for slow tests, which can reach it while they share the cores with tests of processes."""
+    for item in items:
+        if item.get_closest_marker("slow") and not timeout_of(item):
+            item.add_marker(pytest.mark.timeout(LONG_TIMEOUT_SECONDS))
 
 
 def timeout_of(item: pytest.Item) -> float:

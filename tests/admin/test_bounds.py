@@ -146,10 +146,12 @@ def pages() -> list[str]:
     return [*addresses, reverse("admin:pgbus_queuestate_pause", args=["q1"]), reverse("admin:app_list", args=["pgbus"])]
 
 
-def asked(client: Client) -> dict[str, list[str]]:
+def asked(client: Client, *, job_lists: bool = True) -> dict[str, list[str]]:
     """Return the statements of each page."""
     found = {}
     for address in pages():
+        if JOB_LIST.search(address) and not job_lists:
+            continue
         ContentType.objects.clear_cache()
         with CaptureQueriesContext(connection) as queries:
             assert client.get(address, follow=True).status_code == 200, address
@@ -164,13 +166,14 @@ def test_twenty_thousand_rows_take_as_many_queries_as_ten(admin_client: Client) 
     seed(10)
     few = {address: len(sent) for address, sent in asked(admin_client).items() if not JOB_LIST.search(address)}
     seed(20_000)
-    many = {address: len(sent) for address, sent in asked(admin_client).items() if not JOB_LIST.search(address)}
+    many = {address: len(sent) for address, sent in asked(admin_client, job_lists=False).items()}
     assert many == few
     assert max(many.values()) <= 25
     # A job list reads in steps until its page is full, so it has a limit instead of a constant number of queries.
     for address in filter(JOB_LIST.search, pages()):
-        final = admin_client.get(address).get("Location", address)
-        listed = measure.visit(admin_client, Page(address, final, scans=True), times=1)
+        listed = measure.visit(admin_client, Page(address, address, scans=True), times=1)
+        if listed.status == 302:
+            listed = measure.visit(admin_client, Page(address, admin_client.get(address).url, scans=True), times=1)
         assert listed.status == 200, address
         assert listed.queries <= measure.MOST_QUERIES, address
         assert listed.steps <= measure.MOST_STEPS, address
