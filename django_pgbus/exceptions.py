@@ -60,7 +60,7 @@ class StreamDoesNotExist(PgbusError, LookupError):
 
 
 class ConsumeRefused(PgbusError):
-    """A stream cannot be consumed because the connection is to a standby server or is inside a transaction."""
+    """A stream cannot be followed on this connection, for example one to a standby server or inside a transaction."""
 
 
 class BrokerUnavailable(PgbusError):

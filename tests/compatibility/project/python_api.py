@@ -13,7 +13,7 @@ from asgiref.sync import iscoroutinefunction  # Unlike that of inspect, it recog
 import django_pgbus
 
 # The import paths that the documentation names, below `django_pgbus`. Add new ones here.
-MODULES_WITH_ALL = ("", ".brokers.transports", ".middleware", ".testing", ".workflows")
+MODULES_WITH_ALL = ("", ".brokers.transports", ".live", ".middleware", ".testing", ".workflows")
 NAMES = {
     ".admin": "register",
     ".brokers.inbox.state": "take_over",
