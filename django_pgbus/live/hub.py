@@ -17,7 +17,9 @@ from collections.abc import Callable, Hashable
 from concurrent.futures import Future
 from typing import Any, Final, TypeVar
 
+from django_pgbus.live import sql
 from django_pgbus.postgres.own_connection import BY_INDEX
+from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
 from django_pgbus.worker.loops.base import ConnectedLoop, Loop
 from django_pgbus.worker.loops.listener import ListenLoop
 
@@ -85,7 +87,7 @@ class Hub:
             _start(self._listener)
 
     async def call(self, function: Callable[..., T], *args: Hashable) -> T | None:
-        """Call a function on the reader's connection. Return None if the database is unreachable."""
+        """Call a function on the reader's connection. Return None if the database is unreachable or a table is locked."""
         result: T | None = await asyncio.wrap_future(self._reader.submit(function, args))
         return result
 
@@ -128,6 +130,7 @@ class Reader(ConnectedLoop):
     def connected(self) -> None:
         """Disable sequential scans. One that was planned for a small stream would stay in use as the stream grows."""
         BY_INDEX.hold()
+        sql.SHORT_LOCK_WAITS.hold()
 
     def submit(self, function: Callable[..., Any], args: tuple[Hashable, ...]) -> Future[Any]:
         """Queue a call, and return the future of its result."""
@@ -147,7 +150,10 @@ class Reader(ConnectedLoop):
                 if self.is_loss(error):
                     future.set_result(None)
                     raise
-                future.set_exception(error)
+                if sqlstate(error) == LOCK_NOT_AVAILABLE:
+                    future.set_result(None)
+                else:
+                    future.set_exception(error)
         return float("inf")
 
     def on_error(self, error: BaseException) -> float:

@@ -17,6 +17,7 @@ from django_pgbus.batches import counts
 from django_pgbus.batches.batch import Batch
 from django_pgbus.jobs import operations
 from django_pgbus.live import hub, responses, sql
+from django_pgbus.reporting import external
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult, TaskResult
@@ -34,8 +35,8 @@ def job_response(
     """
     Return a response that sends a job's status and progress as server-sent events, until the job ends.
 
-    `job_id` is a job's id or result, a `ChainResult` or a `Batch`. Each update is JSON, or else the rendered `template`.
-    Only a template can show the return value and the errors.
+    `job_id` is a job's id or result, a Celery id, a `ChainResult` or a `Batch`. Each update is JSON, or else the rendered
+    `template`. Only a template can show the return value and the errors.
     """
     last_id = request.headers.get("Last-Event-ID", "")
     client = JobClient(request, _subject(job_id), template and loader.get_template(template), context or {}, last_id)
@@ -48,6 +49,7 @@ class Subject(NamedTuple):
 
     jobs: tuple[int, ...] = ()
     batch: int | None = None
+    external_id: str = ""  # a Celery id, whose newest job is followed
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,6 +75,8 @@ def _subject(given: Any) -> Subject:
         return Subject(batch=given.id)
     if isinstance(given, TaskResult) and is_foreign(given):
         return Subject()
+    if isinstance(given, str) and results.parsed_id(given) is None:
+        return Subject(external_id=given)
     ids = map(results.job_id_of, given.job_ids if isinstance(given, ChainResult) else [given])
     return Subject(jobs=tuple(id for id in ids if id is not None))
 
@@ -83,7 +87,12 @@ def read_states(subjects: Collection[Subject]) -> dict[Subject, State]:
     jobs = {row.id: row for row in sql.JOB_STATES.rows(ids=job_ids)} if job_ids else {}
     batch_ids = {subject.batch for subject in subjects if subject.batch is not None}
     batches = {one.id: _batch_state(one) for one in counts.totals(batch_ids)} if batch_ids else {}
-    return {one: batches.get(one.batch or 0) or _chain_state(one.jobs, jobs) for one in subjects}
+    states = {one: batches.get(one.batch or 0) or _chain_state(one.jobs, jobs) for one in subjects}
+    for one, state in states.items():
+        # An external id is looked up at first, and again when its job has ended, because another may have replaced it.
+        if state.is_finished and (newest := tuple(external.find_jobs(one.external_id)[:1])) and newest != one.jobs:
+            [states[one]] = read_states([Subject(newest)]).values()
+    return states
 
 
 def _job_state(row: Any) -> State:
@@ -184,6 +193,8 @@ class JobClient(responses.Client):
         id = f"{zlib.crc32(ascii(state).encode()):08x}"
         update = b"" if id == self._last_id else responses.event(self._data(state), id=id)
         self._state, self._last_id, self.is_finished = state, id, state.is_finished
+        if self.subject.external_id and state.job_id:
+            self.subject = self.subject._replace(jobs=(state.job_id,))
         return update + responses.event(DONE, id=DONE, name=DONE) if state.is_finished else update
 
     def _data(self, state: State) -> Any:

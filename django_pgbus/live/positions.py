@@ -30,11 +30,23 @@ PAGE_BYTES: Final = 2 << 20
 # How long `position()` waits for the appends that are in progress. Afterwards it returns an earlier position.
 APPEND_WAIT_SECONDS: Final = 0.25
 APPEND_POLL_SECONDS: Final = 0.02
+# `position()` does not start further back than this, counted from the head when the process began to observe the stream.
+MAX_REPEATS: Final = 10_000
+OBSERVING_PAUSE_SECONDS: Final = 30.0  # After a longer pause, the process begins to observe again.
 # The identity of a cursor that no process can resume from. Its client is reset once its position is final.
 UNPROVEN: Final = "unproven"
 _CURSOR: Final = re.compile(r"([0-9]{1,18})(?:-([0-9a-z]{1,32}))?")
 
-_fences: dict[str, Fence] = {}  # by stream name
+
+@dataclass(slots=True)
+class _Fence(Fence):
+    """A fence that also tells whether `settled` is low because of open appends, or only because nobody has looked."""
+
+    observed_at: float = float("-inf")
+    first_head: int = 0
+
+
+_fences: dict[str, _Fence] = {}  # by stream name
 
 
 class Cursor(NamedTuple):
@@ -105,17 +117,17 @@ def read_page(name: str, cursor: Cursor | None) -> Page:
 @contextmanager
 def _reading(name: str) -> Iterator[_Reader]:
     """Lend a reader a copy of the stream's fence, so that threads need no lock. A lost update only repeats a check."""
-    shared = _fences.get(name) or Fence()
+    shared = _fences.get(name) or _Fence()
     reader = _Reader(name, replace(shared, observations=list(shared.observations)))
     yield reader
-    if partitions.in_autocommit():  # A transaction treats its own appends as final, which is not true for others.
+    if not reader.state.has_written:  # A transaction treats its own appends as final, which is not true for others.
         _fences[name] = reader.fence
 
 
 class _Reader:
     """Reads one stream on this thread's connection. `state` describes the stream as of the latest `read()`."""
 
-    def __init__(self, name: str, fence: Fence) -> None:
+    def __init__(self, name: str, fence: _Fence) -> None:
         self.fence = fence
         self.state: Any = None
         self._name = name
@@ -130,7 +142,7 @@ class _Reader:
         self.state = state = rows[0]
         _check_connection(state)
         if state.identity != fence.server:
-            self.fence = Fence(server=state.identity)
+            self.fence = _Fence(server=state.identity)
             if fence.passable > after:  # The statement relied on what another server had proven.
                 return self.read(after, limit)
         if state.position is None:
@@ -155,15 +167,16 @@ class _Reader:
         return bool(after > self.state.head or (is_final_gap and self._may_have_expired(after)))
 
     def final_cursor(self) -> Cursor:
-        """Return the highest position that is known to be final, or an UNPROVEN cursor if that is far behind the head."""
+        """Return the highest position that is known to be final, or an UNPROVEN cursor if that knowledge is too old."""
         self.read(0, limit=0)
-        # Wait only once for the same transactions, or a long one would slow down every request.
-        deadline = time.monotonic() + (0 if self.fence.observations else APPEND_WAIT_SECONDS)
+        deadline, earlier = time.monotonic() + APPEND_WAIT_SECONDS, set(self.fence.observations)
         while not self._observe():
-            if time.monotonic() >= deadline:
+            # Wait only once for the same transactions, or a long one would slow down every request.
+            if time.monotonic() >= deadline or earlier.intersection(self.fence.observations):
                 self.read(self.fence.settled)  # Consecutive visible entries are final too.
                 self.read(settled := self.fence.settled, limit=0)
-                if (behind := self.state.head - settled) > PAGE_ENTRIES or (behind and self._may_have_expired(settled)):
+                behind = self.fence.first_head - settled
+                if behind > MAX_REPEATS or (behind > 0 and self._may_have_expired(settled)):
                     return Cursor(self.state.head, UNPROVEN)
                 break
             time.sleep(APPEND_POLL_SECONDS)
@@ -171,7 +184,10 @@ class _Reader:
 
     def _observe(self) -> bool:
         """Update the fence from the appends that are in progress. Return whether all positions up to the head are final."""
-        fence, head = self.fence, self.state.head
+        fence, head, now = self.fence, self.state.head, time.monotonic()
+        if now - fence.observed_at > OBSERVING_PAUSE_SECONDS:
+            fence.first_head = head
+        fence.observed_at = now
         if fence.settled < head and (found := sql.APPENDERS.of(self._id).row()).identity == fence.server:
             following = (found.newest or 0) + 1
             fence.observe(head, following)

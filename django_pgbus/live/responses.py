@@ -18,12 +18,14 @@ from typing import Any, Final
 
 from asgiref.sync import sync_to_async
 from django.core.serializers.json import DjangoJSONEncoder
+from django.db import Error as DatabaseError
 from django.db import connections
 from django.http import HttpRequest, HttpResponse, StreamingHttpResponse
 from django.http.response import HttpResponseBase
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.live import hub
+from django_pgbus.postgres import is_connection_loss
 
 HEADERS: Final = {
     "Content-Type": "text/event-stream",
@@ -33,6 +35,7 @@ HEADERS: Final = {
 }
 POLL_AGAIN: Final = b"retry: 1000\n"
 RETRY_AFTER_SECONDS: Final = 10
+SLICE_BYTES: Final = 1 << 16  # A client must accept this much within `hub.STALLED_SECONDS`.
 _LINE_BREAK: Final = re.compile(r"\r\n|[\r\n]")
 # htmx and Turbo insert an event's data as HTML, so JSON must not contain markup.
 _MARKUP: Final = {ord(character): f"\\u{ord(character):04x}" for character in "<>&"}
@@ -60,7 +63,7 @@ class Client:
         raise NotImplementedError
 
     def bookmark(self) -> bytes:
-        """Return the lines that update the browser's last event id without sending an event."""
+        """Return an event that only tells the browser where to resume, if it needs one."""
         return b""
 
 
@@ -100,7 +103,11 @@ def release_connections() -> bool:
 
 
 def _send_once(client: Client) -> Iterator[bytes]:
-    yield from client.poll()
+    try:
+        yield from client.poll()
+    except DatabaseError as error:
+        if not is_connection_loss(error):  # After an error status, the browser would not try again.
+            raise
     yield client.bookmark() + POLL_AGAIN
 
 
@@ -130,11 +137,11 @@ async def _keep_sending(client: Client) -> AsyncIterator[bytes]:
             is_last = client.is_finished or now >= ends_at
             if is_last or now - sent_at >= hub.KEEPALIVE_SECONDS:
                 chunk += client.bookmark() + b": keep-alive\n"
-            if chunk:
+            for start in range(0, len(chunk), SLICE_BYTES):
                 # The server stops reading this generator while the client's socket is full.
                 drop = task.get_loop().call_later(hub.STALLED_SECONDS, task.cancel, "The live client stopped reading.")
                 try:
-                    yield chunk
+                    yield chunk[start : start + SLICE_BYTES]
                 finally:
                     drop.cancel()
                 sent_at = now

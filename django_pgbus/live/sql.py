@@ -1,10 +1,14 @@
 """The SQL that reads jobs and streams for browsers. None of it locks a row or takes a transaction id."""
 
 from django_pgbus.postgres import Statement
+from django_pgbus.postgres.own_connection import SessionSettings
 from django_pgbus.progress.sql import READ as READ_PROGRESS
 from django_pgbus.queues.fragments import SERVER_IDENTITY
 from django_pgbus.streams.logs_sql import LogStatement
 from django_pgbus.workflows.children_sql import STORED_LINKS
+
+# All clients of a process share one connection, so a locked table must not hold it up.
+SHORT_LOCK_WAITS = SessionSettings(sql="SELECT set_config('lock_timeout', '100ms', false)")
 
 # Reads the state and progress of jobs from one snapshot, so a job that moves between tables is found exactly once.
 JOB_STATES = Statement(
@@ -22,12 +26,13 @@ _IDENTITY = f"""left(encode(sha256(convert_to(
 
 # Reads the entries after `after`, up to the first missing position above `final`. Every row also describes the stream. If
 # there is no such entry, the only row has a NULL position. The entry that exceeds `bytes` is the last one returned.
+# The stored size limits the entries first, because the real size of a compressed payload is expensive to find.
 READ_ENTRIES = LogStatement(
     sql=f"""
     WITH visible AS (
         SELECT entry.*,
                count(*) FILTER (WHERE entry.position > %(final)s::bigint) OVER so_far AS above_final,
-               sum(pg_column_size(entry.payload)) OVER so_far - pg_column_size(entry.payload) AS bytes_before
+               sum(pg_column_size(entry.payload)) OVER so_far - pg_column_size(entry.payload) AS stored_before
         FROM (
             SELECT position, payload, appended_at
             FROM pgbus_stream_0
@@ -36,6 +41,11 @@ READ_ENTRIES = LogStatement(
             LIMIT %(limit)s::int
         ) AS entry
         WINDOW so_far AS (ORDER BY entry.position ROWS UNBOUNDED PRECEDING)
+    ), ready AS (
+        SELECT position, appended_at, payload::text AS payload,
+               sum(octet_length(payload::text)) OVER (ORDER BY position ROWS UNBOUNDED PRECEDING) AS bytes
+        FROM visible
+        WHERE position <= %(final)s::bigint + above_final AND stored_before < %(bytes)s::bigint
     ), stream AS MATERIALIZED (
         SELECT {_IDENTITY} AS identity,
                coalesce(pg_sequence_last_value('pgbus_stream_0_position'), 0) AS head,
@@ -44,15 +54,15 @@ READ_ENTRIES = LogStatement(
                    SELECT created_at + retention < statement_timestamp() FROM pgbus_streams WHERE id = %(stream)s::bigint
                ) IS TRUE AS outlived_retention,
                pg_is_in_recovery() AS is_standby,
+               pg_current_xact_id_if_assigned() IS NOT NULL AS has_written,
                has_sequence_privilege('pgbus_stream_0_position', 'USAGE, SELECT') AS may_read_sequence,
                current_setting('transaction_isolation') <> 'read committed' AS keeps_snapshot
     )
-    SELECT stream.*, visible.position, visible.payload::text AS payload,
-           (extract(epoch FROM visible.appended_at) * 1000000)::bigint AS appended_at
+    SELECT stream.*, ready.position, ready.payload,
+           (extract(epoch FROM ready.appended_at) * 1000000)::bigint AS appended_at
     FROM stream
-    LEFT JOIN visible
-        ON visible.position <= %(final)s::bigint + visible.above_final AND visible.bytes_before < %(bytes)s::bigint
-    ORDER BY visible.position
+    LEFT JOIN ready ON ready.bytes - octet_length(ready.payload) < %(bytes)s::bigint
+    ORDER BY ready.position
     """
 )
 

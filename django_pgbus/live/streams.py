@@ -12,7 +12,7 @@ from django.http import HttpRequest
 from django.http.response import HttpResponseBase
 
 from django_pgbus.live import hub, responses
-from django_pgbus.live.positions import PAGE_ENTRIES, Cursor, Page, name_of, read_page
+from django_pgbus.live.positions import PAGE_BYTES, PAGE_ENTRIES, Cursor, Page, name_of, read_page
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams import logs
 from django_pgbus.streams.entry import Entry
@@ -74,7 +74,7 @@ class StreamFeed(hub.Feed):
         self.cursor = page.end
         if page.has_more:
             self.due.set()
-        return len(page.entries) == PAGE_ENTRIES
+        return len(page.entries) == PAGE_ENTRIES or page.size >= PAGE_BYTES
 
     def page_after(self, cursor: Cursor | None) -> Page | None:
         """Return the kept page that continues after a cursor, an empty page at the end, or None if there is neither."""
@@ -104,6 +104,7 @@ class StreamClient(responses.Client):
     def __init__(self, name: str, cursor: Cursor | None, render: Callable[[Entry], Any]) -> None:
         self._name = name
         self._cursor = cursor
+        self._last_id = cursor  # where the browser would resume
         self._render = render
         self._has_caught_up = False
 
@@ -135,20 +136,24 @@ class StreamClient(responses.Client):
         return self._events(page)
 
     def bookmark(self) -> bytes:
-        """Return the id of the last entry that was sent or skipped."""
-        return b"" if self._cursor is None else f"id: {self._cursor}\n\n".encode()
+        """Return a `position` event if entries were skipped. Firefox would ignore an id without an event."""
+        return b"" if self._cursor == self._last_id else self._event("position", self._cursor, name="position")
+
+    def _event(self, data: Any, id: Cursor | None, name: str = "") -> bytes:
+        encoded, self._last_id = responses.event(data, id=id, name=name), id
+        return encoded
 
     def _events(self, page: Page) -> bytes:
         before, self._cursor = self._cursor, page.end
         if page.is_reset:
-            return responses.event("reset", id=page.end, name="reset")
+            return self._event("reset", page.end, name="reset")
         if before is None:
             return self.bookmark()
         events: list[bytes] = []
         for entry in page.entries:
             try:
                 if entry.position > before.position and (data := self._render(entry)) is not None:
-                    events.append(responses.event(data, id=Cursor(entry.position, page.end.identity)))
+                    events.append(self._event(data, Cursor(entry.position, page.end.identity)))
             except Exception:
                 if not events:
                     raise

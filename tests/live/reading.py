@@ -49,8 +49,9 @@ class Browser:
             field, _, value = line.partition(":")
             value = value.removeprefix(" ")
             if not line:
-                self.last_id = id
-                events += [Event(name, "\n".join(data), id)] if data else []
+                if data:  # Firefox ignores the id of a block without data.
+                    self.last_id = id
+                    events += [Event(name, "\n".join(data), id)] if name != "position" else []
                 name, data = "message", []
             elif field == "data":
                 data.append(value)
@@ -67,8 +68,10 @@ class Browser:
 
         async def read():
             try:
+                rest = b""
                 async for chunk in self.request(AsyncRequestFactory):
-                    for event in self.parse(chunk):
+                    whole, end, rest = (rest + chunk).rpartition(b"\n\n")
+                    for event in self.parse(whole + end):
                         events.put_nowait(event)
             finally:
                 events.put_nowait(None)

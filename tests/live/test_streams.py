@@ -1,12 +1,14 @@
 """`stream_response()` and `position()`: order, gaps, resuming and resets. test_servers.py repeats them with real servers."""
 
 import asyncio
+import time
 from datetime import timedelta
 from decimal import Decimal
+from types import SimpleNamespace
 
 import pytest
 from asgiref.sync import async_to_sync, sync_to_async
-from django.db import transaction
+from django.db import connection, transaction
 from django.test import AsyncRequestFactory
 
 from django_pgbus import ConsumeRefused, InvalidStream, Stream, StreamDoesNotExist, live
@@ -118,7 +120,7 @@ def test_no_gap_is_passed_while_a_partition_may_be_being_attached(orders):
 
 
 def test_what_another_server_has_proven_is_not_used(orders):
-    positions._fences["orders"] = positions.Fence(server="another", settled=9, passable=9)
+    positions._fences["orders"] = positions._Fence(server="another", settled=9, passable=9)
     page = browser(orders, after="0")
     with sessions() as slow:
         slow.open()
@@ -142,9 +144,10 @@ def test_the_id_advances_past_skipped_entries(orders):
     assert number(page.last_id) == 2500
 
 
-def test_large_entries_are_read_in_several_pages(orders, monkeypatch):
-    monkeypatch.setattr(positions, "PAGE_BYTES", 150)
-    orders.append_many([[index, "x" * 100] for index in range(5)])
+@pytest.mark.parametrize("length", [100, 100_000], ids=["plain", "compressed"])
+def test_large_entries_are_read_in_several_pages(orders, monkeypatch, length):
+    monkeypatch.setattr(positions, "PAGE_BYTES", length * 3 // 2)
+    orders.append_many([[index, "x" * length] for index in range(5)])
     assert len(positions.read_page("orders", positions.Cursor(0, "")).entries) == 2
     assert [index for index, _ in browser(orders, after="0").data()] == [0, 1, 2, 3, 4]
 
@@ -218,7 +221,8 @@ def test_position_in_an_appending_transaction_proves_nothing_to_others(orders):
     assert page.data() == [1, 2]
 
 
-def test_a_page_loaded_during_a_long_append_is_reset_when_it_ends(orders):
+def test_a_page_loaded_during_a_long_append_is_reset_when_it_ends(orders, monkeypatch):
+    monkeypatch.setattr(positions, "MAX_REPEATS", 1000)
     roll_back_an_append(orders)
     orders.append_many(range(positions.PAGE_ENTRIES))
     with sessions() as slow:
@@ -231,6 +235,39 @@ def test_a_page_loaded_during_a_long_append_is_reset_when_it_ends(orders):
         slow.commit()
     assert page.data() == ["reset"]
     assert page.data() == []
+
+
+def test_a_page_loaded_during_overlapping_bulk_appends_gets_their_entries(orders, monkeypatch):
+    monkeypatch.setattr(positions, "MAX_REPEATS", 5)
+    with sessions(2) as (first, second):
+        first.open()
+        first.do(orders.append_many, range(1100))
+        waiting = browser(orders, after=live.position(orders))
+        second.open()
+        second.do(orders.append_many, range(1100))
+        first.commit()
+        assert waiting.data() == ["reset"]
+        reloaded = browser(orders, after=live.position(orders))
+        first.open()
+        first.do(orders.append, "later")
+        second.commit()
+        assert waiting.data() == reloaded.data() == list(range(1100))
+        first.commit()
+
+
+def test_position_waits_for_a_short_append_each_time(orders, monkeypatch):
+    monkeypatch.setattr(positions, "APPEND_WAIT_SECONDS", 60)
+    with sessions() as short:
+        short.open()
+        short.do(orders.append, 1)
+        assert browser(orders, after="0").data() == []  # This leaves an observation.
+        short.commit()
+        short.open()
+        short.do(orders.append, 2)
+        monkeypatch.setattr(
+            positions, "time", SimpleNamespace(monotonic=time.monotonic, sleep=lambda _: short.commit())
+        )
+        assert number(live.position(orders)) == 2
 
 
 def test_position_refuses_an_old_snapshot(orders):
@@ -288,6 +325,17 @@ def test_bad_arguments_raise():
         browser("orders", render="template.html").request()
     with pytest.raises(StreamDoesNotExist):
         browser("missing").poll()
+
+
+def test_a_lost_connection_only_makes_the_browser_ask_again(orders):
+    orders.append(1)
+    page = browser(orders, after="0")
+    [(pid,)] = execute("SELECT pg_backend_pid()")
+    with sessions() as other:
+        other.sql("SELECT pg_terminate_backend(%s, 10000)", pid)
+    assert page.data() == []
+    connection.close()
+    assert page.data() == [1]
 
 
 # --- ASGI ---------------------------------------------------------------------------------------------------
@@ -377,3 +425,34 @@ def test_an_open_response_raises_for_a_missing_stream():
 
     with pytest.raises(StreamDoesNotExist):
         async_to_sync(follow)()
+
+
+def test_a_locked_stream_holds_up_no_other(orders):
+    locked = Stream("locked")
+    locked.ensure()
+    locked.append(1)
+    orders.append(2)
+
+    async def follow(migration):
+        async with browser(locked, after="0").connected() as waiting:
+            async with browser(orders, after="0").connected() as events:
+                assert await take(events, 1) == [2]
+            await asyncio.to_thread(migration.commit)
+            assert await take(waiting, 1) == [1]
+
+    with sessions() as migration:
+        migration.open()
+        migration.sql(f"LOCK TABLE pgbus_stream_{locked.id()}")
+        async_to_sync(follow)(migration)
+
+
+def test_a_large_event_is_sent_in_slices_so_that_a_slow_reader_is_not_dropped(orders):
+    orders.append("x" * 200_000)
+
+    async def follow():
+        chunks, received = aiter(browser(orders, after="0").request(AsyncRequestFactory)), []
+        while sum(map(len, received)) < 200_000:
+            received.append(await anext(chunks))
+        assert max(map(len, received)) <= 65_536
+
+    async_to_sync(follow)()
