@@ -98,7 +98,7 @@ def identity(row: dict[str, Any]) -> str:
 
 def _whole(name: str, text: str) -> int:
     if not _WHOLE.fullmatch(text):
-        raise BrokenRowError(f"{name} {text!r:.80} is not a whole number")
+        raise BrokenRowError(f"{name} {text!r:.80} is not a whole number of up to nine digits")
     if int(text) < 1:
         raise BrokenRowError(f"{name} {text} is {'negative' if int(text) < 0 else 'zero'}")
     return int(text)
