@@ -39,7 +39,11 @@ def run(bench: Bench) -> Report:
     with NatsCluster(nodes, bench.counters.folder.with_name("nats")) as cluster:
         environment = {"BENCH_NATS": ",".join(cluster.urls)}
         for number in bench.each_run():
-            with mock.patch.dict("os.environ", environment), bench.fresh(OURS) as database:
+            # Its own template, because migrate creates the stream of remote jobs only if a broker is configured.
+            with (
+                mock.patch.dict("os.environ", environment),
+                bench.server.fresh("pgbus_relay", bench.install_ours) as database,
+            ):
                 runs.append(one_run(bench, cluster, database, count, checks, bare_first=bool(number % 2)))
     runs = bench.in_calm(runs)
     ratios = {
