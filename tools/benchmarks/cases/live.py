@@ -148,7 +148,9 @@ async def produce(
 
 def deliveries(wanted: dict[EventSource, range], commits: list[float], checks: Counter[str]) -> dict[str, Any]:
     """Compare each client's events with the entries that it wanted, and return the delays."""
-    delays: dict[str, list[float]] = {"delay": [], "resumed": []}
+    delays: dict[str, list[float]] = {"delay": [], "steady": [], "resumed": []}
+    openings = {event.opened for source in wanted for event in source.events}
+    first_reconnect = min((opened for opened in openings if opened > commits[0]), default=0.0)
     for source, expected in wanted.items():
         events = [event for event in source.events if not event.name]
         numbers = [json.loads(event.data)["number"] for event in events]
@@ -160,9 +162,13 @@ def deliveries(wanted: dict[EventSource, range], commits: list[float], checks: C
             never_reconnected=int(source.responses < 2),
         )
         for number, event in zip(numbers, events, strict=True):
-            delays["delay" if commits[number] >= event.opened else "resumed"].append(event.arrived - commits[number])
+            delay = event.arrived - commits[number]
+            delays["delay" if commits[number] >= event.opened else "resumed"].append(delay)
+            if event.opened < commits[number] < first_reconnect:
+                delays["steady"].append(delay)
     return {
         **milliseconds("delay", delays["delay"]),
+        **milliseconds("steady", delays["steady"]),
         **milliseconds("resumed", delays["resumed"]),
         "events": sum(len(source.events) for source in wanted),
         "reconnects": sum(source.responses - 1 for source in wanted),
