@@ -179,6 +179,8 @@ def _page(route: str, pattern: Any, address: str) -> Page:
     view = name.removeprefix(f"pgbus_{model}_")
     if view not in KINDS:
         raise NoExample(f"{name}: say in `KINDS`, or in `DECISIONS`, what kind of page it is")
+    if name == "pgbus_archived_discard":  # Only a job that has restarted has this page.
+        address = re.sub(r"/\d+/", f"/{Archived.objects.latest('pk').pk}/", address)
     return Page(
         name=name,
         address=f"{address}?step=1" if view == "send" else address,
@@ -389,13 +391,11 @@ def decisions(every: list[Page]) -> list[Page]:
     found = [page for page in every if page.kind is Kind.DECISION]
     assert len(found) == len(DECISIONS)
     running = Message.objects.filter(leased_until__isnull=False).earliest("pk").pk
-    restarted = Archived.objects.latest("pk").pk
     paused = Schedule.objects.filter(paused_at__isnull=False).earliest("pk").pk
     to = {
         "pgbus_schedule_resume": lambda address: re.sub(r"/\d+/", f"/{paused}/", address),
         "pgbus_message_hand_back": lambda address: re.sub(r"/\d+/", f"/{running}/", address),
         "pgbus_message_force_cancel": lambda address: re.sub(r"/\d+/", f"/{running}/", address),
-        "pgbus_archived_discard": lambda address: re.sub(r"/\d+/", f"/{restarted}/", address),
         "pgbus_queuestate_pause": lambda address: address.replace("q007", "q001"),
         "pgbus_streamlog_rewind": lambda address: f"{address}&to=beginning",
     }
