@@ -55,6 +55,6 @@ class EventSource:
                     fields[name] = value.removeprefix(b" ")  # The benchmark's events have one line of data.
                 else:
                     self._last_id = fields.get(b"id", self._last_id)
-                    if b"data" in fields:
+                    if b"data" in fields and fields.get(b"event") != b"position":  # That event only carries an id.
                         self.events.append(Event(fields.get(b"event", b""), fields[b"data"], arrived, opened))
                     fields.clear()
