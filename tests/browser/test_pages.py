@@ -14,6 +14,7 @@ from tests.admin.conftest import long_up as stats_long_up  # noqa: F401
 from tests.browser import states
 from tests.browser.checks import NARROW, faults, hidden_sideways, keep, layout_faults, scrolling_tables
 from tests.queueing import long_server_uptime  # noqa: F401
+from tests.sessions import execute
 
 # All databases: the live server's requests close what connections earlier tests have left open.
 pytestmark = [
@@ -53,8 +54,17 @@ CHECKED_NARROW = {
 }  # fmt: skip
 
 
+@pytest.fixture
+def long_job_ids(transactional_db):
+    """Give jobs ids of nine digits. Otherwise a table's width would depend on how many jobs earlier tests created."""
+    [(before,)] = execute("SELECT nextval('pgbus_task_id')")
+    execute("SELECT setval('pgbus_task_id', 100000000)")
+    yield
+    execute("SELECT setval('pgbus_task_id', %s)", [before])
+
+
 @pytest.fixture(params=PAGES)
-def addresses(request: pytest.FixtureRequest) -> dict[str, str]:
+def addresses(request: pytest.FixtureRequest, long_job_ids) -> dict[str, str]:
     """The address of each page of one set of data, by name."""
     assert {name for pages in PAGES.values() for name in pages} >= OWN_MARKUP | FITTING | CHECKED_NARROW
     if request.param == "locked_shop":
