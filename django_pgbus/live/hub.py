@@ -157,7 +157,7 @@ class Reader(ConnectedLoop):
         return float("inf")
 
     def on_error(self, error: BaseException) -> float:
-        """Answer the queued calls with None, so that their responses go on during an outage."""
+        """Return None for the queued calls, so that their responses continue during an outage."""
         for key in list(self._calls):
             self._calls.pop(key).set_result(None)
         return super().on_error(error)

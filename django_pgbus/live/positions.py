@@ -40,7 +40,7 @@ _CURSOR: Final = re.compile(r"([0-9]{1,18})(?:-([0-9a-z]{1,32}))?")
 
 @dataclass(slots=True)
 class _Fence(Fence):
-    """A fence that also tells whether `settled` is low because of open appends, or only because nobody has looked."""
+    """A fence that also tells whether `settled` is low because of open appends, or because its observations are old."""
 
     observed_at: float = float("-inf")
     first_head: int = 0

@@ -456,3 +456,20 @@ def test_a_large_event_is_sent_in_slices_so_that_a_slow_reader_is_not_dropped(or
         assert max(map(len, received)) <= 65_536
 
     async_to_sync(follow)()
+
+
+def test_the_shared_connection_reads_a_small_stream_by_index(orders):
+    """The plan is kept while the stream grows."""
+    orders.append(1)
+    id = orders.id()
+    execute(f"ANALYZE pgbus_stream_{id}")
+
+    def plan():
+        params = {"stream": id, "after": 0, "final": 0, "limit": 1000, "bytes": 1000}
+        return "\n".join(line for (line,) in execute(f"EXPLAIN {sql.READ_ENTRIES.of(id).sql}", params))
+
+    async def on_the_shared_connection():
+        return await hub.feed_for(streams.StreamFeed, "orders").hub.call(plan)
+
+    assert f"Seq Scan on pgbus_stream_{id}_" in plan()
+    assert f"Seq Scan on pgbus_stream_{id}_" not in async_to_sync(on_the_shared_connection)()
