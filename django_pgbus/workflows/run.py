@@ -241,8 +241,11 @@ class WorkflowRun:
 
     def turn_of(self, name: str) -> Turn | None:
         """Return the place of a step's outcome among the others, or None if none is stored."""
-        stored = self.known_steps.get(name)
-        return None if stored is None else turn_of(stored)
+        if (stored := self.known_steps.get(name)) is None:
+            return None
+        if (turn := turn_of(stored)) is None and stored.kind == "gather" and stored.finished_at is not None:
+            return stored.finished_at.timestamp(), 0  # The failure of its children was stored before it was raised.
+        return turn
 
     def hand_back(self, name: str, *, is_new_error: bool) -> None:
         """Record that the code now gets the outcome of a step."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import itertools
+import threading
 import uuid
 from datetime import date, timedelta
 from unittest import mock
@@ -34,7 +35,7 @@ from django_pgbus.queues.message import Level
 from django_pgbus.queues.sweeps import purge_archive
 from django_pgbus.tasks import lifecycle
 from django_pgbus.testing import run_workflow
-from django_pgbus.workflows import ChildFailed, WorkflowError, gathering, waking
+from django_pgbus.workflows import ChildFailed, WorkflowError, gathering, history, waking
 from django_pgbus.workflows.calls import checked_call
 from django_pgbus.workflows.sweeps import ChildCanceller
 from tests.limits import constrained
@@ -443,6 +444,25 @@ def test_a_timeout_cancels_late_children_and_their_descendants():
     assert state_of(*children_of(job)[1:], *children_of(late)) == {"discarded"}
     workflows.send("read")
     assert finished(job) == [[1, None, None], [[1, "timed_out"], [2, "timed_out"]]]
+
+
+def test_the_replay_of_a_timeout_beside_another_thread_does_not_wait_for_the_next_step(monkeypatch):
+    monkeypatch.setattr(history, "GRACE_SECONDS", 3600)
+    gather_and_receive = within_an_hour(echoes(1))
+
+    def body():
+        has_ended = threading.Event()
+        threading.Thread(target=has_ended.wait).start()
+        try:
+            return gather_and_receive()
+        finally:
+            has_ended.set()
+
+    job = start(body)
+    pass_the_deadline(job)
+    run("default")
+    workflows.send("read")
+    assert finished(job) == [[None], [[0, "timed_out"]]]
 
 
 def test_children_that_ended_in_time_are_not_late():
