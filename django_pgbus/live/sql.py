@@ -13,7 +13,7 @@ SHORT_LOCK_WAITS = SessionSettings(sql="SELECT set_config('lock_timeout', '100ms
 # Reads the state and progress of jobs from one snapshot, so a job that moves between tables is found exactly once.
 JOB_STATES = Statement(
     sql=f"""
-    SELECT job.id, job.state, progress.done, progress.total, progress.message, progress.updated_at
+    SELECT job.id, job.state, progress.done, progress.total, progress.message
     FROM ({STORED_LINKS.sql}) AS job
     LEFT JOIN ({READ_PROGRESS.sql}) AS progress ON progress.job_id = job.id
     """
