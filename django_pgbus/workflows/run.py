@@ -178,9 +178,10 @@ class WorkflowRun:
             self.end_sync_call(is_new_error=True)
             self.failures.append(Failure(store_failure))
 
-    def read_error_of(self, call: threads.PoolCall) -> None:
-        """Record that the code has read a pool call's error. Catching it moves past the errors of its siblings too."""
-        self.failures.append(Failure(already_stored, pool_call=call))
+    def take_read_errors(self) -> None:
+        """Record the errors of pool calls that the code has read. Catching one moves past its siblings' errors too."""
+        for call in threads.take_read_errors(self.delivery):
+            self.failures.append(Failure(already_stored, pool_call=call))
 
     def stop_at_next_step(self, error: BaseException) -> None:
         """End the run with `error` if the code moves past it. It is not stored, so a replay would take another path."""
@@ -488,6 +489,7 @@ def current_run(function: str) -> WorkflowRun:
         with _creating:
             if delivery.workflow is None:
                 delivery.workflow = WorkflowRun(delivery)
+                delivery.workflow.take_read_errors()
     run: WorkflowRun = delivery.workflow
     return run
 

@@ -484,3 +484,27 @@ def test_catching_any_error_of_a_thread_makes_the_errors_of_its_siblings_final()
             workflows.sleep("nap", 60)
 
     assert (run_to_end(workflow).status, charge.call_count) == ("SUCCESSFUL", 1)
+
+
+@in_threads
+def test_an_error_that_is_read_before_the_first_step_also_makes_the_errors_of_its_siblings_final():
+    charge = fails_once()
+
+    def workflow():
+        was_read = threading.Event()
+
+        def charge_later():
+            assert was_read.wait(TIMEOUT_SECONDS)
+            return workflows.step("charge", charge)
+
+        try:
+            with ThreadPoolExecutor() as pool:
+                futures = [submit(pool, int, "not a number"), submit(pool, charge_later)]
+                try:
+                    return [future.result() for future in futures]
+                finally:
+                    was_read.set()
+        except ValueError:
+            workflows.sleep("nap", 60)
+
+    assert (run_to_end(workflow).status, charge.call_count) == ("SUCCESSFUL", 1)

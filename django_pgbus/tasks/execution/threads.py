@@ -87,6 +87,8 @@ _inherited: Final[ContextVar[_Origin | None]] = ContextVar("pgbus_origin", defau
 _installed: Final = threading.Lock()
 _running: Final[set[Delivery]] = set()
 _helpers: Final[dict[Delivery, set[weakref.ref[Any]]]] = {}  # the threads and futures of running jobs
+# The failed pool calls whose errors a job has read, until its workflow takes them. One per parent call is enough.
+_read_errors: Final[dict[Delivery, dict[PoolCall | None, PoolCall]]] = {}
 _last_ended: Final[deque[Token]] = deque(maxlen=1)
 
 
@@ -100,6 +102,13 @@ def job_ended(job: Delivery) -> None:
     _last_ended.append(job.token)
     _running.discard(job)
     _helpers.pop(job, None)
+    _read_errors.pop(job, None)
+
+
+def take_read_errors(job: Delivery) -> list[PoolCall]:
+    """Return the failed pool calls whose errors `job` has read, and forget them."""
+    calls = _read_errors.get(job, {})
+    return [call for parent in list(calls) if (call := calls.pop(parent, None)) is not None]
 
 
 def has_threads(job: Delivery) -> bool:
@@ -245,9 +254,17 @@ def _read_future(origin: _Origin, original: Any, future: Any, timeout: float | N
     finally:
         if (call := getattr(future, "pgbus_call", None)) is not None and future.done():
             call.readers.setdefault(current_pool_call(), time.monotonic())
-            if call.has_raised and origin.job.workflow is not None:
-                origin.job.workflow.read_error_of(call)
+            if call.has_raised:
+                _add_read_error(origin.job, call)
         del future  # The future holds its exception, whose traceback holds this frame.
+
+
+def _add_read_error(job: Delivery, call: PoolCall) -> None:
+    _read_errors.setdefault(job, {})[call.parent] = call
+    if job.workflow is not None:  # Otherwise the job's first workflow call takes the error.
+        job.workflow.take_read_errors()
+    if job not in _running:
+        _read_errors.pop(job, None)
 
 
 def _add_callback(origin: _Origin, original: Any, future: Any, fn: Any) -> Any:
