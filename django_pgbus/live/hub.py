@@ -40,6 +40,8 @@ _hubs: dict[asyncio.AbstractEventLoop, Hub] = {}
 class Feed:
     """Polls the database for a set of clients, and wakes them after each poll."""
 
+    stream_id: int | None = None  # A notification for this stream makes the feed poll early.
+
     def __init__(self, hub: Hub) -> None:
         self.hub = hub
         self.clients: set[Any] = set()
@@ -102,7 +104,7 @@ class Hub:
     def _on_notifications(self, notifications: list[Any]) -> None:
         streams = [one[1] for one in notifications if isinstance(one, list) and len(one) == 2 and one[0] == "stream"]
         for feed in list(self.feeds.values()):
-            if getattr(feed, "stream_id", -1) in streams and not feed.due.is_set():
+            if feed.stream_id in streams and not feed.due.is_set():
                 with contextlib.suppress(RuntimeError):  # The event loop has just been closed.
                     self._loop.call_soon_threadsafe(feed.due.set)
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import operator
-from collections import deque
 from collections.abc import Callable, Iterator
 from http import HTTPStatus
 from typing import Any, Final
@@ -52,9 +51,8 @@ class StreamFeed(hub.Feed):
     def __init__(self, shared: hub.Hub, name: str) -> None:
         super().__init__(shared)
         self.name = name
-        self.stream_id: int | None = None
         self.cursor: Cursor | None = None
-        self._pages: deque[tuple[int, Page]] = deque()  # each with the position that it follows
+        self._pages: list[tuple[int, Page]] = []  # each with the position that it follows
         shared.listen()
 
     async def poll(self) -> bool:
@@ -94,7 +92,7 @@ class StreamFeed(hub.Feed):
         for count, (_, page) in enumerate(reversed(self._pages), 1):
             entries, characters = entries + len(page.entries), characters + page.size
             if entries >= KEPT_ENTRIES or characters >= KEPT_CHARACTERS:
-                self._pages = deque(list(self._pages)[-count:])
+                del self._pages[:-count]
                 return
 
 
