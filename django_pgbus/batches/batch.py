@@ -33,6 +33,7 @@ from django_pgbus.jobs.outcomes import Enqueued
 from django_pgbus.limits.uniqueness.policy import ON_CONFLICT
 from django_pgbus.postgres.keys import key_problem, stored
 from django_pgbus.queues.message import current_job
+from django_pgbus.queues.stats import percent_done
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import middleware, results, rules
 from django_pgbus.tasks.calls import call_error
@@ -69,7 +70,7 @@ class Progress:
     @property
     def percent(self) -> int:
         """Return the percentage of jobs that have ended, rounded down. An empty batch is at 100."""
-        return 100 * self.done // self.total if self.total else 100
+        return percent_done(self.done, self.total)
 
 
 class Batch:

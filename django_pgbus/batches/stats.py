@@ -14,7 +14,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from django_pgbus.batches import sql
-from django_pgbus.queues.stats import MAX_COUNT, Count
+from django_pgbus.queues.stats import MAX_COUNT, Count, percent_done
 
 # The maximum number of `pgbus_batch_counts` rows read per batch. There are usually far fewer, because workers merge them
 # into the batch's own row once there are 100.
@@ -49,7 +49,7 @@ class BatchStats:
     @property
     def percent(self) -> int:
         """Return the percentage of the batch's jobs that have ended, rounded down. An empty batch gives 100."""
-        return min(100, 100 * self.done.number // self.total.number) if self.total.number else 100
+        return percent_done(self.done.number, self.total.number)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

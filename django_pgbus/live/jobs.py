@@ -17,11 +17,12 @@ from django_pgbus.batches import counts
 from django_pgbus.batches.batch import Batch
 from django_pgbus.jobs import operations
 from django_pgbus.live import hub, responses, sql
+from django_pgbus.queues.stats import percent_done
 from django_pgbus.reporting import external
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
-from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult, TaskResult
-from django_pgbus.workflows.chain_results import ChainResult
+from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult, TaskResult, TaskResultStatus
+from django_pgbus.workflows.chain_results import ChainResult, chain_status
 
 DONE: Final = "done"  # the name and the id of the last event
 
@@ -96,8 +97,9 @@ def read_states(subjects: Collection[Subject]) -> dict[Subject, State]:
 
 
 def _job_state(row: Any) -> State:
-    status = results.STATUS[row.state].value
-    percent = 100 if status == "SUCCESSFUL" else None if row.done is None else _percent(row.done, row.total)
+    # Only an ended job can be in a state that a newer release has added.
+    status = results.STATUS.get(row.state, TaskResultStatus.FAILED).value
+    percent = 100 if status == "SUCCESSFUL" else None if row.done is None else percent_done(row.done, row.total)
     return State(status, percent, row.done, row.total, message=row.message or "", job_id=row.id)
 
 
@@ -109,23 +111,15 @@ def _chain_state(ids: tuple[int, ...], jobs: Mapping[int, Any]) -> State:
     link = _job_state(jobs[ids[index]])
     if len(ids) == 1:
         return link
-    done, status = index + (link.status == "SUCCESSFUL"), link.status
-    if status == "READY" and index:
-        status = "RUNNING"
-    elif status == "SUCCESSFUL" and done < len(ids):  # The next link was deleted.
-        status = "FAILED"
+    status = chain_status(TaskResultStatus(link.status), index, len(ids)).value
     percent = (100 * index + (link.percent or 0)) // len(ids)
-    return replace(link, status=status, percent=percent, done=done, total=len(ids))
+    return replace(link, status=status, percent=percent, done=index + (link.status == "SUCCESSFUL"), total=len(ids))
 
 
 def _batch_state(totals: counts.BatchTotals) -> State:
     status = "RUNNING" if totals.finished_at is None else "FAILED" if totals.failed else "SUCCESSFUL"
     done = totals.succeeded + totals.failed
-    return State(status, _percent(done, totals.total), done, totals.total, totals.failed)
-
-
-def _percent(done: int, total: int) -> int:
-    return 100 if done >= total else done * 100 // total
+    return State(status, percent_done(done, totals.total), done, totals.total, totals.failed)
 
 
 class JobFeed(hub.Feed):

@@ -22,6 +22,7 @@ from django_pgbus.postgres.values import numbers, storable, texts
 from django_pgbus.progress import sql
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery, ProgressReport, token_arrays
+from django_pgbus.queues.stats import percent_done
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
@@ -187,7 +188,7 @@ class JobProgress:
     @property
     def percent(self) -> int:
         """Return the progress as a whole number from 0 to 100, rounded down. A total of 0 counts as complete."""
-        return 100 if self.done >= self.total else self.done * 100 // self.total
+        return percent_done(self.done, self.total)
 
 
 def write(reports: Mapping[Delivery, ProgressReport]) -> None:

@@ -109,6 +109,11 @@ class Pauses:
     queues: Mapping[str, QueuePause]
 
 
+def percent_done(done: int, total: int) -> int:
+    """Return a whole number from 0 to 100, rounded down. A total of 0 counts as complete."""
+    return 100 if done >= total else done * 100 // total
+
+
 def queues() -> list[QueueStats]:
     """Return the statistics of every queue that holds jobs, was used recently or was ever paused, sorted by name."""
     return [_queue_stats(row) for row in stats_sql.QUEUES.rows(limit=MAX_COUNT, budget=ROW_BUDGET, most=MAX_QUEUES)]

@@ -52,11 +52,7 @@ class ChainResult:
     @property
     def status(self) -> TaskResultStatus:
         """Return READY until the first link starts, then RUNNING until the last link succeeds or any link fails."""
-        if self._is_cut_short:
-            return TaskResultStatus.FAILED
-        if self.current.status == TaskResultStatus.READY and self._position:
-            return TaskResultStatus.RUNNING
-        return self.current.status
+        return chain_status(self.current.status, self._position, len(self.job_ids))
 
     @property
     def is_finished(self) -> bool:
@@ -140,7 +136,7 @@ class ChainResult:
 
     @property
     def _is_cut_short(self) -> bool:
-        return self.current.status == TaskResultStatus.SUCCESSFUL and self.current.id != self.job_ids[-1]
+        return (self.status, self.current.status) == (TaskResultStatus.FAILED, TaskResultStatus.SUCCESSFUL)
 
     def _poll(self) -> bool:
         if results.parsed_id(self.id) is not None:  # A chain that was dropped at enqueue has no job to read.
@@ -148,6 +144,13 @@ class ChainResult:
         if not self.is_finished:
             control.check_may_wait()
         return self.is_finished
+
+
+def chain_status(link: TaskResultStatus, position: int, length: int) -> TaskResultStatus:
+    """Return the status of a chain of `length` links, given the status and position of its furthest stored link."""
+    if link == TaskResultStatus.SUCCESSFUL and position + 1 < length:  # The next link was deleted.
+        return TaskResultStatus.FAILED
+    return TaskResultStatus.RUNNING if link == TaskResultStatus.READY and position else link
 
 
 def get_chain(result_or_id: AnyTaskResult | str | int) -> ChainResult:

@@ -144,6 +144,15 @@ def test_an_unknown_job_ends_at_once(subject):
     assert (update["status"], done) == ("UNKNOWN", "done")
 
 
+@COMMITTED
+def test_an_outcome_of_a_newer_release_counts_as_failed():
+    job = quick.enqueue()
+    run_burst()
+    execute("UPDATE pgbus_archive SET outcome = 'other'")
+
+    assert state(job)["status"] == "FAILED"
+
+
 def test_bad_arguments_raise_in_the_view():
     with pytest.raises(TypeError):
         browser(None).request()
