@@ -42,6 +42,45 @@ CALLS = [
     *("event orders.interrupted {'order': 2} web", "event orders.ready {'order': 3} web"),
     *("entry 2", "entry 5", "entry 6", "entry 7", "entry 8"),
 ]
+# What the dumps of 0.2.0 and later add.
+JOBS_0_2_0 = {
+    "sleeping": job("SUCCESSFUL", [True, "no funds"]),
+    "receiving": job("SUCCESSFUL", {"cents": 1999}),
+    "sent early": job("SUCCESSFUL", "stored message"),
+    "gathering": job("SUCCESSFUL", [1, None]),
+    "chain": job("SUCCESSFUL", 2),  # the first link
+    "rate 1": job("SUCCESSFUL"),
+    "rate 2": job("SUCCESSFUL"),
+    "rate 3": job("READY"),  # The stored limit allows one start in five minutes.
+    "debounced": job("SUCCESSFUL", 2),
+    "debounced again": job("READY"),  # A call after the upgrade postponed it.
+    "secret": job("SUCCESSFUL"),
+    "one attempt": job("FAILED", errors=[VALUE_ERROR]),
+    "expired": job("FAILED", errors=["django_pgbus.exceptions.JobExpired"]),
+    "typed": job("SUCCESSFUL", True),
+    "in context": job("SUCCESSFUL", ["de", "Asia/Tokyo", "acme"]),
+    "member retrying": job("SUCCESSFUL", errors=[VALUE_ERROR]),
+    "placeholder": job("FAILED", errors=["django_pgbus.exceptions.BatchError"]),
+    "refused": job("SUCCESSFUL", "accepted", errors=["django_pgbus.exceptions.MessageRefused"]),
+}
+CALLS_0_2_0 = [
+    *("after sleep", "before sent early", "child snoozed", "second link", "last link"),
+    *("rate 2", "debounced 2", "secret", "one attempt", "typed", "in context", "scheduled"),
+    *("member retrying", "on_success export {'file': 8}", "on_failure hooks {'file': 9}"),
+    *("message ready", "message refused"),
+]
+SCENARIOS_0_2_0 = {
+    "chain": ["SUCCESSFUL", "20 kg"],
+    "progress": [1, 2, "half"],
+    "debounce_merged": True,
+    "secret_key_held": True,
+    "typed_result": True,
+    "schedules": ["app_0_2_0.tasks.leap_day", "due", "paused"],
+    "refusal": "MessageRefused",
+    "relay_handler": "django_pgbus.brokers.remote.relay()",
+    "unsent_before": [["remote"]],
+    "unsent_after": [],
+}
 
 
 def drained(release):
@@ -86,46 +125,46 @@ def test_data_written_by_0_1_0_is_migrated_and_drained():
 def test_data_written_by_0_2_0_is_migrated_and_drained():
     outcomes = drained("0.2.0")
 
+    rows = {"Delayed": 2, "BlockedExecution": 1, "DeadLetter": 4, "Archived": 45, "WorkflowWait": 0}
+    assert_outcomes(outcomes, jobs=JOBS_0_2_0, calls=CALLS_0_2_0, rows=rows)
+    assert outcomes["exit_code"] == 1  # Two jobs are meant to fail.
+    assert outcomes["scenarios"] == SCENARIOS_0_2_0
+
+
+def test_data_written_by_0_3_0_is_migrated_and_drained():
+    outcomes = drained("0.3.0")
+
     assert_outcomes(
         outcomes,
         jobs={
-            "sleeping": job("SUCCESSFUL", [True, "no funds"]),
-            "receiving": job("SUCCESSFUL", {"cents": 1999}),
-            "sent early": job("SUCCESSFUL", "stored message"),
-            "gathering": job("SUCCESSFUL", [1, None]),
-            "chain": job("SUCCESSFUL", 2),  # the first link
-            "rate 1": job("SUCCESSFUL"),
-            "rate 2": job("SUCCESSFUL"),
-            "rate 3": job("READY"),  # The stored limit allows one start in five minutes.
-            "debounced": job("SUCCESSFUL", 2),
-            "debounced again": job("READY"),  # A call after the upgrade postponed it.
-            "secret": job("SUCCESSFUL"),
-            "one attempt": job("FAILED", errors=[VALUE_ERROR]),
-            "expired": job("FAILED", errors=["django_pgbus.exceptions.JobExpired"]),
-            "typed": job("SUCCESSFUL", True),
-            "in context": job("SUCCESSFUL", ["de", "Asia/Tokyo", "acme"]),
-            "member retrying": job("SUCCESSFUL", errors=[VALUE_ERROR]),
-            "placeholder": job("FAILED", errors=["django_pgbus.exceptions.BatchError"]),
-            "refused": job("SUCCESSFUL", "accepted", errors=["django_pgbus.exceptions.MessageRefused"]),
+            **JOBS_0_2_0,
+            "compensated": job("FAILED", errors=["django_pgbus.exceptions.JobCancelled"]),
+            "concurrent waits": job("SUCCESSFUL", "both ended"),
+            "retried step": job("SUCCESSFUL", "booked"),
+            "impatient": job("SUCCESSFUL", ["timed_out"]),
+            "ordered 1": job("SUCCESSFUL", errors=[VALUE_ERROR]),
+            "ordered 2": job("SUCCESSFUL"),
+            "ordered 3": job("SUCCESSFUL"),
+            "opened the breaker": job("SUCCESSFUL"),
+            "behind the breaker": job("SUCCESSFUL"),
+            "resumed key": job("SUCCESSFUL"),
+            "paused key": job("READY"),
         },
         calls=[
-            *("after sleep", "before sent early", "child snoozed", "second link", "last link"),
-            *("rate 2", "debounced 2", "secret", "one attempt", "typed", "in context", "scheduled"),
-            *("member retrying", "on_success export {'file': 8}", "on_failure hooks {'file': 9}"),
-            *("message ready", "message refused"),
+            *CALLS_0_2_0,
+            *("compensation", "retried step", "ordered 1", "ordered 2", "ordered 3", "resumed key", "manual run"),
+            *("opened the breaker", "behind the breaker"),
+            *("celery retry 1", "celery countdown", "celery compressed", "celery link", "celery link 2"),
         ],
-        rows={"Delayed": 2, "BlockedExecution": 1, "DeadLetter": 4, "Archived": 45, "WorkflowWait": 0},
+        rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 4, "Archived": 69, "Compensation": 0},
     )
-    assert outcomes["exit_code"] == 1  # Two jobs are meant to fail.
+    assert outcomes["exit_code"] == 1
+    order = outcomes["calls"].index
+    assert order("ordered 1") < order("ordered 2") < order("ordered 3")
     assert outcomes["scenarios"] == {
-        "chain": ["SUCCESSFUL", "20 kg"],
-        "progress": [1, 2, "half"],
-        "debounce_merged": True,
-        "secret_key_held": True,
-        "typed_result": True,
-        "schedules": ["app_0_2_0.tasks.leap_day", "due", "paused"],
-        "refusal": "MessageRefused",
-        "relay_handler": "django_pgbus.brokers.remote.relay()",
-        "unsent_before": [["remote"]],
-        "unsent_after": [],
+        **SCENARIOS_0_2_0,
+        "schedules": ["app_0_2_0.tasks.leap_day", "by hand", "due", "paused"],
+        "cancelled": [True, True],
+        "message_was_new": False,
+        "overrides": 1,
     }

@@ -25,3 +25,6 @@ if os.environ["UPGRADE_APP_RELEASE"] != "0.1.0":
         "REMOTES": {"other": {"DATABASES": ["east"]}},
         "INBOXES": {"default": {"TASKS": [f"upgrade_app.tasks.{name}" for name in allowed]}},
     }
+if os.environ["UPGRADE_APP_RELEASE"] not in {"0.1.0", "0.2.0"}:
+    INSTALLED_APPS += ["django_pgbus.contrib.celery", "app_0_3_0"]
+    PGBUS["CELERY_APP"] = "app_0_3_0.celery_app"
