@@ -84,9 +84,9 @@ def test_parked_jobs_run_and_limits_hold_while_old_and_new_workers_run_together(
         connection.execute(RUNS)
         manage(database, released, "migrate", "--verbosity=0")
         before = enqueue(released, ["default"] * 40)
-        with worker(released, "default"):
-            until(lambda: set(parked()) == set(KINDS))
-        assert set(parked()) == set(KINDS)
+        while set(parked()) != set(KINDS):  # A job that ends while the worker stops can release the last one of a kind.
+            with worker(released, "default"):
+                until(lambda: set(parked()) == set(KINDS))
 
         manage(database, ROOT, "migrate", "--verbosity=0")
         with worker(ROOT, "default,new"):
