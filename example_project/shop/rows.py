@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import csv
 import hashlib
 import json
 import re
@@ -14,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from shop import spellings
-from shop.spreadsheet import EXTRA, read_table
+from shop.spreadsheet import EXTRA, OVERSIZED, read_table
 
 COLUMNS = ("order_id", "customer_id", "placed_on", "quantity", "amount")
 
@@ -64,6 +65,8 @@ def read(path: Path) -> Iterator[tuple[int, dict[str, Any]]]:
 
 def validate(row: dict[str, Any]) -> OrderRow:
     """Convert the row to an `OrderRow`, or raise BrokenRowError for the first invalid field."""
+    if OVERSIZED in row:
+        raise BrokenRowError(f"has a field of more than {csv.field_size_limit():,} characters")
     for name in COLUMNS:
         if not isinstance(row.get(name), str):
             raise BrokenRowError(f"{name} is missing")

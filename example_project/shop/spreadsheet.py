@@ -18,6 +18,7 @@ from typing import Any
 DELIMITERS = (",", ";", "\t", "|")
 MAX_HEADER_LINE = 50
 EXTRA = "extra"  # The key under which a row keeps fields that have no column in the header.
+OVERSIZED = "oversized"  # The key under which a row keeps its whole line if a field exceeds the CSV reader's limit.
 
 
 class HeaderError(ValueError):
@@ -38,6 +39,9 @@ def read_table(path: Path, columns: Sequence[str]) -> Iterator[tuple[int, dict[s
         delimiter, header = _find_header(lines, columns)
         for number, line in lines:
             values = _fields(line, delimiter)
+            if values is None:
+                yield number, {OVERSIZED: line.rstrip("\n")}
+                continue
             if not any(values):
                 continue
             row: dict[str, Any] = {name: text for name, text in zip(header, values, strict=False) if name in columns}
@@ -52,7 +56,7 @@ def _find_header(lines: Iterator[tuple[int, str]], columns: Sequence[str]) -> tu
     for number, line in itertools.islice(lines, MAX_HEADER_LINE):
         is_binary = is_binary or "\x00" in line
         for delimiter in DELIMITERS:
-            header = [re.sub(r"[\s_-]+", "_", name.lower()) for name in _fields(line, delimiter)]
+            header = [re.sub(r"[\s_-]+", "_", name.lower()) for name in _fields(line, delimiter) or ()]
             missing = min(missing, [name for name in columns if name not in header], key=len)
             if missing:
                 continue
@@ -70,8 +74,9 @@ def _find_header(lines: Iterator[tuple[int, str]], columns: Sequence[str]) -> tu
     )
 
 
-def _fields(line: str, delimiter: str) -> list[str]:
+def _fields(line: str, delimiter: str) -> list[str] | None:
+    """Return the fields of a line, or None if one exceeds the reader's size limit."""
     try:
         return [text.strip() for text in next(csv.reader([line], delimiter=delimiter, skipinitialspace=True), [])]
-    except csv.Error:  # A field over the reader's size limit. Keep the line whole, and let validation reject it.
-        return [line.rstrip("\n")]
+    except csv.Error:
+        return None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import csv
 import os
 import re
 import tempfile
@@ -175,6 +176,12 @@ class Reading(SimpleTestCase):
         ((_, found),) = self.read(HEADER + "9" * 200_000 + "\n")
         with pytest.raises(rows.BrokenRowError):
             rows.validate(found)
+
+    def test_the_error_for_an_oversized_field_gives_the_limit(self) -> None:
+        found = self.read(HEADER + f"16,3,1997-01-18,2,{'9' * 200_000}\n17,3,1997-01-18,2,29.73\n")
+        with pytest.raises(rows.BrokenRowError, match=f"{csv.field_size_limit():,}"):
+            rows.validate(found[0][1])
+        assert found[1] == (3, GOOD)
 
     def test_other_columns_are_refused(self) -> None:
         with pytest.raises(spreadsheet.HeaderError, match="order_id"):
