@@ -57,6 +57,7 @@ def test_run_starts_python_with_the_package():
     assert Path(output.splitlines()[-1]).samefile(ROOT / "django_pgbus" / "__init__.py")
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 @pytest.mark.timeout(300)
 def test_bench_handles_every_stream_entry_and_every_slot_once(postgres_programs):
@@ -93,9 +94,10 @@ def test_bench_everyday_runs_each_celery_job_once_on_the_transport(postgres_prog
     assert {goal["met"] for goal in result["goals"].values()} == {None}
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("parts", ["limit_4", pytest.param("", marks=pytest.mark.slow, id="all")])
+@pytest.mark.parametrize("parts", ["limit_4", pytest.param("", id="all")])
 def test_bench_options_compares_each_option_with_a_plain_drain(postgres_programs, parts):
     result = dev_json("bench", "options", "--runs=1", "--jobs=50", f"--parts={parts}")
     assert result["checks"] == {"doubled": 0, "failed": 0, "lost": 0}
@@ -140,6 +142,7 @@ def test_chaos_injects_faults_and_finds_no_violation(postgres_programs):
     assert result["seen"]["connections through the proxy"] > 0
 
 
+@pytest.mark.slow
 @pytest.mark.processes
 @pytest.mark.timeout(300)
 def test_soak_loses_and_repeats_no_job(postgres_programs, tmp_path):
