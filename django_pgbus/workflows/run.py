@@ -72,7 +72,7 @@ class WorkflowRun:
         self.has_ended = self.gives_up = False
         self.has_finished_step = self.has_failed_step = False  # whether a step's function did so in this run
         self._schedulers: dict[asyncio.AbstractEventLoop, Scheduler] = {}
-        self._postponed: BaseException | None = None
+        self.postponed: BaseException | None = None  # an error that is not stored, and ends the run
         self.turns: dict[str, Turn] = {}  # when the code got the error of each step
         self._sync_calls: dict[int, str] = {}  # thread: the step whose outcome it has yet to get
         self._storing = threading.Lock()
@@ -185,7 +185,7 @@ class WorkflowRun:
 
     def stop_at_next_step(self, error: BaseException) -> None:
         """End the run with `error` if the code moves past it. It is not stored, so a replay would take another path."""
-        self._postponed = self._postponed or error
+        self.postponed = self.postponed or error
 
     def cancellation(self, name: str) -> Failure | None:
         """Return the failure to remember for a cancelled step, or None if the step has an outcome or the run is over."""
@@ -309,8 +309,8 @@ class WorkflowRun:
         # The job has caught its timeout, or this is one of its other threads. Every other reason to stop it is above.
         if (started := scope.current()) is not None and started.stopped:
             raise TaskTimeout("The task ran longer than its timeout, so it cannot start another step.")
-        if self._postponed is not None:
-            self.halt(self._postponed)
+        if self.postponed is not None:
+            self.halt(self.postponed)
 
     def fence(self) -> None:
         """Lock the job's row, in a transaction that locks other rows before `write()`. Raises TaskSuperseded."""
@@ -436,7 +436,7 @@ class WorkflowRun:
         self.has_ended = True
         while self.in_flight and not (self.is_stopped and isinstance(error, INTERRUPTS)):
             time.sleep(SIBLING_POLL_SECONDS)
-        if self.delivery.halt is not None or self._postponed is not None or self.is_stopped:
+        if self.delivery.halt is not None or self.postponed is not None or self.is_stopped:
             return
         if error is None:
             self.store_failures(seen_among(self.failures))

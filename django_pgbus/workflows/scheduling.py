@@ -395,6 +395,9 @@ class Scheduler:
     async def _interrupt(self) -> None:
         """Suspend the run at the parked waits, unless it is already halted, and unwind the job's code."""
         run, main = self._run, self._main
+        if run.postponed is not None and not run.is_stopped:
+            # Its step must run again without waiting for these waits, and the cancellations it caused must not be stored.
+            run.set_halt(run.postponed)
         if run.delivery.halt is None and (seen := self._seen_failures()):
             try:
                 await sync_to_async(run.store_failures)(seen)

@@ -68,6 +68,47 @@ def test_no_step_starts_after_a_step_has_postponed_the_job(error):
     assert (run_to_end(workflow).return_value, effects()) == ("done", [])
 
 
+async def postponing_beside_waits(func, *names):
+    """Run `func` as a step once the waits with these names are stored."""
+
+    async def ship():
+        await until(lambda: current_job.get().workflow.known_steps.keys() >= set(names))
+        return func()
+
+    return await workflows.astep("ship", ship)
+
+
+@pytest.mark.parametrize("error", [Snooze(1), TryLater(delay=1)], ids=["Snooze", "TryLater"])
+def test_a_wait_that_is_cancelled_because_a_sibling_postponed_the_job_continues(error):
+    ship = fails_once(error)
+
+    async def workflow():
+        group = in_task_group(workflows.asleep("inner", 60), postponing_beside_waits(ship, "inner", "outer"))
+        outcomes = await asyncio.gather(group, workflows.asleep("outer", 60), return_exceptions=True)
+        return [repr(one) for one in outcomes]
+
+    assert (run_to_end(workflow, ascripted).return_value, ship.call_count) == (["None", "None"], 2)
+
+
+@pytest.mark.parametrize("error", [Snooze(1), TryLater(delay=1)], ids=["Snooze", "TryLater"])
+def test_a_step_that_postponed_the_job_runs_again_before_a_concurrent_wait_ends(error):
+    ship = fails_once(error)
+
+    async def ask():
+        await postponing_beside_waits(ship, "reply")
+        await workflows.asend("reply", "shipped")
+
+    async def workflow():
+        reply = workflows.areceive("reply", key="reply", timeout=None)
+        return (await asyncio.gather(reply, ask(), return_exceptions=True))[0]
+
+    with running(workflow):
+        result = run_workflow(ascripted.enqueue())
+
+    assert (result.status, ship.call_count) == ("SUCCESSFUL", 2)
+    assert result.return_value == "shipped"
+
+
 @pytest.mark.parametrize("together", [asyncio.gather, in_task_group, first_of_wait])
 def test_caught_errors_of_other_tasks_are_final(together):
     funcs = {"a": fails_once(), "b": fails_once()}
