@@ -29,6 +29,7 @@ from django_pgbus.jobs.outcomes import AwaitedStep
 from django_pgbus.tasks.execution.awaiting import main_task, main_task_of
 from django_pgbus.tasks.execution.outcomes import StepPending
 from django_pgbus.workflows import mailbox
+from django_pgbus.workflows.activity import is_working
 from django_pgbus.workflows.failures import Failure, already_stored, seen_among
 
 if TYPE_CHECKING:
@@ -45,7 +46,6 @@ MAILBOX_POLL_SECONDS: Final = 0.5
 MAX_LEAD_SECONDS: Final = 60.0
 # How much later than in the first run a replayed step may be cancelled. After that, it raises TimeoutError.
 CANCEL_GRACE_SECONDS: Final = 5.0
-_COORDINATING_MODULES: Final = ("asyncio.tasks", "asyncio.taskgroups", "asyncio.locks", "asyncio.queues")
 
 
 class StepCancelled(BaseException):
@@ -287,7 +287,7 @@ class Scheduler:
         if not (tasks := self._other_tasks()):
             return False
         hides_timers = not hasattr(asyncio.get_running_loop(), "_scheduled")
-        return hides_timers or any(map(_is_working, tasks)) or bool(self._timers())
+        return hides_timers or any(map(is_working, tasks)) or bool(self._timers())
 
     # --- waiting together -----------------------------------------------------------------------------
 
@@ -313,7 +313,7 @@ class Scheduler:
             while self._parked and not run.has_ended:
                 has_rivals = any(call.has_rivals for call in self._parked)
                 has_chosen = not run.is_over and (has_rivals or self._is_busy()) and await self._choose_wait()
-                if self._parked and not (has_chosen or run.has_ended or self._is_busy()):
+                if not has_chosen and await self._stays_idle():
                     await self._interrupt()
                 await asyncio.sleep(POLL_SECONDS)
         finally:
@@ -367,6 +367,16 @@ class Scheduler:
             due = step.read_at + step.due_in  # `call.due` is never before the call was parked.
         return min(due, math.inf if call.sent_at is None else call.sent_at)
 
+    async def _stays_idle(self) -> bool:
+        """Return whether only waits are left. A task that ends wakes the one that awaits it some iterations later."""
+        iterations = SETTLE_ITERATIONS if self._other_tasks() else 0
+        while self._parked and not (self._run.has_ended or self._is_busy()):
+            if not iterations:
+                return True
+            iterations -= 1
+            await asyncio.sleep(0)
+        return False
+
     def _is_busy(self) -> bool:
         """Return whether the run can make progress without any of its parked waits ending."""
         is_halted = self._run.delivery.halt is not None
@@ -377,11 +387,11 @@ class Scheduler:
         if any(call.gate is None or call.gate.done() for call in self._parked):
             return True
         if is_halted:  # Only the cleanup of the cancelled main task is left.
-            return any(task is self._main and _is_working(task) for task in self._other_tasks())
+            return any(task is self._main and is_working(task) for task in self._other_tasks())
         return self._has_working_task()
 
     def _has_working_task(self) -> bool:
-        return any(map(_is_working, self._other_tasks()))
+        return any(map(is_working, self._other_tasks()))
 
     def _other_tasks(self) -> list[asyncio.Task[Any]]:
         """Return the job's tasks, without those that this scheduler keeps waiting."""
@@ -451,21 +461,3 @@ def _open(call: AsyncCall) -> None:
 async def _settle() -> None:
     for _ in range(SETTLE_ITERATIONS):
         await asyncio.sleep(0)
-
-
-def _is_working(task: asyncio.Task[Any]) -> bool:
-    """Return whether a task can run, or awaits something other than tasks, such as a timer, a socket or a thread."""
-    waiter = getattr(task, "_fut_waiter", None)
-    if waiter is None or waiter.done():
-        return True
-    if isinstance(waiter, asyncio.Task) or hasattr(waiter, "_children"):  # The latter comes from asyncio.gather().
-        return False
-    if any(
-        getattr(one, "__qualname__", "").startswith("shield.") for one, _ in getattr(waiter, "_callbacks", None) or ()
-    ):
-        return False
-    inner: Any = task.get_coro()
-    while hasattr(getattr(inner, "cr_await", None), "cr_frame"):
-        inner = inner.cr_await
-    frame = getattr(inner, "cr_frame", None)
-    return frame is None or frame.f_globals.get("__name__") not in _COORDINATING_MODULES or inner.__name__ == "sleep"

@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from unittest import mock
 
 import pytest
+from asgiref.sync import sync_to_async
 from django.db import connections
 
 from django_pgbus import Snooze, TryLater, workflows
@@ -447,6 +449,56 @@ def test_long_work_beside_a_wait_is_not_cancelled(monkeypatch):
 
     with running(workflow):
         assert run_workflow(ascripted.enqueue()).return_value == 42
+
+
+def in_executor(function):
+    return asyncio.get_running_loop().run_in_executor(None, function)
+
+
+WAYS_TO_AWAIT_A_THREAD = {
+    "sync_to_async": lambda function: sync_to_async(function, thread_sensitive=False)(),
+    "to_thread": asyncio.to_thread,
+    "shield": lambda function: asyncio.shield(in_executor(function)),
+    "gather": lambda function: asyncio.gather(in_executor(function)),
+    "nested": lambda function: asyncio.shield(asyncio.gather(asyncio.shield(in_executor(function)))),
+    "wait": lambda function: asyncio.wait([in_executor(function)]),
+    "wait_for": lambda function: asyncio.wait_for(in_executor(function), TIMEOUT_SECONDS),
+}
+if sys.version_info >= (3, 13):
+    WAYS_TO_AWAIT_A_THREAD["as_completed"] = lambda function: next(asyncio.as_completed([in_executor(function)]))
+
+
+def answer_after(work):
+    """Run a job that waits for a message, and sends it in another task once `work()` is done. Return the result."""
+
+    async def ask():
+        await until(lambda: "answer" in current_job.get().workflow.known_steps)
+        await work()
+        await workflows.astep("ask", lambda: workflows.send("answer", 42), atomic=True)
+
+    async def workflow():
+        return (await asyncio.gather(workflows.areceive("answer", key="answer"), ask()))[0]
+
+    with running(workflow):
+        return run_workflow(ascripted.enqueue())
+
+
+@pytest.mark.parametrize("way", WAYS_TO_AWAIT_A_THREAD)
+def test_a_task_that_awaits_a_thread_beside_a_wait_is_not_cancelled(way):
+    result = answer_after(lambda: WAYS_TO_AWAIT_A_THREAD[way](lambda: time.sleep(10 * scheduling.POLL_SECONDS)))
+
+    assert result.status == "SUCCESSFUL"
+
+
+@pytest.mark.parametrize("together", [asyncio.gather, in_task_group, first_of_wait])
+def test_a_task_whose_subtask_has_just_ended_beside_a_wait_is_not_cancelled(together):
+    async def work():
+        # Each task ends in another iteration of the event loop, so one ends just before the scheduler looks.
+        deadline = time.monotonic() + 20 * scheduling.POLL_SECONDS
+        while time.monotonic() < deadline:
+            await together(asyncio.sleep(0))
+
+    assert answer_after(work).status == "SUCCESSFUL"
 
 
 def test_a_shielded_wait_suspends_the_job():
