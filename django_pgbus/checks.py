@@ -184,15 +184,14 @@ def _declarations() -> Iterator[CheckMessage]:
 
 
 def _task_modules() -> Iterator[CheckMessage]:
-    """Import each app's `tasks` and `schedules`. Most commands skip this, because the imports can be slow."""
-    from django.core.management import get_commands
-
-    command = "".join(sys.argv[1:2])
-    if _lacks_tasks_api() or (command in get_commands() and command not in {"check", "runserver", "shell"}):
+    """Import each app's `tasks` and `schedules`."""
+    if _lacks_tasks_api():
         return
     from django_pgbus.schedules.registry import MODULES
-    from django_pgbus.tasks.lookup import autodiscover
+    from django_pgbus.tasks.lookup import autodiscover, checks_import_tasks
 
+    if not checks_import_tasks():
+        return
     for module, error in autodiscover(MODULES, send_signal=False).items():
         yield Warning(
             f"{module} cannot be imported: {type(error).__name__}: {error}",

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import lru_cache
 from importlib import import_module
 from typing import Any, Final, cast
 
 from django.apps import apps
+from django.core.management import get_commands
 from django.utils.module_loading import module_has_submodule
 
 from django_pgbus import features, signals
@@ -88,6 +90,36 @@ def checked_path(task: AnyTask) -> str:
 
 # The modules to import from each app. Streams come first, because handlers may refer to them.
 MODULES: Final = ("streams", "handlers")
+
+_is_worker = False
+
+
+def is_worker() -> bool:
+    """Return whether this process belongs to `runworker`. Only a worker must be able to import all of these modules."""
+    return _is_worker
+
+
+def become_worker() -> None:
+    """Make `is_worker()` true in this process."""
+    global _is_worker
+    _is_worker = True
+
+
+@contextmanager
+def as_worker() -> Iterator[None]:
+    """Make `is_worker()` true in the block, for a command whose process may go on, as in a test."""
+    global _is_worker
+    before, _is_worker = _is_worker, True
+    try:
+        yield
+    finally:
+        _is_worker = before
+
+
+def checks_import_tasks() -> bool:
+    """Return whether the system checks import the task modules. Most commands skip this, because it can be slow."""
+    command = "".join(sys.argv[1:2])
+    return command not in get_commands() or command in {"check", "runserver", "shell"}
 
 
 def autodiscover(modules: Sequence[str] = MODULES, *, send_signal: bool = True) -> dict[str, Exception]:

@@ -22,6 +22,7 @@ from typing import ClassVar, Final
 from django_pgbus import features
 from django_pgbus.events import handlers
 from django_pgbus.schedules import registry as schedules
+from django_pgbus.tasks.lookup import become_worker
 from django_pgbus.worker.config import ProcessPlan, WorkerPlan
 
 READY, STOPPING, STOPPED = "worker_ready", "worker_stopping", "worker_stopped"
@@ -40,6 +41,7 @@ class Current:
 def load_project(name: str, plan: ProcessPlan | None = None) -> None:
     """Import the project's tasks, handlers and schedules, and enter "starting". `name` is that of the worker process."""
     Current.plan = plan
+    become_worker()
     for module in ("hooks", "running"):  # Import them now, because a deployment may replace the files.
         features.modules(module)
     handlers.autodiscover()

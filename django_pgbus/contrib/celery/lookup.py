@@ -1,47 +1,144 @@
-"""Find the project's Celery app, and its tasks by their Celery names."""
+"""Find the project's Celery app, load its tasks, and find them by their Celery names."""
 
 from __future__ import annotations
 
+import contextlib
+import logging
 import math
 import os
 import re
+import sys
 import threading
+import weakref
+from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, Final
 
+from celery import signals
 from celery.app.utils import find_app
+from celery.fixups.django import DjangoFixup
 from celery.utils.time import rate
+from django.core.checks.registry import CheckRegistry, registry
 from django.core.exceptions import ImproperlyConfigured
+from django.urls import get_resolver
 
 from django_pgbus.conf import get_settings
 from django_pgbus.limits.rate.policy import Rate
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS
+from django_pgbus.tasks.lookup import autodiscover, checks_import_tasks, is_worker
 from django_pgbus.tasks.task import PgbusTask
 
+logger: Final = logging.getLogger("django_pgbus")
+
 _lock: Final = threading.RLock()
-_apps: Final[dict[str, Any]] = {}
+_find_app: Final = cache(find_app)
+# By app. Each is entered before the imports, because a task module or a check may ask for the app.
+_failures: Final[dict[Any, Exception | None]] = {}
+_loaded_as_worker: Final[set[Any]] = set()
+
+
+def configured_app() -> Any:
+    """Return the app that `PGBUS["CELERY_APP"]` names. Import no task module, and do not finalize the app."""
+    if not (path := get_settings().CELERY_APP):
+        raise ImproperlyConfigured("PGBUS['CELERY_APP'] is not set. Set it to what you pass to `celery -A`.")
+    return _find_app(path)
 
 
 def celery_app() -> Any:
-    """Return the app that `PGBUS["CELERY_APP"]` names, with its task modules imported."""
-    if not (path := get_settings().CELERY_APP):
-        raise ImproperlyConfigured("PGBUS['CELERY_APP'] is not set. Set it to what you pass to `celery -A`.")
+    """Return the app with its tasks. Outside a worker, it lacks those of modules that cannot be imported."""
+    app = configured_app()
     with _lock:
-        if path not in _apps:
-            _apps[path] = find_app(path)  # Store it first, because a task module may call this function.
-            # Celery would run Django's system checks before the imports. A check that reads the tasks would finalize
-            # the app, and the task modules' receivers of `on_after_finalize` would never be called.
-            skipped = os.environ.get("CELERY_SKIP_CHECKS", "")
-            os.environ["CELERY_SKIP_CHECKS"] = "1"
+        if is_worker():
+            return load_as_worker()
+        if app not in _failures and (error := import_tasks()):
+            logger.warning("Some Celery tasks are unknown in this process, because an import failed: %r", error)
+    return app
+
+
+def load_as_worker() -> Any:
+    """Return the app, loaded once and in the order of `celery worker`. Raise the error of an import that fails."""
+    app = configured_app()
+    with _lock:
+        if app not in _loaded_as_worker:
+            _loaded_as_worker.add(app)
+            _failures[app] = None
             try:
-                _apps[path].loader.import_default_modules()
-                _apps[path].finalize()
+                _run_foreign_checks()
+                with _without_django_setup():
+                    app.loader.init_worker()
+                app.finalize()
             except BaseException:
-                del _apps[path]
+                _loaded_as_worker.remove(app)
+                del _failures[app]
+                app.loader.worker_initialized = False
                 raise
-            finally:
-                os.environ["CELERY_SKIP_CHECKS"] = skipped
-        return _apps[path]
+    return app
+
+
+def import_tasks() -> Exception | None:
+    """Import, once, the task modules that this process can import. Return the error that would stop a worker here."""
+    app = configured_app()
+    with _lock:
+        if app not in _failures:
+            _failures[app] = None
+            with contextlib.suppress(Exception):  # Django reports a broken URLconf itself.
+                get_resolver().url_patterns  # noqa: B018
+            try:
+                with _without_django_setup():
+                    app.loader.import_default_modules()
+            except Exception as error:  # Celery stops at the first module that fails.
+                _failures[app] = error
+                autodiscover(["tasks"], send_signal=False)
+                for module in app.loader.default_modules:
+                    with contextlib.suppress(Exception):
+                        app.loader.import_task_module(module)
+            try:
+                app.finalize()
+            except Exception as error:
+                _failures[app] = _failures[app] or error
+        return _failures[app]
+
+
+def checks_load_tasks() -> bool:
+    """Return whether a system check may load the tasks. Celery's own programs run the checks before they do so."""
+    if is_worker():
+        return True
+    program = Path("".join(sys.argv[:1]))
+    return checks_import_tasks() and (program.parent if program.stem == "__main__" else program).stem != "celery"
+
+
+def _run_foreign_checks() -> None:
+    """
+    Run the system checks for what they import, as Celery does: views, admin classes and template tags may define tasks.
+
+    Those of pgbus are left out. They read the tasks, which would finalize the app before the imports.
+    """
+    for check in () if os.environ.get("CELERY_SKIP_CHECKS") else registry.get_checks():
+        if getattr(check, "__module__", "").partition(".")[0] != "django_pgbus":
+            alone = CheckRegistry()
+            alone.register(check, *check.tags)
+            try:
+                alone.run_checks()
+            except Exception as error:  # The command stops for this error, unless it was told to skip the checks.
+                logger.warning("A system check failed, so Celery tasks that it would import are unknown: %r", error)
+
+
+@contextlib.contextmanager
+def _without_django_setup() -> Iterator[None]:
+    """Keep Celery's fixups from calling `django.setup()` again. That applies LOGGING again, which can disable loggers."""
+    receivers = (one() if isinstance(one, weakref.ref) else one for _, one in list(signals.import_modules.receivers))
+    owners = (getattr(receiver, "__self__", None) for receiver in receivers)
+    before = {owner: owner.worker_fixup for owner in owners if isinstance(owner, DjangoFixup)}
+    for fixup in before:
+        fixup.worker_fixup = SimpleNamespace(validate_models=lambda: None)
+    try:
+        yield
+    finally:
+        for fixup, original in before.items():
+            fixup.worker_fixup = original
 
 
 def node_name(process: str) -> str:

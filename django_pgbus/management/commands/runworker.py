@@ -14,6 +14,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from django_pgbus.conf import POOLS
+from django_pgbus.tasks.lookup import as_worker
 from django_pgbus.worker.config import make_plan
 from django_pgbus.worker.console import LEVELS, log_to_stderr
 from django_pgbus.worker.django_setup import leave_entry_point, use_database
@@ -48,7 +49,8 @@ class Command(BaseCommand):
             raise CommandError("Workers need Linux or macOS, so on Windows run this command in WSL or a container.")
         if options["reload"] and not reloading.is_child():
             options["skip_checks"] = True  # The child runs them, and is restarted when the error has been corrected.
-        return super().execute(*args, **options)
+        with as_worker():
+            return super().execute(*args, **options)
 
     def add_arguments(self, parser: CommandParser) -> None:
         """Declare the options. Their defaults come from the PGBUS setting."""

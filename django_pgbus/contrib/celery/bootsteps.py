@@ -1,0 +1,52 @@
+"""Build the bootsteps that only have an `__init__`. The others need parts of Celery's worker that `runworker` lacks."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Iterator
+from graphlib import TopologicalSorter
+from typing import Any, Final
+
+from celery.bootsteps import StartStopStep, Step
+from kombu.utils.imports import symbol_by_name
+
+logger: Final = logging.getLogger("django_pgbus")
+
+# The methods that Celery calls after `__init__`.
+LIFECYCLE: Final = ("create", "include", "start", "stop", "close", "terminate", "shutdown", "register_with_event_loop")
+_built: Final[list[Any]] = []  # Signals hold only weak references to the receivers that a step connects.
+
+
+def is_built(step: Any) -> bool:
+    """Return whether `runworker` builds this member of `app.steps`, which is a class or its path."""
+    try:
+        return all(
+            getattr(one, name, None) in (getattr(Step, name, None), getattr(StartStopStep, name, None))
+            for one in _in_order([step])
+            for name in LIFECYCLE
+        )
+    except (ImportError, AttributeError, ValueError):  # A path leads nowhere, or the steps require each other.
+        return False
+
+
+def build(app: Any, parent: Any) -> None:
+    """Build the app's steps for the worker, then those for the consumer."""
+    for blueprint in ("worker", "consumer"):
+        for step in _in_order(sorted(filter(is_built, app.steps[blueprint]), key=str)):
+            try:
+                _built.append(step(parent))
+            except Exception:
+                logger.exception("The bootstep %s could not be built. The worker starts without it.", step)
+
+
+def _in_order(steps: Iterable[Any]) -> Iterator[Any]:
+    """Yield the steps, each after those that it requires. Celery's own steps among the latter only set the order."""
+    graph: dict[Any, list[Any]] = {}
+    pending = [symbol_by_name(step) for step in steps]
+    for step in pending:
+        if step not in graph:
+            graph[step] = [
+                one for one in map(symbol_by_name, step.requires) if not one.__module__.startswith("celery.")
+            ]
+            pending += graph[step]
+    yield from TopologicalSorter(graph).static_order()
