@@ -165,6 +165,11 @@ def test_ping_lists_the_live_workers_that_run_celery_jobs():
     assert app.control.inspect().stats()["celery@web"]["pool"] == {"max-concurrency": 4, "processes": [7, 7]}
 
 
+def test_a_starting_celery_worker_finds_no_neighbours():
+    worker("web")
+    assert app.control.inspect().hello("celery@old", []) is None
+
+
 def test_replies_use_the_serializer_of_the_command(monkeypatch):
     monkeypatch.setattr(app.control.mailbox, "serializer", "pickle")
     monkeypatch.setattr(app.control.mailbox, "accept", ["pickle"])

@@ -39,11 +39,13 @@ def replies(method: str, arguments: dict[str, Any], destination: list[str] | Non
         terminate, signal = arguments.get("terminate", method == "terminate"), arguments.get("signal") or SIGTERM
         if terminate and signal not in {"KILL", "SIGKILL"} and signals.signum(signal) not in {SIGTERM, SIGKILL}:
             raise NotImplementedError(
-                f"Tasks run in threads, so signal must be SIGTERM or SIGKILL, got {signal!r}. Omit it, and clean up in a "
-                "`finally` block."
+                f"signal must be SIGTERM or SIGKILL, got {signal!r}. The worker interrupts a task with an exception, not "
+                "with a signal. Omit the argument, and clean up in a `finally` block."
             )
         count = revoke(_ids(arguments.get("task_id")), terminate=terminate)
         return [{"pgbus": {"ok": f"{count} tasks flagged as revoked"}}]
+    if method == "hello":  # A `celery worker` that only writes to pgbus asks for a clock and revoked ids as it starts.
+        return []
     nodes: dict[str, list[WorkerStats]] = defaultdict(list)
     for worker in workers():
         if worker.health is not Health.SILENT and FEATURE in worker.features:
