@@ -1,0 +1,70 @@
+"""The SQL that gives waiting Celery jobs to another broker."""
+
+from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS
+from django_pgbus.postgres.statement import Statement
+
+_IS_CELERY = f"""constraints::jsonb -> 0 @> '["{FEATURE}"]'"""
+# Another broker cannot count a member of a batch.
+_MAY_LEAVE = f"{_IS_CELERY} AND task <> '{REPORT_ENDS}' AND batch_id IS NULL AND queue = %(queue)s::text"
+_IS_READY = "leased_until IS NULL AND NOT discard_requested"
+_NEXT = "id > %(after)s::bigint ORDER BY id LIMIT %(limit)s::int"
+
+NEXT_WAITING = Statement(
+    sql=f"""
+    (SELECT id FROM pgbus_messages WHERE {_MAY_LEAVE} AND {_IS_READY} AND {_NEXT})
+    UNION ALL (SELECT id FROM pgbus_delayed WHERE {_MAY_LEAVE} AND {_NEXT})
+    UNION ALL (SELECT id FROM pgbus_blocked_executions WHERE {_MAY_LEAVE} AND {_NEXT})
+    ORDER BY id
+    LIMIT %(limit)s::int
+    """
+)
+
+_THIS = f"id = %(id)s::bigint AND {_MAY_LEAVE}"
+
+# Deletes a job, unless it is running or another transaction has locked it.
+TAKE = Statement(
+    sql=f"""
+    WITH ready AS (
+        DELETE FROM pgbus_messages
+        WHERE id = (SELECT id FROM pgbus_messages WHERE {_THIS} AND {_IS_READY} FOR UPDATE SKIP LOCKED)
+        RETURNING task, payload, NULL::timestamptz AS due_at, '' AS waits_for
+    ), delayed AS (
+        DELETE FROM pgbus_delayed
+        WHERE id = (SELECT id FROM pgbus_delayed WHERE {_THIS} FOR UPDATE SKIP LOCKED)
+        RETURNING task, payload, due_at, '' AS waits_for
+    ), parked AS (
+        DELETE FROM pgbus_blocked_executions
+        WHERE id = (SELECT id FROM pgbus_blocked_executions WHERE {_THIS} FOR UPDATE SKIP LOCKED)
+        RETURNING task, payload, due_at, waits_for
+    )
+    SELECT task, payload::text, due_at, waits_for, statement_timestamp() AS now
+    FROM (TABLE ready UNION ALL TABLE delayed UNION ALL TABLE parked) AS job
+    """,
+    locks=("messages", "delayed", "blocked_executions"),
+)
+
+# Whether one of the ids is revoked, or the job's task has started and must not start again.
+IS_BARRED = Statement(
+    sql="""
+    SELECT EXISTS (
+        SELECT FROM pgbus_celery_ids
+        WHERE task_id = ANY (%(task_ids)s::text[]) AND (job_id = 0 OR job_id = %(id)s::bigint AND started > 0)
+    )
+    """
+)
+
+REMAINING = Statement(
+    sql=f"""
+    SELECT queue, state, count(*) AS jobs
+    FROM (
+        SELECT queue, constraints, CASE WHEN leased_until IS NULL THEN 'waiting' ELSE 'running' END AS state
+        FROM pgbus_messages
+        UNION ALL SELECT queue, constraints, 'waiting' FROM pgbus_delayed
+        UNION ALL SELECT queue, constraints, 'waiting' FROM pgbus_blocked_executions
+        UNION ALL SELECT queue, constraints, 'dead' FROM pgbus_dead_letters
+    ) AS job
+    WHERE {_IS_CELERY}
+    GROUP BY queue, state
+    ORDER BY queue, state
+    """
+)
