@@ -171,14 +171,16 @@ def _declarations() -> Iterator[CheckMessage]:
     if _lacks_tasks_api():
         return
     from django_pgbus.tasks.checks import check_transactional
-    from django_pgbus.tasks.lookup import autodiscover
+    from django_pgbus.tasks.lookup import autodiscover, checks_import_tasks, is_worker
 
     for module, error in autodiscover(send_signal=False).items():
-        yield Error(
-            f"{module} cannot be imported: {type(error).__name__}: {error}",
-            hint="Fix the import error. Until then, `migrate`, `runworker` and other management commands will fail.",
-            id="pgbus.E015",
-        )
+        text = f"{module} cannot be imported: {type(error).__name__}: {error}"
+        # The machine that runs `migrate` or `collectstatic` may lack a library that only the workers need.
+        if is_worker() or checks_import_tasks() or not isinstance(error, ImportError | OSError):
+            yield Error(text, hint="Fix the import error. Until then, workers do not start.", id="pgbus.E015")
+        else:
+            hint = "Workers need this module. What it declares is stored once a worker has imported it."
+            yield Warning(text, hint=hint, id="pgbus.E015")
     for check in (check_transactional, *features.collect("checks", "CHECKS")):
         yield from check()
 

@@ -31,6 +31,7 @@ def log_to_stderr(level: int) -> None:
     Handlers and levels that the project has configured take priority.
     """
     logger = logging.getLogger("django_pgbus")
+    logger.disabled = False  # `disable_existing_loggers` hits it if pgbus was imported before logging was configured.
     if logger.level == logging.NOTSET:
         logger.setLevel(level)
     if not logger.hasHandlers():

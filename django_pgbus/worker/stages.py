@@ -1,9 +1,9 @@
 """
 Load the project's code in a process that runs jobs, and tell the features which stage that process has reached.
 
-A worker process enters "starting", "running", "stopping" and "stopped". It skips "stopping" if it is being replaced. A child
-of the process pool inherits "starting", and enters "child_started" and "child_stopped". A process that abandons jobs or is
-killed never enters its last stage.
+A worker process enters "loading" before it imports the apps' modules, then "starting", "running", "stopping" and "stopped".
+It skips "stopping" if it is being replaced. A child of the process pool inherits "starting", and enters "child_started" and
+"child_stopped". A process that abandons jobs or is killed never enters its last stage.
 
 The stages in `ONCE` are entered once per `runworker`. A worker process enters them if it can, because it has what "starting"
 has set up. The supervisor enters those that are left at the end.
@@ -44,6 +44,7 @@ def load_project(name: str, plan: ProcessPlan | None = None) -> None:
     become_worker()
     for module in ("hooks", "running"):  # Import them now, because a deployment may replace the files.
         features.modules(module)
+    enter("loading", name)
     handlers.autodiscover()
     schedules.autodiscover()
     schedules.registry.in_use_by_worker = True

@@ -13,17 +13,20 @@ import weakref
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache
+from importlib import import_module
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, Final
 
 from celery import signals
+from celery.app import app_or_default
 from celery.app.utils import find_app
 from celery.fixups.django import DjangoFixup
 from celery.utils.time import rate
+from django.apps import apps
+from django.conf import settings
 from django.core.checks.registry import CheckRegistry, registry
 from django.core.exceptions import ImproperlyConfigured
-from django.urls import get_resolver
 
 from django_pgbus.conf import get_settings
 from django_pgbus.limits.rate.policy import Rate
@@ -36,7 +39,7 @@ logger: Final = logging.getLogger("django_pgbus")
 _lock: Final = threading.RLock()
 _find_app: Final = cache(find_app)
 # By app. Each is entered before the imports, because a task module or a check may ask for the app.
-_failures: Final[dict[Any, Exception | None]] = {}
+_failures: Final[dict[Any, BaseException | None]] = {}
 _loaded_as_worker: Final[set[Any]] = set()
 
 
@@ -58,9 +61,13 @@ def celery_app() -> Any:
     return app
 
 
-def load_as_worker() -> Any:
-    """Return the app, loaded once and in the order of `celery worker`. Raise the error of an import that fails."""
-    app = configured_app()
+def load_as_worker(app: Any = None) -> Any:
+    """
+    Load `app` once, in the order of `celery worker`, and return it. Raise the error of an import that fails.
+
+    `app` is a Celery app, or what you pass to `celery -A`. It defaults to the configured one.
+    """
+    app = configured_app() if app is None else _find_app(app) if isinstance(app, str) else app
     with _lock:
         if app not in _loaded_as_worker:
             _loaded_as_worker.add(app)
@@ -78,28 +85,37 @@ def load_as_worker() -> Any:
     return app
 
 
-def import_tasks() -> Exception | None:
+def import_tasks() -> BaseException | None:
     """Import, once, the task modules that this process can import. Return the error that would stop a worker here."""
     app = configured_app()
     with _lock:
         if app not in _failures:
             _failures[app] = None
-            with contextlib.suppress(Exception):  # Django reports a broken URLconf itself.
-                get_resolver().url_patterns  # noqa: B018
-            try:
-                with _without_django_setup():
-                    app.loader.import_default_modules()
-            except Exception as error:  # Celery stops at the first module that fails.
-                _failures[app] = error
-                autodiscover(["tasks"], send_signal=False)
-                for module in app.loader.default_modules:
-                    with contextlib.suppress(Exception):
-                        app.loader.import_task_module(module)
-            try:
-                app.finalize()
-            except Exception as error:
-                _failures[app] = _failures[app] or error
+            if apps.ready:  # Any earlier, the URLconf would miss the admin's models.
+                with contextlib.suppress(Exception):  # Django reports a broken URLconf itself.
+                    import_module(settings.ROOT_URLCONF)
+            current = app_or_default()
+            _failures[app] = _import_what_is_possible(app)
+            current.set_current()  # A module may create another app, which would then send this thread's shared tasks.
         return _failures[app]
+
+
+def _import_what_is_possible(app: Any) -> BaseException | None:
+    failure = None
+    try:
+        with _without_django_setup():
+            app.loader.import_default_modules()
+    except (Exception, SystemExit) as error:  # Celery stops at the first module that fails.
+        failure = error
+        autodiscover(["tasks"], send_signal=False)
+        for module in app.loader.default_modules:
+            with contextlib.suppress(Exception, SystemExit):
+                app.loader.import_task_module(module)
+    try:
+        app.finalize()
+    except Exception as error:
+        return failure or error
+    return failure
 
 
 def checks_load_tasks() -> bool:

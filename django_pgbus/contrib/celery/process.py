@@ -10,18 +10,18 @@ import sys
 import time
 from collections.abc import Callable
 from contextvars import ContextVar
+from datetime import UTC, datetime
 from typing import Any, Final
 
 from billiard.process import current_process
-from celery import _state, signals
+from celery import _state, concurrency, signals
 from celery.app import trace
 
 from django_pgbus import patches
 from django_pgbus.conf import THREAD, get_settings
-from django_pgbus.contrib.celery import sending
+from django_pgbus.contrib.celery import bootsteps, logs, sending
 from django_pgbus.contrib.celery.lookup import celery_app, node_name
 from django_pgbus.contrib.celery.planning import chosen_pool
-from django_pgbus.log import escape_record
 from django_pgbus.worker import stages
 
 SLEEP_SLICE_SECONDS: Final = 0.1
@@ -35,6 +35,21 @@ class Worker:
 
     app: Any = None
     hostname = node_name(socket.gethostname())
+    concurrency = 1  # of this worker process
+    pool_cls: Any = None
+    loglevel = logging.INFO
+    logfile = pidfile = None
+    startup_time = datetime.now(UTC)
+
+    @property
+    def controller(self) -> Worker:
+        """Return the worker, as Celery's consumer does."""
+        return self
+
+    @property
+    def options(self) -> dict[str, Any]:
+        """Return the options of `celery worker` that have a counterpart."""
+        return {name: getattr(self, name) for name in ("concurrency", "pool_cls", "loglevel", "logfile", "pidfile")}
 
 
 worker: Final = Worker()
@@ -50,7 +65,7 @@ def on_stage(stage: str, name: str) -> None:
     """Send the signals for a stage of the worker process called `name`. `worker/stages.py` describes the stages."""
     if not get_settings().CELERY_APP:
         return
-    worker.app, worker.hostname = celery_app(), node_name(name)
+    worker.app, worker.hostname = celery_app(), node_name(name)  # At "loading", this imports the tasks.
     if stage == "starting":
         _start()
     elif stage == "child_started":
@@ -62,20 +77,30 @@ def on_stage(stage: str, name: str) -> None:
     elif stage == stages.STOPPING:
         signals.worker_shutting_down.send(worker.hostname, sig="SIGTERM", how="Warm", exitcode=0)
     elif stage == stages.STOPPED:
+        worker.app.loader.shutdown_worker()
         signals.worker_shutdown.send(worker)
 
 
 def _start() -> None:
-    app = worker.app
+    """Do what `celery worker` does between loading the app and starting its pool, in the same order."""
+    app, plan = worker.app, stages.Current.plan
+    worker.pool_cls = concurrency.get_implementation("threads" if pool() == THREAD else "prefork")
+    if plan:
+        worker.concurrency = sum(group.threads if pool() == THREAD else group.children for group in plan.queue_groups)
+        worker.loglevel = plan.log_level or worker.loglevel
     patches.install(patches.When.CELERY_WORKER)
     if pool() == THREAD:
         _patch_for_threads()
     trace.setup_worker_optimizations(app, worker.hostname)
-    app.loader.init_worker()
-    signals.celeryd_init.send(worker.hostname, instance=worker, conf=app.conf, options={})
+    signals.celeryd_init.send(worker.hostname, instance=worker, conf=app.conf, options=worker.options)
     signals.worker_init.send(worker)
-    _set_up_logging()
+    with contextlib.suppress(Exception):  # Each task reports a backend that cannot be loaded.
+        app.backend  # noqa: B018  (Otherwise each child would import it within the time limit of its first task.)
+    has_own_logging = logs.set_up(app, worker.loglevel, worker.hostname)
+    bootsteps.build(app, worker)
     signals.celeryd_after_setup.send(worker.hostname, instance=worker, conf=app.conf)
+    if not has_own_logging and not (plan and plan.reload):  # A debugger needs the terminal.
+        logs.redirect_output(app)
     if pool() == THREAD:
         _prepare_for_tasks()
     else:
@@ -106,18 +131,6 @@ def _prepare_for_tasks() -> None:
     _state._set_task_join_will_block(True)
     worker.app.loader.init_worker_process()
     signals.worker_process_init.send(worker.hostname)
-
-
-def _set_up_logging() -> None:
-    """Let Celery add its handlers where the project has none. Task loggers get the level of the worker's own logger."""
-    own, tasks = logging.getLogger("django_pgbus"), logging.getLogger("celery.task")
-    level, had_handlers, had_level = logging.root.level or logging.DEBUG, bool(logging.root.handlers), tasks.level
-    trace.logger.addFilter(escape_record)
-    worker.app.conf.worker_hijack_root_logger = False  # Native tasks use the project's handlers too.
-    if not worker.app.log.setup_logging_subsystem(level, colorize=False) and tasks.level == level:
-        tasks.setLevel(had_level or min(level, own.getEffectiveLevel()))
-    if own.handlers and not had_handlers:
-        own.propagate = False  # Otherwise the new root handler would repeat each line.
 
 
 # --- The replacements that `patches.py` lists ---------------------------------------------------------------

@@ -1,0 +1,118 @@
+"""
+Set up a worker's logging as `celery worker` does, without taking anything from the jobs that are not Celery's.
+
+Celery owns its process, so it removes the root logger's handlers and replaces `sys.stdout`. Here the handlers stay, and only
+what a Celery task prints is redirected.
+"""
+
+from __future__ import annotations
+
+import logging
+import sys
+from collections.abc import Iterable
+from functools import partial
+from typing import Any, Final, TextIO
+
+from celery import current_task, signals
+from celery.app import trace
+from celery.app.log import TaskFormatter
+from celery.utils.log import ColorFormatter, LoggingProxy, get_logger
+
+from django_pgbus.log import escape_record
+from django_pgbus.log.isolation import handlers_of
+from django_pgbus.worker.console import log_to_stderr
+
+HIJACKED: Final = ("", "celery", "celery.task", "celery.redirected")  # the loggers whose handlers Celery would remove
+
+
+def set_up(app: Any, level: int, hostname: str) -> bool:
+    """Set up logging as `--loglevel` does. Return whether a receiver of `setup_logging` did that in Celery's place."""
+    own, tasks, hijack = (
+        logging.getLogger("django_pgbus"),
+        get_logger("celery.task"),
+        app.conf.worker_hijack_root_logger,
+    )
+    had_handlers, task_level = bool(logging.root.handlers), tasks.level
+    enabled = [logger for logger in _loggers() if not logger.disabled]
+    lowest = min(level, logging.root.level or logging.DEBUG)
+    trace.logger.addFilter(escape_record)
+    if hijack and not signals.setup_logging.has_listeners():
+        _add_consoles(app.log)
+    app.conf.worker_hijack_root_logger = False
+    try:
+        is_custom = bool(app.log.setup(lowest, hostname=hostname))
+    finally:
+        app.conf.worker_hijack_root_logger = hijack
+    if 0 < task_level < tasks.level == lowest:
+        tasks.setLevel(task_level)
+    for logger in enabled:  # A receiver's `dictConfig()` disables all loggers that it does not name.
+        if logger.disabled and not _is_below(logger.name, "celery", "kombu"):
+            logger.disabled = False
+            if not _is_below(logger.name, "django_pgbus", "django.tasks", "django_tasks", "django.dispatch"):
+                logger.addFilter(lambda record: not current_task)
+    if own.handlers and logging.root.handlers and not had_handlers:
+        own.propagate = False  # Otherwise the new root handler would repeat each line.
+    log_to_stderr(level)  # A receiver may have removed the handlers that the worker's own lines went to.
+    if not logging.root.handlers:
+        logging.captureWarnings(capture=False)  # Nothing would show them.
+    return is_custom
+
+
+def _loggers() -> list[logging.Logger]:
+    return [one for one in list(logging.root.manager.loggerDict.values()) if isinstance(one, logging.Logger)]
+
+
+def _is_below(name: str, *parents: str) -> bool:
+    return any(f"{name}.".startswith(f"{parent}.") for parent in parents)
+
+
+def _add_consoles(log: Any) -> None:
+    """Add the handlers that Celery puts in place of the project's. They write what the project's consoles do not show."""
+    handlers = [handler for name in HIJACKED for handler in logging.getLogger(name).handlers]
+    kept = [handler for handler in handlers if not isinstance(handler, logging.NullHandler)]
+    for name, formatter, layout, dates in (
+        ("", ColorFormatter, log.format, getattr(log, "datefmt", None)),  # Celery 5.3 has no date formats.
+        ("celery.task", TaskFormatter, log.task_format, getattr(log, "task_datefmt", None)),
+    ):
+        handler = logging.StreamHandler(sys.__stderr__)
+        handler.setFormatter(formatter(layout, use_color=log.supports_color()))
+        if dates and handler.formatter:
+            handler.formatter.datefmt = dates
+        if kept:
+            handler.addFilter(partial(_is_unseen, kept))
+        logging.getLogger(name).addHandler(handler)
+
+
+def _is_unseen(kept: list[logging.Handler], record: logging.LogRecord) -> bool:
+    reached = [handler for handler in handlers_of(logging.getLogger(record.name)) if handler in kept]
+    if _is_below(record.name, "django_pgbus"):  # Its lines go where they go in the supervisor.
+        return not reached
+    consoles = (one for one in reached if getattr(one, "stream", None) in (sys.__stdout__, sys.__stderr__))
+    return not any(record.levelno >= one.level and one.filter(record) for one in consoles)
+
+
+def redirect_output(app: Any) -> None:
+    """Log what Celery tasks print, if `worker_redirect_stdouts` says so."""
+    if app.conf.worker_redirect_stdouts:
+        proxy = LoggingProxy(get_logger("celery.redirected"), app.conf.worker_redirect_stdouts_level)
+        sys.stdout, sys.stderr = _Redirected(sys.stdout, proxy), _Redirected(sys.stderr, proxy)
+
+
+class _Redirected:
+    """A stream that sends the text of a Celery task to a logger, and all other text to the real stream."""
+
+    def __init__(self, stream: TextIO, proxy: Any) -> None:
+        self._stream, self._proxy = stream, proxy
+
+    def write(self, text: str) -> int:
+        if not current_task:
+            return self._stream.write(text)
+        self._proxy.write(text)
+        return len(text)
+
+    def writelines(self, lines: Iterable[str]) -> None:
+        for line in lines:
+            self.write(line)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
