@@ -12,6 +12,7 @@ import json
 import re
 from collections import defaultdict
 from collections.abc import Iterator
+from datetime import timedelta
 from typing import Any, Final
 from uuid import uuid4
 
@@ -21,7 +22,7 @@ from kombu.transport import virtual
 from kombu.utils import json as typed_json
 
 from django_pgbus.conf import database
-from django_pgbus.contrib.celery import migrating, payloads, sending
+from django_pgbus.contrib.celery import moving, payloads, sending
 from django_pgbus.contrib.celery import receiving_sql as sql
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob
@@ -29,6 +30,7 @@ from django_pgbus.tasks import payload as arguments
 from django_pgbus.tasks.lookup import import_task
 
 IDS_PER_PAGE: Final = 1_000
+SAME_TIME: Final = timedelta(seconds=1)  # A retry is stored with a delay, so its two times differ slightly.
 
 
 class Channel(virtual.Channel):  # type: ignore[misc]
@@ -44,7 +46,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         self._is_native: dict[str, bool] = {}
         self._unacked: str | None = None  # the tag of the message whose transaction is open
         self._is_consumed = False
-        migrating.take_over()
+        moving.take_over()
 
     def basic_consume(self, queue: str, no_ack: bool, callback: Any, consumer_tag: str, **kwargs: Any) -> None:  # noqa: FBT001
         """Start a consumer. kombu need not track the messages of jobs, so it is told that they need no ack."""
@@ -165,9 +167,11 @@ def _message(job: Any, kept: dict[str, Any], queue: str) -> dict[str, Any]:
         if method := headers.get("compression"):
             body, _ = compression.compress(body, method)
     # The job's time counts. It differs from the message's after a snooze, a crash or an operator's "run now".
-    eta = payloads.time_in(headers, "eta")
-    if bool(eta and eta > job.now) != (is_delayed := bool(job.due_at and job.due_at > job.now)):
-        headers["eta"] = job.due_at.isoformat() if is_delayed else None
+    if job.due_at and job.due_at > job.now:
+        if abs((payloads.time_in(headers, "eta") or job.now) - job.due_at) > SAME_TIME:
+            headers["eta"] = job.due_at.isoformat()
+    elif (payloads.time_in(headers, "eta") or job.now) > job.now:
+        headers["eta"] = None
     properties.pop("expiration", None)  # It would count from now. The header "expires" has the deadline.
     # The job has been routed. Its exchange may be unknown to the other broker, or copy the message to several queues.
     properties |= {"delivery_info": {"exchange": "", "routing_key": queue}, "delivery_tag": f"job:{uuid4()}"}

@@ -1,0 +1,175 @@
+"""
+Carry out `celery migrate` if one of its brokers is `pgbus://`.
+
+Celery's own loop ignores `broker_transport_options`, routes each message again, copies the last one of `--limit`, stops
+for good at a message that is refused, and can lose a message from Redis when it is interrupted. The command has no hook,
+so the first pgbus channel that it opens does the work and exits, before Celery has read a message.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import signal
+import time
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import Any, Final
+from urllib.parse import unquote
+
+import click
+from celery.contrib.migrate import prepare_queues, republish
+from celery.utils.text import str_to_list
+from django.db import Error as DatabaseError
+from kombu import Consumer, Producer, Queue
+from kombu.exceptions import OperationalError
+
+from django_pgbus.contrib.celery import receiving_sql as sql
+from django_pgbus.contrib.celery.redis_source import RedisSource
+
+POLL_SECONDS: Final = 1.0
+MAX_SHOWN_REFUSALS: Final = 20
+
+
+def take_over() -> None:
+    """If this process is `celery migrate`, move the messages and exit."""
+    context = click.get_current_context(silent=True)
+    if context is None or context.command.name != "migrate" or __name__ in context.meta:
+        return
+    if not {"source", "destination", "ack_messages"} <= context.params.keys():  # another program's command
+        return
+    context.meta[__name__] = True
+    if not context.params["ack_messages"]:
+        raise click.ClickException(
+            "Pass --ack-messages. Without it, the messages would be copied, and each task would run on both brokers."
+        )
+    context.exit(Migration(context.obj.app, context.params).run())
+
+
+class Migration:
+    """One run of the command, with its options."""
+
+    def __init__(self, app: Any, options: dict[str, Any]) -> None:
+        self.app, self.options = app, options
+        self.source = app.connection_for_read(options["source"])
+        # Without a confirmation, a job would be deleted before RabbitMQ has its message.
+        self.destination = app.connection_for_write(options["destination"], transport_options={"confirm_publish": True})
+        self.queues: dict[str, str] = prepare_queues(options["queues"]) or {name: name for name in app.amqp.queues}
+        self.tasks = set(str_to_list(options["tasks"]) or ())
+        self.moved = 0
+        self.refusals: dict[str, None] = {}  # an ordered set, because each pass meets them again
+        self.signal = 0
+        outages = (self.source.connection_errors, self.destination.connection_errors, self.destination.channel_errors)
+        self.outages = (DatabaseError, OperationalError, *(error for errors in outages for error in errors))
+
+    def run(self) -> int:
+        """Move the messages, report what is left, and return the exit code."""
+        if _is_pgbus(self.source) and _is_pgbus(self.destination) and self.queues.keys() & self.queues.values():
+            raise click.ClickException("Both brokers are pgbus://. Name another broker, or other queues: -Q old:new.")
+        try:
+            with self.source, self.destination, self._stopping_between_messages():
+                self.producer = Producer(self.destination.default_channel, auto_declare=False)
+                for name in () if _is_pgbus(self.destination) else self.queues.values():
+                    self._queue(name)(self.producer.channel).declare()
+                remaining = self._move_all()
+        except self.outages as error:
+            raise click.ClickException(
+                f"Stopped after {self.moved} messages, and lost none. Fix this error and run the command again: {error}"
+            ) from error
+        click.echo(f"Moved {self.moved} messages from the queues {', '.join(self.queues)}.")
+        for line in remaining:
+            click.echo(f"Left on the source: {line}.")
+        for refusal in list(self.refusals)[:MAX_SHOWN_REFUSALS]:
+            click.echo(refusal, err=True)
+        return 128 + self.signal if self.signal else int(bool(self.refusals))
+
+    def _move_all(self) -> list[str]:
+        """Move messages until the command should end. Return descriptions of what is left, if the source can tell."""
+        channel = self.source.default_channel
+        if self.source.transport.driver_type == "redis":
+            redis = RedisSource(channel)
+            redis.recover(list(self.queues))
+            self._repeat(lambda: (_ for name in self.queues for _ in redis.read(name, partial(self._move, name))))
+            return list(redis.remaining())
+        with contextlib.ExitStack() as stack:
+            for name in self.queues:
+                # on_message leaves the body encoded, so this process unpickles nothing.
+                stack.enter_context(Consumer(channel, [self._queue(name)], on_message=partial(self._on_message, name)))
+            self._repeat(self._drain)
+        rows = sql.REMAINING.rows() if _is_pgbus(self.source) else []
+        return [f"{row.jobs} {row.state} in the queue {unquote(row.queue)}" for row in rows]
+
+    def _repeat(self, one_pass: Callable[[], Iterator[None]]) -> None:
+        """Read the queues until nothing has been moved for `--timeout` seconds, or in a whole pass."""
+        last_moved = time.monotonic()
+        while not self._must_stop():
+            before = self.moved
+            if any(self._must_stop() for _ in one_pass()):
+                return
+            if self.moved > before:
+                last_moved = time.monotonic()
+            elif self.options["forever"] or time.monotonic() - last_moved < (self.options["timeout"] or 0):
+                time.sleep(POLL_SECONDS)
+            else:
+                return
+
+    def _drain(self) -> Iterator[None]:
+        with contextlib.suppress(TimeoutError):
+            while True:
+                self.source.drain_events(timeout=0 if _is_pgbus(self.source) else POLL_SECONDS)
+                yield
+
+    def _on_message(self, queue: str, message: Any) -> None:
+        if not self._must_stop() and self._move(queue, lambda: message):
+            message.ack()
+
+    def _move(self, queue: str, read: Callable[[], Any]) -> bool:
+        """Publish a message straight to its queue, and return False if it must stay on the source."""
+        name = "a message"
+        try:
+            message = read()
+            if self.tasks and message.headers.get("task") not in self.tasks:
+                return False
+            if "task" in message.headers:
+                name = f"{message.headers['task']}[{message.headers.get('id')}]"
+            if message.errors:
+                raise message.errors[0][1]
+            republish(self.producer, message, exchange="", routing_key=self.queues[queue])
+        except self.outages:
+            raise
+        except Exception as error:
+            self.refusals[f"Refused {name}, which stays in the queue {queue}: {type(error).__name__}: {error}"] = None
+            return False
+        self.moved += 1
+        return True
+
+    def _must_stop(self) -> bool:
+        return bool(self.signal) or 0 < (self.options["limit"] or 0) <= self.moved
+
+    def _queue(self, name: str) -> Any:
+        """Return the app's queue, because RabbitMQ refuses a declaration with other arguments."""
+        try:
+            return self.app.amqp.queues[name]
+        except KeyError:
+            return Queue(name)
+
+    @contextlib.contextmanager
+    def _stopping_between_messages(self) -> Iterator[None]:
+        """Let the first SIGINT or SIGTERM wait until the current message is on one broker only."""
+
+        def restore() -> None:
+            for number, handler in before.items():
+                signal.signal(number, handler)
+
+        def stop(number: int, frame: Any) -> None:
+            self.signal = number
+            restore()
+
+        before = {number: signal.signal(number, stop) for number in (signal.SIGINT, signal.SIGTERM)}
+        try:
+            yield
+        finally:
+            restore()
+
+
+def _is_pgbus(connection: Any) -> bool:
+    return bool(connection.transport.driver_type == "pgbus")
