@@ -178,6 +178,12 @@ class Settings:
     CELERY_BEAT: bool = _setting(
         False, "Whether workers fire the Celery app's `beat_schedule`, in place of `celery beat`.", kind="flag"
     )
+    CELERY_SEND_AT_ONCE: bool = _setting(
+        False,
+        "Whether a Celery task that is sent inside a transaction is committed at once, so that a rollback does not drop "
+        "it. The option `send_at_once` of a task or a call overrides this.",
+        kind="flag",
+    )
     ORIGIN: str | None = _setting(
         None, "This database's unique name among those that share a broker. It is required with BROKERS."
     )

@@ -95,12 +95,26 @@ REDRIVE     = Source(joins_batch=False, merges=False, drops=False, signal="never
 # fmt: on
 
 
-def create(jobs: Sequence[NewJob], source: Source) -> list[AdmissionResult]:
+class Allocation(NamedTuple):
+    """The statements with which a feature records a job's id while it inserts the job. See `sql.send_with_new_id()`."""
+
+    send: Statement
+    send_later: Statement
+    params: Mapping[str, Any]
+
+
+def is_plain(job: NewJob, source: Source) -> bool:
+    """Return whether one insert stores the job, because neither a rule nor a batch applies to it."""
+    return not (job.constraints.rules or job.batch is not None or (source.joins_batch and open_batch.get() is not None))
+
+
+def create(jobs: Sequence[NewJob], source: Source, allocation: Allocation | None = None) -> list[AdmissionResult]:
     """
     Store jobs in the caller's transaction, and return what became of each. Their rules accept or refuse them one by one.
 
     Either each job has an id or is ordered, or all share their task, queue, priority, backend and due time. If another
-    open transaction has taken one of their keys, this waits for that transaction.
+    open transaction has taken one of their keys, this waits for that transaction. An `allocation` needs a single job
+    for which `is_plain()` holds.
 
     Locks: delayed (for merged calls), semaphores (under `discard` and `raise`).
     """
@@ -112,7 +126,7 @@ def create(jobs: Sequence[NewJob], source: Source) -> list[AdmissionResult]:
     if created is None and source.merges and (call := jobs[0].call) and rules.rules_of(call.task):
         [created] = hooks.merge_calls(jobs)
     if created is None:
-        created = insert(jobs)
+        created = insert(jobs, allocation)
     if source.signal == "now" and has_effect(task_enqueued, logging.DEBUG):
         for job, outcome in zip(jobs, created, strict=True):
             if isinstance(outcome, Enqueued) and outcome.is_new:
@@ -120,9 +134,14 @@ def create(jobs: Sequence[NewJob], source: Source) -> list[AdmissionResult]:
     return created
 
 
-def insert(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
+def insert(jobs: Sequence[NewJob], allocation: Allocation | None = None) -> list[AdmissionResult]:
     """Insert jobs for `create()`, or for a hook that it has called. Jobs without rules take the cheapest statement."""
     first = jobs[0]
+    if allocation is not None:
+        more = {"constraints": first.constraints.text(), **allocation.params}
+        if first.due is None:
+            return [_insert_single(allocation.send, first, **more)]
+        return [*_insert_later(allocation.send_later, first, payload=first.payload, **more)]
     created: list[AdmissionResult] = []
     is_single = len(jobs) == 1 and first.due is None and first.batch is None
     if first.id is not None or first.constraints is not constraints.NO_CONSTRAINTS:
@@ -153,21 +172,26 @@ def _insert_single(statement: Statement, job: NewJob, **more: Any) -> Enqueued:
 
 def _insert_plain(jobs: Sequence[NewJob]) -> list[Enqueued]:
     first = jobs[0]
+    more = {"batch": first.batch, "payloads": json_texts([job.payload for job in jobs])}
+    if first.due is not None:
+        return _insert_later(sql.SEND_LATER, first, **more)
+    ready = sorted(
+        sql.SEND_MANY.tuples(queue=first.queue, priority=first.priority, task=first.task, backend=first.backend, **more)
+    )
+    wake.after_commit({Level(first.queue, first.priority): min(position for _, position, _ in ready)})
+    return [Enqueued(id, from_microseconds(at)) for id, _, at in ready]
+
+
+def _insert_later(statement: Statement, first: NewJob, **more: Any) -> list[Enqueued]:
     level, due = Level(first.queue, first.priority), first.due
-    columns = {
-        "queue": first.queue,
-        "priority": first.priority,
-        "task": first.task,
-        "backend": first.backend,
-        "batch": first.batch,
-        "payloads": json_texts([job.payload for job in jobs]),
-    }
-    if due is None:
-        ready = sorted(sql.SEND_MANY.tuples(**columns))
-        wake.after_commit({level: min(position for _, position, _ in ready)})
-        return [Enqueued(id, from_microseconds(at)) for id, _, at in ready]
-    rows = sql.SEND_LATER.rows(
-        **columns, due_at=due if isinstance(due, datetime) else None, due_in=due if isinstance(due, timedelta) else None
+    rows = statement.rows(
+        queue=first.queue,
+        priority=first.priority,
+        task=first.task,
+        backend=first.backend,
+        due_at=due if isinstance(due, datetime) else None,
+        due_in=due if isinstance(due, timedelta) else None,
+        **more,
     )
     # Jobs that are already due have gone straight to their queue, and have a position.
     positions = [row.position for row in rows if row.position is not None]

@@ -125,6 +125,13 @@ def own_connection(purpose: str, *, stall_seconds: float = STALL_SECONDS, **opti
     return connection  # type: ignore[no-any-return]
 
 
+def spare_connection(purpose: str) -> BaseDatabaseWrapper:
+    """Return an unopened connection to the pgbus database that belongs to no thread and to no pool."""
+    connection = _copy(connections.create_connection(database()), {"application_name": f"pgbus {purpose}"})
+    connection.inc_thread_sharing()
+    return connection  # type: ignore[no-any-return]
+
+
 def _copy(template: BaseDatabaseWrapper, options: dict[str, Any]) -> Any:
     """Return an unopened connection with the template's backend and current settings, adapted for a background thread."""
     settings: dict[str, Any] = {

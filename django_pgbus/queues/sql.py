@@ -52,6 +52,38 @@ SEND_WITH_ID = Statement(
     """
 )
 
+
+def send_with_new_id(allocation: str) -> str:
+    """Return SEND_WITH_ID for an id that is allocated by the same statement. `allocation` returns it as `id`."""
+    return f"WITH allocated AS ({allocation})" + SEND_WITH_ID.sql.replace(
+        "%(id)s::bigint", "(SELECT id FROM allocated)"
+    )
+
+
+def send_later_with_new_id(allocation: str) -> str:
+    """Return the same for a job that has a due time. It takes and returns what SEND_LATER does, for one payload."""
+    job = "id, %(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text, payload, constraints"
+    return f"""
+    WITH allocated AS ({allocation}), sent AS (
+        SELECT id, %(payload)s::json AS payload, %(constraints)s::json AS constraints,
+               coalesce(%(due_at)s::timestamptz, statement_timestamp() + %(due_in)s::interval) AS due_at
+        FROM allocated
+    ), ready AS (
+        INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, constraints)
+        SELECT {job} FROM sent WHERE due_at <= statement_timestamp()
+        RETURNING position
+    ), later AS (
+        INSERT INTO pgbus_delayed (id, queue, priority, task, backend, payload, constraints, due_at, reason)
+        SELECT {job}, due_at, 'scheduled' FROM sent WHERE due_at > statement_timestamp()
+    )
+    SELECT id,
+           (SELECT position FROM ready) AS position,
+           statement_timestamp() AS enqueued_at,
+           extract(epoch FROM due_at - statement_timestamp())::float8 AS due_in
+    FROM sent
+    """
+
+
 # Inserts one ready job per payload. The sequence assigns ids in row order, so the ids ascend in the order of the
 # payloads.
 SEND_MANY = Statement(

@@ -10,6 +10,7 @@ from typing import Final, ParamSpec, TypeVar, overload
 
 from asgiref.sync import sync_to_async
 from django.db import connections
+from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.transaction import TransactionManagementError
 
 from django_pgbus.conf import database
@@ -197,6 +198,11 @@ def _finished(result_or_id: AnyTaskResult | str | int, id: int | None) -> AnyTas
     return None
 
 
+def blocks_of_test_case(connection: BaseDatabaseWrapper) -> int:
+    """Return how many of a connection's open atomic blocks a `TestCase` has entered."""
+    return sum(getattr(block, "_from_testcase", False) for block in connection.atomic_blocks)
+
+
 def check_may_wait() -> None:
     """Raise if the caller is inside a job or a transaction, where waiting for another job could never end."""
     if message.current_job.get() is not None or ((running := scope.current()) is not None and not running.closed):
@@ -205,7 +211,7 @@ def check_may_wait() -> None:
             "they wait for. Enqueue the next step from the first job, or use a Batch with a callback."
         )
     connection = connections[database()]
-    if any(getattr(block, "_from_testcase", False) for block in connection.atomic_blocks):
+    if blocks_of_test_case(connection):
         raise TransactionManagementError(
             "Cannot wait for a job in a test that runs inside a transaction, because no worker can see the job. "
             "Run it with django_pgbus.testing.run_enqueued(), which returns the results."

@@ -251,19 +251,6 @@ def test_a_rollback_drops_the_task():
     assert not CeleryId.objects.exists()
 
 
-@commits
-def test_a_lost_reply_is_not_retried():
-    def lose_reply(execute, sql, *args):
-        answer = execute(sql, *args)
-        if "INSERT INTO pgbus_messages" in sql:
-            raise OperationalError("the connection was lost")
-        return answer
-
-    with connection.execute_wrapper(lose_reply), pytest.raises(OperationalError):
-        record.apply_async(retry=True)
-    assert len(enqueued()) == 1
-
-
 def test_a_broken_transaction_is_not_retried():
     with transaction.atomic():
         with pytest.raises(DatabaseError):

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import click
-import django
-from celery.signals import beat_init
-from django.apps import AppConfig, apps
-from kombu.transport import TRANSPORT_ALIASES
+from typing import Any
 
-from django_pgbus.contrib.celery import FEATURE
+import click
+from celery.signals import beat_init
+from django.apps import AppConfig
+from django.db.models.signals import post_migrate, pre_migrate
+
+from django_pgbus.contrib.celery import FEATURE, alias
 from django_pgbus.queues import requirements
 
 
@@ -20,9 +21,14 @@ class CeleryConfig(AppConfig):
     pgbus_feature = True
 
     def ready(self) -> None:
-        """Let this process claim Celery jobs, or be a `celery beat` process."""
+        """Let this process send and claim Celery jobs, or be a `celery beat` process."""
+        from django_pgbus.contrib.celery import connecting
+
         requirements.SUPPORTED |= {FEATURE}
         beat_init.connect(_start_beat)
+        connecting.watch()
+        pre_migrate.connect(_before_migrate, sender=self)
+        post_migrate.connect(_after_migrate, sender=self)
 
 
 def _start_beat(**kwargs: object) -> None:
@@ -31,11 +37,19 @@ def _start_beat(**kwargs: object) -> None:
     schedules.start_beat()
 
 
-def _transport() -> str:
-    if not apps.loading:  # `celery status`, `inspect` and `purge` do not set up Django.
-        django.setup()
-    return "django_pgbus.contrib.celery.transport:Transport"
+def _before_migrate(**kwargs: Any) -> None:
+    from django_pgbus.contrib.celery import data_migrations
+
+    data_migrations.begin()
 
 
-TRANSPORT_ALIASES["pgbus"] = _transport
+def _after_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:
+    """Enqueue what the migrations have sent. `flush` also sends post_migrate, but without a migration plan."""
+    from django_pgbus.contrib.celery import data_migrations
+
+    if plan is not None:
+        data_migrations.end(using)
+
+
+alias.register()
 command = click.Command("pgbus", hidden=True)  # Celery loads only plugins that are commands.

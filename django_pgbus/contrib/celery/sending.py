@@ -1,35 +1,32 @@
-"""Store a Celery task message as a job."""
+"""Describe the job for a Celery task message, and have it stored."""
 
 from __future__ import annotations
 
-import asyncio
 import re
 import sys
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import nullcontext
-from contextvars import ContextVar, copy_context
+from contextvars import ContextVar
 from dataclasses import replace
-from datetime import timedelta
 from functools import cache
 from typing import Any, Final
 
-from celery import current_app, current_task, signals
+from celery import current_task, signals
 from celery.app.task import Context
 from celery.app.utils import find_app
 from celery.backends.base import DisabledBackend
 from celery.utils.saferepr import saferepr
-from django.db import connections, transaction
+from django.db import connections
 
-from django_pgbus.batches import finish
-from django_pgbus.conf import database, get_settings
-from django_pgbus.contrib.celery import FEATURE, payloads, sql, waiting
+from django_pgbus.conf import get_settings
+from django_pgbus.contrib.celery import FEATURE, caller, connecting, data_migrations, payloads, storing, waiting
+from django_pgbus.contrib.celery.caller import sends_at_once as sends_at_once
 from django_pgbus.contrib.celery.lookup import rate_of
+from django_pgbus.contrib.celery.storing import store as store
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.jobs import create
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.document import Document, options_in
-from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, NewJob
+from django_pgbus.jobs.outcomes import Enqueued, NewJob
 from django_pgbus.postgres.keys import key_problem, shown, stored
 from django_pgbus.queues.message import current_job
 from django_pgbus.queues.requirements import UNBOUND_RULES
@@ -40,7 +37,6 @@ from django_pgbus.tasks.policy import checked_queue
 from django_pgbus.tasks.task import PgbusTask
 
 REQUIRED: Final = Constraints(requires=frozenset({FEATURE}))
-SENT: Final = create.ENQUEUE._replace(signal="never")  # Celery sends its own signals.
 MAX_NAME_CHARACTERS: Final = 255  # of a task name or id, as in Celery's result backends
 _default_reprs: Final[ContextVar[tuple[str, str] | None]] = ContextVar("pgbus_celery_reprs", default=None)
 _find_app: Final = cache(find_app)
@@ -63,8 +59,8 @@ def _constraints(name: str) -> Constraints:
     return replace(REQUIRED, rules=(rate.bind(stored(name), shown(name)),)) if rate else REQUIRED
 
 
-def send(queue: str, message: dict[str, Any], priority: int) -> None:
-    """Store a message for a Celery queue as a job, in the caller's transaction."""
+def send(queue: str, message: dict[str, Any], priority: int, sender: caller.Caller) -> None:
+    """Store a message for a Celery queue as a job."""
     headers = message["headers"]
     if not {"task", "id"} <= headers.keys():
         raise InvalidPayload("The pgbus broker carries only Celery tasks with task_protocol = 2, got another message.")
@@ -93,8 +89,7 @@ def send(queue: str, message: dict[str, Any], priority: int) -> None:
         if native and native.rules and UNBOUND_RULES in job.constraints.requires:
             job.constraints = _native_constraints(native, job, headers)
         if (take := intercept.get()) is None or not take(job, headers):
-            blocking(_store_or_refuse, job, str(headers["id"]))
-            waiting.remember(str(headers["id"]))
+            _store(job, str(headers["id"]), sender)
         about.id = str(job.id or "")
 
 
@@ -123,48 +118,45 @@ def _native_constraints(native: Any, job: NewJob, headers: dict[str, Any]) -> Co
     return replace(bind(native, *decode(job.payload)), requires=REQUIRED.requires)
 
 
-def _store_or_refuse(job: NewJob, task_id: str) -> None:
-    """Store a job. If a converted task's rule refuses it, raise the rule's error or mark the dropped id as revoked."""
-    if not isinstance(outcome := store(job, task_id), Enqueued) and job.result is None:  # or it went with its batch
-        if outcome.raises:
-            raise outcome.error(job.task)
-        outcome.report(job.task)
-        if not isinstance(backend := current_app.backend, DisabledBackend) and backend.get_state(task_id) == "PENDING":
-            backend.mark_as_revoked(task_id, str(outcome.error(job.task)))
+def _store(job: NewJob, task_id: str, sender: caller.Caller) -> None:
+    """Store a job in the caller's transaction, or else commit it."""
+    # A batch may not be committed yet, so its members stay in the transaction.
+    at_once = sender.at_once(job.task) and job.batch is None and create.open_batch.get() is None
+    in_transaction = connecting.in_transaction()
+    outcome = None
+    if data_migrations.is_running and connecting.call(data_migrations.hold, job, task_id):
+        at_once = False
+    elif in_transaction and not at_once:
+        outcome = store(job, task_id)
+    else:
+        outcome = storing.commit(job, task_id, sender.pauses(), leaves_transaction=in_transaction)
+    if outcome is not None and not isinstance(outcome, Enqueued) and job.result is None:  # or it went with its batch
+        connecting.call(_refuse, job, task_id, outcome, sender.app.backend, apart=at_once)
+    elif in_transaction and not at_once:
+        waiting.remember(task_id, job.task)
 
 
-def store(job: NewJob, task_id: str, source: create.Source = SENT) -> AdmissionResult:
-    """Create a job under its Celery id, and set `job.id`."""
-    keep = timedelta(seconds=get_settings().ARCHIVE_RETENTION, hours=1)
-    [(job.id,)] = sql.REGISTER.tuples(task_id=task_id, keep=keep)
-    with transaction.atomic(using=database()) if job.batch else nullcontext():
-        if job.batch and not finish.reopen(job.batch):  # The member that sends it has lost its lease.
-            job.batch = None
-        return create.create([job], source)[0]
-
-
-def blocking(function: Callable[..., Any], *args: Any) -> Any:
-    """Call a function that runs SQL. Django forbids that in a coroutine, so there it gets its own thread and connection."""
-    if asyncio._get_running_loop() is None:
-        return function(*args)
-    with ThreadPoolExecutor(1) as thread:
-        called = thread.submit(copy_context().run, function, *args)
-        thread.submit(connections.close_all)
-    return called.result()
+def _refuse(job: NewJob, task_id: str, outcome: Any, backend: Any) -> None:
+    """Raise the error of the converted task's rule that has refused a job, or mark the dropped id as revoked."""
+    if outcome.raises:
+        raise outcome.error(job.task)
+    outcome.report(job.task)
+    if not isinstance(backend, DisabledBackend) and backend.get_state(task_id) == "PENDING":
+        backend.mark_as_revoked(task_id, str(outcome.error(job.task)))
 
 
 def close_broken_connections(**kwargs: Any) -> None:
     """Close this thread's connections that no longer work, so that the next statement reconnects."""
     for connection in connections.all(initialized_only=True):
-        if connection.connection is not None and not connection.in_atomic_block and not connection.is_usable():
-            connection.close()
+        connecting.close_if_broken(connection)
 
 
 @signals.before_task_publish.connect  # type: ignore[untyped-decorator]
 def _note_default_reprs(body: Any, **kwargs: Any) -> None:
     """Repeat Celery's reprs while the arguments are still objects. Nothing else tells whether the caller has set them."""
     if isinstance(body, tuple):
-        amqp, levels = current_app.amqp, current_app.conf.get("task_repr_maxlevels", 3)
+        app = caller.find().app
+        amqp, levels = app.amqp, app.conf.get("task_repr_maxlevels", 3)
         _default_reprs.set(
             (saferepr(body[0], amqp.argsrepr_maxsize, levels), saferepr(body[1], amqp.kwargsrepr_maxsize, levels))
         )

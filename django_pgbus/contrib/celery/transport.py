@@ -5,12 +5,14 @@ from __future__ import annotations
 import threading
 from typing import Any, Final
 
-from celery import current_app, signals
+from celery import signals
+from django.core.exceptions import ImproperlyConfigured
 from kombu import serialization
 from kombu.common import Broadcast, maybe_declare
 from kombu.transport import virtual
 
-from django_pgbus.contrib.celery import control, sending
+from django_pgbus.contrib.celery import caller, connecting, control, receiving, sending, url
+from django_pgbus.contrib.celery.errors import as_send_errors
 from django_pgbus.exceptions import InvalidQueue
 from django_pgbus.tasks.compat import TASK_MAX_PRIORITY
 
@@ -18,28 +20,30 @@ from django_pgbus.tasks.compat import TASK_MAX_PRIORITY
 _local: Final = threading.local()
 
 
-class Channel(virtual.Channel):  # type: ignore[misc]
+class Channel(receiving.Channel):
     """Stores task messages as jobs, and answers control commands from the database."""
 
     body_encoding = None  # Bodies stay as the serializer wrote them.
 
+    @as_send_errors()
     def basic_publish(self, message: dict[str, Any], exchange: str, routing_key: str, **kwargs: Any) -> None:
         """Store a task message, or carry out a control command."""
         self._inplace_augment_message(message, exchange, routing_key)
         if exchange.endswith(".pidbox"):
             self._command(message)
             return
-        if exchange == current_app.conf.event_exchange:
+        sender = caller.find()
+        if exchange == sender.app.conf.event_exchange:
             return  # Nothing can listen to Celery's monitoring events.
         priority = max(int(message["properties"].get("priority") or 0), 0)
         # Higher priorities run first, as on RabbitMQ. These options exist only for Redis, where lower ones do.
         is_reversed = {"priority_steps", "queue_order_strategy"} & self.connection.client.transport_options.keys()
-        for queue in self._queues(exchange, routing_key):
-            sending.send(queue, message, min(priority, TASK_MAX_PRIORITY) * (-1 if is_reversed else 1))
+        for queue in self._queues(sender.app, exchange, routing_key):
+            sending.send(queue, message, min(priority, TASK_MAX_PRIORITY) * (-1 if is_reversed else 1), sender)
 
-    def _queues(self, exchange: str, routing_key: str) -> list[str]:
+    def _queues(self, app: Any, exchange: str, routing_key: str) -> list[str]:
         """Return the queues that a message is routed to. Bind the app's queues first, as Celery's workers would have."""
-        for queue in list(current_app.amqp.queues.values()) if exchange else ():
+        for queue in list(app.amqp.queues.values()) if exchange else ():
             if not isinstance(queue, Broadcast):
                 maybe_declare(queue, self)
         queues = sorted(filter(None, self._lookup(exchange, routing_key)))
@@ -59,7 +63,9 @@ class Channel(virtual.Channel):  # type: ignore[misc]
 
     def _command(self, message: dict[str, Any]) -> None:
         command = serialization.loads(message["body"], message["content-type"], message["content-encoding"], force=True)
-        replies = sending.blocking(control.replies, command["method"], command["arguments"], command["destination"])
+        if "method" not in command:
+            return  # It is the reply of a `celery worker` that reads from another broker. Nothing can receive it here.
+        replies = connecting.call(control.replies, command["method"], command["arguments"], command["destination"])
         serializer = serialization.registry.type_to_name[message["content-type"]]
         _local.replies = [
             self.prepare_message(body, 0, kind, encoding, properties={"delivery_tag": self._next_delivery_tag()})
@@ -77,23 +83,25 @@ class Channel(virtual.Channel):  # type: ignore[misc]
     def queue_declare(self, queue: Any = None, *, passive: bool = False, **kwargs: Any) -> Any:
         """Count the jobs only for a passive declaration, because sending a task also declares its queue."""
         declared = super().queue_declare(queue, passive, **kwargs)
-        count = sending.blocking(control.size, sending.queue_name(queue)) if passive else 0
+        count = connecting.call(control.size, sending.queue_name(queue)) if passive else 0
         return declared._replace(message_count=count)
 
     def _purge(self, queue: str) -> Any:
-        return sending.blocking(control.purge, sending.queue_name(queue))
+        return connecting.call(control.purge, sending.queue_name(queue))
 
 
-class Transport(virtual.Transport):  # type: ignore[misc]
-    """Uses Django's connection to the pgbus database, and so has no connection of its own."""
+class Transport(receiving.Transport):
+    """Stands for the pgbus database. `connecting.py` chooses a connection for each statement."""
 
     Channel = Channel
     driver_type = driver_name = "pgbus"
     default_connection_params: dict[str, Any] = {}  # With a default host, kombu warns that the URL lacks one.
 
-    def drain_events(self, connection: Any, timeout: float | None = None) -> None:
-        """Deliver the next reply. Do not wait for one, because all exist as soon as the command has been published."""
-        super().drain_events(connection, timeout=0)
+    def establish_connection(self) -> Any:
+        """Refuse a URL that names another database, because its messages would silently go to ours."""
+        if problem := url.address_problem(self.client.hostname, self.client.port, self.client.virtual_host):
+            raise ImproperlyConfigured(problem)
+        return super().establish_connection()
 
 
 @signals.worker_init.connect  # type: ignore[untyped-decorator]

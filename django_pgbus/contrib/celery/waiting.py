@@ -1,32 +1,94 @@
-"""Refuse to wait for a task that no worker can see, because the transaction that sent it is still open."""
+"""
+Track the tasks that an open transaction has sent.
+
+No worker can see them yet, so waiting for one is refused. If the transaction is rolled back, their names are logged.
+"""
 
 from __future__ import annotations
 
+import inspect
+import logging
+import os
+import weakref
+from collections import Counter
 from collections.abc import Callable
 from functools import wraps
-from typing import Any
+from itertools import islice
+from typing import Any, Final
 
 from celery.backends.base import DisabledBackend
-from django.db import connections
+from django.db import connections, transaction
 
 from django_pgbus import patches
 from django_pgbus.conf import database
-from django_pgbus.postgres.after_commit import CommitHook, shared_hook
-from django_pgbus.tasks.control import check_may_wait
+from django_pgbus.contrib.celery import connecting
+from django_pgbus.tasks.control import blocks_of_test_case, check_may_wait
+
+MAX_LOGGED_IDS: Final = 5
+# The methods of a connection that discard commit hooks, and what each means for the tasks.
+REASONS: Final = {
+    "rollback": "the transaction was rolled back",
+    "savepoint_rollback": "the transaction was rolled back to a savepoint",
+    "close": "the connection was closed before the transaction's commit was confirmed",
+}
+logger: Final = logging.getLogger("django_pgbus")
 
 
-class _Sent(set[str], CommitHook):
-    """The ids that a transaction has sent. As a commit hook, the set disappears with the commit or rollback."""
+class _Sent:
+    """
+    The tasks that were sent under the same savepoints.
 
-    def run(self) -> None:
-        pass
+    Django has no hook for a rollback, but a rollback discards the commit hooks. Only such a hook refers to this object, so
+    it is finalized at that moment.
+    """
+
+    def __init__(self, connection: Any) -> None:
+        self.names: dict[str, str] = {}  # by Celery id
+        self.savepoints = tuple(connection.savepoint_ids)
+        self.index = len(connection.run_on_commit)
+        self.test_blocks, self.pid = blocks_of_test_case(connection), os.getpid()
+        self.connection = weakref.ref(connection)
+        self.is_committed = False
+
+    def committed(self) -> None:
+        self.is_committed = True
+
+    def is_current(self, connection: Any) -> bool:
+        """Return whether a task that is sent now is committed or dropped together with these."""
+        hooks = (getattr(entry[1], "__self__", None) for entry in connection.run_on_commit[self.index : self.index + 1])
+        return self in hooks and not self.is_committed and self.savepoints == tuple(connection.savepoint_ids)
+
+    def __del__(self) -> None:
+        if self.is_committed or (connection := self.connection()) is None or self.pid != os.getpid():
+            return
+        # Django also discards hooks after a commit, if an earlier hook raises. With autocommit off, it keeps them too long.
+        frame = inspect.currentframe()
+        reason = REASONS.get(frame.f_back.f_code.co_name) if frame and frame.f_back else None
+        if reason and connection.commit_on_exit and blocks_of_test_case(connection) >= self.test_blocks:
+            with connecting.spare():  # A log handler may run SQL, and Django has not finished with this connection.
+                self._log(reason)
+
+    def _log(self, reason: str) -> None:
+        for name, number in Counter(self.names.values()).items():
+            ids = list(islice((id for id, its in self.names.items() if its == name), MAX_LOGGED_IDS))
+            logger.warning(
+                "Dropped the Celery task %s (%s), because %s. To send it regardless, set send_at_once=True.",
+                name,
+                ", ".join(ids) + (f" and {number - len(ids)} more" if number > len(ids) else ""),
+                reason,
+            )
 
 
-def remember(task_id: str) -> None:
-    """Note that a task was sent, if a transaction is open."""
+def remember(task_id: str, name: str) -> None:
+    """Note that a task was sent in the caller's transaction."""
     if (connection := connections[database()]).in_atomic_block:
         patches.install(patches.When.CELERY_SENDER)
-        shared_hook(connection, _Sent).add(task_id)
+        latest = vars(connection).get("pgbus_celery_sent")
+        if not (sent := latest and latest()) or not sent.is_current(connection):
+            sent = _Sent(connection)
+            vars(connection)["pgbus_celery_sent"] = weakref.ref(sent)
+            transaction.on_commit(sent.committed, using=connection.alias, robust=True)
+        sent.names[task_id] = name
 
 
 def _needed_ids(result: Any) -> set[str]:
@@ -45,7 +107,7 @@ def guarded(wait: Callable[..., Any]) -> Callable[..., Any]:
     @wraps(wait)
     def wrapper(self: Any, /, *args: Any, **kwargs: Any) -> Any:
         hooks = (getattr(entry[1], "__self__", None) for entry in connections[database()].run_on_commit)
-        is_uncommitted = any(hook & _needed_ids(self) for hook in hooks if isinstance(hook, _Sent))
+        is_uncommitted = any(hook.names.keys() & _needed_ids(self) for hook in hooks if isinstance(hook, _Sent))
         needs_result = is_uncommitted and not getattr(self, "ignored", False)
         if needs_result and not isinstance(self.backend, DisabledBackend) and not self.ready():
             check_may_wait()

@@ -1,0 +1,75 @@
+"""
+Keep the messages that a data migration sends before the job tables exist, and enqueue them after `migrate`.
+
+They wait in a table, because the migration that sent them stays applied even if a later one fails.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import Final
+
+from django.db import connections, transaction
+
+from django_pgbus.conf import database, has_postgres
+from django_pgbus.contrib.celery import FEATURE, storing
+from django_pgbus.contrib.celery import sending_sql as sql
+from django_pgbus.jobs.constraints import Constraints
+from django_pgbus.jobs.outcomes import NewJob
+from django_pgbus.postgres.tenants import in_tenant_schema
+from django_pgbus.queues.requirements import UNBOUND_RULES
+from django_pgbus.worker.migration_wait import has_current_schema
+
+CHUNK: Final = 100  # the most payloads that are in memory at once
+logger: Final = logging.getLogger("django_pgbus")
+is_running = False  # whether this process is between `pre_migrate` and `post_migrate`
+_held = 0  # by this process, and not yet released
+
+
+def begin() -> None:
+    """Note that `migrate` has begun."""
+    global is_running
+    is_running = True
+
+
+def end(using: str) -> None:
+    """Enqueue the held messages after `migrate` on this alias, or report that they have to wait for another one."""
+    global is_running, _held
+    is_running = False
+    is_ours = has_postgres() and using == database() and not in_tenant_schema(connections[using])
+    if is_ours and all(sql.TABLES.row()) and has_current_schema():
+        _release()
+    elif _held:
+        logger.warning(
+            "Kept the Celery tasks that migrations have sent (%d) in pgbus_celery_held, because the tables of pgbus are "
+            "not up to date. `migrate --database %s` will enqueue them.",
+            _held,
+            database(),
+        )
+    _held = 0
+
+
+def hold(job: NewJob, task_id: str) -> bool:
+    """Keep a job in the caller's transaction if it cannot be created yet. Return whether it was kept."""
+    global _held
+    tables = sql.TABLES.row()
+    if tables.has_ids and not tables.has_held and has_current_schema():  # Later messages do not overtake held ones.
+        return False
+    if not tables.has_held:
+        sql.CREATE_HELD.count()
+    sql.HOLD.count(
+        task_id=task_id, task=job.task, queue=job.queue, priority=job.priority, payload=job.payload, due=job.due
+    )
+    _held += 1
+    return True
+
+
+def _release() -> None:
+    """Create the jobs that this or an earlier `migrate` has kept."""
+    unbound = Constraints(requires=frozenset({FEATURE, UNBOUND_RULES}))  # The worker binds each task's rules.
+    with transaction.atomic(using=database()):
+        while rows := sorted(sql.TAKE_HELD.rows(limit=CHUNK)):
+            for _, task_id, task, queue, priority, payload, due in rows:
+                job = NewJob(task=task, payload=payload, queue=queue, priority=priority, due=due, constraints=unbound)
+                storing.store(job, task_id)
+        sql.DROP_HELD.count()

@@ -1,0 +1,72 @@
+"""The SQL that stores a Celery message."""
+
+from django_pgbus.postgres.statement import Statement
+from django_pgbus.queues.sql import send_later_with_new_id, send_with_new_id
+
+# Allocates the id of a job that is about to be created. If the job is not created, the sweep deletes the row. The sweep
+# needs no fractions of a second, so those of `check_at` carry the mark that FIND_SENT looks for.
+REGISTER = Statement(
+    sql="""
+    INSERT INTO pgbus_celery_ids (task_id, job_id, check_at)
+    VALUES (%(task_id)s::text, nextval('pgbus_task_id'),
+            date_trunc('second', statement_timestamp() + %(keep)s::interval) + %(mark)s::interval)
+    RETURNING job_id AS id
+    """
+)
+
+SEND = Statement(sql=send_with_new_id(REGISTER.sql))
+SEND_LATER = Statement(sql=send_later_with_new_id(REGISTER.sql))
+
+# Finds the job of a send whose reply was lost, even if it has ended since. The Celery id alone would not do, because
+# several jobs can have it.
+FIND_SENT = Statement(
+    sql="""
+    SELECT job_id
+    FROM pgbus_celery_ids
+    WHERE task_id = %(task_id)s::text AND job_id > 0
+      AND check_at - date_trunc('second', check_at) = %(mark)s::interval
+      AND check_at BETWEEN statement_timestamp() + %(keep)s::interval - %(within)s::interval
+                       AND statement_timestamp() + %(keep)s::interval + %(within)s::interval
+    """
+)
+
+# --- Messages that a migration sends before the job tables exist ---------------------------------------------
+# Their table is no model: it is needed before any of our migrations has run, and only until they all have.
+
+TABLES = Statement(
+    sql="""
+    SELECT to_regclass('pgbus_celery_ids') IS NOT NULL AS has_ids, to_regclass('pgbus_celery_held') IS NOT NULL AS has_held
+    """
+)
+
+CREATE_HELD = Statement(
+    sql="""
+    CREATE TABLE IF NOT EXISTS pgbus_celery_held (
+        number bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+        task_id text NOT NULL,
+        task text NOT NULL,
+        queue text NOT NULL,
+        priority smallint NOT NULL,
+        payload text NOT NULL,
+        due timestamptz
+    )
+    """
+)
+
+HOLD = Statement(
+    sql="""
+    INSERT INTO pgbus_celery_held (task_id, task, queue, priority, payload, due)
+    VALUES (%(task_id)s::text, %(task)s::text, %(queue)s::text, %(priority)s::smallint, %(payload)s::text,
+            %(due)s::timestamptz)
+    """
+)
+
+TAKE_HELD = Statement(
+    sql="""
+    DELETE FROM pgbus_celery_held
+    WHERE number IN (SELECT number FROM pgbus_celery_held ORDER BY number LIMIT %(limit)s::int)
+    RETURNING number, task_id, task, queue, priority, payload, due
+    """
+)
+
+DROP_HELD = Statement(sql="DROP TABLE pgbus_celery_held")

@@ -1,0 +1,83 @@
+"""Store a job under its Celery id exactly once, even if the connection is lost on the way."""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections.abc import Iterator
+from contextlib import nullcontext
+from datetime import timedelta
+from itertools import chain
+from typing import Any, Final
+
+from django.db import Error, transaction
+
+from django_pgbus.batches import finish
+from django_pgbus.conf import database, get_settings
+from django_pgbus.contrib.celery import connecting
+from django_pgbus.contrib.celery import sending_sql as sql
+from django_pgbus.jobs import create
+from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, NewJob
+from django_pgbus.jobs.sql import FIND
+from django_pgbus.postgres.retrying import is_connection_loss, is_refusal
+from django_pgbus.postgres.timeouts import set_lock_timeout
+
+SENT: Final = create.ENQUEUE._replace(signal="never")  # Celery sends its own signals.
+NO_MARK: Final = timedelta()
+CLOCK_MARGIN: Final = timedelta(seconds=10)  # After a failover, another server's clock tells the time.
+# How long a send at once waits for a key of a converted task. The caller's own transaction may hold that key.
+KEY_TIMEOUT: Final = "5s"
+
+
+def store(job: NewJob, task_id: str, source: create.Source = SENT, mark: timedelta = NO_MARK) -> AdmissionResult:
+    """Create a job under its Celery id on this thread's connection, and set `job.id`."""
+    params: dict[str, Any] = {"task_id": task_id, "keep": _keep()}
+    if create.is_plain(job, source):
+        [outcome] = create.create([job], source, create.Allocation(sql.SEND, sql.SEND_LATER, params | {"mark": mark}))
+        job.id = outcome.id if isinstance(outcome, Enqueued) else None
+        return outcome
+    [(job.id,)] = sql.REGISTER.tuples(**params, mark=NO_MARK)  # A mark says that the job exists.
+    with transaction.atomic(using=database()) if job.batch else nullcontext():
+        if job.batch and not finish.reopen(job.batch):  # The member that sends it has lost its lease.
+            job.batch = None
+        return create.create([job], source)[0]
+
+
+def commit(job: NewJob, task_id: str, pauses: Iterator[float], *, leaves_transaction: bool) -> AdmissionResult | None:
+    """
+    Store a job in a transaction of its own. Return None if it turns out that a try whose reply was lost has stored it.
+
+    A lost connection is replaced at once, because an idle one may have been closed long ago. `pauses` has the seconds to
+    wait before each further try.
+    """
+    mark, began = timedelta(microseconds=1 + secrets.randbelow(999_999)), time.monotonic()
+
+    def first() -> AdmissionResult | None:
+        if not (leaves_transaction and job.constraints.rules):
+            return store(job, task_id, mark=mark)
+        with transaction.atomic(using=database()):
+            set_lock_timeout(KEY_TIMEOUT)
+            return store(job, task_id)
+
+    def again() -> AdmissionResult | None:
+        if job.id is not None:
+            return None if FIND.row(id=job.id) else first()
+        within = timedelta(seconds=time.monotonic() - began) + CLOCK_MARGIN
+        if found := sql.FIND_SENT.row(task_id=task_id, mark=mark, keep=_keep(), within=within):
+            job.id = found.job_id
+            return None
+        return first()
+
+    attempt, pauses = first, chain([0.0], pauses)
+    while True:
+        try:
+            return connecting.call(attempt, apart=leaves_transaction or attempt is again)
+        except Error as error:
+            if not is_connection_loss(error) or is_refusal(error) or (pause := next(pauses, None)) is None:
+                raise
+        time.sleep(pause)
+        attempt = again
+
+
+def _keep() -> timedelta:
+    return timedelta(seconds=get_settings().ARCHIVE_RETENTION, hours=1)
