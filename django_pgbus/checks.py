@@ -23,6 +23,8 @@ System checks. docs/generate.py takes the titles in the reference from this list
     E020  the Celery app cannot be loaded
     E021  Celery's result backend is rpc://
     E022  pgbus is a tenant app of django-tenants
+    E023  Celery's result backend cannot be loaded
+    E024  the Celery broker URL names another database
     E030  ordered and unordered tasks share a concurrency key
     E040  workers cannot fire an entry of Celery's `beat_schedule`
     E041  CELERY_BEAT is combined with another beat scheduler
@@ -52,8 +54,21 @@ System checks. docs/generate.py takes the titles in the reference from this list
     W024  a Celery bootstep or signal receiver does not run
     W025  a tenant's schema has its own pgbus tables
     W026  an app's `tasks` or `schedules` module cannot be imported
+    W027  a second Celery app uses another broker
+    W028  a Celery task takes a lock that a rollback keeps
+    W029  Celery priorities run in the opposite order to Redis
+    W030  the code uses an unsupported Celery control command
+    W031  Celery tasks are sent that the workers do not have
+    W032  a prefix in Celery's transport options has no effect
     W040  CELERY_BEAT is set while django-celery-beat is installed
     I001  pgbus overrides the `runworker` command of Channels
+    I020  Celery's result backend shares the broker's server
+    I021  Flower is installed
+    I022  a Celery transport option has no effect
+    I023  a Celery rate limit applies to all workers together
+    I024  the name of a Celery queue is encoded
+    I025  Celery tasks are sent in transactions
+    I026  Celery uses another serializer than JSON
 """
 
 from __future__ import annotations

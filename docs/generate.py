@@ -210,13 +210,28 @@ def _check_calls(tree: ast.AST) -> Iterator[tuple[str, str, str, str]]:
         if isinstance(node, ast.Assign) and isinstance(node.targets[0], ast.Name) and _text(node.value)
     }
     for call in ast.walk(tree):
-        if not isinstance(call, ast.Call) or not isinstance(call.func, ast.Name) or call.func.id not in LEVELS:
+        if (
+            not isinstance(call, ast.Call)
+            or not isinstance(call.func, ast.Name)
+            or call.func.id not in {*LEVELS, "Finding"}
+        ):
             continue
         given = {keyword.arg: keyword.value for keyword in call.keywords}
         id = given.get("id")
         if isinstance(id, ast.Constant) and str(id.value).startswith("pgbus."):
-            message = _text(call.args[0], known) if call.args else ""
-            yield str(id.value), LEVELS[call.func.id], message, _text(given.get("hint"), known)
+            message = _text(call.args[0] if call.args else given.get("message"), known)
+            yield (
+                str(id.value),
+                LEVELS.get(call.func.id) or _finding_level(str(id.value), given),
+                message,
+                _text(given.get("hint"), known),
+            )
+
+
+def _finding_level(id: str, given: dict[str | None, ast.expr]) -> str:
+    level = next(level for level in LEVELS if id.startswith(f"pgbus.{level[0]}"))
+    is_check = "is_check" not in given or ast.unparse(given["is_check"]) != "False"
+    return level if is_check else f"{level}, only in `celery-check`"
 
 
 def _quoted(message: str, hint: str) -> str:

@@ -5,20 +5,41 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+import uuid
+from types import ModuleType
 
 import pytest
-from celery import Celery, bootsteps, signals
+from celery import Celery, Task, bootsteps, signals
 from celery.app.defaults import DEFAULTS
+from django.core.cache import cache
 from django.core.checks import run_checks
+from django.db import transaction
 from kombu import Exchange, Queue
 from kombu.common import Broadcast
 
-from django_pgbus.contrib.celery import checks
+from django_pgbus.contrib.celery import checks, discovery, findings
+from django_pgbus.models import DeadLetter
+from django_pgbus.tasks.lookup import as_worker
+from django_pgbus.testing import run_enqueued
+from tests.celery import control_tasks
 from tests.processes.harness import ROOT
 
 
+@pytest.fixture(autouse=True)
+def module(monkeypatch):
+    """Return a module for Celery apps. The checks see no app of another test module."""
+    own = ModuleType(f"project_{uuid.uuid4().hex}")
+    monkeypatch.setitem(sys.modules, own.__name__, own)
+    monkeypatch.setattr(
+        findings,
+        "loaded_apps",
+        lambda: {app: path for app, path in discovery.loaded_apps().items() if path.startswith(own.__name__)},
+    )
+    return own
+
+
 @pytest.fixture
-def project(monkeypatch, settings):
+def project(module, settings):
     """Return a function that builds the project's Celery app from Django settings."""
 
     def build(namespace="CELERY", **values):
@@ -26,7 +47,8 @@ def project(monkeypatch, settings):
             setattr(settings, name, value)
         app = Celery(set_as_current=False)
         app.config_from_object("django.conf:settings", namespace=namespace)
-        monkeypatch.setattr(checks, "celery_app", lambda: app)
+        setattr(module, name := f"app_{len(vars(module))}", app)
+        settings.PGBUS = {"CELERY_APP": f"{module.__name__}:{name}"}
         return app
 
     return build
@@ -42,7 +64,9 @@ def test_the_app_of_these_tests_passes():
 
 def test_the_app_must_load(settings):
     settings.PGBUS = {"CELERY_APP": "no_such_project"}
-    assert "pgbus.E020" in {message.id for message in run_checks()}
+    assert [message.is_serious() for message in run_checks() if message.id == "pgbus.E020"] == [False]
+    with as_worker():
+        assert [message.is_serious() for message in checks.check_celery()] == [True]
     settings.PGBUS = {}
     assert ids() == []
     settings.CELERY_BROKER_URL = "pgbus://"
@@ -64,6 +88,77 @@ def test_the_rpc_backend_is_an_error(project, backend):
     assert ids() == ["E021"]
 
 
+@pytest.mark.parametrize("backend", ["pgbus://", "no.such:Backend", "cache+nothing://", "redis:secret@host"])
+def test_a_result_backend_must_load(project, backend):
+    project(CELERY_RESULT_BACKEND=backend)
+    [message] = checks.check_celery()
+    assert (message.id, message.is_serious(), "secret" in str(message)) == ("pgbus.E023", True, False)
+
+
+def test_a_second_app_must_use_pgbus_too(project, module):
+    project()
+    module.switched = Celery(broker="pgbus://", set_as_current=False)
+    assert ids() == []
+    module.sender = Celery(broker="memory://user:secret@", set_as_current=False)
+    [message] = checks.check_celery()
+    assert (message.id, ":sender" in message.msg, "secret" in str(message)) == ("pgbus.W027", True, False)
+
+
+def test_tasks_that_take_a_lock_are_named_unless_they_are_sent_at_once(project, settings):
+    class Locking(Task):
+        def apply_async(self, *args, **kwargs):
+            return self.is_first() and super().apply_async(*args, **kwargs)
+
+        def is_first(self):
+            return cache.add(self.name, 1)
+
+    class AfterCommit(Locking):
+        def apply_async(self, *args, **kwargs):
+            transaction.on_commit(lambda: Locking.apply_async(self, *args, **kwargs))
+
+    class Plain(Task):
+        def apply_async(self, *args, **kwargs):
+            return super().apply_async(*args, **kwargs, headers={"clock": self.app.clock.value})
+
+    app = project()
+    for base in (Locking, AfterCommit, Plain):
+        app.task(name=f"uses-{base.__name__}", base=base, shared=False)(ids)
+    app.task(name="uses-option", base=Locking, send_at_once=True, shared=False)(ids)
+    [message] = checks.check_celery()
+    assert (message.id, "uses-Locking" in message.msg, message.msg.count("uses-")) == ("pgbus.W028", True, 1)
+    settings.PGBUS = settings.PGBUS | {"CELERY_SEND_AT_ONCE": True}
+    assert ids() == []
+
+
+@pytest.mark.parametrize(
+    ("values", "expected"),
+    [
+        ({"CELERY_TASK_DEFAULT_PRIORITY": 5}, ["W029"]),
+        ({"CELERY_TASK_ROUTES": {"a.*": {"priority": 1}}}, ["W029"]),
+        ({"CELERY_TASK_DEFAULT_PRIORITY": 5, "CELERY_BROKER_TRANSPORT_OPTIONS": {"priority_steps": [0, 9]}}, []),
+        ({"CELERY_TASK_DEFAULT_PRIORITY": 5, "CELERY_TASK_QUEUE_MAX_PRIORITY": 9}, []),
+        ({"CELERY_BROKER_TRANSPORT_OPTIONS": {"global_keyprefix": "a", "queue_name_prefix": "b"}}, ["W032", "W032"]),
+        ({"CELERY_TASK_ROUTES": {"billing.*": {"queue": "billing"}, "celery.*": "own", "gone": "own"}}, ["W031"]),
+        ({"CELERY_BROKER_URL": "pgbus://localhost:1"}, ["E024"]),
+    ],
+)
+def test_settings_that_would_misdirect_work_are_reported(project, values, expected):
+    project(**values)
+    assert ids() == expected
+
+
+@pytest.mark.django_db
+def test_a_batched_task_is_refused(monkeypatch):
+    result = control_tasks.hold.delay("unused")
+    calls = []
+    for name, value in {"Strategy": ids, "flush_every": 10, "run": calls.append}.items():
+        monkeypatch.setattr(control_tasks.hold, name, value, raising=False)
+    assert ids() == ["W023"]
+    run_enqueued(raise_failures=False)
+    assert (calls, result.state, type(result.result).__name__) == ([], "FAILURE", "ImproperlyConfigured")
+    assert DeadLetter.objects.count() == 1
+
+
 def test_a_typical_project_gets_only_the_warnings_that_need_an_option(project):
     project(
         CELERY_RESULT_BACKEND="django-db",
@@ -77,7 +172,8 @@ def test_a_typical_project_gets_only_the_warnings_that_need_an_option(project):
         CELERY_TASK_QUEUES=[Queue("celery", queue_arguments={"x-max-priority": 10})],
         CELERY_WORKER_PREFETCH_MULTIPLIER=1,
         CELERY_WORKER_HIJACK_ROOT_LOGGER=False,
-        CELERY_WORKER_SEND_TASK_EVENTS=False,
+        CELERY_WORKER_SEND_TASK_EVENTS=True,
+        CELERY_TASK_SEND_SENT_EVENT=True,
         CELERY_WORKER_POOL="prefork",
         CELERY_WORKER_MAX_TASKS_PER_CHILD=1000,
         CELERY_WORKER_MAX_MEMORY_PER_CHILD=200_000,
@@ -99,7 +195,6 @@ def test_a_typical_project_gets_only_the_warnings_that_need_an_option(project):
         {"CELERY_WORKER_POOL": "gevent", "CELERY_WORKER_CONCURRENCY": 500},
         {"CELERY_WORKER_POOL": "threads", "CELERY_WORKER_MAX_TASKS_PER_CHILD": 10},
         {"CELERY_TASK_PROTOCOL": 1},
-        {"CELERY_TASK_SEND_SENT_EVENT": True},
         {"namespace": None, "CELERYD_AUTOSCALER": "shop.Autoscaler"},
     ],
 )
@@ -111,7 +206,8 @@ def test_a_setting_without_effect_is_reported(project, values):
 def test_the_table_has_decided_on_every_setting_of_this_celery(project):
     app = project()
     app.conf.update({name: "changed" for name in DEFAULTS if name.startswith(("worker_", "broker_"))})
-    unknown = [message.msg for message in checks._settings(app.conf) if message.hint == [*checks.SETTINGS.values()][-1]]
+    found = findings._settings(findings.Project(app=app))
+    unknown = [finding.message for finding in found if finding.hint == [*findings.SETTINGS.values()][-1]]
     assert len(unknown) == 2, "only worker_agent and worker_consumer have no better hint"
 
 
@@ -134,12 +230,16 @@ def test_a_queue_option_is_reported(project, queue):
 
 def test_bootsteps_and_unsent_signals_are_reported(project):
     class Probe(bootsteps.StartStopStep):
+        def start(self, parent):
+            pass
+
+    class Built(bootsteps.Step):
         pass
 
     def receiver(**kwargs):
         pass
 
-    project().steps["worker"].add(Probe)
+    project().steps["worker"].update([Probe, Built])
     for signal in (signals.heartbeat_sent, signals.worker_ready):
         signal.connect(receiver)
     try:

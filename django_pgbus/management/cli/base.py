@@ -39,6 +39,7 @@ class Subcommand:
     help: str
     declare: Callable[[ArgumentParser], None] = lambda parser: None
     run: Callable[[Terminal, Options], None]
+    uses_database: bool = True
 
 
 def operator() -> Operator:

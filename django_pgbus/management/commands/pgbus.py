@@ -6,7 +6,7 @@ import os
 import sys
 from argparse import SUPPRESS, ArgumentParser
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from typing import Any, Final
 
 import psycopg
@@ -18,6 +18,7 @@ from django.utils import translation
 from django_pgbus.conf import database, database_alias
 from django_pgbus.management.cli import (
     base,
+    celery_check,
     changes,
     enqueue,
     errors,
@@ -55,6 +56,7 @@ SUBCOMMANDS: Final = {
         locks.LIMIT,
         workers.WORKERS,
         schedules.SCHEDULES,
+        celery_check.CELERY_CHECK,
     )
 }
 NOT_MIGRATED: Final = frozenset({"42P01", "42703"})  # the SQLSTATEs of a missing table and a missing column
@@ -73,9 +75,10 @@ class Command(BaseCommand):
             subparser = subparsers.add_parser(name, help=subcommand.help, description=subcommand.help)
             subcommand.declare(subparser)
             subparser.add_argument("--json", action="store_true", help="Print the result as one line of JSON.")
-            subparser.add_argument(
-                "--database", metavar="ALIAS", help="Use this database instead of the configured one."
-            )
+            if subcommand.uses_database:
+                subparser.add_argument(
+                    "--database", metavar="ALIAS", help="Use this database instead of the configured one."
+                )
             _accept_django_options(subparser)
 
     def run_from_argv(self, argv: list[str]) -> None:
@@ -93,9 +96,10 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         """Run the subcommand in English, because scripts read its output."""
         terminal = Terminal(self.stdout, self.stderr, as_json=options["json"], quiet=options["verbosity"] == 0)
+        subcommand = SUBCOMMANDS[options["subcommand"]]
         try:
-            with translation.override(None), _using(options["database"]):
-                SUBCOMMANDS[options["subcommand"]].run(terminal, options)
+            with translation.override(None), _using(options["database"]) if subcommand.uses_database else nullcontext():
+                subcommand.run(terminal, options)
         except CommandError as error:
             error.args = (escaped(str(error)),)
             raise

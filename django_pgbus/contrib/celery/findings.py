@@ -1,0 +1,529 @@
+"""
+The differences that a Celery project meets on pgbus. The system checks and `pgbus celery-check` both report this list.
+
+Everything here works before the switch: on any broker, without this package's app, and without a connection.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+import weakref
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from importlib.util import find_spec
+from typing import Any, Final
+
+from celery import signals
+from celery.app import backends
+from celery.app.defaults import DEFAULTS
+from celery.app.routes import MapRoute
+from django.apps import apps
+from django.conf import settings
+from django.db import connections, router
+from kombu.common import Broadcast
+
+from django_pgbus.conf import THREAD, database_alias, get_settings
+from django_pgbus.contrib.celery import bootsteps, caller, planning, sending, task_classes
+from django_pgbus.contrib.celery.discovery import follows_setting, loaded_apps, transport_of
+from django_pgbus.contrib.celery.lookup import rate_of
+from django_pgbus.contrib.celery.sources import Sources
+from django_pgbus.contrib.celery.url import url_problem
+from django_pgbus.exceptions import InvalidQueue
+from django_pgbus.postgres.tenants import in_tenant_schema
+
+# The settings of Celery's worker and broker, with the hint for each. The first pattern that matches applies.
+# None marks those that are honoured, or that tune something that pgbus does not need. Celery applies all other settings.
+SETTINGS: Final = {
+    "worker_concurrency": "The tasks run in threads, because of worker_pool. Use `runworker -c`.",
+    "worker_pool": "Use 'prefork', 'solo' or 'threads'. With a pool of your own, the tasks run as with 'prefork'.",
+    "worker_pool_start_method": "Children are forked, except on macOS. Load libraries such as CUDA in the child.",
+    "worker_autoscaler": "The number of children is fixed. Set worker_concurrency.",
+    "worker_max_tasks_per_child": "Threads have no children. Use `runworker --max-jobs`.",
+    "worker_max_memory_per_child": "Threads have no children. Use `runworker --max-memory`, with the suffix K.",
+    "worker_soft_shutdown_timeout": "Use `runworker --grace`.",
+    "task_protocol": "Remove the setting. Sending fails with any protocol but 2.",
+    "worker_direct": "Give each worker a queue of its own with `runworker --queues`.",
+    "worker_send_task_events|task_send_sent_event": "Flower gets no events. Use the admin and the metrics.",
+    "worker_enable_remote_control": "Remove the setting. revoke() and inspect() work through the database.",
+    "worker_(disable_rate_limits|deduplicate_successful_tasks|hijack_root_logger|(task_)?log_.*|state_db)": None,
+    "worker_(.*prefetch.*|.*_on_connection_loss|enable_soft_shutdown_on_idle|lost_wait)": None,
+    "worker_(pool_.*|proc_alive_timeout|timer.*|eta_task_limit|detect_quorum_queues|redirect_stdouts.*)": None,
+    "broker_((read_|write_)?url|transport.*|connection_.*|channel_error_retry|failover_strategy|heartbeat.*|pool_.*)": None,
+    "broker_(use_ssl|login_method|native_delayed_delivery_queue_type|host|port|user|password|vhost)": None,
+    "(worker|broker)_.*": "Remove the setting. See `runworker --help` for the options of workers.",
+}
+BREAKING_SETTINGS: Final = frozenset({"task_protocol", "worker_direct"})
+HARMLESS_SETTINGS: Final = frozenset(
+    {"worker_send_task_events", "task_send_sent_event", "worker_enable_remote_control"}
+)
+REDIS_ORDER_OPTIONS: Final = frozenset({"priority_steps", "queue_order_strategy"})
+PREFIX_OPTIONS: Final = frozenset({"global_keyprefix", "queue_name_prefix"})
+UNSENT_SIGNALS: Final = r"heartbeat_sent|beat_embedded_init|eventlet_.*"
+# These look for their library only when they are built, and connect later. Building another might connect or write.
+BUILT_BACKENDS: Final = frozenset({"celery.backends.redis", "celery.backends.cache"})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Finding:
+    """
+    One difference. The letter in its id is its level as a system check.
+
+    names: the tasks, queues or places that it concerns.
+    blocks: whether work would fail, be lost or run in another order. Such a project is not ready.
+    is_check: whether the system checks report it too. They run before most commands, so they omit what needs no change.
+    """
+
+    id: str
+    message: str
+    hint: str
+    names: Sequence[str] = ()
+    blocks: bool = True
+    is_check: bool = True
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Project:
+    """What is known about a project. Most commands load no tasks, and only `celery-check` reads the source."""
+
+    app: Any
+    tasks: Mapping[str, Any] = field(default_factory=dict)
+    has_all_tasks: bool = False  # Every task module has been imported.
+    sources: Sources = field(default_factory=Sources)
+
+    @property
+    def has_switched(self) -> bool:
+        """Return whether the app sends to pgbus."""
+        return transport_of(self.app) == "pgbus"
+
+
+def not_loaded(error: BaseException) -> Finding:
+    """Return the finding for an app or a task module that cannot be imported."""
+    return Finding(
+        id="pgbus.E020",
+        message="Workers cannot run Celery tasks, because the Celery app cannot be loaded: "
+        f"{type(error).__name__}: {error}",
+        hint="Set PGBUS['CELERY_APP'] to what you pass to `celery -A`, and check that its task modules import.",
+    )
+
+
+def findings(project: Project) -> Iterator[Finding]:
+    """Yield each difference that the project meets, or would meet once its app sends to pgbus."""
+    for part in (
+        _broker_url,
+        _result_backend,
+        _routers,
+        _other_apps,
+        _settings,
+        _transport_options,
+        _priorities,
+        _tasks,
+        _queues,
+        _foreign_tasks,
+        _transactions,
+        _serializers,
+        _extensions,
+        _control,
+    ):
+        yield from part(project)
+
+
+def _broker_url(project: Project) -> Iterator[Finding]:
+    urls = project.app.conf.broker_write_url or ()
+    for url in urls.split(";") if isinstance(urls, str) else urls:
+        if url.startswith("pgbus:") and (problem := url_problem(url)):
+            yield Finding(
+                id="pgbus.E024", message=f"Every send fails. {problem}", hint="Set CELERY_BROKER_URL = 'pgbus://'."
+            )
+
+
+def _result_backend(project: Project) -> Iterator[Finding]:
+    app = project.app
+    given = app.backend_cls or app.conf.result_backend
+    if re.match(r"rpc\b|.*\bRPCBackend$", str(given)):
+        yield Finding(
+            id="pgbus.E021",
+            message="Celery's result backend is rpc://, which needs reply queues that pgbus lacks. Results would be lost.",
+            hint="Install django-celery-results and set CELERY_RESULT_BACKEND = 'django-db', or remove the setting.",
+        )
+    elif str(given).startswith("pgbus:") or (project.sources.copied_brokers and not project.has_switched):
+        yield Finding(
+            id="pgbus.E023",
+            message="Celery's result backend copies the broker's URL, but pgbus:// stores no results. Every send fails.",
+            hint="Set CELERY_RESULT_BACKEND to the URL of Redis, or install django-celery-results and set it to "
+            "'django-db'.",
+            names=project.sources.copied_brokers,
+        )
+    elif error := _backend_error(app, given):
+        yield Finding(
+            id="pgbus.E023",
+            message=f"Celery's result backend cannot be loaded, so every send fails: {error}",
+            hint="Correct CELERY_RESULT_BACKEND, or install what it needs. 'django-db' needs 'django_celery_results' in "
+            "INSTALLED_APPS.",
+        )
+    elif given and given == app.conf.broker_write_url:
+        yield Finding(
+            id="pgbus.I020",
+            message="Celery's result backend has the same URL as the broker. It needs that server after the switch too.",
+            hint="Keep that URL in CELERY_RESULT_BACKEND. Later, install django-celery-results and set it to 'django-db'.",
+            blocks=False,
+            is_check=False,
+        )
+
+
+def _backend_error(app: Any, given: Any) -> str | None:
+    try:
+        backend, url = backends.by_url(given, app.loader)
+        if backend.__module__ in BUILT_BACKENDS:
+            backend(app=app, url=url)
+    except Exception as error:  # Each backend has its own errors.
+        return re.sub(r"[^\s'\"/]*@", "***@", f"{type(error).__name__}: {' '.join(str(error).split())}")
+    return None
+
+
+def _routers(project: Project) -> Iterator[Finding]:
+    alias, hints = database_alias(), {}
+    if apps.is_installed("django_pgbus.contrib.celery"):
+        hints["model"] = apps.get_model("pgbus_celery", "CeleryId")
+    elif hasattr(settings, "SHARED_APPS"):  # The router of django-tenants raises for an app that is not installed.
+        return
+    if not in_tenant_schema(connections[alias]) and not router.allow_migrate(
+        alias, "pgbus_celery", model_name="celeryid", **hints
+    ):
+        yield Finding(
+            id="pgbus.E009",
+            message=f"The routers do not allow the table of the app 'pgbus_celery' to be created on {alias!r}.",
+            hint="Route this app like 'django_pgbus'. With django-tenants, list both in SHARED_APPS.",
+        )
+
+
+def _other_apps(project: Project) -> Iterator[Finding]:
+    found, creations = loaded_apps() if project.tasks else {}, project.sources.creations
+    copying = {f"{one.module}:{one.variable}" for one in creations if one.copies_setting}
+    left, lacking = [], set()
+    for app, path in found.items():
+        if app is project.app or app.conf.task_always_eager:
+            continue
+        will_follow = not project.has_switched and (path in copying or follows_setting(app))
+        if transport_of(app) != "pgbus" and not will_follow:
+            left.append(f"{path} on {transport_of(app)}")
+        elif app.finalized and project.has_all_tasks:
+            lacking |= app.tasks.keys() - project.tasks.keys()
+    modules = {path.partition(":")[0] for path in found.values()}
+    unseen = [one for one in creations if one.module not in modules]  # created in a function, or not imported
+    left += [one.place for one in unseen if not (one.copies_setting or one.reads_settings)]
+    if left:
+        yield Finding(
+            id="pgbus.W027",
+            message="Another Celery app has a broker of its own. `runworker` does not receive the tasks that it sends.",
+            hint="Remove its broker, and call config_from_object('django.conf:settings', namespace='CELERY') on it. If "
+            "it serves another system, silence this check.",
+            names=left,
+        )
+    if lacking:
+        yield Finding(
+            id="pgbus.W031",
+            message="Another Celery app has tasks that the app of the workers lacks, so their jobs would fail.",
+            hint="Declare them with @shared_task, or run workers whose PGBUS['CELERY_APP'] is that app on their queues.",
+            names=sorted(lacking),
+        )
+
+
+def _settings(project: Project) -> Iterator[Finding]:
+    conf = project.app.conf
+    prefix = conf.prefix or ""
+    given = {key.removeprefix(prefix).lower() for key in conf if key.islower() or (prefix and key.startswith(prefix))}
+    kind = planning.KINDS.get(planning.pool_name(conf))
+    honoured = {*(["worker_pool"] if kind else ()), *(() if kind == THREAD else planning.POOL_SETTINGS)}
+    for name in sorted((given | set(DEFAULTS)) - honoured):
+        hint = next((hint for pattern, hint in SETTINGS.items() if re.fullmatch(pattern, name)), None)
+        if hint and conf.get(name) not in (None, DEFAULTS.get(name)):
+            yield Finding(
+                id="pgbus.W022",
+                message=f"The Celery setting {name} has no effect on `runworker`.",
+                hint=hint,
+                blocks=name in BREAKING_SETTINGS,
+                is_check=name not in HARMLESS_SETTINGS,
+            )
+    if find_spec("flower") and not (conf.worker_send_task_events or conf.task_send_sent_event):
+        yield Finding(
+            id="pgbus.I021",
+            message="Flower is installed, but gets no events from `runworker`.",
+            hint="Use the admin and the metrics.",
+            blocks=False,
+            is_check=False,
+        )
+
+
+def _transport_options(project: Project) -> Iterator[Finding]:
+    options = project.app.conf.broker_transport_options or {}
+    for name in sorted(filter(options.get, PREFIX_OPTIONS)):
+        yield Finding(
+            id="pgbus.W032",
+            message=f"The transport option {name} has no effect. Deployments that share a database run each other's tasks.",
+            hint="Give each deployment its own database, or its own task_default_queue and `runworker -Q`. Then remove "
+            "the option.",
+        )
+    if "visibility_timeout" in options:
+        yield Finding(
+            id="pgbus.I022",
+            message="The transport option visibility_timeout has no effect. A worker renews its leases, so neither a "
+            "long task nor a distant eta is delivered twice.",
+            hint="PGBUS['VISIBILITY_TIMEOUT'] sets how soon a lost worker is noticed. It need not exceed your longest task.",
+            blocks=False,
+            is_check=False,
+        )
+    if options.get("queue_order_strategy") in {"priority", "sorted"}:
+        yield Finding(
+            id="pgbus.I022",
+            message="The transport option queue_order_strategy does not rank the queues of `runworker -Q`.",
+            hint="Use `runworker --queues a,b`, which empties the first queue first.",
+            blocks=False,
+            is_check=False,
+        )
+    if rest := sorted(options.keys() - PREFIX_OPTIONS - REDIS_ORDER_OPTIONS - {"visibility_timeout", "sep"}):
+        yield Finding(
+            id="pgbus.I022",
+            message="Some transport options tune only the old broker.",
+            hint="Remove them after the switch. DATABASES configures the connection.",
+            names=rest,
+            blocks=False,
+            is_check=False,
+        )
+
+
+def _routes(app: Any) -> Iterator[tuple[Any, Mapping[str, Any]]]:
+    """Yield each pattern of `task_routes` with its options. A router that is a function has no patterns."""
+    for route in app.amqp.routes:
+        if isinstance(route, MapRoute):
+            for pattern, options in (route.map | route.patterns).items():
+                yield pattern, options if isinstance(options, Mapping) else {"queue": options}
+
+
+def _beat_entries(app: Any) -> Iterator[tuple[str, str, Mapping[str, Any]]]:
+    """Yield the name, task and options of each entry of `beat_schedule`."""
+    for name, entry in (app.conf.beat_schedule or {}).items():
+        if isinstance(entry, Mapping) and "task" in entry:
+            yield name, entry["task"], entry.get("options") or {}
+
+
+def _priorities(project: Project) -> Iterator[Finding]:
+    app, default = project.app, project.app.conf.task_default_priority
+    if project.has_switched:  # RabbitMQ has priorities only in queues with these options.
+        arguments = {name for queue in app.amqp.queues.values() for name in queue.queue_arguments or ()}
+        is_redis = not (app.conf.task_queue_max_priority or arguments & {"x-max-priority", "x-queue-type"})
+    else:
+        is_redis = transport_of(app) in {"redis", "rediss", "redis+socket", "sentinel"}
+    if not is_redis or REDIS_ORDER_OPTIONS & (app.conf.broker_transport_options or {}).keys():
+        return
+    uses = [
+        *(["task_default_priority"] if default else ()),
+        *(name for name, task in sorted(project.tasks.items()) if task.priority not in {None, default}),
+        *(["task_routes"] if any(options.get("priority") for _, options in _routes(app)) else ()),
+        *(f"the beat entry {name}" for name, _, options in _beat_entries(app) if options.get("priority")),
+        *project.sources.priorities,
+    ]
+    if uses:
+        yield Finding(
+            id="pgbus.W029",
+            message="Redis runs the lowest priority first, but pgbus runs the highest first, as RabbitMQ does.",
+            hint="To keep the order of Redis, add 'priority_steps': [0, 3, 6, 9] to CELERY_BROKER_TRANSPORT_OPTIONS. To "
+            "confirm the other order, set CELERY_TASK_QUEUE_MAX_PRIORITY after the switch.",
+            names=uses,
+        )
+
+
+def _tasks(project: Project) -> Iterator[Finding]:
+    problems: dict[str, list[str]] = defaultdict(list)
+    batched, limited = [], []
+    for name, task in sorted(project.tasks.items()):
+        if task_classes.is_batched(task):
+            batched.append(name)
+        elif task.Strategy != task_classes.DEFAULT_STRATEGY:
+            problems["A custom Strategy is not used."].append(name)
+        try:
+            if rate_of(task):
+                limited.append(f"{name} ({task.rate_limit})")
+        except ValueError as error:
+            problems[str(error)].append(name)
+    for problem, names in problems.items():
+        yield Finding(id="pgbus.W023", message=problem, hint="Correct or remove the option.", names=names)
+    if batched:
+        yield Finding(
+            id="pgbus.W023",
+            message="Workers refuse the jobs of celery-batches, because they run each message on its own.",
+            hint="Make each a plain task that takes the arguments of one call.",
+            names=batched,
+        )
+    if limited:
+        yield Finding(
+            id="pgbus.I023",
+            message="A rate_limit applies to all workers together, not to each.",
+            hint="Multiply each rate_limit by the number of Celery workers that run the task.",
+            names=limited,
+            blocks=False,
+            is_check=False,
+        )
+
+
+def _queues(project: Project) -> Iterator[Finding]:
+    app, unusable = project.app, []
+    arguments: dict[str, list[str]] = defaultdict(list)
+    for name, queue in sorted(app.amqp.queues.items()):
+        if isinstance(queue, Broadcast) or (queue.exchange and queue.exchange.type == "headers"):
+            unusable.append(queue.alias or name)
+        for argument in sorted({*(queue.queue_arguments or ())} - {"x-max-priority", "x-queue-type"}):
+            arguments[argument].append(name)
+    if unusable:
+        yield Finding(
+            id="pgbus.W023",
+            message="Sending to a Broadcast queue or headers exchange fails.",
+            hint="Use a direct or topic exchange. To reach every worker, give each one a queue, and send to them all.",
+            names=unusable,
+        )
+    for argument, names in arguments.items():
+        yield Finding(
+            id="pgbus.W023",
+            message=f"The queue argument {argument} has no effect.",
+            hint="Remove the argument. Send with expires= to limit a wait. Failed tasks become dead letters.",
+            names=names,
+        )
+    named = [*app.amqp.queues, *(options.get("queue") for _, options in _routes(app))]
+    named += [getattr(task, "queue", None) for task in project.tasks.values()]
+    encoded = []
+    for name in sorted(set(map(_name_of, named)) - {""}):
+        try:
+            if (stored := sending.queue_name(name)) != name:
+                encoded.append(f"{name} as {stored}")
+        except InvalidQueue as error:
+            yield Finding(id="pgbus.W023", message=f"Sending to a queue fails: {error}", hint="Rename the queue.")
+    if encoded:
+        yield Finding(
+            id="pgbus.I024",
+            message="The admin, the metrics and `runworker --queues` use an encoded name for some queues.",
+            hint="Pass Celery's names to `runworker -Q`, or rename the queues.",
+            names=encoded,
+            blocks=False,
+            is_check=False,
+        )
+
+
+def _foreign_tasks(project: Project) -> Iterator[Finding]:
+    """Report the names that the project sends to a queue that none of its own tasks is routed to."""
+    if not project.has_all_tasks:
+        return
+    app, sent = project.app, set()
+    own = {app.conf.task_default_queue, *(_name_of(getattr(task, "queue", None)) for task in project.tasks.values())}
+    for pattern, options in _routes(app):
+        queue = _name_of(options.get("queue"))
+        if any(map(pattern.match, project.tasks)) if isinstance(pattern, re.Pattern) else pattern in project.tasks:
+            own.add(queue)
+        elif not _is_converted(pattern):
+            sent.add(queue)
+    named = [*project.sources.sent_names, *((task, one.get("queue")) for _, task, one in _beat_entries(app))]
+    sent |= {_name_of(queue) for task, queue in named if task not in project.tasks and not _is_converted(task)}
+    if queues := sorted(sent - own - {""}):
+        yield Finding(
+            id="pgbus.W031",
+            message="Some queues get only tasks that this project does not have. Another service receives those only if "
+            "it runs `runworker` on this database, and a worker of this project that serves the queue fails them.",
+            hint="Unlike `celery worker`, `runworker` serves every queue by default. Pass -Q with your own queues, or "
+            "--exclude-queues with these. If the service stays on the old broker, send to it with a second app. Then "
+            "silence this check.",
+            names=queues,
+        )
+
+
+def _name_of(queue: Any) -> str:
+    """Return the name of a queue that is given as a name or an object, or "" for None."""
+    return str(getattr(queue, "name", queue) or "")
+
+
+def _is_converted(name: Any) -> bool:
+    """Return whether a name is the path of something that is imported, such as a task that now has `@task`."""
+    module, _, attribute = str(name).rpartition(".")
+    return hasattr(sys.modules.get(module), attribute)
+
+
+def _transactions(project: Project) -> Iterator[Finding]:
+    deferred = {name: task for name, task in sorted(project.tasks.items()) if not caller.sends_at_once(task)}
+    if locking := [name for name, task in deferred.items() if task_classes.locks_when_sent(task)]:
+        yield Finding(
+            id="pgbus.W028",
+            message="Some tasks take a lock outside PostgreSQL when they are sent. A rollback drops the send but keeps "
+            "the lock, and later sends are then skipped as duplicates.",
+            hint="Set send_at_once = True on these tasks or their base class, or PGBUS['CELERY_SEND_AT_ONCE'] = True.",
+            names=locking,
+        )
+    places = [*project.sources.sends_in_transactions]
+    if connections[database_alias()].settings_dict.get("ATOMIC_REQUESTS"):
+        places.insert(0, "every view, because of ATOMIC_REQUESTS")
+    if places and not get_settings().CELERY_SEND_AT_ONCE:
+        yield Finding(
+            id="pgbus.I025",
+            message="A send in a transaction is part of it. The task starts after the commit, a rollback drops it, and "
+            "get() on its result raises until the commit.",
+            hint="To send at once, set PGBUS['CELERY_SEND_AT_ONCE'] = True, or send_at_once=True for a task or a call.",
+            names=places,
+            blocks=False,
+            is_check=False,
+        )
+
+
+def _serializers(project: Project) -> Iterator[Finding]:
+    default = project.app.conf.task_serializer
+    uses = [f"{name} ({task.serializer})" for name, task in sorted(project.tasks.items()) if task.serializer != default]
+    uses = [use for use in (f"task_serializer ({default})", *uses) if not use.endswith("(json)")]
+    if uses:
+        yield Finding(
+            id="pgbus.I026",
+            message="For arguments that are not JSON, the admin shows only Celery's short reprs.",
+            hint="Set the serializer to 'json' where the arguments allow it.",
+            names=uses,
+            blocks=False,
+            is_check=False,
+        )
+    if {"pickle", "application/x-python-serialize"} & set(project.app.conf.accept_content or ()):
+        yield Finding(
+            id="pgbus.I026",
+            message="Workers accept pickle, so whoever can write to the job tables can run code in them.",
+            hint="Remove pickle from CELERY_ACCEPT_CONTENT, or restrict the database's users.",
+            blocks=False,
+            is_check=False,
+        )
+
+
+def _extensions(project: Project) -> Iterator[Finding]:
+    steps = [step for steps in project.app.steps.values() for step in steps] if project.tasks else []
+    found = {f"The bootstep {getattr(step, 'name', step)}" for step in steps if not bootsteps.is_built(step)}
+    for name in filter(re.compile(UNSENT_SIGNALS).fullmatch, signals.__all__):
+        for _, receiver in getattr(signals, name).receivers:
+            function = receiver() if isinstance(receiver, weakref.ref) else receiver
+            if function and not (module := getattr(function, "__module__", "")).startswith("celery."):
+                found.add(f"The receiver of {name} in {module}")
+    for extension in sorted(found):
+        yield Finding(
+            id="pgbus.W024",
+            message=f"{extension} does not run in `runworker`.",
+            hint="Use the signals worker_ready and worker_shutdown. For health probes, use `runworker --health-port`.",
+        )
+
+
+def _control(project: Project) -> Iterator[Finding]:
+    if project.sources.signals:
+        yield Finding(
+            id="pgbus.W030",
+            message="revoke(terminate=True) raises NotImplementedError for any signal but SIGTERM and SIGKILL.",
+            hint="Omit the signal. The task then gets an exception, so move its signal handler to a `finally` block.",
+            names=project.sources.signals,
+            is_check=False,
+        )
+    if project.sources.commands:
+        yield Finding(
+            id="pgbus.W030",
+            message="Some control commands raise NotImplementedError.",
+            hint="Use `manage.py pgbus` to list delayed jobs and to pause queues, and the options of `runworker`.",
+            names=project.sources.commands,
+            is_check=False,
+        )

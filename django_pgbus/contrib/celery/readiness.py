@@ -1,0 +1,128 @@
+"""Tell whether a project can switch its Celery broker to pgbus. This is the work of `manage.py pgbus celery-check`."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any, Final
+
+from celery import Celery
+from django.apps import apps
+from django.conf import settings
+from django.core.checks import run_checks
+from django.db import connections
+from django.test import override_settings
+from django.urls import get_resolver
+
+from django_pgbus.conf import database_alias, get_settings, has_postgres
+from django_pgbus.contrib.celery import lookup, sources
+from django_pgbus.contrib.celery.discovery import follows_setting, loaded_apps, transport_of
+from django_pgbus.contrib.celery.findings import Finding, Project, findings, not_loaded
+from django_pgbus.tasks.lookup import as_worker, autodiscover
+
+APP: Final = "django_pgbus.contrib.celery"
+APP_MODULES: Final = frozenset({"celery", "celery_app", "celeryapp"})  # where projects create their app
+
+
+def report(path: str | None) -> dict[str, Any]:
+    """Return the JSON document of the command. `path` names the workers' app. Raise LookupError if there is none."""
+    code = sources.scan()
+    path = path or get_settings().CELERY_APP or os.environ.get("CELERY_APP") or _guess_path(code)
+    steps = [] if apps.is_installed(APP) else [f'Add "{APP}" to INSTALLED_APPS, and run `manage.py migrate`.']
+    if path != get_settings().CELERY_APP:
+        steps.append(f'Set PGBUS["CELERY_APP"] = "{path}".')
+    # The workers' own code then loads the app, so this process meets what they would.
+    with override_settings(PGBUS={**(getattr(settings, "PGBUS", None) or {}), "CELERY_APP": path}):
+        app, found = _load(path)
+        project = Project(app=app, tasks=app.tasks if app.finalized else {}, has_all_tasks=not found, sources=code)
+        others = {other: name for other, name in loaded_apps().items() if other is not app}
+        for other in others:
+            with contextlib.suppress(Exception):  # A worker does not finalize it, so would not meet the error.
+                other.finalize()
+        found += findings(project)
+        found += _system_checks({finding.id for finding in found})
+    silenced = set(settings.SILENCED_SYSTEM_CHECKS)
+    found = [replace(finding, blocks=False) if finding.id in silenced else finding for finding in found]
+    return {
+        "ready": not any(finding.blocks for finding in found),
+        "apps": [_described(one, name) for one, name in {app: path, **others}.items()],
+        "steps": [*steps, *_broker_steps(app, path)],
+        "findings": [
+            {"id": one.id, "blocks": one.blocks, "message": one.message, "names": list(one.names), "hint": one.hint}
+            for one in sorted(found, key=lambda finding: not finding.blocks)
+        ],
+    }
+
+
+def _guess_path(code: sources.Sources) -> str:
+    """Return the path of the app that the workers most likely run."""
+    created = sorted((one for one in code.creations if one.variable), key=lambda one: one.module.count("."))
+    usual = [one for one in created if one.module.rpartition(".")[2] in APP_MODULES]
+    if not usual and not loaded_apps():
+        with contextlib.suppress(Exception):  # The system checks report it.
+            get_resolver().url_patterns  # noqa: B018
+        autodiscover(["tasks"], send_signal=False)
+    loaded = {path: app for app, path in loaded_apps().items() if ":" in path}
+    paths = [f"{one.module}:{one.variable}" for one in sorted(usual, key=lambda one: one.module not in sys.modules)]
+    # A module with another name is not imported on a guess, because it might be a script.
+    paths += sorted(loaded, key=lambda path: not follows_setting(loaded[path]))
+    if not paths:
+        seen = f" Apps are created in {', '.join(one.place for one in code.creations)}." if code.creations else ""
+        raise LookupError(f"Found no Celery app. Pass what you pass to `celery -A` as --app.{seen}")
+    return paths[0]
+
+
+def _load(path: str) -> tuple[Any, list[Finding]]:
+    """Return the app with the tasks that can be imported, and the finding for those that cannot."""
+    try:
+        app = lookup.configured_app()
+        if not isinstance(app, Celery):
+            raise TypeError(f"Expected a Celery app, got {type(app).__name__}.")
+        transport_of(app)  # This reads the configuration.
+    except Exception as error:
+        raise LookupError(f"Cannot load the Celery app {path!r}: {type(error).__name__}: {error}") from error
+    try:
+        with as_worker():
+            return lookup.load_as_worker(), []
+    except Exception as error:
+        lookup.import_tasks()
+        return app, [not_loaded(error)]
+
+
+def _system_checks(reported: set[str]) -> Iterator[Finding]:
+    """Yield the errors of Django's checks, which stop `runworker` but not `celery worker`, and the warnings of pgbus."""
+    if not has_postgres():
+        yield Finding(
+            id="pgbus.E002",
+            message=f"pgbus needs PostgreSQL, but its database alias {database_alias()!r} uses "
+            f"{connections[database_alias()].vendor}.",
+            hint="Set PGBUS['DATABASE'] to a PostgreSQL alias, and list PgbusRouter in DATABASE_ROUTERS.",
+        )
+    # The steps cover the broker, and a project that has only Celery's tasks needs no task backend once APP is installed.
+    skipped = {*reported, "pgbus.E002", "pgbus.W021", *(() if apps.is_installed(APP) else ("pgbus.W004", "pgbus.W005"))}
+    for message in run_checks():
+        id, is_error = message.id or "", message.is_serious() or message.id == "pgbus.E015"
+        if id not in skipped and not message.is_silenced() and (is_error or id.startswith("pgbus.")):
+            prefix = "" if id.startswith("pgbus.") else "`runworker` stops for a failed system check: "
+            about = [] if message.obj is None else [str(message.obj)]
+            hint = message.hint or "Correct it, or add its id to SILENCED_SYSTEM_CHECKS."
+            yield Finding(id=id, message=f"{prefix}{message.msg}", hint=hint, names=about, blocks=is_error)
+
+
+def _broker_steps(app: Any, path: str) -> Iterator[str]:
+    if transport_of(app) == "pgbus":
+        return
+    if not follows_setting(app):
+        yield f'Set the broker of {path} to "pgbus://". It does not come from the setting CELERY_BROKER_URL.'
+    elif os.environ.get("CELERY_BROKER_URL"):
+        yield 'Set the environment variable CELERY_BROKER_URL to "pgbus://". It overrides the setting.'
+    else:
+        yield 'Set CELERY_BROKER_URL = "pgbus://".'
+
+
+def _described(app: Any, path: str) -> dict[str, Any]:
+    tasks = sorted(name for name in (app.tasks if app.finalized else ()) if not name.startswith("celery."))
+    return {"path": path, "transport": transport_of(app), "tasks": tasks}

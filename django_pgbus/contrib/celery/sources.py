@@ -1,0 +1,162 @@
+"""Read a project's source for the uses of Celery that no setting or task shows. Nothing here runs that code."""
+
+from __future__ import annotations
+
+import ast
+import os
+import re
+import sys
+import warnings
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from django.apps import apps
+from django.conf import settings
+
+SKIPPED: Final = re.compile(
+    r"\..*|node_modules|(site|dist)-packages|django_pgbus|tests?|(tests|conftest)\.py|test_.*\.py"
+)
+RELEVANT: Final = re.compile(rb"celery|delay|apply_async|send_task|revoke|priority|control", re.IGNORECASE)
+SENDS: Final = frozenset({"delay", "apply_async", "send_task"})
+UNSUPPORTED_CONTROL: Final = re.compile(
+    r"(add|cancel)_consumer|rate_limit|time_limit|pool_(grow|shrink|restart)|autoscale|shutdown|(en|dis)able_events"
+    r"|heartbeat|election|revoke_by_stamped_headers"
+)
+UNSUPPORTED_INSPECT: Final = re.compile(r"scheduled|conf|report|clock|memdump|memsample|objgraph")
+
+
+class Creation(NamedTuple):
+    """A call of `Celery()`."""
+
+    place: str
+    module: str
+    variable: str | None  # in which the module keeps the app
+    copies_setting: bool  # Its broker argument is CELERY_BROKER_URL.
+    reads_settings: bool  # It has no broker argument, and the module configures an app from Django's settings.
+
+
+@dataclass
+class Sources:
+    """What the source contains. A place is a file and a line, such as "shop/views.py:12"."""
+
+    creations: list[Creation] = field(default_factory=list)
+    sends_in_transactions: list[str] = field(default_factory=list)
+    priorities: list[str] = field(default_factory=list)
+    signals: list[str] = field(default_factory=list)
+    commands: list[str] = field(default_factory=list)
+    copied_brokers: list[str] = field(default_factory=list)
+    sent_names: list[tuple[str, str | None]] = field(default_factory=list)  # of `send_task()`, each with its queue
+
+
+def scan() -> Sources:
+    """Read the project's modules, except its tests."""
+    found = Sources()
+    for root, file in _files():
+        try:
+            if not RELEVANT.search(text := file.read_bytes()):
+                continue
+            with warnings.catch_warnings(action="ignore"):
+                tree = ast.parse(text)
+        except (OSError, SyntaxError, ValueError):  # Python could not import it either.
+            continue
+        _read(tree, file.relative_to(root), found)
+    return found
+
+
+def _files() -> Iterator[tuple[Path, Path]]:
+    """Yield each file beside the settings or in an app that is not a library, with the folder it is imported from."""
+    folders: dict[Path, Path] = {}
+    for index, name in enumerate((str(settings.SETTINGS_MODULE), *(config.name for config in apps.get_app_configs()))):
+        top = sys.modules.get(name.partition(".")[0])
+        if top is None or top.__name__ in {"django", "django_pgbus"}:
+            continue
+        for path in map(Path, getattr(top, "__path__", None) or filter(None, [getattr(top, "__file__", None)])):
+            is_library = bool({"site-packages", "dist-packages"} & set(path.parts))
+            if index == 0 or not is_library:
+                folders.setdefault(path.parent if index == 0 and not is_library else path, path.parent)
+    seen = set()
+    for start in sorted(folders, reverse=True):  # Inner folders first, since they may be on `sys.path` themselves.
+        for folder, inner, files in os.walk(start):
+            inner[:] = sorted(one for one in inner if not SKIPPED.fullmatch(one) and not _is_venv(Path(folder, one)))
+            for name in sorted(files):
+                if name.endswith(".py") and not SKIPPED.fullmatch(name) and (file := Path(folder, name)) not in seen:
+                    seen.add(file)
+                    yield folders[start], file
+
+
+def _is_venv(folder: Path) -> bool:
+    return any(os.path.lexists(folder / marker) for marker in ("pyvenv.cfg", "conda-meta"))
+
+
+def _read(tree: ast.Module, file: Path, found: Sources) -> None:
+    nodes = list(ast.walk(tree))
+    calls = sorted((node for node in nodes if isinstance(node, ast.Call)), key=lambda call: call.lineno)
+    assignments = [node for node in nodes if isinstance(node, ast.Assign)]
+    variables: dict[ast.AST | None, str] = {}
+    for node in tree.body:
+        if isinstance(node, (ast.Assign, ast.AnnAssign)):
+            variables[node.value] = _name(node.targets[0] if isinstance(node, ast.Assign) else node.target)
+    inspectors = {"inspect", *(_name(one.targets[0]) for one in assignments if _name(one.value) == "inspect")}
+    in_transaction = {inner for node in nodes if _is_atomic(node) for inner in _run_at_once(node)}
+    reads_settings = any(_name(call) == "config_from_object" and "settings" in ast.unparse(call) for call in calls)
+    for call in calls:
+        name, place = _name(call), f"{file.as_posix()}:{call.lineno}"
+        options = {keyword.arg: keyword.value for keyword in call.keywords}
+        owner = _name(call.func.value) if isinstance(call.func, ast.Attribute) else ""
+        if name == "Celery":
+            module = ".".join(file.with_suffix("").parts).removesuffix(".__init__")
+            broker = options.get("broker")
+            copies = bool(broker and re.search(r"\bCELERY_BROKER_URL|pgbus:", ast.unparse(broker)))
+            found.creations.append(Creation(place, module, variables.get(call), copies, reads_settings and not broker))
+        if name in SENDS and call in in_transaction:
+            found.sends_in_transactions.append(place)
+        if "priority" in options and re.fullmatch(r"apply_async(_on_commit)?|send_task|signature|set", name):
+            found.priorities.append(place)
+        if name == "send_task" and call.args and (task := _text(call.args[0])):
+            found.sent_names.append((task, _text(options.get("queue"))))
+        if name in {"revoke", "terminate"} and "signal" in options and _is_other_signal(options["signal"]):
+            found.signals.append(place)
+        if (owner == "control" and UNSUPPORTED_CONTROL.fullmatch(name)) or (
+            owner in inspectors and UNSUPPORTED_INSPECT.fullmatch(name)
+        ):
+            found.commands.append(f"{name}() in {place}")
+    for one in assignments:
+        if _name(one.targets[0]).upper().endswith("RESULT_BACKEND") and _name(one.value).upper().endswith("BROKER_URL"):
+            found.copied_brokers.append(f"{file.as_posix()}:{one.lineno}")
+
+
+def _name(node: ast.AST) -> str:
+    """Return the last name of an expression: "c" for `a.b.c` and for `a.b.c()`."""
+    match node:
+        case ast.Call(func=function):
+            return _name(function)
+        case ast.Name(id=name) | ast.Attribute(attr=name):
+            return name
+    return ""
+
+
+def _text(node: ast.AST | None) -> str | None:
+    return node.value if isinstance(node, ast.Constant) and isinstance(node.value, str) else None
+
+
+def _is_other_signal(node: ast.expr) -> bool:
+    """Return whether an expression names a signal but SIGTERM and SIGKILL. A variable could be any, and is passed."""
+    name = str(node.value) if isinstance(node, ast.Constant) else _name(node)
+    is_known = isinstance(node, ast.Constant) or name.startswith("SIG")
+    return is_known and name.upper().removeprefix("SIG") not in {"TERM", "KILL", "15", "9", "NONE"}
+
+
+def _is_atomic(node: ast.AST) -> bool:
+    if isinstance(node, ast.With):
+        return any(_name(item.context_expr) == "atomic" for item in node.items)
+    return isinstance(node, ast.FunctionDef) and any(_name(one) == "atomic" for one in node.decorator_list)
+
+
+def _run_at_once(node: ast.AST) -> Iterator[ast.AST]:
+    """Yield what a block contains, except inner functions, which are usually passed to `on_commit()`."""
+    for child in ast.iter_child_nodes(node):
+        if not isinstance(child, (ast.Lambda, ast.FunctionDef)):
+            yield child
+            yield from _run_at_once(child)

@@ -1,0 +1,75 @@
+"""`pgbus celery-check`: what would differ if the project's Celery broker were pgbus."""
+
+from __future__ import annotations
+
+import sys
+from argparse import ArgumentParser
+from contextlib import redirect_stdout
+from importlib.util import find_spec
+from typing import Final
+
+from django.core.management.base import CommandError
+from django.utils.module_loading import import_string
+
+from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
+from django_pgbus.management.cli.console import Terminal
+from django_pgbus.reprs import first_few
+
+# Named by its path, because it imports Celery, and `features.py` does not find an app that is not installed yet.
+REPORT: Final = "django_pgbus.contrib.celery.readiness.report"
+MAX_NAMES: Final = 20  # of one finding, as text
+
+
+def _declare(parser: ArgumentParser) -> None:
+    parser.add_argument(
+        "-A",
+        "--app",
+        metavar="PATH",
+        help="The workers' app, as for `celery -A`. Defaults to PGBUS['CELERY_APP'], or the app that the project has.",
+    )
+
+
+def _run(terminal: Terminal, options: Options) -> None:
+    if find_spec("celery") is None:
+        raise UsageError("Celery is not installed. Run this command where your Celery workers run.")
+    try:
+        report = import_string(REPORT)
+        with redirect_stdout(sys.stderr):  # The project's modules may print as they are imported.
+            document = report(options["app"])
+    except (ImportError, LookupError) as error:
+        raise UsageError(str(error)) from error
+    terminal.result(document, _render)
+    if not document["ready"]:
+        ids = sorted({finding["id"] for finding in document["findings"] if finding["blocks"]})
+        raise CommandError(f"Because of {', '.join(ids)}, the project is not ready.")
+
+
+def _render(terminal: Terminal, document: Document) -> None:
+    terminal.table(
+        ("app", "broker", ">tasks"), ((app["path"], app["transport"], len(app["tasks"])) for app in document["apps"])
+    )
+    for title, blocks in (("To change before the switch", True), ("To know", False)):
+        if found := [finding for finding in document["findings"] if finding["blocks"] == blocks]:
+            terminal.line()
+            terminal.line(f"{title}:")
+        for finding in found:
+            terminal.line()
+            terminal.block(f"{finding['id']}: {finding['message']}")
+            if finding["names"]:
+                terminal.block(f"  Concerns: {first_few(finding['names'], MAX_NAMES)}")
+            terminal.block(f"  Hint: {finding['hint']}")
+    if document["steps"]:
+        terminal.line()
+        terminal.line("To switch:")
+        terminal.block("\n".join(document["steps"]))
+    terminal.line()
+    terminal.line("ready" if document["ready"] else "not ready")
+
+
+CELERY_CHECK: Final = Subcommand(
+    name="celery-check",
+    help="Report what would differ if Celery's broker were pgbus. Changes nothing. Exits with 1 if not ready.",
+    declare=_declare,
+    run=_run,
+    uses_database=False,
+)

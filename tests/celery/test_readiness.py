@@ -1,0 +1,130 @@
+"""`pgbus celery-check` in a project that has only installed the core app, and has neither a broker nor a database."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+import sys
+
+import django
+import pytest
+
+from django_pgbus.management.cli import celery_check
+from tests.cli.terminal import pgbus
+from tests.cli.test_reading import fields
+from tests.processes.harness import ROOT
+
+pytestmark = pytest.mark.processes
+
+SETTINGS = f"""
+import os
+SECRET_KEY = "unused"
+INSTALLED_APPS = [*{["django_tasks"] if django.VERSION < (6,) else []}, "django_pgbus", "shop"]
+DATABASES = {{"default": {{"ENGINE": "django.db.backends.postgresql", "NAME": "absent", "HOST": os.getcwd()}}}}
+CELERY_BROKER_URL = f"redis+socket://{{os.getcwd()}}/absent"
+CELERY_WORKER_SEND_TASK_EVENTS = True
+"""
+PLAIN = {
+    "proj/__init__.py": "",
+    "proj/settings.py": SETTINGS,
+    "proj/celery.py": """
+from celery import Celery
+app = Celery("proj")
+app.config_from_object("django.conf:settings", namespace="CELERY")
+app.autodiscover_tasks()
+""",
+    "shop/__init__.py": "",
+    "shop/tasks.py": """
+from celery import Celery, shared_task
+from django.conf import settings
+print("imported")
+copy = Celery(broker=settings.CELERY_BROKER_URL, set_as_current=False)
+@shared_task
+def mail(): pass
+def stop(result): result.revoke(terminate=True, signal="SIGKILL")
+""",
+    "shop/tests.py": "app.control.shutdown()",
+}
+AWKWARD = {
+    "proj/settings.py": SETTINGS
+    + """
+DATABASES["default"]["ATOMIC_REQUESTS"] = True
+CELERY_RESULT_BACKEND = CELERY_BROKER_URL
+CELERY_BROKER_TRANSPORT_OPTIONS = {"visibility_timeout": 3600}
+CELERY_TASK_ROUTES = {"billing.*": {"queue": "billing"}, "shop.*": {"queue": "shop"}}
+SILENCED_SYSTEM_CHECKS = ["pgbus.W031"]
+""",
+    "shop/tasks.py": """
+from celery import Celery, shared_task
+old = Celery(broker="memory://", set_as_current=False)
+@shared_task(rate_limit="1/s", serializer="pickle", queue="a:b")
+def mail(): pass
+""",
+    "shop/views.py": """
+with transaction.atomic():
+    mail.apply_async(priority=3)
+    transaction.on_commit(lambda: mail.delay())
+app.control.revoke(id, terminate=True, signal=signal.SIGINT)
+Celery(broker=OTHER).send_task("ship", queue="depot")
+""",
+}
+
+
+def check(folder, files, *arguments):
+    for name, text in files.items():
+        (folder / name).parent.mkdir(exist_ok=True)
+        (folder / name).write_text(text)
+    variables = {name: text for name, text in os.environ.items() if not name.startswith("CELERY_")}
+    variables |= {"DJANGO_SETTINGS_MODULE": "proj.settings"}
+    variables["PYTHONPATH"] = os.pathsep.join(filter(None, [str(ROOT), os.environ.get("PYTHONPATH")]))
+    command = [sys.executable, "-m", "django", "pgbus", "celery-check", *arguments]
+    return subprocess.run(command, cwd=folder, env=variables, capture_output=True, text=True, timeout=60, check=False)
+
+
+def test_a_plain_project_is_ready(tmp_path):
+    done = check(tmp_path, PLAIN)
+    assert (done.returncode, done.stdout.splitlines()[-1:]) == (0, ["ready"]), done
+    assert re.findall(r"pgbus\.[EWI]\d+", done.stdout) == ["pgbus.W022"]
+    assert ("proj.celery:app" in done.stdout, "imported" in done.stdout) == (True, False)
+
+
+def test_each_difference_is_reported_with_its_place(tmp_path):
+    done = check(tmp_path, PLAIN | AWKWARD, "--json")
+    assert (done.returncode, "Traceback" in done.stderr) == (1, False), done
+    document = json.loads(done.stdout)
+    assert (document["ready"], len(document["steps"])) == (False, 3)
+    assert document["apps"] == [
+        {"path": "proj.celery:app", "transport": "redis+socket", "tasks": ["shop.tasks.mail"]},
+        {"path": "shop.tasks:old", "transport": "memory", "tasks": ["shop.tasks.mail"]},
+    ]
+    found = {one["id"].removeprefix("pgbus."): (one["blocks"], one["names"]) for one in document["findings"]}
+    assert found == {
+        "E023": (True, ["proj/settings.py:10"]),
+        "W027": (True, ["shop.tasks:old on memory", "shop/views.py:6"]),
+        "W029": (True, ["shop/views.py:3"]),
+        "W030": (True, ["shop/views.py:5"]),
+        "W031": (False, ["billing", "depot"]),
+        "W022": (False, []),
+        "I022": (False, []),
+        "I023": (False, ["shop.tasks.mail (1/s)"]),
+        "I024": (False, ["a:b as a%3Ab"]),
+        "I025": (False, ["every view, because of ATOMIC_REQUESTS", "shop/views.py:3"]),
+        "I026": (False, ["shop.tasks.mail (pickle)"]),
+    }
+    rows = (ROOT / "docs/reference/json-output.md").read_text(encoding="utf-8").splitlines()
+    [row] = (row for row in rows if row.startswith("| `celery-check`"))
+    assert fields(document) <= set(re.findall(r"`(\w+)", row))
+
+
+@pytest.mark.slow
+def test_a_task_module_that_fails_is_a_finding(tmp_path):
+    done = check(tmp_path, PLAIN | {"shop/tasks.py": "import only_on_workers"})
+    assert (done.returncode, done.stdout.splitlines()[-1:], "pgbus.E020" in done.stdout) == (1, ["not ready"], True)
+
+
+def test_a_missing_app_or_celery_is_a_usage_error(monkeypatch):
+    assert pgbus("celery-check", "--app", "no_such_project").code == 2
+    monkeypatch.setattr(celery_check, "find_spec", lambda name: None)
+    assert pgbus("celery-check").code == 2
