@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime
@@ -13,7 +14,7 @@ from django.core.checks import CheckMessage, Error, Warning
 
 from django_pgbus.conf import get_settings
 from django_pgbus.contrib.celery import sending
-from django_pgbus.contrib.celery.lookup import celery_app
+from django_pgbus.contrib.celery.lookup import celery_app, checks_load_tasks
 from django_pgbus.exceptions import InvalidSchedule
 from django_pgbus.jobs import create
 from django_pgbus.jobs.document import Document
@@ -21,6 +22,7 @@ from django_pgbus.jobs.outcomes import NewJob
 from django_pgbus.schedules import registry, store
 from django_pgbus.schedules.beat import declaring
 from django_pgbus.schedules.definition import Definition
+from django_pgbus.tasks.lookup import is_worker
 
 BACKEND: Final = "Celery beat"
 SOURCE: Final = create.SCHEDULE._replace(signal="never")  # Celery sends its own signals.
@@ -63,19 +65,35 @@ def enqueue_slot(definition: Definition, slot: datetime) -> create.ResultOrError
         results.append(create.result_of(job, sending.store(job, str(headers["id"]), SOURCE), SOURCE))
         return True
 
-    args = [_evaluated(value) for value in entry.args or ()]
-    kwargs = {name: _evaluated(value) for name, value in entry.kwargs.items()}
-    options = {**entry.options, "headers": {**(entry.options.get("headers") or {}), "celery_beat_task": True}}
+    scheduler, entry = _Scheduler(app, lazy=True), copy.copy(entry)  # Sentry writes its check-in into the entry.
+    entry.options = {**entry.options, "headers": {**(entry.options.get("headers") or {}), "celery_beat_task": True}}
     token = sending.intercept.set(store_job)
     try:
-        # An eager task would run in the scheduler's transaction, and hold up the other schedules.
-        if entry.task in app.tasks and not app.conf.task_always_eager:
-            app.tasks[entry.task].apply_async(args, kwargs, **options)
-        else:
-            app.send_task(entry.task, args, kwargs, **options)
+        scheduler.apply_entry(entry)
     finally:
         sending.intercept.reset(token)
+    if scheduler.error is not None:
+        raise scheduler.error
     return results[0] if results else None
+
+
+class _Scheduler(beat.Scheduler):  # type: ignore[misc]
+    """Sends one entry through `apply_entry()`, which monitoring libraries wrap."""
+
+    error: Exception | None = None
+
+    def apply_async(self, entry: Any, **kwargs: Any) -> Any:
+        """Send the entry's task. Keep an error for the caller, because `apply_entry()` would only log it."""
+        try:
+            args = [_evaluated(value) for value in entry.args or ()]
+            kwargs = {name: _evaluated(value) for name, value in entry.kwargs.items()}
+            # An eager task would run in the scheduler's transaction, and hold up the other schedules.
+            if entry.task in self.app.tasks and not self.app.conf.task_always_eager:
+                return self.app.tasks[entry.task].apply_async(args, kwargs, **entry.options)
+            return self.app.send_task(entry.task, args, kwargs, **entry.options)
+        except Exception as error:
+            self.error = error
+            return None
 
 
 def _evaluated(value: Any) -> Any:
@@ -84,11 +102,13 @@ def _evaluated(value: Any) -> Any:
 
 def check_beat() -> Iterator[CheckMessage]:
     """Report the periodic tasks that beat would run, but workers would not."""
-    if not get_settings().CELERY_BEAT:
+    if not (get_settings().CELERY_BEAT and checks_load_tasks()):
         return
     registry.autodiscover(send_signal=False)  # Declare the @recurring schedules first, to find names that are taken.
     hint = "Or remove PGBUS['CELERY_BEAT'] and run `celery beat`."
     for name, reason in (problems := declare()).items():
+        if name == "beat_schedule" and not is_worker():  # E020 reports that the app cannot be loaded.
+            continue
         yield Error(f"Workers cannot fire the beat entry {name!r}: {reason}", hint=hint, id="pgbus.E040")
     scheduler = "celery.beat" if "beat_schedule" in problems else str(celery_app().conf.beat_scheduler)
     if "celery.beat" not in scheduler:
