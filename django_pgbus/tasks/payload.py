@@ -15,7 +15,9 @@ Python, to convert it or to find the invalid part.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 from importlib import import_module
 from importlib.util import find_spec
 from typing import Any, Final, NamedTuple
@@ -42,6 +44,8 @@ _JSON_ERRORS = (TypeError, ValueError, OverflowError, RecursionError)
 # newline.
 RESULT_SEPARATOR: Final = "\n"
 
+_is_limited: Final = ContextVar("pgbus_payload_is_limited", default=True)
+
 
 class Payload(NamedTuple):
     """A job's arguments, both as JSON and as the worker will decode them."""
@@ -49,6 +53,16 @@ class Payload(NamedTuple):
     text: str
     args: list[Any]
     kwargs: dict[str, Any]
+
+
+@contextmanager
+def any_size() -> Iterator[None]:
+    """Do not apply MAX_PAYLOAD_BYTES to what the block encodes."""
+    token = _is_limited.set(False)
+    try:
+        yield
+    finally:
+        _is_limited.reset(token)
 
 
 def encode(args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
@@ -62,7 +76,7 @@ def prepare(args: Sequence[Any], kwargs: Mapping[str, Any]) -> Payload:
     if (fast := _fast(document)) is None:
         return _prepare_slowly(document)
     raw, decoded = fast
-    if len(raw) > get_settings().MAX_PAYLOAD_BYTES:
+    if len(raw) > get_settings().MAX_PAYLOAD_BYTES and _is_limited.get():
         raise _too_large("The arguments take", raw, decoded)
     return Payload(raw.decode(), decoded["args"], decoded["kwargs"])
 
@@ -73,7 +87,7 @@ def _prepare_slowly(document: dict[str, Any]) -> Payload:
     if types:
         plain[TYPES] = _bounded(types, "The arguments take", "")
     raw, decoded = _round_trip(plain)
-    if len(raw) > get_settings().MAX_PAYLOAD_BYTES:
+    if len(raw) > get_settings().MAX_PAYLOAD_BYTES and _is_limited.get():
         raise _too_large("The arguments take", raw, decoded)
     restore(decoded, types)
     return Payload(raw.decode(), decoded["args"], decoded["kwargs"])
@@ -141,7 +155,7 @@ def encode_typed(value: Any, name: str, takes: str, separator: str, root: str | 
         raw, _ = _round_trip(to_json_types(value, name, types, root))
         if types:
             raw += separator.encode() + _round_trip(_bounded(types, takes, name))[0]
-    if len(raw) > get_settings().MAX_PAYLOAD_BYTES:
+    if len(raw) > get_settings().MAX_PAYLOAD_BYTES and _is_limited.get():
         raise _too_large(takes, raw, {}, name)
     return raw.decode()
 
@@ -153,7 +167,7 @@ def encode_value(value: Any, name: str, takes: str) -> str:
     `name` is the value's name in that error. `takes` starts the message about its size, as in "The properties take".
     """
     raw, _ = _fast(value) or _round_trip(to_json_types(value, name))
-    if len(raw) > get_settings().MAX_PAYLOAD_BYTES:
+    if len(raw) > get_settings().MAX_PAYLOAD_BYTES and _is_limited.get():
         raise _too_large(takes, raw, {}, name)
     return raw.decode()
 
@@ -188,7 +202,7 @@ def _bounded(types: list[Any], takes: str, name: str) -> list[Any]:
     Check this before encoding the list: each path repeats its dict keys, so the list can be far larger than the data.
     """
     limit = get_settings().MAX_PAYLOAD_BYTES
-    if sum(len(step) for entry in types for step in entry[0] if isinstance(step, str)) > limit:
+    if sum(len(step) for entry in types for step in entry[0] if isinstance(step, str)) > limit and _is_limited.get():
         raise InvalidPayload(
             f"{takes} more than the {limit:,} bytes that PGBUS['MAX_PAYLOAD_BYTES'] allows, counting the paths of "
             f"{len(types):,} typed values. Store the data and pass its key.",

@@ -99,6 +99,7 @@ class ProcessPlan:
     beat: float
     poll: float
     grace: float
+    is_grace_given: bool = False  # by `--grace` or SHUTDOWN_GRACE
     burst: bool = False
     reload: bool = False
     pool: str = THREAD  # for the sync jobs whose task does not choose
@@ -285,6 +286,7 @@ def make_plan(
         beat=settings.beat_interval,
         poll=settings.POLL_INTERVAL if poll is None else poll,
         grace=settings.SHUTDOWN_GRACE if grace is None else grace,
+        is_grace_given=grace is not None or is_given("SHUTDOWN_GRACE"),
         burst=burst,
         reload=reload,
         pool=pool or settings.POOL,

@@ -397,8 +397,8 @@ class WorkerProcess:
         return self._completer.failed + self._stream_loop.failed + self._inbox_loop.failed
 
     def _extends_grace(self, jobs: list[Delivery]) -> bool:
-        """Return whether any of these jobs would not be run again, and if so tell the supervisor to wait for it too."""
-        if not any(one.at_most_once for one in jobs):
+        """Return whether a stop waits for any of these jobs without a limit, and if so tell the supervisor to do so too."""
+        if not any(one.at_most_once or (one.outlasts_grace and not self._plan.is_grace_given) for one in jobs):
             return False
         if self._vitals is not None:
             self._vitals.extend_grace()

@@ -47,7 +47,7 @@ def on_end(jobs: Sequence[EndedJob]) -> None:
             continue
         if run and job.state != "discarded":
             with contextlib.suppress(ValueError, LookupError, TypeError):  # The payload has no Celery message.
-                task_id = str(payloads.envelope(run.payload)["headers"]["id"])
+                task_id = payloads.task_id(run.payload)
                 sql.FORGET_START.count(task_id=task_id, id=job.id, delivery=run.delivery, dead=job.state == "dead")
         if job.state in {"dead", "discarded"} and not (run and run.reported):
             unreported.append(job.id)

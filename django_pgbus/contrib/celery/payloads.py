@@ -11,7 +11,9 @@ from __future__ import annotations
 
 import base64
 import json
-from contextlib import suppress
+from collections.abc import Callable
+from contextlib import nullcontext, suppress
+from contextvars import ContextVar
 from datetime import datetime
 from typing import Any, Final, NamedTuple
 
@@ -24,6 +26,8 @@ from django_pgbus.tasks import payload as arguments
 
 SHARED_TYPES: Final = ("datetime", "date", "time", "decimal", "uuid")  # pgbus stores these of kombu's types itself
 HIDDEN_REPRS: Final = {"argsrepr": "(...)", "kwargsrepr": "{...}"}
+# A function that says, given a message's headers, whether the worker itself is passing that message on.
+passes_on: Final[ContextVar[Callable[[dict[str, Any]], bool] | None]] = ContextVar("pgbus_passes_on", default=None)
 
 
 class Message(NamedTuple):
@@ -38,6 +42,13 @@ class Message(NamedTuple):
 
 def encode(message: dict[str, Any]) -> str:
     """Return the payload for a task message. Raises InvalidPayload if it cannot be stored."""
+    is_passed_on = passes_on.get()
+    # No caller could handle the error, and the work that has produced the arguments is already done.
+    with arguments.any_size() if is_passed_on and is_passed_on(message["headers"]) else nullcontext():
+        return _encode(message)
+
+
+def _encode(message: dict[str, Any]) -> str:
     kept = json.loads(typed_json.dumps({key: value for key, value in message.items() if key != "body"}))
     for name in {"argsrepr", "kwargsrepr"} & kept["headers"].keys():
         if isinstance(text := kept["headers"][name], str):  # Celery's reprs keep characters that PostgreSQL refuses.
@@ -52,6 +63,12 @@ def encode(message: dict[str, Any]) -> str:
 def envelope(payload: str) -> dict[str, Any]:
     """Return the "celery" member as plain JSON. This runs none of the project's code."""
     return dict(json.loads(payload).get("celery", {}))
+
+
+def task_id(payload: str) -> str:
+    """Return the message's Celery id as text. The sender may have given a UUID, which is stored with its type."""
+    found = envelope(payload)["headers"]["id"]
+    return str(_shared_type(found) if isinstance(found, dict) else found)
 
 
 def decode(payload: str, accept: Any) -> Message:

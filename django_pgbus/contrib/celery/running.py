@@ -71,6 +71,7 @@ class RunnableCeleryTask(Runnable):
                 self.policy,
                 pool=process.pool(),
                 at_most_once=not task.acks_late,
+                outlasts_grace=True,
                 repeats_crashes=bool(task.acks_late and task.reject_on_worker_lost),
             )
 
@@ -129,7 +130,7 @@ class Run:
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         """Run the task. Return its value, or raise the exception that gives the job the same outcome."""
         request, delivery = self.request, self.delivery
-        delivery.at_most_once = not request.task.acks_late
+        delivery.at_most_once, delivery.outlasts_grace = not request.task.acks_late, True
         try:
             with shortages.waiting_at_most(0.0):  # Waiting would use up the time limit, and nothing has run yet.
                 if not self._start():

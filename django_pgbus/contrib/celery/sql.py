@@ -43,7 +43,9 @@ START = Statement(
 )
 
 # A job's Celery id, or NULL if PostgreSQL might refuse to decode the payload, which would fail the whole statement.
-_TASK_ID = "CASE WHEN strpos(payload::text, chr(92) || 'u') = 0 THEN payload::json #>> '{celery,headers,id}' END"
+# It is also NULL for an id that is stored as an object with its type, as a UUID is.
+_TASK_ID = """CASE WHEN strpos(payload::text, chr(92) || 'u') = 0
+    THEN substring(payload::json #>> '{celery,headers,id}' FROM '^[^{].*') END"""
 # A job that has nothing to wait for between its claim and its start. The `celery_tasks` have no rules left to bind.
 _IS_PLAIN = f"""constraints::text IN ('[["{FEATURE}"], {{}}]', '[["{FEATURE}", "{UNBOUND_RULES}"], {{}}]')
     AND task IN (SELECT unnest(%(celery_tasks)s::text[]))"""

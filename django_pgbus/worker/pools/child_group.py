@@ -61,13 +61,13 @@ class ChildGroup(QueueGroup):
         try:
             ended = self.children.run(delivery, runnable.policy, partial(self._begin, delivery, runnable))
         except NotStarted as error:
-            delivery.started = delivery.at_most_once = False
+            delivery.started = delivery.at_most_once = delivery.outlasts_grace = False
             if not self._starter.is_lost:
                 self.cannot_start = True
                 return self._back_off(JobRun.unprepared(self._executor, delivery), "start of a child", error)
             self._backoff_until, ended = float("inf"), None  # This process is about to be replaced.
         if ended is None:  # An idle child may have died before it read the job.
-            delivery.started = delivery.at_most_once = False
+            delivery.started = delivery.at_most_once = delivery.outlasts_grace = False
         if isinstance(ended, WorkerLost | TaskTimeout):
             return scope.fresh_context().run(self._executor.outcome_after_child_ended, delivery, ended)
         return ended or outcome_if_skipped(delivery) or Requeued(delivery=delivery, ran_for=0.0)
@@ -75,5 +75,5 @@ class ChildGroup(QueueGroup):
     def _begin(self, delivery: Delivery, runnable: Runnable) -> None:
         self.cannot_start = False
         delivery.started, delivery.started_at = True, time.monotonic()
-        delivery.at_most_once = runnable.policy.at_most_once
+        delivery.at_most_once, delivery.outlasts_grace = runnable.policy.at_most_once, runnable.policy.outlasts_grace
         self._on_started(delivery)
