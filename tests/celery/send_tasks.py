@@ -13,3 +13,8 @@ def log_in(self, user, password):
     if not self.request.retries:
         raise self.retry(countdown=0)
     raise ValueError(f"{password} is wrong")
+
+
+@app.task(send_at_once=True)
+def alert(why):
+    seen.append(why)

@@ -12,6 +12,7 @@ import os
 import weakref
 from collections import Counter
 from collections.abc import Callable
+from contextlib import nullcontext
 from functools import wraps
 from itertools import islice
 from typing import Any, Final
@@ -65,7 +66,8 @@ class _Sent:
         frame = inspect.currentframe()
         reason = REASONS.get(frame.f_back.f_code.co_name) if frame and frame.f_back else None
         if reason and connection.commit_on_exit and blocks_of_test_case(connection) >= self.test_blocks:
-            with connecting.spare():  # A log handler may run SQL, and Django has not finished with this connection.
+            # A log handler may run SQL, and Django has not finished with this connection. A test must commit nothing.
+            with nullcontext() if self.test_blocks else connecting.spare():
                 self._log(reason)
 
     def _log(self, reason: str) -> None:
