@@ -134,12 +134,15 @@ class Site:
     def log(self, command: str) -> str:
         return (self.folder / f"{command}.log").read_text(errors="replace")
 
+    def manage(self, command: str, *arguments: str) -> contextlib.AbstractContextManager[subprocess.Popen[bytes]]:
+        return self.start(command, "tests.site.project.manage", command, *arguments)
+
     @contextlib.contextmanager
-    def manage(self, command: str, *arguments: str) -> Iterator[subprocess.Popen[bytes]]:
-        """Start a management command. When the block ends, kill what is left of it and print its log."""
+    def start(self, command: str, module: str, *arguments: str) -> Iterator[subprocess.Popen[bytes]]:
+        """Run a module, with a log named `command`. When the block ends, kill what is left of it and print the log."""
         with (self.folder / f"{command}.log").open("w") as log:
             process = subprocess.Popen(
-                [*self.prefix, sys.executable, "-m", "tests.site.project.manage", command, *arguments],
+                [*self.prefix, sys.executable, "-m", module, *arguments],
                 cwd=self.folder,
                 env=self.environment,
                 stdin=subprocess.DEVNULL,

@@ -53,7 +53,9 @@ class Migration:
         self.source = app.connection_for_read(options["source"])
         # Without a confirmation, a job would be deleted before RabbitMQ has its message.
         self.destination = app.connection_for_write(options["destination"], transport_options={"confirm_publish": True})
-        self.queues: dict[str, str] = prepare_queues(options["queues"]) or {name: name for name in app.amqp.queues}
+        # In -Q, a colon renames a queue. A name that contains one is percent-encoded, as pgbus shows it.
+        named = {unquote(old): unquote(new) for old, new in prepare_queues(options["queues"]).items()}
+        self.queues: dict[str, str] = named or {name: name for name in app.amqp.queues}
         self.tasks = set(str_to_list(options["tasks"]) or ())
         self.moved = 0
         self.refusals: dict[str, None] = {}  # an ordered set, because each pass meets them again
@@ -86,6 +88,10 @@ class Migration:
         """Move messages until the command should end. Return descriptions of what is left, if the source can tell."""
         channel = self.source.default_channel
         if self.source.transport.driver_type == "redis":
+            for queue in list(self.app.amqp.queues.values()):
+                queue.exchange(
+                    channel
+                ).declare()  # kombu drops a message that it restores to an unknown topic exchange.
             redis = RedisSource(channel)
             redis.recover(list(self.queues))
             self._repeat(lambda: (_ for name in self.queues for _ in redis.read(name, partial(self._move, name))))
@@ -96,7 +102,7 @@ class Migration:
                 stack.enter_context(Consumer(channel, [self._queue(name)], on_message=partial(self._on_message, name)))
             self._repeat(self._drain)
         rows = sql.REMAINING.rows() if _is_pgbus(self.source) else []
-        return [f"{row.jobs} {row.state} in the queue {unquote(row.queue)}" for row in rows]
+        return [f"{row.jobs} {row.state} in the queue {row.queue}" for row in rows]
 
     def _repeat(self, one_pass: Callable[[], Iterator[None]]) -> None:
         """Read the queues until nothing has been moved for `--timeout` seconds, or in a whole pass."""

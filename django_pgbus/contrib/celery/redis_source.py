@@ -10,6 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator
 from typing import Any, Final
+from urllib.parse import quote
 
 from kombu.utils import json as typed_json
 
@@ -57,7 +58,7 @@ class RedisSource:
         members = (member.decode() for key in bindings for member in self.client.smembers(key))
         for queue in sorted({member.split(self.channel.sep, 2)[-1] for member in members}):
             if count := sum(self.client.llen(key) for pair in self._lists(queue) for key in pair):
-                yield f"{count} waiting in the queue {queue}"
+                yield f"{count} waiting in the queue {quote(queue)}"
         if count := self.client.hlen(self.prefix + self.channel.unacked_key):
             yield (
                 f"{count} held by Celery workers, which return them when they stop. Those of a killed worker can be moved "
