@@ -171,9 +171,10 @@ def _tasks_api() -> Iterator[CheckMessage]:
 def _declares_tasks() -> bool:
     """Return whether an app's `tasks` module, or another imported module outside pgbus, has a @task function."""
     from django_pgbus.tasks.compat import Task
-    from django_pgbus.tasks.lookup import autodiscover
+    from django_pgbus.tasks.lookup import autodiscover, checks_import_tasks, is_worker
 
-    autodiscover(["tasks"], send_signal=False)
+    if is_worker() or checks_import_tasks():
+        autodiscover(["tasks"], send_signal=False)
     values = [
         value for module in list(sys.modules.values()) for value in list(getattr(module, "__dict__", {}).values())
     ]

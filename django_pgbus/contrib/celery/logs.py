@@ -50,6 +50,7 @@ def set_up(app: Any, level: int, hostname: str) -> bool:
             logger.disabled = False
             if not _is_below(logger.name, "django_pgbus", "django.tasks", "django_tasks", "django.dispatch"):
                 logger.addFilter(lambda record: not current_task)
+    logging.getLogger("celery.worker.strategy").disabled = False  # Celery creates it only after this point.
     if own.handlers and logging.root.handlers and not had_handlers:
         own.propagate = False  # Otherwise the new root handler would repeat each line.
     log_to_stderr(level)  # A receiver may have removed the handlers that the worker's own lines went to.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import multiprocessing
 import os
 import socket
 import sys
@@ -119,6 +120,7 @@ def _start_child() -> None:
     # Projects choose a GPU or a port by the index, and Celery's log format shows the name.
     own, index = current_process(), stages.Current.child_index
     own.index, own.name = index, f"ForkPoolWorker-{index + 1}"
+    multiprocessing.current_process().name = own.name  # `logging` asks the standard library.
     with contextlib.suppress(OSError):  # The child that had the index holds on to them until it has exited.
         deadline = time.monotonic() + PREDECESSOR_SECONDS
         while stages.Current.predecessor and time.monotonic() < deadline:
