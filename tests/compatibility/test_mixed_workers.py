@@ -45,6 +45,9 @@ def released(request, tmp_path):
         pytest.skip(f"Needs a clone that contains commit {commit}: {archive.stderr.decode()}")
     assert archive.returncode == 0, archive.stderr.decode()
     subprocess.run(["tar", "-x", "-C", tmp_path], input=archive.stdout, check=True)
+    # This hides the entry points of the installed version, which name modules that the release lacks.
+    (metadata := tmp_path / f"django_pgbus-{request.param}.dist-info").mkdir()
+    (metadata / "METADATA").write_text(f"Name: django-pgbus\nVersion: {request.param}\n")
     return tmp_path.resolve()
 
 

@@ -98,6 +98,9 @@ def main() -> None:
 def copy_package(version: str, folder: Path) -> Path:
     """Copy the package of a checkout or a git revision into a new folder, and return that folder."""
     folder.mkdir()
+    # This hides the entry points of the installed version, which may name modules that the copy lacks.
+    (metadata := folder / "django_pgbus-0.dist-info").mkdir()
+    (metadata / "METADATA").write_text("Name: django-pgbus\nVersion: 0\n")
     if (package := Path(version, "django_pgbus")).is_dir():
         shutil.copytree(package, folder / "django_pgbus", ignore=shutil.ignore_patterns("__pycache__"))
         return folder
