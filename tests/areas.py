@@ -52,9 +52,26 @@ AREAS = {
     "benchmarks": Area(("tests/tools/test_dev.py::test_bench",), ("tools/benchmarks/",)),
     "browser": Area(("tests/browser/",), ("django_pgbus/static/", "django_pgbus/templates/")),
     "chaos": Area(("tests/tools/test_dev.py::test_chaos",), ("tools/chaos/",)),
+    "cleanup": Area(("tests/processes/test_connection_cleanup.py",), ("django_pgbus/isolation/",)),
+    "consuming": Area(("tests/processes/test_streams.py",), ("django_pgbus/streams/consuming/",)),
     "demo": Area(("tests/processes/test_demo.py",), ("example_project/",)),
+    "live": Area(("tests/live/test_servers.py",), ("django_pgbus/live/",)),
+    "moving": Area(
+        ("tests/compatibility/test_moving.py",),
+        ("django_pgbus/streams/layout.py", "django_pgbus/streams/logs.py", "django_pgbus/streams/resuming.py"),
+    ),
     "nats": Area(("tests/brokers/test_current_nats.py",), ("django_pgbus/brokers/transports/", "tools/brokers/")),
+    "outages": Area(("tests/processes/test_broker_outages.py",), ("django_pgbus/brokers/",)),
     "pooler": Area(("tests/pooler/test_pooler.py",), ("django_pgbus/postgres/", "tools/pooler/")),
+    "routing": Area(
+        ("tests/site/test_routing.py",),
+        (
+            "django_pgbus/routers.py",
+            "django_pgbus/contrib/tenants.py",
+            "django_pgbus/postgres/tenants.py",
+            "tests/site/routing/",
+        ),
+    ),
 }
 
 
