@@ -103,6 +103,11 @@ def may_start(delivery: Delivery) -> bool:
 
 
 @Hook
+def take_back(deliveries: Sequence[Delivery], worker: str) -> None:
+    """Restore, where that is safe, the leases of running `at_most_once` jobs that may have expired or been lost."""
+
+
+@Hook
 def on_returned(delivery: Delivery) -> None:
     """
     Note that the function of a job with constraints has returned, or has done its work and waits (`waits_after_work`).

@@ -35,12 +35,14 @@ log_line(signals.queue_resumed, INFO, "Queue %(queue)s resumed by %(by)s.")
 
 @logs_signal(signals.attempt_failed)
 def _attempt_failed(*, delivery: Any, exception: BaseException, delay: float, **kwargs: Any) -> None:
-    logger.warning(
+    is_logged = getattr(delivery, "is_logged", False)
+    logger.log(
+        INFO if is_logged else WARNING,
         "%s failed: %s. Next attempt in %.1f s.",
         job_label(delivery),
         error_label(exception),
         delay,
-        **with_traceback(**kwargs),
+        **({} if is_logged else with_traceback(**kwargs)),
     )
 
 
@@ -52,12 +54,16 @@ def _task_dead_lettered(
     # Django logs a task's.
     shown = logged and (delivery.topic is not None or django_reaches_our_handlers())
     label = job_label(delivery, attempts_run(delivery, exception))
+    if getattr(delivery, "is_logged", False):
+        logger.info("%s was dead-lettered: %s.", label, reason)
+        return
     logger.error("%s was dead-lettered: %s.", label, reason, **({} if shown else with_traceback(**kwargs)))
 
 
 @logs_signal(signals.job_expired)
 def _job_expired(*, delivery: Any, **kwargs: Any) -> None:
-    logger.warning("%s #%s expired and was discarded.", delivery.task, delivery.id, **with_traceback(**kwargs))
+    level = INFO if getattr(delivery, "is_logged", False) else WARNING
+    logger.log(level, "%s #%s expired and was discarded.", delivery.task, delivery.id, **with_traceback(**kwargs))
 
 
 @logs_signal(signals.task_snoozed)

@@ -116,7 +116,9 @@ class Delivery:
     progress: ProgressReport | None = None  # what this run last passed to report_progress()
     draining: bool = False  # the process is stopping, so a workflow is to be requeued before its next step
     has_programs: bool = False  # this run has started a subprocess
-    at_most_once: bool = False  # the job is running and would not be run again, so neither a stop nor a lost lease ends it
+    at_most_once: bool = (
+        False  # the job is running and would not be run again, so neither a stop nor a lost lease ends it
+    )
     is_checked: bool = False  # the claim has made a feature's check before the start; see `hooks.start_marks`
     is_marked: bool = False  # the claim has also recorded the start, which a requeue undoes unless the job has started
     is_repeatable: bool = True  # a failure of this run may be excused, which runs the job again
@@ -132,7 +134,10 @@ class Delivery:
         default=None, repr=False
     )  # the `NewJob` that follows this job, in a chain or after restart()
     info: Any = field(default=None, repr=False)  # the `JobInfo`, once middleware or current_job() has needed it
-    outlasts_grace: bool = False  # the job is running, and a stopping process waits for it unless a grace period was given
+    outlasts_grace: bool = (
+        False  # the job is running, and a stopping process waits for it unless a grace period was given
+    )
+    is_logged: bool = False  # the run has logged its own failure, or expects it, so the worker raises no alarm
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle the fields by position, which is faster. The process pool sends every job to a child."""

@@ -54,6 +54,8 @@ class RunnableConvertedTask(RunnableTask):
 class Replay(Task):  # type: ignore[misc]
     """Stands in for a converted task in Celery's tracer, and returns or raises what its job has stored."""
 
+    throws = (Exception,)  # The job has reported its failure, so Celery and Sentry must not.
+
     def __init__(self, job: FoundJobRow) -> None:
         self.name, self.job = job.task, job
 

@@ -9,12 +9,13 @@ from itertools import groupby
 from typing import Final
 
 from django_pgbus.conf import get_settings
-from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS, payloads, sending, sql
+from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS, committing, payloads, sending, sql
 from django_pgbus.contrib.celery.lookup import celery_app
 from django_pgbus.jobs import constraints, create
 from django_pgbus.jobs.document import Document
 from django_pgbus.jobs.outcomes import EndedJob, NewJob
 from django_pgbus.postgres.values import texts
+from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.split_claimer import StartMarks
 from django_pgbus.tasks.compat import TASK_MAX_PRIORITY
 
@@ -27,6 +28,12 @@ def start_marks(tasks: Collection[str]) -> StartMarks | None:
     names = [name for name in tasks if name in own and not own[name].rate_limit]
     params = {"celery_tasks": texts(names), "acks_late": texts(name for name in names if own[name].acks_late)}
     return StartMarks(sql.CLAIM_AND_START, sql.MAYBE_STARTED, params) if names else None
+
+
+def take_back(deliveries: Sequence[Delivery], worker: str) -> None:
+    """Restore the leases of running tasks without `acks_late`."""
+    for delivery in deliveries:
+        committing.take_back(delivery, worker)
 
 
 def on_end(jobs: Sequence[EndedJob]) -> None:

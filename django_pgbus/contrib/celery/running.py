@@ -1,7 +1,7 @@
 """
 Run a Celery job through Celery's own `Request` and tracer.
 
-The tracer reports each end that it sees to the result backend. For any other end, `hooks.on_end()` enqueues `report_ends`.
+`ending.py` stores each end that the tracer sees. For any other end, `hooks.on_end()` enqueues `report_ends`.
 """
 
 from __future__ import annotations
@@ -10,50 +10,59 @@ import copy
 import json
 import logging
 import os
-import signal
 import time
-from contextvars import ContextVar
 from dataclasses import replace
 from datetime import UTC, datetime
-from functools import cache, wraps
+from functools import cache
 from types import SimpleNamespace
 from typing import Any, Final
 
 from billiard.einfo import ExceptionInfo
 from celery import signals, states
 from celery.app import trace
-from celery.app.task import Context
-from celery.backends.base import DisabledBackend
-from celery.exceptions import NotRegistered, Reject, Retry, SoftTimeLimitExceeded, WorkerLostError
+from celery.exceptions import NotRegistered, Reject, Retry, SoftTimeLimitExceeded
 from celery.worker import strategy
 from celery.worker.state import task_ready
-from django.db import DatabaseError, connections, router, transaction
-from django.db.models import F
-from kombu.utils.imports import symbol_by_name
+from django.db import DatabaseError, connections
 
 from django_pgbus.conf import database, get_settings
-from django_pgbus.contrib.celery import FEATURE, REPORT_ENDS, converted, payloads, process, sending, sql
+from django_pgbus.contrib.celery import (
+    FEATURE,
+    REPORT_ENDS,
+    converted,
+    ending,
+    payloads,
+    process,
+    reports,
+    sending,
+    sql,
+)
 from django_pgbus.contrib.celery.lookup import celery_app
+from django_pgbus.contrib.celery.requests import (
+    TIMED_OUT,
+    context_of,
+    last_error,
+    rejoin_if_redriven,
+    request_of,
+    stored_state,
+)
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskTimeout, WorkerLost
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.document import Document, JobOptions, slot_in, with_job_options
-from django_pgbus.jobs.outcomes import EXPIRED, FoundJobRow, NewJob
-from django_pgbus.queues.message import Delivery, current_job
+from django_pgbus.jobs.outcomes import NewJob
+from django_pgbus.queues.message import current_job
 from django_pgbus.tasks.execution import shortages
 from django_pgbus.tasks.execution.executor import START_RETRY_SECONDS
-from django_pgbus.tasks.execution.outcomes import RetryAs
+from django_pgbus.tasks.execution.outcomes import RetryAs, expires_within
 from django_pgbus.tasks.execution.reporting import report_error
 from django_pgbus.tasks.execution.runnable import Call, Runnable, RunnableTask
+from django_pgbus.tasks.execution.timeouts import Aborted, paused
 from django_pgbus.tasks.masking import without
 from django_pgbus.tasks.policy import Policy
-from django_pgbus.tasks.results import history
 from django_pgbus.tasks.task import task
 
-TIMED_OUT: Final = f"{TaskTimeout.__module__}.TaskTimeout"
 MIN_ATTEMPTS: Final = 5  # A low MAX_ATTEMPTS is meant for native tasks, and must not switch off `acks_late`.
-TRUST_CONNECTION_SECONDS: Final = 0.1  # A shorter task is spared the statement that tests its connection.
 CONNECTION_WAIT_SECONDS: Final = 60.0  # longer than for a native job, because a refused task is not run again
-_in_function: Final = ContextVar("pgbus_celery_in_function", default=False)
 
 
 class RunnableCeleryTask(Runnable):
@@ -61,6 +70,7 @@ class RunnableCeleryTask(Runnable):
 
     is_async = False
     needs_autocommit = True  # A rollback would undo the start mark, the stored failure and the errbacks.
+    may_commit_outcome = True
 
     def __init__(self, name: str) -> None:
         trace._install_stack_protection()  # run_enqueued() needs it too, for a base class that calls super().__call__().
@@ -84,9 +94,10 @@ class RunnableCeleryTask(Runnable):
 
     def open(self, call: Call, worker: str) -> None:
         """Decode the message, and give the call a runnable with the message's time limits."""
-        run, own = Run(call.delivery), copy.copy(self)
+        run, own = Run(call), copy.copy(self)
         call.args, call.kwargs, call.worker, call.runnable = run.request.args, run.request.kwargs, worker, own
         own.func = run
+        call.delivery.is_logged = expires_within(call, 0.0)  # Celery regards an expiry as routine.
         if run.hard or run.soft:
             soft = run.soft and (run.soft, SoftTimeLimitExceeded)
             retry_on = (TaskTimeout,) if run.repeats_timeouts else ()
@@ -108,17 +119,16 @@ class RunnableCeleryTask(Runnable):
 class Run:
     """One attempt of a Celery job."""
 
-    def __init__(self, delivery: Delivery) -> None:
-        self.delivery = delivery
+    def __init__(self, call: Call) -> None:
+        self.call, self.delivery = call, (delivery := call.delivery)
         self.requeue = False
         self.retry: NewJob | None = None
-        self.replacements: list[tuple[NewJob, str]] = []
         try:
-            self.request = _request(delivery, on_reject=self._on_reject)
+            self.request = request_of(delivery, on_reject=self._on_reject)
         except Exception as error:
             message = SimpleNamespace(**payloads.envelope(delivery.payload))
             if isinstance(error, NotRegistered):
-                named = {"name": delivery.task, "id": message.headers["id"]}
+                named = {"name": delivery.task, "id": payloads.task_id(delivery.payload)}
                 signals.task_unknown.send(process.worker, message=message, exc=error, **named)
             else:
                 signals.task_rejected.send(process.worker, message=message, exc=error)
@@ -131,27 +141,49 @@ class Run:
         """Run the task. Return its value, or raise the exception that gives the job the same outcome."""
         request, delivery = self.request, self.delivery
         delivery.at_most_once, delivery.outlasts_grace = not request.task.acks_late, True
+        self.ending = ending.Ending(self.call, request)
         try:
-            with shortages.waiting_at_most(0.0):  # Waiting would use up the time limit, and nothing has run yet.
+            with shortages.waiting_at_most(0.0), paused():  # Nothing has run yet, so the job can wait in its queue.
                 if not self._start():
                     return None
             delivery.is_repeatable = False  # From here on, Celery decides about retries.
             sending.intercept.set(self._take)
+            payloads.passes_on.set(self._passes_on)
+            ending.current.set(self.ending)
             with shortages.waiting_at_most(CONNECTION_WAIT_SECONDS):
                 state, value = self._trace()
+                if (
+                    state == states.REJECTED
+                    and not self.requeue
+                    and stored_state(request) not in {None, states.FAILURE}
+                ):
+                    request.task.backend.mark_as_failure(request.id, value, request=context_of(request))  # before 5.7
+                self.ending.close(state)
+        except Aborted:
+            if self.ending.state != states.SUCCESS:
+                raise
+            trace.logger.error("A hook of task %s[%s] was interrupted after its success.", request.name, request.id)
+            return None
         finally:
-            sending.intercept.set(None)
+            for variable in (sending.intercept, payloads.passes_on, ending.current):
+                variable.set(None)
             task_ready(request)
-        for job, task_id in self.replacements:
-            sending.store(job, task_id)
+        return self._outcome(state, value)
+
+    def _outcome(self, state: str, value: Any) -> Any:
+        """Return or raise for the tracer's state."""
+        delivery, task = self.delivery, self.request.task
+        if self.ending.state == states.SUCCESS:  # A hook cannot undo that.
+            return value if state == states.SUCCESS else None
         if self.retry is not None:
+            delivery.is_logged = True
             raise self._retried(self.retry, state, value)
-        if self.requeue:
+        if self.requeue and self.ending.state is None:
             raise Snooze(0)
-        if state == states.REJECTED and _stored_state(request) not in {None, states.FAILURE}:  # before Celery 5.7
-            request.task.backend.mark_as_failure(request.id, value, request=request._context)
         if state in {states.FAILURE, states.REJECTED, states.PENDING}:
             delivery.reported = state != states.PENDING
+            is_expected = state == states.REJECTED or isinstance(value, task.throws)
+            delivery.is_logged = delivery.reported and (is_expected or trace.logger.isEnabledFor(logging.ERROR))
             raise value
         return value if state == states.SUCCESS else None
 
@@ -176,13 +208,15 @@ class Run:
             delivery.discard = True
             raise JobCancelled
         # The supervisor retries a job whose process it has killed, because it does not know Celery's options.
-        was_killed = delivery.attempts > 1 and self.hard and _last_error(delivery)[0] == TIMED_OUT
+        was_killed = delivery.attempts > 1 and self.hard and last_error(delivery)[0] == TIMED_OUT
         if was_killed and not self.repeats_timeouts:
             raise TaskTimeout("An earlier attempt exceeded the hard time limit.")
         if rows:
-            _rejoin_chord(request, delivery)
+            rejoin_if_redriven(request, delivery)
             return True
-        if _stored_state(request) == states.SUCCESS:
+        if stored_state(request) == states.SUCCESS:
+            if self.ending.can_resume:
+                self.ending.resume()
             return False
         raise WorkerLost(
             "The task had started, but its worker was lost. It lacks acks_late, so it is not run again. It may have "
@@ -206,7 +240,7 @@ class Run:
             value, info, runtime = ExceptionInfo(), trace.TraceInfo(states.REJECTED, error), None
         except Exception as error:  # The tracer could not store the end, so `report_ends` has to.
             return states.PENDING, error
-        if self.soft and time.monotonic() - began >= self.soft:
+        if self.soft and self.ending.returned_at - self.call.began >= self.soft:
             request.on_timeout(soft=True, timeout=self.soft)
         request.on_success((1, value, runtime) if info else (0, text, runtime))
         return (info.state, info.retval) if info else (states.SUCCESS, value)
@@ -217,18 +251,25 @@ class Run:
     def _take(self, job: NewJob, headers: dict[str, Any]) -> bool:
         """Hold back the messages of retry() and replace(). Both then raise, which rolls back the task's open transaction."""
         own = self.request.request_dict
-        is_same_id = headers["id"] == own["id"]
+        is_same_id, is_deeper = self._relation(headers)
         is_retry = is_same_id and job.task == own["task"] and (headers["retries"] or 0) > (own["retries"] or 0)
-        if is_retry and self.retry is None:
-            self.retry = job
+        if is_retry and self.retry is None and self.ending.state is None:
+            self.retry, self.ending.will_retry = job, True
             return True
-        is_deeper = (headers.get("replaced_task_nesting") or 0) > (own.get("replaced_task_nesting") or 0)
-        if is_same_id or is_deeper or not _in_function.get():  # a replacement, or what follows in the canvas
+        if is_same_id or is_deeper or not self.ending.in_function:  # a replacement, or what follows in the canvas
             job.batch = self.delivery.batch
-        if (is_same_id or is_deeper) and connections[database()].in_atomic_block:
-            self.replacements.append((job, str(headers["id"])))
-            return True
+        if self.ending.state is None and (is_deeper or (is_same_id and connections[database()].in_atomic_block)):
+            return self.ending.commit.take(job, headers)
         return False
+
+    def _relation(self, headers: dict[str, Any]) -> tuple[bool, bool]:
+        """Return whether a message has this task's id, and whether it is part of this task's replacement."""
+        own, name = self.request.request_dict, "replaced_task_nesting"
+        return str(headers["id"]) == str(own["id"]), (headers.get(name) or 0) > (own.get(name) or 0)
+
+    def _passes_on(self, headers: dict[str, Any]) -> bool:
+        """Return whether a message is a retry or a replacement, or comes from a built-in task such as a chord's."""
+        return any(self._relation(headers)) or self.request.task.name.startswith("celery.")
 
     def _retried(self, job: NewJob, state: str, value: Any) -> BaseException:
         """Return the exception that makes `job` this job's next attempt."""
@@ -246,157 +287,19 @@ class Run:
         return RetryAs(getattr(value, "exc", None) or value if state == states.RETRY else value, job, delay)
 
 
-def _uncount(backend: Any, group: str, ids: set[str]) -> bool:
-    """
-    Make a chord of django-celery-results wait for a failed member again. Return False if there is no such chord.
-
-    That backend keeps only a count, and drops the chord if any member is running when the count reaches 0.
-    """
-    if not hasattr(backend, "TaskModel"):
-        return False
-    from django_celery_results.models import ChordCounter
-
-    with transaction.atomic(using=router.db_for_write(ChordCounter)):
-        is_open = bool(ChordCounter.objects.filter(group_id=group).update(count=F("count") + 1))
-        for id in ids if is_open else ():
-            backend.forget(id)
-    return is_open
-
-
 @cache
 def _tracer(task: Any, log_level: int) -> Any:
-    """Build a task's tracer. It reconnects after the task's function, because it has yet to store and send."""
-    function = task.run
-
-    @wraps(function)
-    def run(*args: Any, **kwargs: Any) -> Any:
-        began, token = time.monotonic(), _in_function.set(True)
-        try:
-            return function(*args, **kwargs)
-        finally:
-            _in_function.reset(token)
-            if time.monotonic() - began > TRUST_CONNECTION_SECONDS:
-                sending.close_broken_connections()
-
-    task.run = run
+    """Build a task's tracer."""
+    ending.prepare(task)
     return trace.build_tracer(task.name, task, app=task.app, hostname=process.worker.hostname)
-
-
-def _request(job: Delivery | FoundJobRow, replay: Any = None, **callbacks: Any) -> Any:
-    """Decode a job's message, and return the `Request` of its task."""
-    app = celery_app()
-    task = replay or app.tasks[job.task]
-    sent = payloads.decode(job.payload, app.conf.accept_content)
-    if replay:  # Celery logs and stores the arguments, which may be sensitive.
-        sent = sent._replace(args=(), kwargs={}, headers=sent.headers | payloads.HIDDEN_REPRS)
-    info = sent.properties["delivery_info"] | {"redelivered": job.delivery > (sent.headers.get("retries") or 0) + 1}
-    body = (sent.args, sent.kwargs, sent.embed)
-    message = SimpleNamespace(
-        headers=sent.headers, properties=sent.properties, delivery_info=info, body=body, payload=body
-    )
-    return symbol_by_name(task.Request)(
-        message, app=app, task=task, hostname=process.worker.hostname, decoded=True, **callbacks
-    )
-
-
-def _rejoin_chord(request: Any, job: Delivery | FoundJobRow) -> None:
-    """Keep a redriven job from counting twice. Its failure has counted it, and the later links of its chain."""
-    embed, backend = request.body[2], request.task.backend
-    links = embed.get("chain") or []
-    bodies = [link["kwargs"]["body"] for link in links if link.get("subtask_type") == "chord"]
-    members = [(embed, request.id, request.group)] if embed.get("chord") else []
-    options = (link["options"] for link in (*links, *bodies) if link)
-    members += [(one, one.get("task_id"), one.get("group_id")) for one in options if one.get("chord")]
-    if not (members and job.errors and _stored_state(request) == states.FAILURE):
-        return
-    error, is_opaque = _last_error(job)[0], "body" in payloads.envelope(job.payload)
-    if error.endswith((".ContentDisallowed", ".DecodeError")) or (is_opaque and error.endswith(".NotRegistered")):
-        return  # `report_ends` could not read the canvas, so nothing was counted.
-    for member, id, group in members:
-        is_counted = backend.get_task_meta(id, cache=False)["status"] == states.FAILURE
-        if is_counted and not _uncount(backend, group, {id, request.id}):
-            member["chord"] = None  # The chord has failed, or will, with the failure that the backend has kept.
-
-
-def _stored_state(request: Any) -> str | None:
-    """Return the task's state in the result backend, or None if it is not stored there."""
-    backend = request.task.backend
-    is_stored = backend.persistent and request.store_errors and not isinstance(backend, DisabledBackend)
-    return backend.get_task_meta(request.id, cache=False)["status"] if is_stored else None
-
-
-def _last_error(job: Delivery | FoundJobRow) -> tuple[str, str]:
-    """Return the class path and the last line of the job's latest error."""
-    errors = history(job.errors).errors
-    return (errors[-1].exception_class_path, errors[-1].traceback.strip().rpartition("\n")[2]) if errors else ("", "")
 
 
 @task
 def report_ends(id: int, terminated: bool, copied: str) -> None:  # noqa: FBT001
-    """Tell the result backend, chords and errbacks about a job that ended outside the tracer. See `sql.ENDED`."""
-    job: Any = operations.find(id) or SimpleNamespace(id=id, **json.loads(copied))
-    if job.state not in {"dead", "discarded", "succeeded"}:  # It has been redriven.
-        return
-    if job.state == "succeeded" and json.loads(copied)["state"] != job.state:  # The redriven run reports itself.
-        return
-    try:
-        request = _request(job, converted.replay_of(job))
-    except Exception as error:
-        if job.state == "succeeded":
-            raise
-        # The name is unknown or the body is refused. The headers and a JSON canvas are readable.
-        kept, backend = payloads.envelope(job.payload), celery_app().backend
-        info = {"delivery_info": kept["properties"]["delivery_info"], "reply_to": kept["properties"].get("reply_to")}
-        context = Context(kept["headers"] | info | ((isinstance(error, NotRegistered) and kept.get("embed")) or {}))
-        if job.state == "dead":
-            backend.mark_as_failure(context.id, error, request=context)
-        else:
-            backend.mark_as_revoked(context.id, "revoked", request=context)
-        return
-    task, (path, line) = request.task, _last_error(job)
-    if isinstance(task, converted.Replay) and job.state != "discarded":
-        _replay(request, job)
-        return
-    if _stored_state(request) in {states.SUCCESS, states.FAILURE}:
-        return
-    if job.state == "discarded":
-        expired = job.note == EXPIRED
-        reason = "expired" if expired else "terminated" if terminated else "revoked"
-        request._announce_revoked(reason, terminated, signal.SIGTERM if terminated else None, expired)
-    elif path == TIMED_OUT:
-        request.on_timeout(soft=False, timeout=request.time_limits[0] or task.time_limit)
-    else:
-        try:
-            raise WorkerLostError(line)
-        except WorkerLostError as error:
-            if task.acks_late:  # It has no attempts left, but on_failure() would expect it to be requeued.
-                trace.TraceInfo(states.FAILURE, error).handle_error_state(task, request._context)
-            else:
-                request.on_failure(ExceptionInfo())
-
-
-def _replay(request: Any, job: FoundJobRow) -> None:
-    """Have the tracer store the end of a converted task's job, and continue its canvas."""
-    report, state = current_job.get(), states.SUCCESS if job.state == "succeeded" else states.FAILURE
-    may_repeat = state == states.FAILURE or (
-        report and report.delivery > 1
-    )  # after a redrive, or an interrupted report
-    if may_repeat and _stored_state(request) == state:
-        return
-    if job.state == "succeeded":
-        _rejoin_chord(request, job)
-    tracer = trace.build_tracer(job.task, request.task, app=request.app, hostname=request.hostname)
-
-    def join_batch(sent: NewJob, headers: dict[str, Any]) -> bool:
-        sent.batch = report.batch if report else None
-        return False
-
-    sending.intercept.set(join_batch)
-    try:
-        with transaction.atomic(using=database()):
-            tracer(request.id, (), {}, {**request.request_dict, **request.body[2], "is_eager": False})
-    finally:
-        sending.intercept.set(None)
+    """Report a job that has ended outside the tracer. Rows store this function's path. See `sql.ENDED`."""
+    own = current_job.get()
+    assert own is not None
+    reports.report(own, id, json.loads(copied), terminated=terminated)
 
 
 def _load(name: str) -> Runnable:

@@ -6,16 +6,8 @@ from django_pgbus.queues.fragments import above_floor, levels_of
 from django_pgbus.queues.requirements import UNBOUND_RULES
 from django_pgbus.queues.sql import claim_for_pools
 
+WORKER_LOST = "django_pgbus.exceptions.WorkerLost"
 _HAS_MESSAGE = f"""constraints::jsonb -> 0 @> '["{FEATURE}"]' AND task <> '{REPORT_ENDS}'"""
-
-# Allocates the id of a job that is about to be created. If the job is not created, the sweep deletes the row.
-REGISTER = Statement(
-    sql="""
-    INSERT INTO pgbus_celery_ids (task_id, job_id, check_at)
-    VALUES (%(task_id)s::text, nextval('pgbus_task_id'), statement_timestamp() + %(keep)s::interval)
-    RETURNING job_id
-    """
-)
 
 JOBS = Statement(
     sql="""
@@ -123,6 +115,57 @@ FORGET_START = Statement(
     WHERE %(dead)s::boolean OR ids.started = %(delivery)s::int
     """,
     locks=("celery_ids",),
+)
+
+# Returns whether the job still has this claim, or no row if it is neither ready nor running.
+LOCK_JOB = Statement(
+    sql="""
+    SELECT (delivery, claimed_at) = (%(delivery)s::int, to_timestamp(%(claimed_at)s::float8 / 1e6))
+           AND leased_until IS NOT NULL
+    FROM pgbus_messages
+    WHERE id = %(id)s::bigint
+    FOR UPDATE
+    """,
+    locks=("messages",),
+)
+
+LOCK_DEAD = Statement(
+    sql="SELECT id FROM pgbus_dead_letters WHERE id = %(id)s::bigint FOR SHARE", locks=("dead_letters",)
+)
+
+_CLAIM = """%(delivery)s::int, to_timestamp(%(claimed_at)s::float8 / 1e6), %(attempts)s::int, %(errors)s::jsonb,
+    %(worker)s::uuid, statement_timestamp() + %(lease)s::interval, true"""
+_CLAIM_COLUMNS = "delivery, claimed_at, attempts, errors, worker, leased_until, started"
+
+# Gives a job its earlier claim again, if that claim's start mark stands. A later claim could only fail on that mark.
+TAKE_BACK = Statement(
+    sql=f"""
+    UPDATE pgbus_messages
+    SET ({_CLAIM_COLUMNS}) = ({_CLAIM})
+    WHERE id = (SELECT id FROM pgbus_messages WHERE id = %(id)s::bigint FOR NO KEY UPDATE SKIP LOCKED)
+      AND (SELECT started FROM pgbus_celery_ids WHERE task_id = %(task_id)s::text AND job_id = %(id)s::bigint)
+          = %(delivery)s::int
+    """,
+    locks=("messages",),
+)
+
+# The same for a job that has become a dead letter because its worker seemed lost. It leaves its batch, as in a redrive.
+TAKE_BACK_DEAD = Statement(
+    sql=f"""
+    WITH gone AS (
+        DELETE FROM pgbus_dead_letters
+        WHERE id = %(id)s::bigint AND errors -> -1 ->> 'exception' = '{WORKER_LOST}'
+        RETURNING id, queue, priority, task, backend, payload, constraints, enqueued_at
+    ), marked AS (
+        UPDATE pgbus_celery_ids
+        SET started = %(delivery)s::int
+        WHERE task_id = %(task_id)s::text AND job_id = (SELECT id FROM gone)
+    )
+    INSERT INTO pgbus_messages (id, queue, priority, task, backend, payload, constraints, enqueued_at, {_CLAIM_COLUMNS})
+    SELECT id, queue, priority, task, backend, payload, constraints, enqueued_at, {_CLAIM}
+    FROM gone
+    """,
+    locks=("dead_letters", "celery_ids"),
 )
 
 # Returns the queue and the `report_ends` arguments of each Celery job among these ended jobs. The arguments include a

@@ -290,9 +290,12 @@ class Executor:
         if not isinstance(ended, tuple):
             return ended
         now = time.monotonic()
-        run.outcome = success = Success(run.delivery, ended[1], now - call.began, now)
+        if run.delivery.ended:  # See `Runnable.may_commit_outcome`.
+            run.outcome = Committed(delivery=run.delivery, ran_for=now - call.began)
+        else:
+            run.outcome = Success(run.delivery, ended[1], now - call.began, now)
         send_safely(runnable.send_succeeded, call, ended[0])
-        return success
+        return run.outcome
 
     def _attempt(self, run: JobRun) -> tuple[Any, str] | Outcome:
         """Call a sync function. Return its value and the value's JSON, or the outcome of a transactional job."""
@@ -610,7 +613,7 @@ class Executor:
         run = JobRun(self, delivery, call)
         try:
             runnable = call.runnable = load(delivery)
-            if runnable.policy.transactional and self._settled_before(run):
+            if (runnable.policy.transactional or runnable.may_commit_outcome) and self._settled_before(run):
                 return Committed(delivery=delivery, ran_for=time.monotonic() - call.began)
             runnable.open(call, self._worker)
             if runnable.has_middleware:
@@ -690,14 +693,8 @@ class Executor:
         )
 
     def _error_entry(self, run: JobRun, error: BaseException, text: str) -> dict[str, Any]:
-        return {
-            "exception": path_of(error),
-            "traceback": text,
-            "worker": self._worker,
-            "attempt": run.delivery.attempts,
-            **({"never_loaded": True} if run.call.runnable is None and _was_never_loaded(run.delivery) else {}),
-            **for_error_entry(run.delivery.payload),
-        }
+        entry = outcomes.error_entry(run.delivery, error, text, self._worker)
+        return entry | ({"never_loaded": True} if run.call.runnable is None and _was_never_loaded(run.delivery) else {})
 
 
 def _wait_for_token(call: Call, gate: StartGate) -> None:

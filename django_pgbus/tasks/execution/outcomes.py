@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from django_pgbus import signals
 from django_pgbus.exceptions import InvalidPayload, JobExpired, Snooze
-from django_pgbus.jobs.document import options_in
+from django_pgbus.jobs.document import for_error_entry, options_in
 from django_pgbus.jobs.outcomes import (
     EXPIRED,
     AwaitedStep,
@@ -82,6 +82,12 @@ def outcome_if_cancelled(call: Call) -> Superseded | Cancelled | Requeued | None
     if (stop := call.delivery.stop) is None:
         return None
     return _OUTCOME_OF_STOP[stop](delivery=call.delivery, ran_for=time.monotonic() - call.began)
+
+
+def error_entry(delivery: Delivery, error: BaseException, traceback: str, worker: str) -> dict[str, Any]:
+    """Return the entry for a failed attempt in its job's error history."""
+    entry = {"exception": path_of(error), "traceback": traceback, "worker": worker, "attempt": delivery.attempts}
+    return entry | for_error_entry(delivery.payload)
 
 
 def outcome_of_failure(

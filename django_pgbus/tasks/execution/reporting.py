@@ -111,7 +111,7 @@ def report_failure(
     if delay is not None:
         return _report_attempt(sender, call, error, failure, delay)
     delivery, runnable = call.delivery, call.runnable
-    with reported_once(failure.exc_info, about_job(delivery)):
+    with reported_once(None if delivery.is_logged else failure.exc_info, about_job(delivery)):
         _report_attempt(sender, call, error, failure, None)
         logged_by_django = runnable is not None and bool(send_safely(runnable.send_final_failure, call))
         send_safely(

@@ -91,6 +91,7 @@ class Runnable:
     policy: Policy
     has_middleware = False
     needs_autocommit = False  # the function stores records of its run, which no rollback may undo
+    may_commit_outcome = False  # the function may store its job's outcome itself, and then sets `Delivery.ended`
 
     def for_topic(self, topic: str) -> Runnable:
         """Return the runnable for this topic. A stream handler may have different options in each consumer group."""

@@ -18,6 +18,7 @@ import signal
 import threading
 import time
 from collections.abc import Callable, Iterator
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from types import FrameType
 from typing import Final, Protocol
@@ -30,6 +31,8 @@ from django_pgbus.tasks.policy import Policy
 HARD_MARGIN_SECONDS: Final = 10.0  # seconds between a job's timeout and its hard limit
 EXIT_SECONDS: Final = 10.0  # how long a process gets to exit by itself after it finds a stuck job
 INTERRUPTS: Final = (TaskTimeout, TaskSuperseded, JobCancelled)  # the exceptions that are raised in a job's thread
+PAUSE_SECONDS: Final = 1e7  # how far `paused()` moves a job's limits
+_watch: Final[ContextVar[TimeoutWatch | None]] = ContextVar("pgbus_timeout_watch", default=None)
 
 
 class Aborted(BaseException):
@@ -58,7 +61,7 @@ class HardLimits(Protocol):
         """Tell the supervisor when to kill the process if the job that begins in this thread is still running."""
 
     def postpone(self, key: object, due_at: float) -> None:
-        """Move the time at which the supervisor kills the process for this job to a later one."""
+        """Move the time at which the supervisor kills the process for this job."""
 
     def withdraw(self, key: object) -> None:
         """Remove a job's hard limit, so that the supervisor no longer kills the process for that job."""
@@ -80,6 +83,11 @@ class _Armed(_Timed):
     aborts: bool = False
     soft_deadline: float = float("inf")
     soft_exception: type[Exception] | None = None
+
+    @property
+    def is_lost(self) -> bool:
+        """Return whether another worker may repeat the work, so that this run must stop."""
+        return self.held.superseded and not (isinstance(self.held, Delivery) and self.held.at_most_once)
 
     def stop_started(self) -> None:
         # Kill subprocesses only after interrupting the thread. Otherwise the job could see one exit and carry on as if it
@@ -119,6 +127,17 @@ class TimeoutWatch:
             if timeout is not None and self._limits is not None:
                 self._limits.publish(thread_id, held, hard_limit)
             self._armed[thread_id] = armed
+        if min(deadline, armed.soft_deadline) < float("inf"):
+            _watch.set(self)
+
+    def shift(self, seconds: float) -> None:
+        """Move the time limits of this thread's job, unless it has already been told to stop."""
+        with self._lock:
+            if (armed := self._armed.get(thread_id := threading.get_ident())) and not armed.raised:
+                armed.deadline += seconds
+                armed.soft_deadline += seconds
+                armed.hard_limit += seconds
+                self._postpone(thread_id, armed.hard_limit)
 
     def disarm(self) -> None:
         """
@@ -227,7 +246,7 @@ class TimeoutWatch:
                     continue
                 if armed.deadline <= now:
                     self._stop(thread, armed, TaskTimeout)
-                elif armed.held.superseded:
+                elif armed.is_lost:
                     self._stop(thread, armed, TaskSuperseded)
                 elif armed.soft_deadline <= now:
                     armed.soft_deadline = float("inf")
@@ -306,6 +325,22 @@ class SignalWatch(TimeoutWatch):
         # The worker process signals a child that is overdue. A C call that checks for signals, such as a regular
         # expression, then releases the GIL here, so that the thread which calls `interrupt()` can run.
         time.sleep(0.001)
+
+
+@contextlib.contextmanager
+def paused() -> Iterator[None]:
+    """Do not count the block towards the time limits of this thread's job. A forced cancellation still interrupts it."""
+    if (watch := _watch.get()) is None:
+        yield
+        return
+    began = time.monotonic()
+    watch.shift(PAUSE_SECONDS)
+    token = _watch.set(None)  # A nested block must not add its time again.
+    try:
+        yield
+    finally:
+        _watch.reset(token)
+        watch.shift(time.monotonic() - began - PAUSE_SECONDS)
 
 
 def _raise_in(thread: int, exception: type[BaseException] | None) -> None:

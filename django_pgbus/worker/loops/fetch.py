@@ -103,6 +103,8 @@ class FetchLoop(ConnectedLoop):
         self._notified = NotifiedJobs()
         self._notifications: deque[Any] = deque()
         self._next_poll = 0.0
+        self._polled_at = time.monotonic()
+        self._spares_leases_until = 0.0
         self._next_due = float("inf")
         self._fast_poll = FastPoll()
         self._draining = False
@@ -193,6 +195,9 @@ class FetchLoop(ConnectedLoop):
     def connected(self) -> None:
         """Apply the planner settings that keep query plans stable, and reset the cached state."""
         PIN_PLANS.hold()
+        if (now := time.monotonic()) > self._polled_at + self._plan.poll + self._plan.lease / 2:
+            # The outage has probably kept the other workers from renewing their leases too. Let them reconnect first.
+            self._spares_leases_until = now + self._plan.beat
         self._reset()
 
     def _reset(self) -> None:
@@ -593,7 +598,7 @@ class FetchLoop(ConnectedLoop):
             self._adopt_new_server()
             return
         now = time.monotonic()
-        self._next_poll = now + self._plan.poll
+        self._polled_at, self._next_poll = now, now + self._plan.poll
         self._paused = polled.paused
         notified = [level for level in self._notified.recent_levels(now) if level in self._levels]
         levels_now = {level: level.queue in polled.paused for level in notified} | polled.levels
@@ -605,7 +610,8 @@ class FetchLoop(ConnectedLoop):
         self._rates.on_poll(any_waiting=polled.rates_awaited)
         if polled.looked:
             self._requeue_lost()
-        if polled.expired_leases and (released := recover.requeue_expired(polled.expired_leases, self._plan.lease)):
+        expired = polled.expired_leases if now >= self._spares_leases_until else ()
+        if expired and (released := recover.requeue_expired(expired, self._plan.lease)):
             signals.leases_released.send_robust(sender=type(self), count=len(released))
             self._suspects.waiting = True
         self._suspects.waiting |= any(level.suspect for level in polled.free)

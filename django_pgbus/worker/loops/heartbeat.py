@@ -11,6 +11,7 @@ from uuid import UUID
 
 import django_pgbus
 from django_pgbus import signals
+from django_pgbus.jobs import hooks
 from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres import is_connection_loss
 from django_pgbus.postgres.own_connection import PIN_PLANS, STATEMENT_TIMEOUT
@@ -93,6 +94,9 @@ class HeartbeatLoop(ConnectedLoop):
     def work(self) -> float:
         """Send one heartbeat."""
         began = time.monotonic()
+        unrepeatable = (one for one in self._held.all() if one.at_most_once and not one.ended)
+        if doubtful := [one for one in unrepeatable if one.may_be_taken_over(began)]:
+            hooks.take_back(doubtful, str(self._worker))
         beat = heartbeat.renew(self._held, self._plan.lease)
         for delivery in beat.superseded:
             self._on_superseded(delivery)
@@ -209,7 +213,7 @@ class HeartbeatLoop(ConnectedLoop):
         cutoff = time.monotonic() - lease
         for delivery in self._held.all():
             if delivery.at_most_once:
-                continue  # No other worker would run it, so let it go on unless a heartbeat finds it requeued.
+                continue  # No other worker would run it, so it goes on, and the next heartbeat takes it back.
             if heartbeat.last_confirmed(delivery.confirmed_at, lease) < cutoff and not delivery.superseded:
                 delivery.superseded = True
                 self._on_superseded(delivery)

@@ -57,7 +57,7 @@ WORKER_FIELDS: Final = ("confirmed_at", "claim_sent_at")
 # The fields that a run changes and that the worker process reads.
 CHILD_FLAGS: Final = ("discard", "cancel_seen", "at_most_once", "outlasts_grace", "has_compensations", "is_workflow")
 CHILD_FIELDS: Final = ("attempts", "ended", "is_repeatable", "waited_for", "reported", "reports_success")
-END_FIELDS: Final = ("started", "started_at", "waits_after_work", "next_link", "constraints")
+END_FIELDS: Final = ("started", "started_at", "waits_after_work", "next_link", "constraints", "batch")
 
 
 class Check(NamedTuple):

@@ -1,0 +1,225 @@
+"""
+Commit the end of a Celery job: its report to the result backend, the messages that follow from it, and its outcome.
+
+If the backend uses the pgbus database or stores nothing, all three are one transaction. Any other backend is written
+first and only once, and `Ending.resume()` does the rest after a crash. Each step is repeated until an outage is over.
+"""
+
+from __future__ import annotations
+
+import itertools
+import time
+from collections.abc import Callable
+from contextlib import nullcontext
+from typing import Any, Final
+
+from celery.backends.base import DisabledBackend
+from django.db import Error, connections, router, transaction
+
+from django_pgbus import signals
+from django_pgbus.conf import database, get_settings
+from django_pgbus.contrib.celery import payloads, sending, sql
+from django_pgbus.jobs import end
+from django_pgbus.jobs.outcomes import DeadLettered, Enqueued, NewJob, Success
+from django_pgbus.postgres.retrying import DISK_FULL, is_conflict, sqlstate
+from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks.execution import timeouts
+from django_pgbus.tasks.execution.outcomes import is_temporary
+
+RETRY_SECONDS: Final = 0.5
+MAX_TRIES: Final = 10  # for an error that returns although the databases answer
+READ_ONLY: Final = "25006"
+
+
+class Commit:
+    """Stores the end of one run. Messages wait in `held` until then."""
+
+    def __init__(self, delivery: Delivery, backend: Any, worker: str | None = None) -> None:
+        self.delivery, self._worker = delivery, worker
+        model = getattr(backend, "TaskModel", None)
+        self.results: str | None = model and router.db_for_write(model)  # the alias of django-celery-results
+        self.is_atomic = self.results == database() or isinstance(backend, DisabledBackend)
+        self.held: list[tuple[NewJob, str]] = []
+        self.was_dead = False  # The job was taken back from the dead letters, so its failure may have been reported.
+        self.may_repeat = False  # An earlier run may have sent the same messages.
+        self.sends_at_once = False
+
+    def take(self, job: NewJob, headers: dict[str, Any]) -> bool:
+        """Hold a message, or store it if `sends_at_once` is set. This is a function for `sending.intercept`."""
+        job.batch, message = self.delivery.batch, (job, str(headers["id"]))
+        if self.sends_at_once:
+            tries = itertools.count()  # The reply to an earlier try may have been lost.
+            self._patiently(lambda: self._send(*message, may_exist=bool(next(tries)) or self.may_repeat))
+        else:
+            self.held.append(message)
+        return True
+
+    def alone(self, report: Callable[[], None]) -> None:
+        """Make a report from which nothing follows. That needs no statement of its own unless the lease is in doubt."""
+
+        def step() -> None:
+            is_in_doubt = self.delivery.at_most_once and self._is_in_doubt()
+            with transaction.atomic(using=database()) if is_in_doubt else nullcontext():
+                if is_in_doubt:
+                    self._lock()
+                report()
+
+        self._patiently(step)
+
+    def together(
+        self, report: Callable[[], None], outcome: Success | DeadLettered | None, *, keeps_part: bool = False
+    ) -> None:
+        """
+        Make a report, and commit its messages with `outcome`. Raise `Aborted` if the job belongs to another run.
+
+        With `keeps_part`, a report that raises is not undone, because an errback must not undo the failure that it is
+        told about. The outcome is then left to the caller.
+        """
+        before, errors = len(self.held), list[Exception]()
+
+        def reported() -> None:
+            del self.held[before:], errors[:]
+            try:
+                report()
+            except Exception as error:
+                if not keeps_part or is_temporary(error):
+                    raise
+                errors.append(error)
+
+        def separately() -> None:
+            with transaction.atomic(using=self.results) if self.results not in {None, database()} else nullcontext():
+                reported()
+
+        def commit(first: Callable[[], None] = lambda: None) -> None:
+            self._patiently(lambda: self._commit(first, lambda: None if errors else outcome))
+
+        tokens = sending.intercept.set(self.take), payloads.passes_on.set(lambda headers: True)
+        try:
+            if self.is_atomic:
+                try:
+                    commit(reported)
+                except Error:
+                    if not keeps_part:
+                        raise
+                    self.is_atomic = False  # A statement of an errback has failed, which ends a transaction.
+            if not self.is_atomic:
+                if self._is_in_doubt():
+                    self._patiently(transaction.atomic(using=database())(self._require_lock))
+                self._patiently(separately)
+                commit()
+        except BaseException:
+            del self.held[before:]
+            raise
+        finally:
+            self.sends_at_once = False
+            sending.intercept.reset(tokens[0])
+            payloads.passes_on.reset(tokens[1])
+        self.held.clear()
+        if errors:
+            raise errors[0]
+
+    def _commit(self, first: Callable[[], None], outcome_of: Callable[[], Success | DeadLettered | None]) -> None:
+        delivery = self.delivery
+        try:
+            with transaction.atomic(using=database()):
+                if not self._require_lock():
+                    delivery.ended = True
+                    return
+                first()
+                for message in self.held:
+                    self._send(*message, may_exist=self.may_repeat)
+                if isinstance(outcome := outcome_of(), Success):
+                    end.complete_transactional(outcome)
+                elif outcome is not None:
+                    end.dead_letter([outcome], time.monotonic())
+                else:
+                    self._require_lock()  # This raises if the report has aborted the transaction.
+                delivery.ended = outcome is not None  # The heartbeat must not report a lost lease.
+        except BaseException:
+            delivery.ended = False
+            raise
+
+    def _send(self, job: NewJob, task_id: str, *, may_exist: bool) -> None:
+        if may_exist and any(id > self.delivery.id for _, id in sql.JOBS.tuples(task_ids=[task_id], limit=1)):
+            return
+        if not isinstance(refusal := sending.store(job, task_id), Enqueued):
+            refusal.report(job.task)
+
+    # --- the lease ----------------------------------------------------------------------------------------
+
+    def _is_in_doubt(self) -> bool:
+        return self.delivery.may_be_taken_over(time.monotonic())
+
+    def _require_lock(self) -> bool:
+        """Lock the job. Return False if its outcome is stored, by an earlier try whose reply was lost."""
+        if self._lock():
+            return True
+        if end.settled_before([self.delivery]):
+            return False
+        self.delivery.superseded = True
+        raise timeouts.Aborted
+
+    def _lock(self) -> bool:
+        """Lock the job, and return whether it is this run's. Locks: messages, dead_letters, celery_ids."""
+        delivery = self.delivery
+        claim = {"id": delivery.id, "delivery": delivery.delivery, "claimed_at": delivery.claimed_at}
+        if sql.LOCK_JOB.tuples(**claim) == [(True,)]:
+            return True
+        if not delivery.at_most_once:
+            return False
+        if take_back(delivery, self._worker):
+            return True
+        if not sql.TAKE_BACK_DEAD.count(**_claim_of(delivery, self._worker)):
+            return False
+        self.was_dead, delivery.batch = True, None  # The batch has counted the failure, as before a redrive.
+        return True
+
+    # --- outages ------------------------------------------------------------------------------------------
+
+    def _patiently(self, step: Callable[[], object]) -> None:
+        """Call `step` until no outage hinders it. The task has ended, so its time limits do not run meanwhile."""
+        aliases, tries = {database(), self.results or database()}, 0
+        with timeouts.paused():
+            for round in itertools.count():
+                try:
+                    step()
+                    return
+                except Error as error:
+                    # A library that retries a statement replaces the first error, but Django has closed the connection.
+                    is_lost = sqlstate(error) is None and connections[database()].connection is None
+                    if connections[database()].in_atomic_block or not (is_temporary(error) or is_lost):
+                        raise
+                    if is_conflict(error):
+                        continue
+                    tries += all(map(_reconnects, aliases)) and sqlstate(error) not in {READ_ONLY, DISK_FULL}
+                    if tries >= MAX_TRIES:
+                        raise
+                    if not round:
+                        signals.database_lost.send_robust(sender=type(self), part="end of a task", exception=error)
+                time.sleep(RETRY_SECONDS if round else 0.0)
+
+
+def _reconnects(alias: str) -> bool:
+    """Replace a connection, which may lead to a former primary, and return whether the new one works."""
+    connection = connections[alias]
+    if connection.in_atomic_block:  # The caller's transaction decides about this one.
+        return True
+    try:
+        connection.close()
+        connection.ensure_connection()
+    except Error:
+        return False
+    return connection.is_usable()
+
+
+def take_back(delivery: Delivery, worker: str | None) -> bool:
+    """Restore the lease of a started task that no other run would start again. Locks: messages (skipping)."""
+    return bool(sql.TAKE_BACK.count(**_claim_of(delivery, worker)))
+
+
+def _claim_of(delivery: Delivery, worker: str | None) -> dict[str, Any]:
+    return {name: getattr(delivery, name) for name in ("id", "delivery", "claimed_at", "attempts", "errors")} | {
+        "task_id": payloads.task_id(delivery.payload),
+        "worker": worker,
+        "lease": f"{get_settings().VISIBILITY_TIMEOUT} seconds",
+    }

@@ -1,0 +1,225 @@
+"""
+Take the end of a task from Celery's tracer, so that `committing.Commit` can store it.
+
+The tracer calls the task's function, sends its callbacks and next link, calls the result backend, and then the task's
+hooks. It has no hook around the two middle steps. So the canvas is hidden from it when the function returns, and the
+task's `backend` is a proxy, which continues the canvas when the tracer reports the result.
+"""
+
+from __future__ import annotations
+
+import copy
+import json
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from contextvars import ContextVar
+from functools import partial, wraps
+from typing import Any, Final
+
+from celery import group, maybe_signature, states
+from celery.app import trace
+from celery.local import Proxy
+
+from django_pgbus.contrib.celery import requests, sending
+from django_pgbus.contrib.celery.committing import Commit
+from django_pgbus.jobs.outcomes import DeadLettered, Success
+from django_pgbus.tasks.execution.failures import describe
+from django_pgbus.tasks.execution.outcomes import error_entry
+from django_pgbus.tasks.execution.runnable import Call
+
+CANVAS: Final = ("callbacks", "chain", "chord", "errbacks")
+TRUST_CONNECTION_SECONDS: Final = 0.1  # A shorter task is spared the statement that tests its connection.
+# Since Celery 5.7, the Redis backend reserves a chord's body for the member that has completed it, by default for 6 s.
+CHORD_CLAIM_SECONDS: Final = 7.0
+
+current: Final[ContextVar[Ending | None]] = ContextVar("pgbus_celery_ending", default=None)
+
+
+class Ending:
+    """The end of one run of a Celery task."""
+
+    def __init__(self, call: Call, request: Any) -> None:
+        self._call, self._request = call, request
+        self.commit = Commit(call.delivery, request.task.backend, call.worker)
+        self.in_function = False
+        self.returned_at = 0.0  # when the task's function ended
+        self.will_retry = False  # The task has called retry(), so the job goes on whatever the tracer reports.
+        self.state: str | None = None  # set once the job's outcome is committed
+        self._has_called = self._is_reporting = False
+        self._hidden: dict[str, Any] = {}
+
+    def call(self, task: Any, function: Callable[[], Any]) -> Any:
+        """Call a task's function. If the tracer is the caller, hide the canvas afterwards."""
+        if self._has_called or task is not self._request.task:
+            return function()
+        began, self._has_called, self.in_function = time.monotonic(), True, True
+        try:
+            value = function()
+        finally:
+            self.in_function, self.returned_at = False, time.monotonic()
+            if self.returned_at - began > TRUST_CONNECTION_SECONDS:
+                sending.close_broken_connections()
+        if type(task.backend) is _Backend:
+            self._hidden = {"callbacks": task.request.callbacks, "chain": task.request.chain}
+            task.request.update(callbacks=None, chain=None)
+        return value
+
+    def is_for(self, task_id: Any, context: Any) -> bool:
+        """Return whether a call of the backend reports the end of this run."""
+        return context is not None and task_id == self._request.id and not (self.in_function or self._is_reporting)
+
+    def succeed(self, context: Any, value: Any, mark: Callable[[], None]) -> None:
+        """Continue the canvas, and have `mark` tell the backend."""
+
+        def report() -> None:
+            self.commit.sends_at_once = False
+            _continue_canvas(self._request.app, context, value)
+            # Another backend forgets a chord once it has sent the body, so a crash must not lose that message.
+            self.commit.sends_at_once = not self.commit.is_atomic
+            mark()
+
+        self.commit.may_repeat |= bool(context.delivery_info.get("redelivered")) and not self.commit.is_atomic
+        self._end(context, states.SUCCESS, report, self._success)
+
+    def fail(self, context: Any, error: BaseException, mark: Callable[[], None]) -> None:
+        """Have `mark` store the failure and call the errbacks."""
+        call = self._call
+
+        def report() -> None:
+            self.commit.sends_at_once = not self.commit.is_atomic
+            mark()
+
+        def dead_letter() -> DeadLettered:
+            call.delivery.reported, now = True, time.monotonic()
+            entry = error_entry(call.delivery, error, describe(error, scrub=call.scrub).traceback, call.worker or "")
+            return DeadLettered(
+                delivery=call.delivery, reason="gave_up", error=json.dumps(entry), ran_for=now - call.began, ended=now
+            )
+
+        self.commit.may_repeat = False
+        if self.state is None:  # Before Celery 5.7, a hook that raises is reported as a second end.
+            self._end(context, states.FAILURE, report, dead_letter)
+
+    def retry(self, context: Any, mark: Callable[[], None]) -> None:
+        """Have `mark` store the retry. The completer stores the job's next attempt."""
+        self._end(context, states.RETRY, mark, None)
+
+    def close(self, state: str) -> None:
+        """Store the messages of replace(), and secure the lease, for an end that the backend was not told about."""
+        if self.commit.held:
+            is_done = state == states.IGNORED and self.state is None and not self.will_retry
+            self.commit.together(lambda: None, self._success() if is_done else None)
+        elif self.state is None and state in {states.IGNORED, states.REJECTED}:
+            self.commit.alone(lambda: None)
+
+    @property
+    def can_resume(self) -> bool:
+        """Return whether a crash can have come between the stored success and the rest of the canvas."""
+        embed = self._request.body[2]
+        return not self.commit.is_atomic and any(embed.get(name) for name in ("callbacks", "chain", "chord"))
+
+    def resume(self) -> None:
+        """Continue the canvas with the result that a lost run has stored."""
+        backend, context = self._request.task.backend, requests.context_of(self._request)
+        value = backend.get_task_meta(context.id, cache=False)["result"]
+
+        def count() -> None:
+            if context.chord and self.commit.results is None:  # django-celery-results has counted it with the result.
+                time.sleep(CHORD_CLAIM_SECONDS)
+                backend.on_chord_part_return(context, states.SUCCESS, value)
+
+        self.commit.may_repeat = True
+        self.succeed(context, value, count)
+
+    def _success(self) -> Success:
+        now = time.monotonic()
+        return Success(self._call.delivery, "null", now - self._call.began, now)
+
+    def _end(
+        self, context: Any, state: str, report: Callable[[], None], outcome: Callable[[], Success | DeadLettered] | None
+    ) -> None:
+        context.update(self._hidden)
+        canvas, children = {name: context.get(name) for name in CANVAS}, len(context.children)
+
+        def from_start() -> None:
+            del context.children[children:]
+            own = copy.deepcopy(canvas)  # Sending changes a signature, and the report may be repeated.
+            if self.commit.was_dead:
+                requests.rejoin_chord(self._request, own)
+            context.update(own)
+            report()
+
+        self._is_reporting = True
+        try:
+            if outcome is None or not (any(canvas.values()) or self.commit.held):
+                self.commit.alone(from_start)
+            else:
+                stored = None if self.will_retry else outcome()
+                self.commit.together(from_start, stored, keeps_part=state == states.FAILURE)
+                self.state = stored and state
+        finally:
+            self._is_reporting = self.commit.sends_at_once = False
+            context.update(canvas)
+
+
+def _continue_canvas(app: Any, context: Any, value: Any) -> None:
+    """Send a task's callbacks and the next link of its chain, in the same form as the tracer."""
+    priority = context.delivery_info.get("priority") if app.conf.task_inherit_parent_priority else None
+    options = {"parent_id": context.id, "root_id": context.root_id or context.id, "priority": priority}
+    callbacks = [maybe_signature(one, app=app) for one in context.callbacks or ()]
+    if len(callbacks) > 1:
+        single = [one for one in callbacks if not isinstance(one, group)]
+        callbacks = [one for one in callbacks if isinstance(one, group)] + ([group(single, app=app)] if single else [])
+    for callback in callbacks:
+        callback.apply_async((value,), **options)
+    if context.chain:
+        maybe_signature(context.chain[-1], app=app).apply_async((value,), chain=context.chain[:-1], **options)
+
+
+class _Backend(Proxy):  # type: ignore[misc]
+    """A task's result backend. It passes the report of the running task's end to its `Ending`."""
+
+    __slots__ = ()
+
+    def mark_as_done(self, *args: Any, **kwargs: Any) -> Any:
+        mark = partial(self.__getattr__("mark_as_done"), *args, **kwargs)
+        ending = current.get()
+        if ending and len(args) > 2 and ending.is_for(args[0], args[2]) and ending.state is None:
+            return ending.succeed(args[2], args[1], mark)
+        return mark()
+
+    def mark_as_failure(self, *args: Any, **kwargs: Any) -> Any:
+        mark = partial(self.__getattr__("mark_as_failure"), *args, **kwargs)
+        ending = current.get()
+        if ending and len(args) > 1 and ending.is_for(args[0], kwargs.get("request")):
+            return ending.fail(kwargs["request"], args[1], mark)
+        return mark()
+
+    def mark_as_retry(self, *args: Any, **kwargs: Any) -> Any:
+        mark = partial(self.__getattr__("mark_as_retry"), *args, **kwargs)
+        ending = current.get()
+        if ending and args and ending.is_for(args[0], kwargs.get("request")):
+            return ending.retry(kwargs["request"], mark)
+        return mark()
+
+
+def prepare(task: Any) -> None:
+    """Let the `Ending` of a run see a task's function and its reports. Call this before building the task's tracer."""
+    if type(backend := task.backend) is not _Backend:
+        is_own = backend is not task.app.backend  # The app has one backend for each thread.
+        with suppress(AttributeError):  # A read-only `backend` leaves the task's end to the tracer.
+            task.backend = _Backend(lambda: backend if is_own else task.app.backend)
+    is_custom = trace.task_has_custom(task, "__call__")  # The tracer then calls that instead of run().
+    function = type(task).__call__ if is_custom else task.run
+
+    @wraps(function)
+    def wrapper(*args: Any, **kwargs: Any) -> Any:
+        if (ending := current.get()) is None:
+            return function(*args, **kwargs)
+        return ending.call(args[0] if is_custom else task, partial(function, *args, **kwargs))
+
+    if is_custom:
+        type(task).__call__ = wrapper
+    else:
+        task.run = wrapper
