@@ -89,10 +89,12 @@ def test_the_rpc_backend_is_an_error(project, backend):
 
 
 @pytest.mark.parametrize("backend", ["pgbus://", "no.such:Backend", "cache+nothing://", "redis:secret@host"])
-def test_a_result_backend_must_load(project, backend):
+def test_a_result_backend_must_load(project, backend, monkeypatch):
     project(CELERY_RESULT_BACKEND=backend)
     [message] = checks.check_celery()
     assert (message.id, message.is_serious(), "secret" in str(message)) == ("pgbus.E023", True, False)
+    monkeypatch.setattr(sys, "argv", ["manage.py", "migrate"])  # Its machine may lack the backend's library.
+    assert [message.is_serious() for message in checks.check_celery()] == [backend == "pgbus://"]
 
 
 def test_a_second_app_must_use_pgbus_too(project, module):
@@ -154,7 +156,7 @@ def test_a_batched_task_is_refused(monkeypatch):
     for name, value in {"Strategy": ids, "flush_every": 10, "run": calls.append}.items():
         monkeypatch.setattr(control_tasks.hold, name, value, raising=False)
     assert ids() == ["W023"]
-    run_enqueued(raise_failures=False)
+    run_enqueued(include_delayed=True, raise_failures=False)
     assert (calls, result.state, type(result.result).__name__) == ([], "FAILURE", "ImproperlyConfigured")
     assert DeadLetter.objects.count() == 1
 

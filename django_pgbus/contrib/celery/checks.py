@@ -41,7 +41,8 @@ def check_celery() -> Iterator[CheckMessage]:
         tasks = app.tasks if loads_tasks and app.finalized else {}
         for finding in findings(Project(app=app, tasks=tasks, has_all_tasks=loads_tasks and not failure)):
             if finding.is_check:
-                yield _message(finding, ERROR if finding.id.startswith("pgbus.E") else WARNING)
+                is_error = finding.id.startswith("pgbus.E") and (loads_tasks or not finding.is_local)
+                yield _message(finding, ERROR if is_error else WARNING)
     elif not app.conf.task_always_eager:
         yield Warning(
             f"The Celery app sends its tasks to the transport {transport!r}, so `runworker` does not receive them.",

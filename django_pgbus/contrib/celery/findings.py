@@ -73,6 +73,7 @@ class Finding:
     names: the tasks, queues or places that it concerns.
     blocks: whether work would fail, be lost or run in another order. Such a project is not ready.
     is_check: whether the system checks report it too. They run before most commands, so they omit what needs no change.
+    is_local: whether the cause may be a library that only this machine lacks. Such an error does not stop `migrate`.
     """
 
     id: str
@@ -81,6 +82,7 @@ class Finding:
     names: Sequence[str] = ()
     blocks: bool = True
     is_check: bool = True
+    is_local: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -161,6 +163,7 @@ def _result_backend(project: Project) -> Iterator[Finding]:
             message=f"Celery's result backend cannot be loaded, so every send fails: {error}",
             hint="Correct CELERY_RESULT_BACKEND, or install what it needs. 'django-db' needs 'django_celery_results' in "
             "INSTALLED_APPS.",
+            is_local=True,
         )
     elif given and given == app.conf.broker_write_url:
         yield Finding(
