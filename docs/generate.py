@@ -192,8 +192,10 @@ def checks() -> str:
     titles = dict(re.findall(r"([EWI]\d{3})\s+(\S.*?)(?=\s{2,}|\n)", _docstring(PACKAGE / "checks.py")))
     found: dict[str, list[tuple[str, str, str]]] = {}
     for file in sorted(PACKAGE.rglob("*.py")):
-        for id, level, message, hint in _check_calls(ast.parse(file.read_text(encoding="utf-8"))):
-            found.setdefault(id, []).append((level, message, hint))
+        # Each function is read on its own, because several have a variable called `hint`.
+        for definition in ast.parse(file.read_text(encoding="utf-8")).body:
+            for id, level, message, hint in _check_calls(definition):
+                found.setdefault(id, []).append((level, message, hint))
     parts = []
     for id in sorted(found, key=lambda id: ("EWI".index(id[6]), id)):
         level = found[id][0][0]
