@@ -8,6 +8,7 @@ key. Rows that the transaction inserts are exempt, because only an insert of the
 from typing import Final
 
 LOCK_ORDER: Final = {
+    "celery_held": "`migrate` takes the messages that data migrations have sent, and then enqueues their jobs.",
     "limit_overrides": "Only a transaction that sets an override locks it. Workers read these rows without locks.",
     "inbox_messages": "An inbox inserts the ids of its messages in ascending order, before it stores what they ask for.",
     "workflow_message_ids": "send() locks the id of its message. An atomic step that sends locks its job afterwards.",

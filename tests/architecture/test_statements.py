@@ -7,6 +7,7 @@ import re
 import pytest
 from django.db import transaction
 
+from django_pgbus.contrib.celery.sending_sql import CREATE_HELD
 from django_pgbus.models import StreamLog
 from django_pgbus.postgres import LOCK_ORDER, Statement
 from django_pgbus.streams import logs
@@ -30,6 +31,8 @@ def a_log(db):
 
 @pytest.mark.usefixtures("a_log")
 def test_every_statement_prepares_against_the_schema() -> None:
+    CREATE_HELD.count()  # This table exists only while `migrate` needs it.
+
     def complaint(statement):
         with transaction.atomic():  # A refused statement aborts the transaction.
             found = prepare(statement)

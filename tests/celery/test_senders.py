@@ -40,7 +40,7 @@ def sent():
 
 
 def warnings(caplog):
-    return [record.getMessage() for record in caplog.records if record.levelno == logging.WARNING]
+    return [text for name, level, text in caplog.record_tuples if (name, level) == ("django_pgbus", logging.WARNING)]
 
 
 @contextmanager

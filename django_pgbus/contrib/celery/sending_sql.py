@@ -66,7 +66,8 @@ TAKE_HELD = Statement(
     DELETE FROM pgbus_celery_held
     WHERE number IN (SELECT number FROM pgbus_celery_held ORDER BY number LIMIT %(limit)s::int)
     RETURNING number, task_id, task, queue, priority, payload, due
-    """
+    """,
+    locks=("celery_held",),
 )
 
 DROP_HELD = Statement(sql="DROP TABLE pgbus_celery_held")
