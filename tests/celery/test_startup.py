@@ -147,13 +147,13 @@ def test_a_worker_starts_and_logs_as_celerys_does(site, options):
     assert prefixes(log, "<module line>") == ["[INFO] "]
     assert ("/ForkPoolWorker-" in log) == ("--pool=thread" not in options)
     assert prefixes(log, "<task line>") == ["[INFO] app.tasks.speak[]: "]
-    assert (prefixes(log, "<printed>"), prefixes(log, "<native print>")) == (["[WARNING] "], [""])
+    assert prefixes(log, "<printed>") == prefixes(log, "<native print>") == [""]
     assert (log.count("<native line>"), log.count("succeeded in")) == (1, 2)
 
 
 @pytest.mark.slow
 @pytest.mark.processes
-def test_the_reloader_starts_in_the_same_order_and_leaves_the_terminal_to_a_debugger(site):
+def test_the_reloader_starts_in_the_same_order(site):
     site.manage("shell", "-c", SEND)
     notes(site)
     with (log := site.folder / "log").open("w") as output:
@@ -165,7 +165,6 @@ def test_the_reloader_starts_in_the_same_order_and_leaves_the_terminal_to_a_debu
         worker.terminate()
         worker.wait()
     assert notes(site) == [["django.setup"], [*START, "refreshed"]]
-    assert prefixes(log.read_text(), "<printed>") == [""]
 
 
 @pytest.mark.processes

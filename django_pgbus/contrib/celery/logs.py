@@ -1,22 +1,21 @@
 """
 Set up a worker's logging as `celery worker` does, without taking anything from the jobs that are not Celery's.
 
-Celery owns its process, so it removes the root logger's handlers and replaces `sys.stdout`. Here the handlers stay, and only
-what a Celery task prints is redirected.
+Celery owns its process, so it removes the root logger's handlers and replaces `sys.stdout`. Here both stay, because
+other jobs use them too.
 """
 
 from __future__ import annotations
 
 import logging
 import sys
-from collections.abc import Iterable
 from functools import partial
-from typing import Any, Final, TextIO
+from typing import Any, Final
 
 from celery import current_task, signals
 from celery.app import trace
 from celery.app.log import TaskFormatter
-from celery.utils.log import ColorFormatter, LoggingProxy, get_logger
+from celery.utils.log import ColorFormatter, get_logger
 
 from django_pgbus.log import escape_record
 from django_pgbus.log.isolation import handlers_of
@@ -25,8 +24,8 @@ from django_pgbus.worker.console import log_to_stderr
 HIJACKED: Final = ("", "celery", "celery.task", "celery.redirected")  # the loggers whose handlers Celery would remove
 
 
-def set_up(app: Any, level: int, hostname: str) -> bool:
-    """Set up logging as `--loglevel` does. Return whether a receiver of `setup_logging` did that in Celery's place."""
+def set_up(app: Any, level: int, hostname: str) -> None:
+    """Set up logging as `--loglevel` does, or let the receivers of `setup_logging` do that."""
     own, tasks, hijack = (
         logging.getLogger("django_pgbus"),
         get_logger("celery.task"),
@@ -40,7 +39,7 @@ def set_up(app: Any, level: int, hostname: str) -> bool:
         _add_consoles(app.log)
     app.conf.worker_hijack_root_logger = False
     try:
-        is_custom = bool(app.log.setup(lowest, hostname=hostname))
+        app.log.setup(lowest, hostname=hostname)
     finally:
         app.conf.worker_hijack_root_logger = hijack
     if 0 < task_level < tasks.level == lowest:
@@ -56,7 +55,6 @@ def set_up(app: Any, level: int, hostname: str) -> bool:
     log_to_stderr(level)  # A receiver may have removed the handlers that the worker's own lines went to.
     if not logging.root.handlers:
         logging.captureWarnings(capture=False)  # Nothing would show them.
-    return is_custom
 
 
 def _loggers() -> list[logging.Logger]:
@@ -90,30 +88,3 @@ def _is_unseen(kept: list[logging.Handler], record: logging.LogRecord) -> bool:
         return not reached
     consoles = (one for one in reached if getattr(one, "stream", None) in (sys.__stdout__, sys.__stderr__))
     return not any(record.levelno >= one.level and one.filter(record) for one in consoles)
-
-
-def redirect_output(app: Any) -> None:
-    """Log what Celery tasks print, if `worker_redirect_stdouts` says so."""
-    if app.conf.worker_redirect_stdouts:
-        proxy = LoggingProxy(get_logger("celery.redirected"), app.conf.worker_redirect_stdouts_level)
-        sys.stdout, sys.stderr = _Redirected(sys.stdout, proxy), _Redirected(sys.stderr, proxy)
-
-
-class _Redirected:
-    """A stream that sends the text of a Celery task to a logger, and all other text to the real stream."""
-
-    def __init__(self, stream: TextIO, proxy: Any) -> None:
-        self._stream, self._proxy = stream, proxy
-
-    def write(self, text: str) -> int:
-        if not current_task:
-            return self._stream.write(text)
-        self._proxy.write(text)
-        return len(text)
-
-    def writelines(self, lines: Iterable[str]) -> None:
-        for line in lines:
-            self.write(line)
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._stream, name)

@@ -97,11 +97,9 @@ def _start() -> None:
     signals.worker_init.send(worker)
     with contextlib.suppress(Exception):  # Each task reports a backend that cannot be loaded.
         app.backend  # noqa: B018  (Otherwise each child would import it within the time limit of its first task.)
-    has_own_logging = logs.set_up(app, worker.loglevel, worker.hostname)
+    logs.set_up(app, worker.loglevel, worker.hostname)
     bootsteps.build(app, worker)
     signals.celeryd_after_setup.send(worker.hostname, instance=worker, conf=app.conf)
-    if not has_own_logging and not (plan and plan.reload):  # A debugger needs the terminal.
-        logs.redirect_output(app)
     if pool() == THREAD:
         _prepare_for_tasks()
     else:
