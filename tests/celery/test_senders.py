@@ -23,7 +23,7 @@ from django.db.transaction import TransactionManagementError
 from django.test.utils import CaptureQueriesContext
 from kombu import Exchange, Queue
 
-from django_pgbus import Batch
+from django_pgbus import Batch, ensures_uniqueness, task
 from django_pgbus.contrib.celery.models import CeleryId
 from django_pgbus.contrib.celery.url import url_problem
 from django_pgbus.queues.models import Delayed, Message
@@ -106,6 +106,21 @@ def test_a_failed_transaction_sends_only_at_once():
     assert aborted.value.__cause__.sqlstate == "25P02"
     for error in (aborted.value, pickle.loads(pickle.dumps(marked.value))):
         assert isinstance(error, kombu.exceptions.OperationalError)
+
+
+@task
+@ensures_uniqueness(key=lambda text: "only")
+def converted(text): ...
+
+
+@commits
+def test_a_send_at_once_does_not_wait_forever_for_its_callers_key(celery_app, monkeypatch):
+    monkeypatch.setattr("django_pgbus.contrib.celery.storing.KEY_TIMEOUT", "20ms")
+    with transaction.atomic():
+        celery_app.send_task(converted.module_path, ["holder"])
+        with pytest.raises(kombu.exceptions.OperationalError):
+            celery_app.send_task(converted.module_path, ["waiter"], send_at_once=True)
+    assert sent() == ["holder"]
 
 
 def test_no_send_leaves_the_transaction_of_a_test_case():
