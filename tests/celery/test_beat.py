@@ -90,6 +90,21 @@ def test_each_slot_sends_a_new_message(db, entries):
     assert tasks.echo.AsyncResult(second.headers["id"]).get() == [[1], {"n": 1}]
 
 
+def test_a_wrapper_of_apply_entry_sees_each_slot(db, entries, monkeypatch):
+    """Sentry opens a cron check-in in this way."""
+    apply_entry, numbers = beat.Scheduler.apply_entry, iter(range(9))
+
+    def monitored(scheduler, entry):
+        entry.options["headers"].setdefault("check-in", f"{entry.name} {next(numbers)}")
+        return apply_entry(scheduler, entry)
+
+    monkeypatch.setattr(beat.Scheduler, "apply_entry", monitored)
+    entries({"mail": {**HOURLY, "options": {"headers": {"tenant": "a"}}}})
+    for at in (NOON, NOON + HOUR):
+        fire_schedules(at)
+    assert [one.headers["check-in"] for one in sent()] == ["mail 0", "mail 1"]
+
+
 def test_queue_and_countdown_apply_to_a_task_that_only_other_workers_have(db, entries):
     entries({"later": {**HOURLY, "task": "remote", "options": {"queue": "slow", "countdown": 600}}})
     fire_schedules(NOON)

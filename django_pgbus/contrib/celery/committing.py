@@ -2,7 +2,7 @@
 Commit the end of a Celery job: its report to the result backend, the messages that follow from it, and its outcome.
 
 If the backend uses the pgbus database or stores nothing, all three are one transaction. Any other backend is written
-first and only once, and `Ending.resume()` does the rest after a crash. Each step is repeated until an outage is over.
+first and only once, and `ending.Ending.resume()` does the rest after a crash. Each step is repeated until an outage is over.
 """
 
 from __future__ import annotations
@@ -125,6 +125,7 @@ class Commit:
                 if not self._require_lock():
                     delivery.ended = True
                     return
+                transaction.on_commit(self._stop_holding, using=database())
                 first()
                 for message in self.held:
                     self._send(*message, may_exist=self.may_repeat)
@@ -138,6 +139,10 @@ class Commit:
         except BaseException:
             delivery.ended = False
             raise
+
+    def _stop_holding(self) -> None:
+        """Let the later commit hooks send. A task class may defer its messages to one."""
+        self.sends_at_once = True
 
     def _send(self, job: NewJob, task_id: str, *, may_exist: bool) -> None:
         if may_exist and any(id > self.delivery.id for _, id in sql.JOBS.tuples(task_ids=[task_id], limit=1)):

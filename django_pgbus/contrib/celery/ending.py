@@ -157,7 +157,7 @@ class Ending:
             else:
                 stored = None if self.will_retry else outcome()
                 self.commit.together(from_start, stored, keeps_part=state == states.FAILURE)
-                self.state = stored and state
+                self.state = state if stored else None
         finally:
             self._is_reporting = self.commit.sends_at_once = False
             context.update(canvas)

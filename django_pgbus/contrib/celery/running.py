@@ -97,7 +97,8 @@ class RunnableCeleryTask(Runnable):
         run, own = Run(call), copy.copy(self)
         call.args, call.kwargs, call.worker, call.runnable = run.request.args, run.request.kwargs, worker, own
         own.func = run
-        call.delivery.is_logged = expires_within(call, 0.0)  # Celery regards an expiry as routine.
+        # Celery regards an expiry as routine.
+        call.delivery.is_logged = not call.delivery.started and expires_within(call, 0.0)
         if run.hard or run.soft:
             soft = run.soft and (run.soft, SoftTimeLimitExceeded)
             retry_on = (TaskTimeout,) if run.repeats_timeouts else ()

@@ -124,6 +124,7 @@ LOCK_JOB = Statement(
            AND leased_until IS NOT NULL
     FROM pgbus_messages
     WHERE id = %(id)s::bigint
+    ORDER BY id
     FOR UPDATE
     """,
     locks=("messages",),
