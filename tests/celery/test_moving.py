@@ -141,6 +141,8 @@ def test_jobs_that_another_broker_would_lose_or_wrongly_run_stay(redis):
     done = migrate("pgbus://", redis, "-a")
     assert (done.exit_code, list(waiting_in(redis)), jobs(), DeadLetter.objects.count()) == (0, [free.id], staying, 1)
     assert "other" in done.output
+    run_enqueued(raise_failures=False)  # The guide's next step runs them. The damaged job has further attempts.
+    assert [job.id for job in jobs()] == [ids["running"], ids["damaged"]]
 
 
 def test_refused_messages_stay_and_do_not_block_the_others(redis):
@@ -263,3 +265,17 @@ def test_a_job_is_moved_or_run_but_never_both(redis, celery_worker):
         process.wait()
     ran = [json.loads(job.payload)["celery"]["headers"]["id"] for job in Archived.objects.all()]
     assert sorted([*ran, *waiting_in(redis)]) == sorted(sent)
+
+
+@pytest.mark.slow
+@pytest.mark.processes
+def test_a_worker_runs_a_job_that_it_had_to_skip(celery_worker):
+    results = [add.delay(1, number) for number in range(3)]
+
+    def hold(message):
+        celery_worker("-c", "1")
+        poll(lambda: Archived.objects.count() == 2, seconds=60, pause=0.05)
+
+    with Connection("pgbus://") as source, Consumer(source, [Queue("celery")], on_message=hold):
+        source.drain_events(timeout=0)
+    assert results[0].get(timeout=30, interval=0.05) == 1

@@ -10,7 +10,6 @@ from __future__ import annotations
 import base64
 import json
 import re
-from collections import defaultdict
 from collections.abc import Iterator
 from datetime import timedelta
 from typing import Any, Final
@@ -41,8 +40,8 @@ class Channel(virtual.Channel):  # type: ignore[misc]
     def __init__(self, connection: Any, **kwargs: Any) -> None:
         super().__init__(connection, **kwargs)
         self.readers: dict[str, tuple[str, bool]] = {}  # by consumer tag: the queue, and whether acks are implied
-        self._scans: dict[str, Iterator[int]] = {}
-        self._passed: dict[str, set[int]] = defaultdict(set)  # the jobs that stay, which are not offered again
+        self._scan: Iterator[tuple[int, str, bool]] = iter(())
+        self._passed: set[int] = set()  # the jobs that stay, which are not offered again
         self._is_native: dict[str, bool] = {}
         self._unacked: str | None = None  # the tag of the message whose transaction is open
         self._is_consumed = False
@@ -56,9 +55,8 @@ class Channel(virtual.Channel):  # type: ignore[misc]
 
     def basic_cancel(self, consumer_tag: str) -> None:
         """Stop a consumer."""
-        if reader := self.readers.pop(consumer_tag, None):
-            self._scans.pop(reader[0], None)
-            self._passed.pop(reader[0], None)
+        if self.readers.pop(consumer_tag, None):
+            self._scan, self._passed = iter(()), set()
         super().basic_cancel(consumer_tag)
 
     def basic_get(self, queue: str, *args: Any, **kwargs: Any) -> Any:
@@ -87,19 +85,21 @@ class Channel(virtual.Channel):  # type: ignore[misc]
 
     def drain_events(self, timeout: float | None = None, callback: Any = None) -> Any:
         """Deliver one job, or else a reply to a control command."""
-        for queue, no_ack in list(self.readers.values()):
-            # Jobs can appear behind a scan, so the queue is empty only if a new scan finds nothing either.
-            for scan in (self._scans.get(queue, iter(())), self._scan(queue)):
-                self._scans[queue] = scan
-                if any(self._offer(id, queue, no_ack=no_ack) for id in scan):
-                    return None
+        # Jobs can appear behind a scan, so the queues are empty only if a new scan finds nothing either.
+        for scan in (self._scan, self._new_scan()) if self.readers else ():
+            self._scan = scan
+            if any(self._offer(id, queue, no_ack=no_ack) for id, queue, no_ack in scan):
+                return None
         return super().drain_events(timeout, callback)
 
-    def _scan(self, queue: str) -> Iterator[int]:
-        after, stored = 0, sending.queue_name(queue)
-        while ids := [id for (id,) in sql.NEXT_WAITING.tuples(queue=stored, after=after, limit=IDS_PER_PAGE)]:
-            yield from (id for id in ids if id not in self._passed[queue])
-            after = ids[-1]
+    def _new_scan(self) -> Iterator[tuple[int, str, bool]]:
+        """Yield the id and the reader of each waiting job, oldest first."""
+        after, readers = 0, {sending.queue_name(reader[0]): reader for reader in self.readers.values()}
+        while page := sql.NEXT_JOBS.tuples(after=after, limit=IDS_PER_PAGE):
+            for id, queue, may_leave in page:
+                if may_leave and queue in readers and id not in self._passed:
+                    yield (id, *readers[queue])
+            after = page[-1][0]
 
     def _offer(self, id: int, queue: str, *, no_ack: bool) -> bool:
         """Deliver a job if it may leave, and return whether it was delivered."""
@@ -121,7 +121,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
                 self._unacked = None
             if not self._is_consumed:
                 transaction.set_rollback(True, using=database())
-                self._passed[queue].add(id)
+                self._passed.add(id)
         if error:
             raise error
         return message is not None

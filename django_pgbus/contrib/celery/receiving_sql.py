@@ -5,21 +5,24 @@ from django_pgbus.postgres.statement import Statement
 
 _IS_CELERY = f"""constraints::jsonb -> 0 @> '["{FEATURE}"]'"""
 # Another broker cannot count a member of a batch.
-_MAY_LEAVE = f"{_IS_CELERY} AND task <> '{REPORT_ENDS}' AND batch_id IS NULL AND queue = %(queue)s::text"
+_MAY_LEAVE = f"{_IS_CELERY} AND task <> '{REPORT_ENDS}' AND batch_id IS NULL"
 _IS_READY = "leased_until IS NULL AND NOT discard_requested"
 _NEXT = "id > %(after)s::bigint ORDER BY id LIMIT %(limit)s::int"
 
-NEXT_WAITING = Statement(
+# The next page of all unfinished jobs. With a further condition in WHERE, stale statistics could make each page sort the
+# whole table.
+NEXT_JOBS = Statement(
     sql=f"""
-    (SELECT id FROM pgbus_messages WHERE {_MAY_LEAVE} AND {_IS_READY} AND {_NEXT})
-    UNION ALL (SELECT id FROM pgbus_delayed WHERE {_MAY_LEAVE} AND {_NEXT})
-    UNION ALL (SELECT id FROM pgbus_blocked_executions WHERE {_MAY_LEAVE} AND {_NEXT})
+    (SELECT id, queue, {_MAY_LEAVE} AND {_IS_READY} AS may_leave FROM pgbus_messages WHERE {_NEXT})
+    UNION ALL (SELECT id, queue, {_MAY_LEAVE} FROM pgbus_delayed WHERE {_NEXT})
+    UNION ALL (SELECT id, queue, {_MAY_LEAVE} FROM pgbus_blocked_executions WHERE {_NEXT})
     ORDER BY id
     LIMIT %(limit)s::int
     """
 )
 
-_THIS = f"id = %(id)s::bigint AND {_MAY_LEAVE}"
+# IS TRUE keeps the planner from reading the whole queue through its index.
+_THIS = f"id = %(id)s::bigint AND {_MAY_LEAVE} AND (queue = %(queue)s::text) IS TRUE"
 
 # Deletes a job, unless it is running or another transaction has locked it.
 TAKE = Statement(
@@ -61,7 +64,7 @@ REMAINING = Statement(
         FROM pgbus_messages
         UNION ALL SELECT queue, constraints, 'waiting' FROM pgbus_delayed
         UNION ALL SELECT queue, constraints, 'waiting' FROM pgbus_blocked_executions
-        UNION ALL SELECT queue, constraints, 'dead' FROM pgbus_dead_letters
+        UNION ALL SELECT queue, constraints, 'dead-lettered' FROM pgbus_dead_letters
     ) AS job
     WHERE {_IS_CELERY}
     GROUP BY queue, state
