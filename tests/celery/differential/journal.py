@@ -78,13 +78,12 @@ def on_worker_signal(signal, sender=None, **kwargs):
 
 
 def record_logs():
-    """Record log records as they are created, because the two workers need not use the same handlers."""
-    create = logging.getLogRecordFactory()
+    """Record what passes each logger, as Sentry does, because the two workers need not use the same handlers."""
+    call_handlers = logging.Logger.callHandlers
 
-    def create_and_write(*args, **kwargs):
-        record = create(*args, **kwargs)
-        is_workers_own = (record.name or "").startswith(WORKER_LOGGERS)
-        if record.name and (record.levelno >= logging.WARNING or not is_workers_own):
+    def write_and_call_handlers(logger, record):
+        is_workers_own = record.name.startswith(WORKER_LOGGERS)
+        if record.levelno >= logging.WARNING or not is_workers_own:
             text = record.getMessage()
             related = [*ID.findall(text), *JOB.findall(text)]
             if record.name == "celery.worker.request":  # "Task handler raised error" names no task.
@@ -95,9 +94,9 @@ def record_logs():
                 related=related,
                 text=text[:300],
             )
-        return record
+        call_handlers(logger, record)
 
-    logging.setLogRecordFactory(create_and_write)
+    logging.Logger.callHandlers = write_and_call_handlers
 
 
 def connect():

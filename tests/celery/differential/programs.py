@@ -191,11 +191,6 @@ def task_logging():
     yield from outcome(tasks.log.delay())
 
 
-@program
-def printing():
-    yield from outcome(tasks.prints.delay())
-
-
 # --- Retries ------------------------------------------------------------------------------------------------
 
 
@@ -366,6 +361,11 @@ def unknown_task():
 @program
 def root_handler():
     yield from outcome(tasks.audit.delay())
+
+
+@program
+def printing():
+    yield from outcome(tasks.prints.delay())
 
 
 @early

@@ -44,12 +44,15 @@ EXPECTED = {
         "`rate_limit`", redis=[*run_of("limited"), "effect limited"], pgbus=["state limited PENDING None"]
     ),
     "killed_worker": Difference(
-        "Crashes",
+        "Crashes and unknown tasks",
         redis=["state hang STARTED dict"],
         pgbus=["state hang FAILURE WorkerLostError", "signal task_failure hang WorkerLostError", "log ERROR worker"],
     ),
+    "crash_with_acks_late": Difference(
+        "Crashes and unknown tasks", redis=["log ERROR worker"], pgbus=["log WARNING worker"]
+    ),
     "unknown_task": Difference(
-        "Unknown tasks",
+        "Crashes and unknown tasks",
         redis=["state unknown FAILURE NotRegistered", "log ERROR worker"],
         pgbus=["state unknown PENDING None", "log WARNING worker"],
     ),
@@ -58,8 +61,9 @@ EXPECTED = {
         redis=[*run_of("measure", 2097152), "effect got 2097152"],
         pgbus=["state measure PENDING None", "effect raised InvalidPayload"],
     ),
-    "root_handler": Difference("Start-up", redis=[], pgbus=["effect the root handler got WARNING"]),
-    "worker_signals": Difference("Start-up", redis=["effect the sender has pool"], pgbus=[]),
+    "printing": Difference("Logging", redis=["log WARNING celery.redirected"], pgbus=[]),
+    "root_handler": Difference("Logging", redis=[], pgbus=["effect the root handler got WARNING"]),
+    "worker_signals": Difference("Worker signals", redis=["effect the sender has pool"], pgbus=[]),
 }
 # Counts are ignored for lines that recur with each attempt or child, and where Celery reports one end twice.
 REPEATED = {"unknown_task", "worker_signals", "hard_time_limit"}
