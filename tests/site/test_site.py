@@ -95,7 +95,8 @@ def test_neighbours_change_nothing(neighbours, pools, alone, template, tmp_path_
             assert [text for text in texts if text not in received] == [], path
         if "structlog" in neighbours:
             assert "request_finished" in beside.web_log
-            assert "pgbus.W024" in beside.worker_log  # Its Celery bootstep does not run, and `runworker` must say so.
+            assert "pgbus.W024" not in beside.worker_log  # Its Celery bootstep is built.
+            assert "task_succeeded" in beside.worker_log
 
 
 @pytest.mark.slow
