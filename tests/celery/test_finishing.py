@@ -18,7 +18,7 @@ from celery.backends.redis import RedisBackend
 from django.db import connection
 from sentry_sdk.integrations.logging import LoggingIntegration
 
-from django_pgbus.contrib.celery import ending, hooks
+from django_pgbus.contrib.celery import hooks
 from django_pgbus.exceptions import InvalidPayload, WorkerLost
 from django_pgbus.jobs import end, recover
 from django_pgbus.queues.message import current_job
@@ -68,7 +68,6 @@ def backend(request, monkeypatch):
     if request.param == "redis":
         redis = RedisBackend(app=app, url=request.getfixturevalue("redis_url"))
         monkeypatch.setattr(type(app), "backend", redis)
-        monkeypatch.setattr(ending, "CHORD_CLAIM_SECONDS", 0)
     return app.backend
 
 
@@ -163,14 +162,15 @@ def test_result_and_canvas_agree_after_a_crash_during_the_commit(backend, seen, 
 def test_a_dead_letter_whose_success_was_stored_continues_its_canvas(backend, seen, during):
     def store_and_die(task):
         backend.store_result(task.request.id, 1, "SUCCESS")
+        backend.client.set(backend.get_key_for_group(task.request.group, ".c"), "its claim on the body", px=300)
         raise timeouts.Aborted
 
     during.append(store_and_die)
-    result = (own.acts.s() | own.notes.s()).delay()
+    result = chord([own.acts.s()], own.notes.s()).delay()
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(timeouts.Aborted, "reason", lambda self, job: WorkerLost("The job's process was killed."))
         run_all()
-    assert (seen, job_of(result.parent).state) == (["run", 1], "succeeded")
+    assert (seen, job_of(result.parent[0]).state) == (["run", [1]], "succeeded")
 
 
 @pytest.mark.parametrize("how", ["requeued", "dead"])

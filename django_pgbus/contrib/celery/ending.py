@@ -19,6 +19,7 @@ from typing import Any, Final
 
 from celery import group, maybe_signature, states
 from celery.app import trace
+from celery.backends.redis import RedisBackend
 from celery.local import Proxy
 
 from django_pgbus.contrib.celery import requests, sending
@@ -30,8 +31,6 @@ from django_pgbus.tasks.execution.runnable import Call
 
 CANVAS: Final = ("callbacks", "chain", "chord", "errbacks")
 TRUST_CONNECTION_SECONDS: Final = 0.1  # A shorter task is spared the statement that tests its connection.
-# Since Celery 5.7, the Redis backend reserves a chord's body for the member that has completed it, by default for 6 s.
-CHORD_CLAIM_SECONDS: Final = 7.0
 
 current: Final[ContextVar[Ending | None]] = ContextVar("pgbus_celery_ending", default=None)
 
@@ -126,7 +125,8 @@ class Ending:
 
         def count() -> None:
             if context.chord and self.commit.results is None:  # django-celery-results has counted it with the result.
-                time.sleep(CHORD_CLAIM_SECONDS)
+                while _is_claimed(backend, context.group):  # The lost run's claim expires, by default within 21 s.
+                    time.sleep(0.1)
                 backend.on_chord_part_return(context, states.SUCCESS, value)
 
         self.commit.may_repeat = True
@@ -161,6 +161,12 @@ class Ending:
         finally:
             self._is_reporting = self.commit.sends_at_once = False
             context.update(canvas)
+
+
+def _is_claimed(backend: Any, group_id: str) -> bool:
+    """Return whether a chord's body is reserved for the member that has completed it. Redis does that since Celery 5.7."""
+    claim = backend.client.get(backend.get_key_for_group(group_id, ".c")) if isinstance(backend, RedisBackend) else None
+    return claim not in {None, b"done", "done"}
 
 
 def _continue_canvas(app: Any, context: Any, value: Any) -> None:
