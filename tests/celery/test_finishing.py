@@ -8,14 +8,14 @@ import signal
 import threading
 import time
 import uuid
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 
 import psycopg
 import pytest
 import sentry_sdk
 from celery import chord, group
 from celery.backends.redis import RedisBackend
-from django.db import connection
+from django.db import DatabaseError, connection, transaction
 from sentry_sdk.integrations.logging import LoggingIntegration
 
 from django_pgbus.contrib.celery import hooks
@@ -122,6 +122,25 @@ def test_a_canvas_continues_once_if_the_reply_to_the_commit_is_lost(seen, monkey
     interrupt_once(monkeypatch, "complete_transactional", commit_and_fail, afterwards=True)
     run_all()
     assert seen == ["run", 1]
+
+
+@committing
+def test_a_success_is_stored_although_the_connection_is_lost_again_and_again(seen, monkeypatch):
+    monkeypatch.setattr("django_pgbus.contrib.celery.committing.RETRY_SECONDS", 0)
+    monkeypatch.setattr("django_pgbus.contrib.celery.committing.MAX_TRIES", 2)
+    store, losses = app.backend.store_result, iter(range(4))
+
+    def flapping(*args, **kwargs):
+        if (loss := next(losses, None)) is not None:
+            with suppress(DatabaseError) if loss == 0 else nullcontext():  # The backend retries a failed statement.
+                with transaction.mark_for_rollback_on_error():
+                    execute("SELECT pg_terminate_backend(pg_backend_pid())")
+        return store(*args, **kwargs)
+
+    monkeypatch.setattr(app.backend, "store_result", flapping)
+    (own.acts.s(1) | own.notes.s()).delay()
+    run_all()
+    assert (seen, count("pgbus_dead_letters")) == (["run", 1], 0)
 
 
 @committing

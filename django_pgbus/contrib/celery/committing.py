@@ -1,34 +1,33 @@
 """
 Commit the end of a Celery job: its report to the result backend, the messages that follow from it, and its outcome.
 
-If the backend uses the pgbus database or stores nothing, all three are one transaction. Any other backend is written
-first and only once, and `ending.Ending.resume()` does the rest after a crash. Each step is repeated until an outage is over.
+If the backend reads and writes the pgbus database, or stores nothing, all three are one transaction. Any other backend
+is written first, and `ending.Ending.resume()` does the rest after a crash. Each step is repeated until an outage is over.
 """
 
 from __future__ import annotations
 
 import itertools
 import time
-from collections.abc import Callable
-from contextlib import nullcontext
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext
 from typing import Any, Final
 
 from celery.backends.base import DisabledBackend
-from django.db import Error, connections, router, transaction
+from django.db import Error, OperationalError, connections, router, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import payloads, sending, sql
 from django_pgbus.jobs import end
 from django_pgbus.jobs.outcomes import DeadLettered, Enqueued, NewJob, Success
-from django_pgbus.postgres.retrying import DISK_FULL, is_conflict, sqlstate
+from django_pgbus.postgres.retrying import DISK_FULL, is_conflict, is_connection_loss, sqlstate
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution import timeouts
 from django_pgbus.tasks.execution.outcomes import is_temporary
 
 RETRY_SECONDS: Final = 0.5
 MAX_TRIES: Final = 10  # for an error that returns although the databases answer
-READ_ONLY: Final = "25006"
 
 
 class Commit:
@@ -38,7 +37,9 @@ class Commit:
         self.delivery, self._worker = delivery, worker
         model = getattr(backend, "TaskModel", None)
         self.results: str | None = model and router.db_for_write(model)  # the alias of django-celery-results
-        self.is_atomic = self.results == database() or isinstance(backend, DisabledBackend)
+        # A chord reads its members' results back, and a replica cannot see those of an open transaction.
+        self._reads_own_writes = bool(model) and router.db_for_read(model) == self.results
+        self.is_atomic = isinstance(backend, DisabledBackend) or (self._reads_own_writes and self.results == database())
         self.held: list[tuple[NewJob, str]] = []
         self.was_dead = False  # The job was taken back from the dead letters, so its failure may have been reported.
         self.may_repeat = False  # An earlier run may have sent the same messages.
@@ -59,7 +60,7 @@ class Commit:
 
         def step() -> None:
             is_in_doubt = self.delivery.at_most_once and self._is_in_doubt()
-            with transaction.atomic(using=database()) if is_in_doubt else nullcontext():
+            with _atomic(database()) if is_in_doubt else nullcontext():
                 if is_in_doubt:
                     self._lock()
                 report()
@@ -87,7 +88,8 @@ class Commit:
                 errors.append(error)
 
         def separately() -> None:
-            with transaction.atomic(using=self.results) if self.results not in {None, database()} else nullcontext():
+            is_own = self._reads_own_writes and self.results != database()
+            with _atomic(self.results) if self.results and is_own else nullcontext():
                 reported()
 
         def commit(first: Callable[[], None] = lambda: None) -> None:
@@ -104,7 +106,7 @@ class Commit:
                     self.is_atomic = False  # A statement of an errback has failed, which ends a transaction.
             if not self.is_atomic:
                 if self._is_in_doubt():
-                    self._patiently(transaction.atomic(using=database())(self._require_lock))
+                    self._patiently(_atomic(database())(self._require_lock))
                 self._patiently(separately)
                 commit()
         except BaseException:
@@ -121,7 +123,7 @@ class Commit:
     def _commit(self, first: Callable[[], None], outcome_of: Callable[[], Success | DeadLettered | None]) -> None:
         delivery = self.delivery
         try:
-            with transaction.atomic(using=database()):
+            with _atomic(database()):
                 if not self._require_lock():
                     delivery.ended = True
                     return
@@ -190,18 +192,31 @@ class Commit:
                     step()
                     return
                 except Error as error:
-                    # A library that retries a statement replaces the first error, but Django has closed the connection.
-                    is_lost = sqlstate(error) is None and connections[database()].connection is None
-                    if connections[database()].in_atomic_block or not (is_temporary(error) or is_lost):
+                    if connections[database()].in_atomic_block or not is_temporary(error):
                         raise
                     if is_conflict(error):
                         continue
-                    tries += all(map(_reconnects, aliases)) and sqlstate(error) not in {READ_ONLY, DISK_FULL}
-                    if tries >= MAX_TRIES:
-                        raise
                     if not round:
                         signals.database_lost.send_robust(sender=type(self), part="end of a task", exception=error)
-                time.sleep(RETRY_SECONDS if round else 0.0)
+                    time.sleep(RETRY_SECONDS if round else 0.0)
+                    code = sqlstate(error)
+                    is_outage = code == DISK_FULL or (code is not None and is_connection_loss(error))
+                    tries += all(map(_reconnects, aliases)) and not is_outage
+                    if tries >= MAX_TRIES:
+                        raise
+
+
+@contextmanager
+def _atomic(alias: str) -> Iterator[None]:
+    """Like `atomic()`, but show a lost connection although a backend or an errback has caught the first error."""
+    with transaction.atomic(using=alias):
+        try:
+            yield
+        except Exception as error:
+            session = connections[alias].connection
+            if not is_temporary(error) and (session is None or getattr(session, "closed", False)):
+                raise OperationalError("The connection was lost during the transaction.") from error
+            raise
 
 
 def _reconnects(alias: str) -> bool:

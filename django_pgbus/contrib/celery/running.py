@@ -98,7 +98,7 @@ class RunnableCeleryTask(Runnable):
         call.args, call.kwargs, call.worker, call.runnable = run.request.args, run.request.kwargs, worker, own
         own.func = run
         # Celery regards an expiry as routine.
-        call.delivery.is_logged = not call.delivery.started and expires_within(call, 0.0)
+        call.delivery.is_logged = expires_within(call, 0.0)
         if run.hard or run.soft:
             soft = run.soft and (run.soft, SoftTimeLimitExceeded)
             retry_on = (TaskTimeout,) if run.repeats_timeouts else ()

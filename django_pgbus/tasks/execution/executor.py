@@ -616,6 +616,7 @@ class Executor:
             if (runnable.policy.transactional or runnable.may_commit_outcome) and self._settled_before(run):
                 return Committed(delivery=delivery, ran_for=time.monotonic() - call.began)
             runnable.open(call, self._worker)
+            delivery.is_logged = False  # The child could not log its own end.
             if runnable.has_middleware:
                 wrapping.attach(call, runnable)
             # A crash is not an error of the function, so neither `retry_on` nor a breaker is asked about it.
