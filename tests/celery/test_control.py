@@ -137,6 +137,7 @@ def test_running_tasks_are_listed_and_revoked(celery_worker, tmp_path):
     until(lambda: all(file.exists() for file in files))
     active = app.control.inspect().active()["celery@web"]
     assert [(job["id"], job["args"]) for job in active] == [(r.id, [str(f)]) for r, f in zip(sent, files, strict=True)]
+    assert {job["delivery_info"]["redelivered"] for job in active} == {False}
     assert app.control.inspect().reserved() == {"celery@web": []}
     app.control.revoke([plain.id, retrying.id])
     terminated.revoke(terminate=True)

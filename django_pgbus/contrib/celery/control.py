@@ -107,22 +107,24 @@ def _jobs(processes: list[WorkerStats], held: dict[UUID, WorkerJobs], safe: Any 
     """Yield the state and Celery's description of each Celery job that these processes have claimed."""
     for process in processes:
         jobs = held.get(process.id, NO_JOBS).jobs
-        stored = dict(sql.PAYLOADS.tuples(ids=[job.id for job in jobs])) if jobs else {}
+        stored = {row.id: row for row in sql.PAYLOADS.rows(ids=[job.id for job in jobs])} if jobs else {}
         for index, job in enumerate(jobs):
             if job.id not in stored:
                 continue
             # Starts are not recorded at once, so a process is taken to run the jobs that it has held longest.
             is_active = index < process.capacity
-            kept = payloads.envelope(stored[job.id])
+            row = stored[job.id]
+            kept = payloads.envelope(row.payload)
             headers, properties = kept["headers"], kept["properties"]
             shown = (headers.get("argsrepr"), headers.get("kwargsrepr"))
-            args, kwargs = shown if safe or "body" in kept else payloads.decode(stored[job.id], ["json"])[:2]
+            args, kwargs = shown if safe or "body" in kept else payloads.decode(row.payload, ["json"])[:2]
             description = {"id": headers["id"], "name": job.task, "type": job.task, "args": args, "kwargs": kwargs} | {
                 "hostname": node_name(process.name),
                 "acknowledged": is_active,
                 "time_start": job.claimed_at.timestamp() if is_active and job.claimed_at else None,
                 "worker_pid": process.pid if is_active else None,
-                "delivery_info": properties["delivery_info"] | {"priority": properties.get("priority")},
+                "delivery_info": payloads.delivery_info(headers, properties, row.delivery)
+                | {"priority": properties.get("priority")},
             }
             yield "active" if is_active else "reserved", description
 

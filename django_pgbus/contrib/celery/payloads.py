@@ -86,6 +86,11 @@ def decode(payload: str, accept: Any) -> Message:
     )
 
 
+def delivery_info(headers: dict[str, Any], properties: dict[str, Any], delivery: int) -> dict[str, Any]:
+    """Return Celery's `delivery_info` for a delivery of a job. Each retry is a further delivery, but a new message."""
+    return {**properties["delivery_info"], "redelivered": delivery > (headers.get("retries") or 0) + 1}
+
+
 def time_in(headers: dict[str, Any], name: str) -> datetime | None:
     """Return the time in a header such as "eta", or None."""
     return maybe_make_aware(datetime.fromisoformat(headers[name])) if headers.get(name) else None

@@ -29,7 +29,7 @@ def request_of(job: Delivery | FoundJobRow, replay: Any = None, **callbacks: Any
     sent = payloads.decode(job.payload, app.conf.accept_content)
     if replay:  # Celery logs and stores the arguments, which may be sensitive.
         sent = sent._replace(args=(), kwargs={}, headers=sent.headers | payloads.HIDDEN_REPRS)
-    info = sent.properties["delivery_info"] | {"redelivered": job.delivery > (sent.headers.get("retries") or 0) + 1}
+    info = payloads.delivery_info(sent.headers, sent.properties, job.delivery)
     body = (sent.args, sent.kwargs, sent.embed)
     message = SimpleNamespace(
         headers=sent.headers, properties=sent.properties, delivery_info=info, body=body, payload=body

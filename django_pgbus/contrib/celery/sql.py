@@ -252,5 +252,5 @@ WAITING = Statement(
 )
 
 PAYLOADS = Statement(
-    sql=f"SELECT id, payload::text FROM pgbus_messages WHERE id = ANY (%(ids)s::bigint[]) AND {_HAS_MESSAGE}"
+    sql=f"SELECT id, payload::text, delivery FROM pgbus_messages WHERE id = ANY (%(ids)s::bigint[]) AND {_HAS_MESSAGE}"
 )
