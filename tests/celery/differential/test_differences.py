@@ -61,6 +61,7 @@ EXPECTED = {
         redis=[*run_of("measure", 2097152), "effect got 2097152"],
         pgbus=["state measure PENDING None", "effect raised InvalidPayload"],
     ),
+    "hard_time_limit": Difference("Logging", redis=[], pgbus=["log WARNING worker"]),
     "printing": Difference("Logging", redis=["log WARNING celery.redirected"], pgbus=[]),
     "root_handler": Difference("Logging", redis=[], pgbus=["effect the root handler got WARNING"]),
     "worker_signals": Difference("Worker signals", redis=["effect the sender has pool"], pgbus=[]),
