@@ -38,7 +38,7 @@ class Commit:
         model = getattr(backend, "TaskModel", None)
         self.results: str | None = model and router.db_for_write(model)  # the alias of django-celery-results
         # A chord reads its members' results back, and a replica cannot see those of an open transaction.
-        self._reads_own_writes = bool(model) and router.db_for_read(model) == self.results
+        self._reads_own_writes = model is not None and router.db_for_read(model) == self.results
         self.is_atomic = isinstance(backend, DisabledBackend) or (self._reads_own_writes and self.results == database())
         self.held: list[tuple[NewJob, str]] = []
         self.was_dead = False  # The job was taken back from the dead letters, so its failure may have been reported.
