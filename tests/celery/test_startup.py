@@ -144,16 +144,17 @@ def test_a_worker_starts_and_logs_as_celerys_does(site, options):
     assert started == [START] * (2 if "--processes=2" in options else 1)
     assert sum(own.count("refreshed") for own in seen) == 1
     assert max(own.count(what) for own in seen for what in START) == 1
-    assert prefixes(log, "<module line>") == ["[INFO] "]
+    assert prefixes(log, "<module line>") == []  # The root logger keeps the project's level.
     assert ("/ForkPoolWorker-" in log) == ("--pool=thread" not in options)
     assert prefixes(log, "<task line>") == ["[INFO] app.tasks.speak[]: "]
     assert prefixes(log, "<printed>") == prefixes(log, "<native print>") == [""]
-    assert (log.count("<native line>"), log.count("succeeded in")) == (1, 2)
+    assert (log.count("<native line>"), log.count("succeeded in")) == (1, 0)
 
 
 @pytest.mark.slow
 @pytest.mark.processes
 def test_the_reloader_starts_in_the_same_order(site):
+    site.configure(f"{SETTINGS}\nLOGGING = {CONSOLE}")
     site.manage("shell", "-c", SEND)
     notes(site)
     with (log := site.folder / "log").open("w") as output:

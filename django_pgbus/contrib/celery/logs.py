@@ -24,8 +24,13 @@ from django_pgbus.worker.console import log_to_stderr
 HIJACKED: Final = ("", "celery", "celery.task", "celery.redirected")  # the loggers whose handlers Celery would remove
 
 
+def celery_level(level: int) -> int:
+    """Return Celery's `--loglevel` for the worker's own level. It is the project's, because INFO shows return values."""
+    return min(logging.root.level or logging.DEBUG, level if level < logging.INFO else logging.CRITICAL)
+
+
 def set_up(app: Any, level: int, hostname: str) -> None:
-    """Set up logging as `--loglevel` does, or let the receivers of `setup_logging` do that."""
+    """Set up logging, or let the receivers of `setup_logging` do that. Task loggers get `level`, the worker's own."""
     own, tasks, hijack = (
         logging.getLogger("django_pgbus"),
         get_logger("celery.task"),
@@ -33,7 +38,7 @@ def set_up(app: Any, level: int, hostname: str) -> None:
     )
     had_handlers, task_level = bool(logging.root.handlers), tasks.level
     enabled = [logger for logger in _loggers() if not logger.disabled]
-    lowest = min(level, logging.root.level or logging.DEBUG)
+    lowest = celery_level(level)
     trace.logger.addFilter(escape_record)
     if hijack and not signals.setup_logging.has_listeners():
         _add_consoles(app.log)
@@ -42,8 +47,8 @@ def set_up(app: Any, level: int, hostname: str) -> None:
         app.log.setup(lowest, hostname=hostname)
     finally:
         app.conf.worker_hijack_root_logger = hijack
-    if 0 < task_level < tasks.level == lowest:
-        tasks.setLevel(task_level)
+    if tasks.level == lowest:
+        tasks.setLevel(task_level or min(lowest, level))
     for logger in enabled:  # A receiver's `dictConfig()` disables all loggers that it does not name.
         if logger.disabled and not _is_below(logger.name, "celery", "kombu"):
             logger.disabled = False

@@ -38,7 +38,7 @@ class Worker:
     hostname = node_name(socket.gethostname())
     concurrency = 1  # of this worker process
     pool_cls: Any = None
-    loglevel = logging.INFO
+    loglevel = logging.WARNING
     logfile = pidfile = None
     startup_time = datetime.now(UTC)
 
@@ -88,7 +88,8 @@ def _start() -> None:
     worker.pool_cls = concurrency.get_implementation("threads" if pool() == THREAD else "prefork")
     if plan:
         worker.concurrency = sum(group.threads if pool() == THREAD else group.children for group in plan.queue_groups)
-        worker.loglevel = plan.log_level or worker.loglevel
+    level = (plan and plan.log_level) or logging.INFO
+    worker.loglevel = logs.celery_level(level)
     patches.install(patches.When.CELERY_WORKER)
     if pool() == THREAD:
         _patch_for_threads()
@@ -97,7 +98,7 @@ def _start() -> None:
     signals.worker_init.send(worker)
     with contextlib.suppress(Exception):  # Each task reports a backend that cannot be loaded.
         app.backend  # noqa: B018  (Otherwise each child would import it within the time limit of its first task.)
-    logs.set_up(app, worker.loglevel, worker.hostname)
+    logs.set_up(app, level, worker.hostname)
     bootsteps.build(app, worker)
     signals.celeryd_after_setup.send(worker.hostname, instance=worker, conf=app.conf)
     if pool() == THREAD:
