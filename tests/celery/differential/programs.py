@@ -240,9 +240,12 @@ def compression():
 
 @program
 def uuid_as_id():
-    id = uuid.uuid4()
-    tasks.retry.apply_async([1], task_id=id)
-    yield recorded("effect after_return")
+    try:
+        tasks.retry.apply_async([1], task_id=uuid.uuid4())
+    except TypeError:  # The Redis result backend of Celery 5.3 takes only strings.
+        effect("refused")
+    else:
+        yield recorded("effect after_return")
 
 
 @program
@@ -268,7 +271,7 @@ def eta():
 
 @program
 def expires():
-    yield from outcome(add.apply_async([1, 2], countdown=1, expires=0.5))
+    yield from outcome(add.apply_async([1, 2], expires=datetime.now(UTC)))
 
 
 # --- The canvas ---------------------------------------------------------------------------------------------
@@ -366,6 +369,12 @@ def root_handler():
 @program
 def printing():
     yield from outcome(tasks.prints.delay())
+
+
+@program
+def distant_eta():
+    add.apply_async([1, 2], countdown=3600)
+    yield on_either_side("distant_eta", recorded("signal task_received"))
 
 
 @early

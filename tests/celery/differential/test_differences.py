@@ -10,6 +10,7 @@ from collections import Counter
 from contextlib import ExitStack
 from typing import NamedTuple
 
+import celery
 import pytest
 from django.db import connection
 
@@ -44,15 +45,13 @@ EXPECTED = {
         "`rate_limit`", redis=[*run_of("limited"), "effect limited"], pgbus=["state limited PENDING None"]
     ),
     "killed_worker": Difference(
-        "Crashes and unknown tasks",
+        "Failures",
         redis=["state hang STARTED dict"],
         pgbus=["state hang FAILURE WorkerLostError", "signal task_failure hang WorkerLostError", "log ERROR worker"],
     ),
-    "crash_with_acks_late": Difference(
-        "Crashes and unknown tasks", redis=["log ERROR worker"], pgbus=["log WARNING worker"]
-    ),
+    "crash_with_acks_late": Difference("Failures", redis=["log ERROR worker"], pgbus=["log WARNING worker"]),
     "unknown_task": Difference(
-        "Crashes and unknown tasks",
+        "Failures",
         redis=["state unknown FAILURE NotRegistered", "log ERROR worker"],
         pgbus=["state unknown PENDING None", "log WARNING worker"],
     ),
@@ -64,8 +63,13 @@ EXPECTED = {
     "hard_time_limit": Difference("Logging", redis=[], pgbus=["log WARNING worker"]),
     "printing": Difference("Logging", redis=["log WARNING celery.redirected"], pgbus=[]),
     "root_handler": Difference("Logging", redis=[], pgbus=["effect the root handler got WARNING"]),
-    "worker_signals": Difference("Worker signals", redis=["effect the sender has pool"], pgbus=[]),
+    "distant_eta": Difference("Signals", redis=["signal task_received add"], pgbus=[]),
+    "worker_signals": Difference("Signals", redis=["effect the sender has pool"], pgbus=[]),
 }
+if celery.VERSION < (5, 7):
+    EXPECTED["reject"] = Difference(
+        "Failures", redis=["state reject STARTED dict"], pgbus=["state reject FAILURE Reject"]
+    )
 # Counts are ignored for lines that recur with each attempt or child, and where Celery reports one end twice.
 REPEATED = {"unknown_task", "worker_signals", "hard_time_limit"}
 
