@@ -8,7 +8,7 @@ from typing import Final
 
 from django_pgbus import signals
 from django_pgbus.insights.recording import RunOutcome, Tally
-from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
+from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Rescheduled, Success
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution.executor import Committed, Outcome, Requeued, Superseded
@@ -83,6 +83,8 @@ class Counter:
 
 def run_outcome_of(outcome: Outcome) -> RunOutcome:
     """Return the category under which the run statistics count an outcome."""
+    if type(outcome) is DeadLettered and outcome.reason == EXPECTED:
+        return RunOutcome.FAILED
     kind = type(outcome)
     return SNOOZED if kind is Rescheduled and outcome.reason == "snoozed" else RUN_OUTCOMES[kind]  # type: ignore[union-attr]
 

@@ -132,7 +132,7 @@ def snooze(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
 
 def dead_letter(outcomes: Sequence[DeadLettered], now: float) -> dict[int, bool]:
     """
-    Move jobs to the dead letters, or to the archive if they have expired.
+    Move jobs to the dead letters, or to the archive if they have expired or their failure is expected.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """

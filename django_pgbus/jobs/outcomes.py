@@ -19,6 +19,8 @@ from django_pgbus.tasks.payload import Payload
 # The `reason` of a `DeadLettered` outcome whose job expired before it could start. It is also stored in the `note`
 # column of the job's archive row.
 EXPIRED: Final = "expired"
+# The same for a job that has failed with an exception that its task expects, as in Celery's `throws`.
+EXPECTED: Final = "expected failure"
 
 
 # Not frozen, for speed: one instance is created per job.
@@ -107,7 +109,7 @@ class DeadLettered:
     """
     A job to dead-letter. `not_run` is True if this attempt never started, so that it must not be counted.
 
-    With the reason `EXPIRED`, the job is archived as discarded instead.
+    With the reason `EXPIRED` or `EXPECTED`, the job is archived as discarded instead.
     """
 
     delivery: Delivery

@@ -138,6 +138,7 @@ class Delivery:
         False  # the job is running, and a stopping process waits for it unless a grace period was given
     )
     is_logged: bool = False  # the run has logged its own failure, or expects it, so the worker raises no alarm
+    is_expected: bool = False  # the task declares this run's failure as routine, so the job is archived with its error
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle the fields by position, which is faster. The process pool sends every job to a child."""

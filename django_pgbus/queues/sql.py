@@ -622,7 +622,7 @@ REPLACE_DELAYED = Statement(
     locks=("delayed",),
 )
 
-# Dead-letters jobs. A job that has expired or has a discard request is archived as discarded instead.
+# Dead-letters jobs. One that has expired, has failed as expected or has a discard request is archived as discarded.
 DEAD_LETTER = Statement(
     sql=f"""
     WITH gone AS (
@@ -634,7 +634,8 @@ DEAD_LETTER = Statement(
           AND {same_claim("outcome")}
           AND message.leased_until IS NOT NULL
         RETURNING {job("message", attempts=f"{ATTEMPTS} - outcome.not_run", errors=_ERRORS_WITH_OUTCOME)},
-                  message.worker, message.discard_requested OR outcome.reason = 'expired' AS discard_requested,
+                  message.worker,
+                  message.discard_requested OR outcome.reason IN ('expired', 'expected failure') AS discard_requested,
                   outcome.reason = 'expired' AND NOT message.discard_requested AS expired, outcome.not_run,
                   outcome.reason, outcome.ran_for, outcome.ended_ago
     ), dead AS (
@@ -644,7 +645,7 @@ DEAD_LETTER = Statement(
         WHERE NOT discard_requested
     ), discarded AS (
         INSERT INTO pgbus_archive ({JOB}, outcome, note, worker, started_at)
-        SELECT {JOB}, 'discarded', CASE WHEN expired THEN 'expired' ELSE '' END, worker,
+        SELECT {JOB}, 'discarded', CASE WHEN expired OR reason = 'expected failure' THEN reason ELSE '' END, worker,
                CASE WHEN NOT expired OR not_run = 0
                     THEN statement_timestamp() - make_interval(secs => ended_ago + ran_for) END
         FROM gone

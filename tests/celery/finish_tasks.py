@@ -52,6 +52,13 @@ def breaks_transaction(request, error, traceback):
     connection.cursor().execute("SELECT 1 / 0")
 
 
+@app.task
+def handles(request, error, traceback):
+    seen.append("errback")
+    during.pop(0)(None)
+    seen.append("handled")
+
+
 @app.task(bind=True)
 def measures(self, value):
     if not self.request.retries:

@@ -13,9 +13,9 @@ from contextlib import nullcontext, suppress
 import psycopg
 import pytest
 import sentry_sdk
-from celery import chord, group
+from celery import chord, group, signals
 from celery.backends.redis import RedisBackend
-from django.db import DatabaseError, connection, transaction
+from django.db import DatabaseError, close_old_connections, connection, transaction
 from sentry_sdk.integrations.logging import LoggingIntegration
 
 from django_pgbus.contrib.celery import hooks
@@ -238,6 +238,79 @@ def test_an_errback_cannot_undo_the_failure(during):
     result = own.acts.apply_async(link_error=own.breaks_transaction.s())
     run_all()
     assert (result.state, job_of(result).state) == ("FAILURE", "dead")
+
+
+def catch_database_error(*args, **kwargs):
+    with suppress(DatabaseError), transaction.mark_for_rollback_on_error():
+        execute("SELECT 1 / 0")
+
+
+def manage_own_transaction(task):
+    with transaction.atomic(durable=True):
+        pass
+    catch_database_error()
+    close_old_connections()
+
+
+@committing
+@pytest.mark.parametrize("of", ["task", "chord", "lost task"])
+def test_an_errback_runs_once_and_outside_the_transaction(seen, during, of):
+    during += [manage_own_transaction] if of == "lost task" else [fail, manage_own_transaction]
+    last = add.s(1, 1).set(task_id="last")
+    if of == "chord":
+        chord([own.acts.s(), last], tasks.total.s().on_error(own.handles.s())).delay()
+    else:
+        own.acts.apply_async(link_error=own.handles.s())
+        execute("UPDATE pgbus_celery_ids SET started = %s", int(of == "lost task"))
+        last.delay()
+    run_all()
+    assert [one for one in seen if one != "run"] == ["errback", "handled"]
+    assert (app.AsyncResult("last").state, count("pgbus_dead_letters")) == ("SUCCESS", 1)
+
+
+@committing
+@pytest.mark.parametrize("act", [catch_database_error, close_old_connections])
+def test_a_receiver_that_ends_the_transaction_cannot_fail_a_finished_task(seen, act):
+    result, calls = own.acts.apply_async((1,), link=own.notes.s()), []
+
+    def receiver(**kwargs):
+        calls.append(act())
+
+    signals.after_task_publish.connect(receiver)
+    try:
+        run_all()
+    finally:
+        signals.after_task_publish.disconnect(receiver)
+    assert (seen, result.state, count("pgbus_dead_letters"), len(calls)) == (["run", 1], "SUCCESS", 0, 2)
+
+
+@committing
+def test_the_receivers_of_a_revoked_task_run_outside_the_transaction():
+    result, calls = own.acts.delay(), []
+
+    def receiver(**kwargs):
+        calls.append(connection.in_atomic_block)
+
+    result.revoke()
+    signals.task_revoked.connect(receiver)
+    try:
+        run_all()
+    finally:
+        signals.task_revoked.disconnect(receiver)
+    assert (result.state, calls) == ("REVOKED", [False])
+
+
+@pytest.mark.parametrize("in_canvas", [False, True])
+def test_an_expected_failure_is_archived_with_its_error(backend, seen, during, in_canvas):
+    during.append(lambda task: {}["missing"])
+    first = own.acts.s().set(task_id=str(uuid.uuid4()))
+    result = (chord([first.on_error(own.notes.si("errback"))], tasks.total.s()) if in_canvas else first).delay()
+    run_all()
+    job = job_of(app.AsyncResult(first.id))
+    assert (job.state, job.note, count("pgbus_dead_letters")) == ("discarded", "expected failure", 0)
+    assert "KeyError: 'missing'" in job.errors
+    assert (app.AsyncResult(first.id).state, result.state) == ("FAILURE", "FAILURE")
+    assert seen == ["run"] + ["errback"] * in_canvas
 
 
 @committing

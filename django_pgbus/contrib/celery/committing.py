@@ -14,11 +14,13 @@ from contextlib import contextmanager, nullcontext
 from typing import Any, Final
 
 from celery.backends.base import DisabledBackend
-from django.db import Error, OperationalError, connections, router, transaction
+from django.db import Error, InternalError, OperationalError, connections, router, transaction
+from django.db.transaction import TransactionManagementError
 
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import payloads, sending, sql
+from django_pgbus.contrib.celery.errbacks import Errbacks
 from django_pgbus.jobs import end
 from django_pgbus.jobs.outcomes import DeadLettered, Enqueued, NewJob, Success
 from django_pgbus.postgres.retrying import DISK_FULL, is_conflict, is_connection_loss, sqlstate
@@ -44,6 +46,7 @@ class Commit:
         self.was_dead = False  # The job was taken back from the dead letters, so its failure may have been reported.
         self.may_repeat = False  # An earlier run may have sent the same messages.
         self.sends_at_once = False
+        self.errbacks: Errbacks | None = None  # Those that a transaction has postponed are left to the caller.
 
     def take(self, job: NewJob, headers: dict[str, Any]) -> bool:
         """Hold a message, or store it if `sends_at_once` is set. This is a function for `sending.intercept`."""
@@ -73,22 +76,26 @@ class Commit:
         """
         Make a report, and commit its messages with `outcome`. Raise `Aborted` if the job belongs to another run.
 
-        With `keeps_part`, a report that raises is not undone, because an errback must not undo the failure that it is
-        told about. The outcome is then left to the caller.
+        With `keeps_part`, a report that raises is not undone, because a hook must not undo the failure that it is told
+        about. The outcome is then left to the caller. A report that breaks the transaction is made again without one.
         """
         before, errors = len(self.held), list[Exception]()
+        is_own = self._reads_own_writes and self.results != database()
 
         def reported() -> None:
             del self.held[before:], errors[:]
             try:
-                report()
+                is_inside = self.is_atomic or is_own
+                if self.errbacks:
+                    self.errbacks.calls.clear()
+                with self.errbacks.postponed() if self.errbacks and is_inside else nullcontext():
+                    report()
             except Exception as error:
                 if not keeps_part or is_temporary(error):
                     raise
                 errors.append(error)
 
         def separately() -> None:
-            is_own = self._reads_own_writes and self.results != database()
             with _atomic(self.results) if self.results and is_own else nullcontext():
                 reported()
 
@@ -100,10 +107,10 @@ class Commit:
             if self.is_atomic:
                 try:
                     commit(reported)
-                except Error:
-                    if not keeps_part:
+                except Error as error:
+                    if not (keeps_part or isinstance(error, TransactionManagementError | InternalError)):
                         raise
-                    self.is_atomic = False  # A statement of an errback has failed, which ends a transaction.
+                    self.is_atomic = False  # A receiver has closed the connection, or its statement has failed.
             if not self.is_atomic:
                 if self._is_in_doubt():
                     self._patiently(_atomic(database())(self._require_lock))
@@ -208,11 +215,14 @@ class Commit:
 
 @contextmanager
 def _atomic(alias: str) -> Iterator[None]:
-    """Like `atomic()`, but show a lost connection although a backend or an errback has caught the first error."""
+    """Like `atomic()`, but tell a lost connection from a closed one, although the first error may have been caught."""
     with transaction.atomic(using=alias):
+        first = connections[alias].connection
         try:
             yield
         except Exception as error:
+            if connections[alias].closed_in_transaction and not getattr(first, "broken", True):
+                raise TransactionManagementError("A receiver closed the connection during the transaction.") from error
             session = connections[alias].connection
             if not is_temporary(error) and (session is None or getattr(session, "closed", False)):
                 raise OperationalError("The connection was lost during the transaction.") from error

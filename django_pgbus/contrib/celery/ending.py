@@ -14,17 +14,17 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from contextvars import ContextVar
-from functools import partial, wraps
+from functools import partial
 from typing import Any, Final
 
 from celery import group, maybe_signature, states
-from celery.app import trace
 from celery.backends.redis import RedisBackend
 from celery.local import Proxy
 
 from django_pgbus.contrib.celery import requests, sending
 from django_pgbus.contrib.celery.committing import Commit
-from django_pgbus.jobs.outcomes import DeadLettered, Success
+from django_pgbus.contrib.celery.errbacks import Errbacks, wrap_function
+from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Success
 from django_pgbus.tasks.execution.failures import describe
 from django_pgbus.tasks.execution.outcomes import error_entry
 from django_pgbus.tasks.execution.runnable import Call
@@ -45,7 +45,7 @@ class Ending:
         self.returned_at = 0.0  # when the task's function ended
         self.will_retry = False  # The task has called retry(), so the job goes on whatever the tracer reports.
         self.state: str | None = None  # set once the job's outcome is committed
-        self._has_called = self._is_reporting = False
+        self._has_called = self._is_reporting = self._is_expected = False
         self._hidden: dict[str, Any] = {}
 
     def call(self, task: Any, function: Callable[[], Any]) -> Any:
@@ -55,6 +55,9 @@ class Ending:
         began, self._has_called, self.in_function = time.monotonic(), True, True
         try:
             value = function()
+        except Exception as error:
+            self._is_expected = isinstance(error, task.throws)  # The backend may be given a stand-in for the error.
+            raise
         finally:
             self.in_function, self.returned_at = False, time.monotonic()
             if self.returned_at - began > TRUST_CONNECTION_SECONDS:
@@ -92,8 +95,9 @@ class Ending:
         def dead_letter() -> DeadLettered:
             call.delivery.reported, now = True, time.monotonic()
             entry = error_entry(call.delivery, error, describe(error, scrub=call.scrub).traceback, call.worker or "")
+            reason = EXPECTED if self._is_expected else "gave_up"
             return DeadLettered(
-                delivery=call.delivery, reason="gave_up", error=json.dumps(entry), ran_for=now - call.began, ended=now
+                delivery=call.delivery, reason=reason, error=json.dumps(entry), ran_for=now - call.began, ended=now
             )
 
         self.commit.may_repeat = False
@@ -150,7 +154,8 @@ class Ending:
             context.update(own)
             report()
 
-        self._is_reporting = True
+        self._is_reporting, errbacks = True, Errbacks(self._request.app, canvas)
+        self.commit.errbacks = errbacks
         try:
             if outcome is None or not (any(canvas.values()) or self.commit.held):
                 self.commit.alone(from_start)
@@ -160,7 +165,9 @@ class Ending:
                 self.state = state if stored else None
         finally:
             self._is_reporting = self.commit.sends_at_once = False
+            self.commit.errbacks = None
             context.update(canvas)
+        errbacks.call()
 
 
 def _is_claimed(backend: Any, group_id: str) -> bool:
@@ -216,16 +223,9 @@ def prepare(task: Any) -> None:
         is_own = backend is not task.app.backend  # The app has one backend for each thread.
         with suppress(AttributeError):  # A read-only `backend` leaves the task's end to the tracer.
             task.backend = _Backend(lambda: backend if is_own else task.app.backend)
-    is_custom = trace.task_has_custom(task, "__call__")  # The tracer then calls that instead of run().
-    function = type(task).__call__ if is_custom else task.run
+    wrap_function(task, _call_in_run)
 
-    @wraps(function)
-    def wrapper(*args: Any, **kwargs: Any) -> Any:
-        if (ending := current.get()) is None:
-            return function(*args, **kwargs)
-        return ending.call(args[0] if is_custom else task, partial(function, *args, **kwargs))
 
-    if is_custom:
-        type(task).__call__ = wrapper
-    else:
-        task.run = wrapper
+def _call_in_run(task: Any, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    ending = current.get()
+    return ending.call(task, partial(function, *args, **kwargs)) if ending else function(*args, **kwargs)

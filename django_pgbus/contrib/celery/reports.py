@@ -12,10 +12,10 @@ from types import SimpleNamespace
 from typing import Any, Final
 
 from billiard.einfo import ExceptionInfo
-from celery import states
+from celery import signals, states
 from celery.app import trace
 from celery.app.task import Context
-from celery.exceptions import NotRegistered, WorkerLostError
+from celery.exceptions import NotRegistered, TimeLimitExceeded, WorkerLostError
 from celery.worker import request as worker_request
 from django.db import connections
 
@@ -23,6 +23,7 @@ from django_pgbus.conf import database
 from django_pgbus.contrib.celery import converted, payloads, requests, sql
 from django_pgbus.contrib.celery.committing import Commit
 from django_pgbus.contrib.celery.ending import Ending
+from django_pgbus.contrib.celery.errbacks import Errbacks
 from django_pgbus.contrib.celery.lookup import celery_app
 from django_pgbus.jobs import operations
 from django_pgbus.jobs.outcomes import EXPIRED, FoundJobRow, Success
@@ -38,6 +39,7 @@ def report(own: Delivery, id: int, copied: dict[str, Any], *, terminated: bool) 
     job: Any = operations.find(id) or SimpleNamespace(id=id, **copied)
     if job.state not in {"dead", "discarded", "succeeded"} or job.delivery != copied["delivery"]:
         return  # It has been redriven or taken back, and its next end has a report of its own.
+    errbacks, needs_transaction = None, True
     try:
         request = requests.request_of(job, converted.replay_of(job))
     except Exception as error:
@@ -48,7 +50,11 @@ def report(own: Delivery, id: int, copied: dict[str, Any], *, terminated: bool) 
         backend, tell = request.task.backend, partial(_tell, job, own, terminated=terminated)
         if _resumed(job, request):
             return
+        errbacks = Errbacks(request.app, request.body[2])
+        # The task's hooks are part of the report, so use a transaction only for a canvas, or against a run that returns.
+        needs_transaction = any(request.body[2].values()) or requests.last_error(job)[0] == sql.WORKER_LOST
     commit = Commit(own, backend)
+    commit.errbacks, commit.is_atomic = errbacks, commit.is_atomic and needs_transaction
     commit.may_repeat = own.delivery > 1 and job.state == "succeeded"
 
     def unless_taken_back() -> None:
@@ -66,6 +72,8 @@ def report(own: Delivery, id: int, copied: dict[str, Any], *, terminated: bool) 
         commit.together(unless_taken_back, Success(own, "null", now - own.started_at, now), keeps_part=True)
     finally:
         _is_repeating.reset(token)
+    if errbacks:
+        errbacks.call()
 
 
 def _lower_repeated_error(record: logging.LogRecord) -> bool:
@@ -127,7 +135,7 @@ def _tell(job: FoundJobRow, own: Delivery, *, terminated: bool) -> None:
         reason = "expired" if expired else "terminated" if terminated else "revoked"
         request._announce_revoked(reason, terminated, signal.SIGTERM if terminated else None, expired)
     elif path == requests.TIMED_OUT:
-        request.on_timeout(soft=False, timeout=request.time_limits[0] or task.time_limit)
+        _report_time_limit(request, request.time_limits[0] or task.time_limit)
     else:
         try:
             raise WorkerLostError(line)
@@ -136,6 +144,26 @@ def _tell(job: FoundJobRow, own: Delivery, *, terminated: bool) -> None:
                 trace.TraceInfo(states.FAILURE, error).handle_error_state(task, requests.context_of(request))
             else:
                 request.on_failure(ExceptionInfo())
+
+
+def _report_time_limit(request: Any, limit: float) -> None:
+    """Report a hard time limit. Older versions of Celery leave `task_failure` to their pool, so send it if they have not."""
+    failed = set()
+
+    def note(task_id: Any, **kwargs: Any) -> None:
+        failed.add(task_id)
+
+    signals.task_failure.connect(note)
+    try:
+        request.on_timeout(soft=False, timeout=limit)
+    finally:
+        signals.task_failure.disconnect(note)
+    if request.id not in failed:
+        try:
+            raise TimeLimitExceeded(limit)
+        except TimeLimitExceeded as error:
+            about = {"task_id": request.id, "args": request.args, "kwargs": request.kwargs, "exception": error}
+            signals.task_failure.send(request.task, traceback=error.__traceback__, einfo=ExceptionInfo(), **about)
 
 
 def _replay(job: FoundJobRow, request: Any, own: Delivery) -> None:

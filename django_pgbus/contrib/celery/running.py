@@ -183,7 +183,8 @@ class Run:
             raise Snooze(0)
         if state in {states.FAILURE, states.REJECTED, states.PENDING}:
             delivery.reported = state != states.PENDING
-            is_expected = state == states.REJECTED or isinstance(value, task.throws)
+            delivery.is_expected = state == states.FAILURE and isinstance(value, task.throws)
+            is_expected = state == states.REJECTED or delivery.is_expected
             delivery.is_logged = delivery.reported and (is_expected or trace.logger.isEnabledFor(logging.ERROR))
             raise value
         return value if state == states.SUCCESS else None

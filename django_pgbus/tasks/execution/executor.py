@@ -32,7 +32,7 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTimeout, WorkerLost
 from django_pgbus.jobs import constraints, create, end, hooks
 from django_pgbus.jobs.document import PLAIN_PREFIX, for_error_entry, has_chain, options_in
-from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
+from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Rescheduled, Success
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
 from django_pgbus.queues.message import Delivery, StartGate, Stop
@@ -559,6 +559,8 @@ class Executor:
             report_failure(type(self), call, error, failure, run.retry.delay, "retry")
             entry = self._error_entry(run, error, failure.traceback) | for_error_entry(run.retry.replacement.payload)
             return outcome_of_failure(call, entry, run.retry.delay, "retry", ended, run.retry)
+        if run.delivery.is_expected:
+            return outcome_of_failure(call, self._error_entry(run, error, failure.traceback), None, EXPECTED, ended)
         if not (run.returned or run.is_excused) and (shortage := shortages.excuse(run.delivery, error)):
             return self._postponed(run, shortage, self._error_entry(run, error, failure.traceback))
         forbidden, is_last = run.forbids_retry(error), run.delivery.attempts >= run.max_attempts

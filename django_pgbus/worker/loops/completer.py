@@ -11,7 +11,7 @@ from django_pgbus import signals
 from django_pgbus.insights.counting import Counter
 from django_pgbus.insights.recording import RunOutcome
 from django_pgbus.jobs import end, recover
-from django_pgbus.jobs.outcomes import EXPIRED, Cancelled, DeadLettered, Rescheduled, StoredOutcome, Success
+from django_pgbus.jobs.outcomes import EXPECTED, EXPIRED, Cancelled, DeadLettered, Rescheduled, StoredOutcome, Success
 from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres.own_connection import PIN_PLANS
 from django_pgbus.postgres.retrying import DISK_FULL, sqlstate
@@ -259,8 +259,8 @@ class Completer(ConnectedLoop):
             if isinstance(outcome, DeadLettered):
                 expired = outcome.reason == EXPIRED
                 overrides[outcome.delivery] = None if expired and outcome.not_run else RunOutcome.FAILED
-                if expired:
-                    continue  # The `job_expired` signal was already sent.
+                if expired or outcome.reason == EXPECTED:
+                    continue  # Nobody has discarded the job, and its run has already reported its end.
             signals.task_discarded.send_robust(sender=type(self), delivery=outcome.delivery)
 
     def _requeue(self, deliveries: Sequence[Delivery], overrides: Overrides) -> None:
