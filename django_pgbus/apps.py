@@ -67,6 +67,7 @@ def _after_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:
     from django_pgbus.migrations import _syncdb
     from django_pgbus.postgres.tenants import in_tenant_schema
     from django_pgbus.queues import wake
+    from django_pgbus.releases import own
     from django_pgbus.tasks.lookup import autodiscover
     from django_pgbus.worker import migration_wait, sequences, under_test
 
@@ -78,6 +79,9 @@ def _after_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:
         if plan is not None:
             sequences.advance_all()  # This comes first, because the features insert rows.
         autodiscover()
+        if plan is not None:
+            autodiscover(own.DISCOVERED, send_signal=False)  # A task module may need what only workers have.
+            own.store_for_migrate()
         for after_migrate in features.attributes("apps", "after_migrate"):
             after_migrate(using, is_flush=plan is None)
     under_test.export_test_databases()

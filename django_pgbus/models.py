@@ -12,6 +12,7 @@ from django_pgbus.limits.rate.models import RateLimit
 from django_pgbus.limits.uniqueness.models import UniquenessKey
 from django_pgbus.progress.models import StoredProgress
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Level, Message, QueueState
+from django_pgbus.releases.models import Release
 from django_pgbus.schedules.models import Schedule, ScheduleJob, ScheduleVersion
 from django_pgbus.streams.models import (
     ConsumerGroup,
@@ -58,6 +59,7 @@ __all__ = [
     "RangeLease",
     "RateLimit",
     "ReceivedMessage",
+    "Release",
     "RoutedEntry",
     "RunCount",
     "Schedule",

@@ -49,6 +49,7 @@ LOCK_ORDER: Final = {
     "queue_states": "Locked when an operator pauses or resumes a queue.",
     "inboxes": "Workers update the state of an inbox in a separate transaction.",
     "schedule_versions": "Workers renew these rows in a separate transaction.",
+    "releases": "`migrate` and workers store their release in a separate transaction.",
     "workers": "A heartbeat updates the worker's row after it has renewed the leases in `messages`.",
     "election": "Renewing the dispatcher's term is the last step of a heartbeat.",
 }

@@ -45,7 +45,7 @@ from django_pgbus.tasks.compat import (
     TaskContext,
     task_backends,
 )
-from django_pgbus.tasks.lookup import find_task, missing_function
+from django_pgbus.tasks.lookup import find_task, is_missing, missing_function
 from django_pgbus.tasks.policy import (
     OPTIONS_ATTRIBUTE,
     Backoff,
@@ -72,6 +72,8 @@ P = ParamSpec("P")
 R = TypeVar("R")
 T = TypeVar("T")
 
+# The module of each imported task, by the task's path.
+task_modules: dict[str, str] = {}
 # The paths of all transactional tasks. A system check verifies that they use the same database as the project's models.
 transactional_paths: set[str] = set()
 # The paths of the imported tasks with `pool="process"`. Without any, a worker need not start the process pool.
@@ -122,6 +124,8 @@ class PgbusTask(AnyTask, patching.Patchable):
             "sensitive": checked_sensitive(self.sensitive, self.func),
         }.items():
             object.__setattr__(self, name, value)
+        if not is_missing(self):
+            task_modules[self.module_path] = self.func.__module__
         if self.transactional:
             transactional_paths.add(self.module_path)
         if self.pool == PROCESS:

@@ -18,6 +18,7 @@ class Worker(models.Model):
     pid = models.IntegerField(_("process ID"))
     version = models.CharField(_("version"), max_length=50)
     features = models.TextField(db_default="", editable=False)  # separated by commas; see queues/requirements.py
+    release = models.CharField(max_length=32, null=True, editable=False)  # noqa: DJ001  (a fingerprint; see releases/)
     queues = models.TextField(_("queues"))
     streams = models.TextField(_("streams"), db_default="")  # the consumer groups that it runs, as STREAM/GROUP
     capacity = models.IntegerField(_("threads"))

@@ -29,6 +29,7 @@ from django_pgbus.plugins.loops import Loop, Outage
 from django_pgbus.postgres.listen import Calm
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
+from django_pgbus.releases import own
 from django_pgbus.schedules import registry as schedules
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.loop import Scheduler
@@ -166,7 +167,7 @@ class WorkerProcess:
             reporter=self._reporter,
             stop_run=self._stop_run,
             force_stop=self._force_stop,
-            declare=self._declare if plan.declares else lambda: 0,
+            declare=self._declare,
             completer_is_behind=self._completer.is_behind,
             stand_in=self._stand_in_for_heartbeat,
         )
@@ -451,7 +452,9 @@ class WorkerProcess:
 
     def _declare(self) -> int:
         """Store the project's event subscriptions in the database, and return how many there are."""
-        count = subscriptions.declare_at_start()
+        own.store_for_worker()
+        self._heartbeat.wake()  # The worker's row names its release.
+        count = subscriptions.declare_at_start() if self._plan.declares else 0
         self._reporter.declared()
         return count
 

@@ -20,15 +20,16 @@ HEARTBEAT = Statement(
     sql=f"""
     WITH beaten AS (
         INSERT INTO pgbus_workers AS worker (id, supervisor, name, host, pid, version, queues, streams, capacity,
-                                             running, superseded, state, listening, lease, features)
+                                             running, superseded, state, listening, lease, features, release)
         VALUES (%(id)s::uuid, %(supervisor)s::uuid, %(name)s::text, %(host)s::text, %(pid)s::int, %(version)s::text,
                 %(queues)s::text, %(streams)s::text, %(capacity)s::int, %(running)s::int, %(superseded)s::int,
-                %(state)s::text, %(listening)s::boolean, %(lease)s::interval, %(features)s::text)
+                %(state)s::text, %(listening)s::boolean, %(lease)s::interval, %(features)s::text, %(release)s::text)
         ON CONFLICT (id) DO UPDATE
         SET running = excluded.running,
             superseded = excluded.superseded,
             state = excluded.state,
             listening = excluded.listening,
+            release = excluded.release,
             beat_at = statement_timestamp()
         RETURNING worker.id
     ), renewed AS (

@@ -203,7 +203,7 @@ def test_a_late_heartbeat_does_not_take_back_the_term_that_another_is_taking():
     with sessions(2) as (one, two):
         one.open()
         assert one.do(sql.ACQUIRE_LEADERSHIP.rows, office="dispatcher", worker=new, term="10 s")
-        late = two.begin(sql.HEARTBEAT.row, id=old, supervisor=None, lease="10 s", **told, **counted)
+        late = two.begin(sql.HEARTBEAT.row, id=old, supervisor=None, release=None, lease="10 s", **told, **counted)
         two.wait_until_blocked()
         one.commit()
         assert not late.result(20).is_dispatcher

@@ -19,6 +19,7 @@ from django_pgbus.postgres.stall_detection import STALL_SECONDS
 from django_pgbus.queues import heartbeat, requirements
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
+from django_pgbus.releases import own
 from django_pgbus.tasks.execution import shortages
 from django_pgbus.worker import sql
 from django_pgbus.worker.config import ProcessPlan
@@ -192,6 +193,7 @@ class HeartbeatLoop(ConnectedLoop):
             pid=os.getpid(),
             version=django_pgbus.__version__,
             features=",".join(sorted(requirements.supported())),
+            release=own.fingerprint(),
             queues=self._plan.queues_text,
             streams=self._streams,
             capacity=self._capacity,

@@ -7,6 +7,7 @@ from typing import Final
 from django_pgbus import features
 from django_pgbus.queues import sweeps
 from django_pgbus.queues.sweeps import Sweep
+from django_pgbus.releases import sweeps as release_sweeps
 from django_pgbus.worker import sequences, sql
 
 
@@ -20,6 +21,7 @@ SWEEPS: Final = (
     Sweep("advance sequences", 300, sequences.advance_all),
     # Sweeps that are due together run in this order. The frequent ones come first, because jobs wait for them.
     *sorted(features.collect("sweeps", "SWEEPS"), key=lambda sweep: sweep.interval),
+    *release_sweeps.SWEEPS,
     Sweep("delete unused levels", 3600, sweeps.delete_unused_levels, sweeps.MAX_ROWS_PER_SWEEP),
     Sweep("purge archive", 60, sweeps.purge_archive, sweeps.MAX_ROWS_PER_SWEEP),
     Sweep("purge dead letters", 300, sweeps.purge_dead_letters, sweeps.MAX_ROWS_PER_SWEEP),

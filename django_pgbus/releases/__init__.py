@@ -1,0 +1,9 @@
+"""
+Know which releases of the project's code are deployed, and what each declares.
+
+Old and new code run side by side during a deploy. A process that lacks a task, handler, topic or limit therefore never
+concludes by itself that it was removed: it asks `known.py`. `migrate` and each worker process store their release
+(`own.py`), and a worker's row names the release that it runs.
+
+A feature takes part through its `declarations` module, which lists `Kind` objects as `KINDS`.
+"""

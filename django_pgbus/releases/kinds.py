@@ -1,0 +1,35 @@
+"""The form in which a feature describes what the project's code declares."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+Terms = Mapping[str, Any]
+
+
+class Declaration(NamedTuple):
+    """Something that code declares. `terms` are JSON values, whose meaning depends on the kind."""
+
+    module: str
+    terms: Terms
+    first_name: str = ""  # its name before the first rename, which identifies it under every name
+    aliases: tuple[str, ...] = ()  # the earlier names that still lead to it
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Kind:
+    """
+    One kind of declaration, such as tasks.
+
+    declared: returns what this process has imported, by name.
+    resolve: takes a name that another release declares, with its declaration if that is known. It returns the name that
+        this code has for the same thing, or None. It may import modules, and must not raise.
+    stored: returns further names to resolve, which releases of pgbus before 0.4.0 may have stored.
+    """
+
+    name: str
+    declared: Callable[[], Mapping[str, Declaration]]
+    resolve: Callable[[str, Declaration | None], str | None] = lambda name, declaration: None
+    stored: Callable[[], Iterable[str]] = tuple

@@ -1,0 +1,174 @@
+"""
+Read the stored releases, and decide whose declarations are in force.
+
+A release is *running* while a worker runs it, and *awaited* from its `migrate` until its first worker starts. After that, or
+after its last worker has stopped, it is *recent* for an hour, because its workers may only be restarting.
+
+A running release is in force. An awaited or recent one is in force until a newer release replaces it.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from enum import IntEnum
+from typing import Any, Final, NamedTuple
+
+from django_pgbus.releases import sql
+from django_pgbus.releases.kinds import Declaration, Terms
+
+GRACE: Final = timedelta(hours=1)  # how long a release is recent, and how long work waits for code that is unknown
+MAX_WAIT: Final = timedelta(
+    hours=24
+)  # how long a release is awaited, and how long work waits for code that is in force
+MAX_RELEASES: Final = 100
+CACHE_SECONDS: Final = 2.0
+
+
+class State(IntEnum):
+    """How far a release is in use."""
+
+    GONE = 0
+    RECENT = 1
+    AWAITED = 2
+    RUNNING = 3
+
+
+@dataclass(frozen=True, slots=True)
+class Release:
+    """A stored release."""
+
+    fingerprint: str
+    apps: tuple[str, ...]
+    declarations: Mapping[str, Mapping[str, Declaration]]  # by kind and name
+    state: State
+    deployed_at: datetime
+
+    def covers(self, module: str) -> bool:
+        """Return whether the module belongs to one of the release's apps."""
+        return is_in_apps(module, self.apps)
+
+
+class Found(NamedTuple):
+    """A declaration of a stored release."""
+
+    release: Release
+    name: str
+    declaration: Declaration
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """The stored releases at the database's time `now`, the one whose terms apply first."""
+
+    releases: tuple[Release, ...]
+    now: datetime | None  # None if there are no releases
+
+    def names(self, kind: str) -> dict[str, Declaration]:
+        """Return everything of this kind that any release declares, whether or not it is in force."""
+        return {
+            name: one for release in self.releases[::-1] for name, one in release.declarations.get(kind, {}).items()
+        }
+
+    def first_name(self, kind: str, name: str) -> str | None:
+        """Return the name that a declaration had before its first rename, or None if no release declares `name`."""
+        found = (release.declarations.get(kind, {}).get(name) for release in self.releases)
+        return next((one.first_name or name for one in found if one), None)
+
+    def in_force(self, kind: str, name: str) -> list[Found]:
+        """Return the declarations of this name that are in force, the one whose terms apply first."""
+        return [
+            Found(release, name, one)
+            for release in self.releases
+            if release.state and (one := release.declarations.get(kind, {}).get(name))
+            if release.state is State.RUNNING or not self._is_replaced(release, one.module)
+        ]
+
+    def _is_replaced(self, release: Release, module: str) -> bool:
+        # A release without the module's app may be another service that shares the database.
+        return any(
+            other.state and other.deployed_at > release.deployed_at
+            for other in self.releases
+            if other.covers(module) or not release.covers(module)
+        )
+
+
+class _Cache:
+    view = View((), None)
+    read_at = -float("inf")
+    first_seen_at: datetime | None = None  # of this process's own release, if it is a worker
+
+
+def view(*, fresh: bool = False) -> View:
+    """Return the stored releases, as of two seconds ago at most. Locks: none."""
+    if fresh or time.monotonic() - _Cache.read_at > CACHE_SECONDS:
+        began = time.monotonic()
+        _Cache.view, _Cache.read_at = _read(_Cache.view), began
+    return _Cache.view
+
+
+def is_worker() -> bool:
+    """Return whether this process is a worker that has stored its release."""
+    return _Cache.first_seen_at is not None
+
+
+def is_removed(kind: str, name: str, enqueued_at: datetime, has: Callable[[Terms], bool] = lambda terms: True) -> bool:
+    """
+    Return whether something that a job needs, and that this process lacks, has been removed from the code.
+
+    `has` narrows the question to a part of a declaration, such as a task's limit. It is not removed while a running release
+    declares it, or for a day if another one in force does. Nor is it for an hour if the job is newer than this worker's
+    release: a web process stores no release, and may have been deployed first. Only a worker concludes that it was removed.
+    """
+    if _Cache.first_seen_at is None or (now := (known := view()).now) is None:
+        return False
+    if states := [found.release.state for found in known.in_force(kind, name) if has(found.declaration.terms)]:
+        return State.RUNNING not in states and now - enqueued_at > MAX_WAIT
+    return enqueued_at < _Cache.first_seen_at or now - enqueued_at > GRACE
+
+
+def _read(before: View) -> View:
+    cached = {release.fingerprint: (release.apps, release.declarations) for release in before.releases}
+    rows = sql.RELEASES.rows(cached=list(cached), limit=MAX_RELEASES)
+    releases = [
+        Release(
+            row.fingerprint, *(cached.get(row.fingerprint) or _parse(row.contents)), _state(row, rows), row.deployed_at
+        )
+        for row in rows
+    ]
+    releases.sort(
+        key=lambda release: (release.state >= State.AWAITED, release.deployed_at, release.state), reverse=True
+    )
+    return View(tuple(releases), rows[0].now if rows else None)
+
+
+def _parse(contents: str) -> tuple[tuple[str, ...], dict[str, dict[str, Declaration]]]:
+    apps, kinds = json.loads(contents)
+    return tuple(apps), {
+        kind: {name: Declaration(one[0], one[1], one[2], tuple(one[3])) for name, one in named.items()}
+        for kind, named in kinds.items()
+    }
+
+
+def _state(row: Any, rows: Iterable[Any]) -> State:
+    if row.is_live:
+        return State.RUNNING
+    # What only `migrate` has imported is in use for as long as the workers of the same code run.
+    workers = [one for one in rows if one.core == row.core] if row.worked_at is None else [row]
+    worked_at = max((row.now if one.is_live else one.worked_at for one in workers if one.worked_at), default=None)
+    if row.migrated_at and (worked_at is None or worked_at < row.migrated_at):
+        return State.AWAITED if row.now - row.migrated_at < MAX_WAIT else State.GONE
+    return State.RECENT if worked_at and row.now - worked_at < GRACE else State.GONE
+
+
+def is_in_apps(module: str, apps: Iterable[str]) -> bool:
+    """Return whether a module belongs to one of these apps."""
+    return any(f"{module}.".startswith(f"{app}.") for app in apps)
+
+
+def note_own(first_seen_at: datetime | None) -> None:
+    """Record when this worker's release was first seen, or with None that the process is no worker. Clear the cache."""
+    _Cache.first_seen_at, _Cache.view, _Cache.read_at = first_seen_at, View((), None), -float("inf")

@@ -1,0 +1,87 @@
+"""Find out what this process's code declares, and store that as a release."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Mapping
+from typing import Any, Final
+
+from django.apps import apps
+
+from django_pgbus import features
+from django_pgbus.releases import known, sql
+from django_pgbus.releases.kinds import Declaration, Kind
+from django_pgbus.tasks.declarations import TASKS
+
+# The modules of each app that both `migrate` and workers import.
+DISCOVERED: Final = ("streams", "handlers", "tasks", "schedules")
+
+
+class Own:
+    """The release that this worker has stored."""
+
+    row: Mapping[str, str] | None = None
+
+
+def fingerprint() -> str | None:
+    """Return the fingerprint of this worker's release, or None if it has not stored one yet."""
+    return Own.row["fingerprint"] if Own.row else None
+
+
+def store_for_worker() -> None:
+    """Store this worker's release, or restore its row after a failover. Locks: releases."""
+    row = Own.row or _describe()
+    first_seen_at = sql.STORE.row(**row, migrates=False).first_seen_at
+    Own.row = row
+    known.note_own(first_seen_at)
+
+
+def store_for_migrate() -> None:
+    """Store this code as the newest release. Locks: releases."""
+    sql.STORE.row(**_describe(), migrates=True)
+    known.view(fresh=True)
+
+
+def forget() -> None:
+    """Make this process one that has stored no release."""
+    Own.row = None
+    known.note_own(None)
+
+
+def declarations(kind: Kind, view: known.View) -> dict[str, Declaration]:
+    """Return what this code declares of one kind, with the earlier names of what it has renamed."""
+    others: dict[str, Declaration | None] = {**dict.fromkeys(kind.stored()), **view.names(kind.name)}
+    aliases: dict[str, list[str]] = {}
+    for other in sorted(others.keys() - kind.declared().keys()):
+        if (name := kind.resolve(other, others[other])) not in {None, other}:
+            aliases.setdefault(str(name), []).append(other)
+    found = {}
+    for name, declaration in (declared := kind.declared()).items():  # Resolving may have imported more.
+        earlier = aliases.get(name, [])
+        first = view.first_name(kind.name, name) or next(
+            (view.first_name(kind.name, one) or one for one in earlier), ""
+        )
+        # A name that has been given to something else no longer identifies its former owner.
+        found[name] = declaration._replace(first_name="" if first in declared else first, aliases=tuple(earlier))
+    return found
+
+
+def _describe() -> dict[str, str]:
+    view, names = known.view(fresh=True), sorted(config.name for config in apps.get_app_configs())
+    kinds = {kind.name: declarations(kind, view) for kind in (TASKS, *features.collect("declarations", "KINDS"))}
+    discovered = [f"{app}.{module}" for app in names for module in DISCOVERED]
+    core = {
+        kind: {name: one.terms for name, one in named.items() if known.is_in_apps(one.module, discovered)}
+        for kind, named in kinds.items()
+    }
+    return {
+        "fingerprint": _hash([names, kinds]),
+        "core": _hash(core),
+        "apps": json.dumps(names),
+        "declarations": json.dumps(kinds),
+    }
+
+
+def _hash(value: Any) -> str:
+    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:32]

@@ -1,0 +1,88 @@
+"""The SQL that stores and reads the project's releases."""
+
+from django_pgbus.postgres import Statement
+
+# Whether a worker runs `release`. No worker can send a heartbeat while PostgreSQL is down, so after a restart each of
+# them has one lease period to return.
+_IS_LIVE = """release.fingerprint IN (
+    SELECT worker.release
+    FROM pgbus_workers AS worker
+    WHERE worker.release IS NOT NULL
+      AND greatest(worker.beat_at, pg_postmaster_start_time()) + worker.lease > statement_timestamp()
+)"""
+
+# Store a release for a worker or for `migrate`. Only `migrate` makes a known release the newest. A worker's release that
+# differs from a known one only outside the core takes that one's age, so an old worker never looks new.
+STORE = Statement(
+    sql="""
+    INSERT INTO pgbus_releases AS release (fingerprint, core, apps, declarations, first_seen_at, deployed_at, migrated_at,
+                                           worked_at)
+    SELECT %(fingerprint)s::text, %(core)s::text, %(apps)s::jsonb, %(declarations)s::jsonb,
+           coalesce(max(same.first_seen_at) FILTER (WHERE NOT %(migrates)s::boolean), statement_timestamp()),
+           coalesce(max(same.deployed_at) FILTER (WHERE NOT %(migrates)s::boolean), statement_timestamp()),
+           CASE WHEN %(migrates)s::boolean THEN statement_timestamp() END,
+           CASE WHEN NOT %(migrates)s::boolean THEN statement_timestamp() END
+    FROM pgbus_releases AS same
+    WHERE same.core = %(core)s::text
+    ON CONFLICT (fingerprint) DO UPDATE
+    SET deployed_at = coalesce(excluded.migrated_at, release.deployed_at),
+        migrated_at = coalesce(excluded.migrated_at, release.migrated_at),
+        worked_at = coalesce(excluded.worked_at, release.worked_at)
+    RETURNING release.first_seen_at
+    """,
+    locks=("releases",),
+)
+
+# List the releases, the live ones first. Declarations never change, so the caller names those that it already has.
+RELEASES = Statement(
+    sql=f"""
+    SELECT release.fingerprint, release.core, release.deployed_at, release.migrated_at, release.worked_at,
+           {_IS_LIVE} AS is_live,
+           CASE
+               WHEN release.fingerprint <> ALL (%(cached)s::text[])
+               THEN jsonb_build_array(release.apps, release.declarations)::text
+           END AS contents,
+           statement_timestamp() AS now
+    FROM pgbus_releases AS release
+    ORDER BY is_live DESC, release.deployed_at DESC, release.fingerprint
+    LIMIT %(limit)s::int
+    """
+)
+
+MARK_WORKED = Statement(
+    sql=f"""
+    UPDATE pgbus_releases
+    SET worked_at = statement_timestamp()
+    WHERE fingerprint = ANY (ARRAY(
+        SELECT release.fingerprint
+        FROM pgbus_releases AS release
+        WHERE {_IS_LIVE}
+        ORDER BY release.fingerprint
+        LIMIT %(limit)s::int
+        FOR UPDATE SKIP LOCKED
+    ))
+    """,
+    locks=("releases",),
+)
+
+# Delete the releases beyond the `kept` most recently used ones.
+PURGE = Statement(
+    sql=f"""
+    DELETE FROM pgbus_releases
+    WHERE fingerprint = ANY (ARRAY(
+        SELECT release.fingerprint
+        FROM pgbus_releases AS release
+        WHERE NOT {_IS_LIVE}
+          AND release.fingerprint NOT IN (
+              SELECT used.fingerprint
+              FROM pgbus_releases AS used
+              ORDER BY greatest(used.deployed_at, used.worked_at) DESC
+              LIMIT %(kept)s::int
+          )
+        ORDER BY release.fingerprint
+        LIMIT %(limit)s::int
+        FOR UPDATE SKIP LOCKED
+    ))
+    """,
+    locks=("releases",),
+)

@@ -1,0 +1,142 @@
+"""Whose declarations are in force while releases overlap."""
+
+from datetime import timedelta
+
+import pytest
+from django.utils import timezone
+
+from django_pgbus.models import Release, Worker
+from django_pgbus.releases import known, own, sweeps
+from django_pgbus.releases.kinds import Kind
+from django_pgbus.releases.known import GRACE, MAX_WAIT
+from tests.releases.stored import as_worker, declared, let_pass, migrate, start_worker, stop_workers
+
+pytestmark = pytest.mark.django_db
+
+NAME = "shop.tasks.push"
+HAS = {"task": declared(NAME)}
+MINUTE = timedelta(minutes=1)
+
+
+@pytest.fixture(autouse=True)
+def _no_releases(db):
+    Release.objects.all().delete()
+    own.forget()
+
+
+def declaring():
+    return [found.release.fingerprint for found in known.view().in_force("task", NAME)]
+
+
+def test_an_old_worker_that_restarts_reverts_nothing():
+    start_worker("old", **HAS)
+    migrate("new", **HAS)
+    stop_workers("old")
+    assert declaring() == ["new"]
+    start_worker("old", **HAS)
+    assert declaring() == ["new", "old"]
+
+
+def test_a_worker_that_imports_other_modules_than_its_migrate_is_not_newer_for_that():
+    migrate("old migrate", core="old")
+    migrate("new", **HAS)
+    start_worker("old worker", core="old")
+    assert declaring() == ["new"]
+
+
+def test_a_removed_declaration_is_in_force_until_its_last_worker_stops():
+    start_worker("old", **HAS)
+    migrate("new")
+    assert declaring() == ["old"]
+    stop_workers("old")
+    assert declaring() == []
+
+
+def test_a_killed_worker_counts_until_its_lease_expires():
+    start_worker("old", **HAS)
+    start_worker("new")
+    Worker.objects.filter(release="old").update(lease=timedelta(0))
+    known.view(fresh=True)
+    assert declaring() == []
+
+
+def test_a_migrate_whose_workers_never_start_is_in_force_for_a_day():
+    start_worker("old")
+    migrate("new", **HAS)
+    let_pass(MAX_WAIT - MINUTE)
+    assert declaring() == ["new"]
+    let_pass(2 * MINUTE)
+    assert declaring() == []
+
+
+def test_a_rollback_without_migrate_restores_the_terms_at_once_and_removes_the_rest_after_an_hour():
+    start_worker("old", **HAS)
+    migrate("new", **HAS)
+    start_worker("new", **HAS)
+    stop_workers("new")
+    assert declaring() == ["old", "new"]
+    let_pass(GRACE + MINUTE)
+    assert declaring() == ["old"]
+
+
+def test_a_rollback_with_migrate_takes_effect_at_once():
+    migrate("old")
+    migrate("new", **HAS)
+    migrate("old")
+    assert declaring() == []
+
+
+def test_what_only_migrate_imports_lasts_as_long_as_the_workers_of_its_code():
+    migrate("migrate", core="same", **HAS)
+    start_worker("worker", core="same")
+    let_pass(2 * MAX_WAIT)
+    assert declaring() == ["migrate"]
+
+
+def test_the_deploy_of_another_service_replaces_nothing():
+    migrate("shop", **HAS)
+    migrate("billing", apps=["billing"])
+    assert declaring() == ["shop"]
+
+
+def test_only_a_worker_concludes_that_something_was_removed():
+    before = timezone.now() - MINUTE
+    migrate("other")
+    assert not known.is_removed("task", NAME, before)
+    with as_worker():
+        assert known.is_removed("task", NAME, before)
+        start_worker("other with the task", **HAS)
+        assert not known.is_removed("task", NAME, before - 2 * MAX_WAIT)
+        assert known.is_removed("task", NAME, before, lambda terms: "limit" in terms)
+
+
+def test_a_job_that_is_newer_than_the_workers_release_waits_an_hour_for_unknown_code():
+    with as_worker():
+        let_pass(2 * GRACE)
+        own.store_for_worker()  # A restart does not make the worker newer than the job.
+        assert not known.is_removed("task", NAME, timezone.now() - GRACE + MINUTE)
+        assert known.is_removed("task", NAME, timezone.now() - GRACE - MINUTE)
+
+
+def test_a_first_name_outlives_the_alias_but_not_the_reuse_of_the_name():
+    def next_release(*names, aliases=None):
+        code = {name: one for path in names for name, one in declared(path).items()}
+        kind = Kind(name="task", declared=lambda: code, resolve=lambda name, _: (aliases or {}).get(name))
+        found = own.declarations(kind, known.view())
+        migrate(str(Release.objects.count()), task=found)
+        return known.view().first_name("task", names[0])
+
+    assert next_release("shop.a") == "shop.a"
+    assert next_release("shop.b", aliases={"shop.a": "shop.b"}) == "shop.a"
+    assert next_release("shop.b") == "shop.a"
+    assert next_release("shop.c", aliases={"shop.b": "shop.c"}) == "shop.a"
+    assert next_release("shop.c", "shop.a") == "shop.c"
+
+
+def test_the_purge_keeps_running_releases_and_the_latest(monkeypatch):
+    monkeypatch.setattr(sweeps, "KEPT_RELEASES", 1)
+    start_worker("running")
+    migrate("superseded")
+    migrate("latest")
+    assert sweeps.purge() == 1
+    assert set(Release.objects.values_list("pk", flat=True)) == {"running", "latest"}
