@@ -15,6 +15,8 @@ The decorator returns the function or class unchanged, so tests can call it dire
 from __future__ import annotations
 
 import inspect
+import re
+import sys
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import timedelta
@@ -48,6 +50,7 @@ from django_pgbus.tasks.task import transactional_paths
 F = TypeVar("F", bound=Callable[..., Any])
 
 DEFAULT_QUEUE: Final = "events"
+_NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,199}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,6 +64,12 @@ class Handler:
     priority: int
     idempotent: bool
     policy: Policy
+    name: str | None = None
+
+    @property
+    def stored_name(self) -> str:
+        """Return the name under which the handler's subscriptions and jobs are stored."""
+        return self.name or self.path
 
     @property
     def is_async(self) -> bool:
@@ -74,6 +83,7 @@ handlers: dict[str, Handler] = {}
 
 def subscribe(
     *patterns: str,
+    name: str | None = None,
     queue_name: str = DEFAULT_QUEUE,
     priority: int = 0,
     idempotent: bool = False,
@@ -90,6 +100,7 @@ def subscribe(
 
     The handler is called with one `Event`.
 
+    name: a name that stays the same when the handler is renamed or moved. It defaults to the handler's dotted path.
     queue_name: the event queue to use. Several handlers can share a queue. Event queues are displayed as `@name`.
     idempotent: if True, the handler completes at most once per event id, even if the event is published again.
     max_attempts, retry_on, no_retry_on, timeout, transactional: the same as for tasks.
@@ -129,10 +140,15 @@ def subscribe(
             priority=_checked_priority(priority),
             idempotent=_checked_flag("idempotent", idempotent),
             policy=policy,
+            name=_checked_name(name),
         )
         before = handlers.get(path)
         if before is not None and inspect.unwrap(target, stop=lambda inner: inner is before.target) is before.target:
             raise InvalidHandler(f"{path} is subscribed twice. Pass all of its patterns to a single subscribe() call.")
+        if (other := handler_named(handler.stored_name)) is not None and other.path != path:
+            raise InvalidHandler(
+                f"Two handlers have the name {handler.stored_name!r}: {other.path} and {path}. Give each a different name."
+            )
         handlers[path] = handler
         if policy.transactional:
             transactional_paths.add(path)
@@ -167,12 +183,23 @@ def event_queue(name: object) -> str:
 
 def find_handler(path: str) -> tuple[Handler, Callable[..., Any]]:
     """
-    Return the handler at a dotted path and the function to call with the event.
+    Return the handler with this name or dotted path, and the function to call with the event.
 
     The function is looked up in its module, not in the `handlers` registry, so decorators above `@subscribe` take effect.
     The path may also be an alias that was left behind after a rename, such as `audit = audit_orders`. Raise ImportError if
     the path does not lead to a handler.
     """
+    if (named := handler_named(path)) is None:
+        try:
+            return _find_by_path(path)
+        except ImportError:
+            autodiscover(send_signal=False)  # A name does not say which module declares it.
+            if (named := handler_named(path)) is None:
+                raise
+    return _find_by_path(named.path)
+
+
+def _find_by_path(path: str) -> tuple[Handler, Callable[..., Any]]:
     found = imported(path, "handler")
     handler = handlers.get(path) or handler_for_target(found)
     if handler is None or not callable(found):
@@ -184,16 +211,40 @@ def find_handler(path: str) -> tuple[Handler, Callable[..., Any]]:
 
 
 def handler_at(path: str) -> Handler | None:
-    """Return the handler at a dotted path, or None if this process cannot import it."""
+    """Return the handler with this name or dotted path, or None if this process cannot import it."""
     try:
         return find_handler(path)[0]
     except (Exception, SystemExit):  # importing runs project code, which can raise anything
         return None
 
 
+def handler_named(name: str) -> Handler | None:
+    """Return the loaded handler that is stored under this name, or None."""
+    return next((handler for handler in list(handlers.values()) if handler.stored_name == name), None)
+
+
+def loaded_handler_at(path: str) -> Handler | None:
+    """Return the handler to which a dotted path leads, or None. This imports nothing."""
+    return handlers.get(path) or handler_for_target(_loaded(path))
+
+
 def handler_for_target(found: Any) -> Handler | None:
-    """Return the handler that was declared with this function or class, or None if there is no such handler."""
-    return next((handler for handler in handlers.values() if handler.target is found), None)
+    """Return the handler that this function or class stands for, or None if there is no such handler."""
+    if not callable(found):
+        return None
+    # A decorator above `@subscribe` may leave no trace of what it wraps, but its result is found at the handler's path.
+    return next((one for one in list(handlers.values()) if one.target is found or _loaded(one.path) is found), None)
+
+
+def _loaded(path: str) -> Any:
+    """Return the object at a dotted path in an already imported module, or None."""
+    names = path.split(".")
+    for cut in range(len(names) - 1, 0, -1):
+        if (found := sys.modules.get(".".join(names[:cut]))) is not None:
+            for name in names[cut:]:
+                found = getattr(found, name, None)
+            return found
+    return None
 
 
 def _function(target: Any) -> Callable[..., Any]:
@@ -215,7 +266,10 @@ def _checked_path(target: Any) -> str:
         )
     path = f"{target.__module__}.{name}"
     if "<" in name:
-        raise InvalidHandler(f"Workers cannot import {name}: define the handler at the top level of a module.")
+        raise InvalidHandler(
+            f"Workers cannot import {name}: define the handler at the top level of a module. A decorator below "
+            "@subscribe must use functools.wraps; otherwise move it above @subscribe."
+        )
     if target.__module__ == "__main__":
         raise InvalidHandler(f"Workers cannot import {short_repr(name)} from a script: move the handler into a module.")
     if is_class and not callable(getattr(target, "handle", None)):
@@ -228,6 +282,17 @@ def _checked_path(target: Any) -> str:
             f"{path} contains a yield, so calling it would not run its body. A handler cannot be a generator."
         )
     return path
+
+
+def _checked_name(value: object) -> str | None:
+    if value is None:
+        return None
+    if not isinstance(value, str) or not _NAME.fullmatch(value):
+        raise InvalidHandler(
+            "name must be a string of up to 200 ASCII letters, digits, '_', '-' and '.' that does not start with '-' or "
+            f"'.', got {short_repr(value)}."
+        )
+    return str.__str__(value)
 
 
 def _checked_priority(value: object) -> int:

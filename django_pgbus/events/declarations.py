@@ -1,0 +1,65 @@
+"""What a release declares about its event handlers. See `releases/`."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from django.apps import apps
+
+from django_pgbus.events import sql
+from django_pgbus.events.handlers import Handler, handler_at, handler_named, handlers, loaded_handler_at
+from django_pgbus.events.topics import matches
+from django_pgbus.releases.kinds import Declaration, Kind, Terms
+from django_pgbus.releases.known import is_in_apps
+
+MAX_SUBSCRIPTIONS: Final = 10_000
+
+
+def terms_of(handler: Handler) -> Terms:
+    """Return the terms of a handler's subscriptions. Its path shows a rename when `name` is added, changed or removed."""
+    return {
+        "patterns": sorted(handler.patterns),
+        "queue": handler.queue,
+        "priority": handler.priority,
+        "idempotent": handler.idempotent,
+        "path": handler.path,
+    }
+
+
+def covers(terms: Terms, topic: str) -> bool:
+    """Return whether a handler with these terms subscribes to the topic."""
+    return any(matches(pattern, topic) for pattern in terms["patterns"])
+
+
+def path_of(name: str, declaration: Declaration | None) -> str:
+    """Return the dotted path that a handler had in the release that declared it."""
+    return str(declaration.terms.get("path", name)) if declaration else name
+
+
+def is_ours(path: str) -> bool:
+    """Return whether a dotted path lies in one of this process's installed apps."""
+    return is_in_apps(path, (config.name for config in apps.get_app_configs()))
+
+
+def _declared() -> dict[str, Declaration]:
+    return {
+        handler.stored_name: Declaration(handler.target.__module__, terms_of(handler))
+        for handler in list(handlers.values())
+        if handler.patterns
+    }
+
+
+def _resolve(name: str, declaration: Declaration | None) -> str | None:
+    """Return the handler's name in this code. Importing another service's module would subscribe its handlers here."""
+    path = path_of(name, declaration)
+    at_path = handler_at(path) if is_ours(path) else loaded_handler_at(path)
+    handler = handler_named(name) or at_path
+    return handler and handler.stored_name
+
+
+def _stored() -> set[str]:
+    return {row.handler for row in sql.SUBSCRIPTIONS.rows(limit=MAX_SUBSCRIPTIONS)}
+
+
+HANDLERS: Final = Kind(name="handler", declared=_declared, resolve=_resolve, stored=_stored)
+KINDS: Final = (HANDLERS,)
