@@ -4,7 +4,7 @@ import django_pgbus.postgres.driver  # noqa: F401  (imported first: it raises a 
 from django_pgbus import features
 from django_pgbus.batches.models import Batch, BatchCount
 from django_pgbus.brokers.models import InboxState, ReceivedMessage
-from django_pgbus.events.models import EventCount, ProcessedEvent, Subscription
+from django_pgbus.events.models import EventCount, ProcessedEvent, Subscription, Unbinding
 from django_pgbus.insights.models import RunCount
 from django_pgbus.limits.concurrency.models import Semaphore, Slot
 from django_pgbus.limits.overrides.models import LimitOverride
@@ -71,6 +71,7 @@ __all__ = [
     "StoredStep",
     "StreamLog",
     "Subscription",
+    "Unbinding",
     "UniquenessKey",
     "Worker",
     "WorkflowMessage",

@@ -23,7 +23,7 @@ def after_migrate(using: str, *, is_flush: bool) -> None:
     if is_flush:
         subscriptions.declare()
     else:
-        run_with_retries(connections[using], "Storing the subscriptions", subscriptions.declare)
+        run_with_retries(connections[using], "Storing the subscriptions", subscriptions.declare_for_migrate)
 
 
 def _replace_subscription(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:

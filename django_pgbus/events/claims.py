@@ -11,10 +11,10 @@ from typing import Any, Final
 from uuid import UUID
 
 from django_pgbus.conf import get_settings
-from django_pgbus.events import sql
+from django_pgbus.events import names, sql
 from django_pgbus.queues.message import Delivery, token_arrays
 
-# Identifies an idempotency claim: (event id, dotted path of the handler).
+# Identifies an idempotency claim: (event id, first name of the handler).
 Key = tuple[UUID, str]
 
 MAX_CACHED_CLAIMS: Final = 10_000
@@ -46,7 +46,7 @@ class EventClaim:
 
     @property
     def key(self) -> Key:
-        """Return the (event id, handler path) pair that identifies the claim."""
+        """Return the (event id, handler name) pair that identifies the claim."""
         return self.event, self.handler
 
 
@@ -92,20 +92,20 @@ completed: Final = CompletedCache()
 
 
 def key_of(delivery: Delivery) -> Key:
-    """Return the (event id, handler path) pair that identifies the idempotency claim that this job needs."""
+    """Return the (event id, handler name) pair that identifies the idempotency claim that this job needs."""
     assert delivery.event is not None
-    return delivery.event, delivery.task
+    return delivery.event, names.first_name(delivery.task)
 
 
 def find(keys: Iterable[Key]) -> dict[Key, EventClaim]:
-    """Return the existing claims for these (event id, handler path) pairs. Takes no lock."""
+    """Return the existing claims for these (event id, handler name) pairs. Takes no lock."""
     if not (unique_keys := sorted(set(keys))):
         return {}
     rows = sql.FIND.tuples(
         events=[event for event, _ in unique_keys], handlers=[handler for _, handler in unique_keys], lease=_lease()
     )
-    names = EventClaim.__slots__
-    found = [EventClaim(**dict(zip(names, row, strict=True))) for row in rows]
+    fields = EventClaim.__slots__
+    found = [EventClaim(**dict(zip(fields, row, strict=True))) for row in rows]
     return {claim.key: claim for claim in found}
 
 
@@ -161,7 +161,7 @@ def count_skipped(rows: Sequence[tuple[str, str]]) -> None:
 def _claim_arrays(deliveries: Sequence[Delivery]) -> dict[str, list[Any]]:
     return {
         "events": [delivery.event for delivery in deliveries],
-        "handlers": [delivery.task for delivery in deliveries],
+        "handlers": [names.first_name(delivery.task) for delivery in deliveries],
         "ids": [delivery.id for delivery in deliveries],
         "deliveries": [delivery.delivery for delivery in deliveries],
     }

@@ -14,6 +14,10 @@ from django_pgbus.releases.known import is_in_apps
 
 MAX_SUBSCRIPTIONS: Final = 10_000
 
+# By path, the handlers that were imported only to resolve another release's name. This code does not declare them: their
+# module may be a file that a rollback has left behind.
+_strays: Final[dict[str, Handler]] = {}
+
 
 def terms_of(handler: Handler) -> Terms:
     """Return the terms of a handler's subscriptions. Its path shows a rename when `name` is added, changed or removed."""
@@ -45,15 +49,18 @@ def _declared() -> dict[str, Declaration]:
     return {
         handler.stored_name: Declaration(handler.target.__module__, terms_of(handler))
         for handler in list(handlers.values())
-        if handler.patterns
+        if handler.patterns and _strays.get(handler.path) is not handler
     }
 
 
 def _resolve(name: str, declaration: Declaration | None) -> str | None:
     """Return the handler's name in this code. Importing another service's module would subscribe its handlers here."""
-    path = path_of(name, declaration)
+    path, before = path_of(name, declaration), set(handlers)
     at_path = handler_at(path) if is_ours(path) else loaded_handler_at(path)
     handler = handler_named(name) or at_path
+    _strays.update({new: handlers[new] for new in set(handlers) - before})
+    if handler and handler.stored_name != name:  # An alias leads to it.
+        _strays.pop(handler.path, None)
     return handler and handler.stored_name
 
 
@@ -61,5 +68,5 @@ def _stored() -> set[str]:
     return {row.handler for row in sql.SUBSCRIPTIONS.rows(limit=MAX_SUBSCRIPTIONS)}
 
 
-HANDLERS: Final = Kind(name="handler", declared=_declared, resolve=_resolve, stored=_stored)
+HANDLERS: Final = Kind(name="handler", declared=_declared, resolve=_resolve, stored=_stored, handles=covers)
 KINDS: Final = (HANDLERS,)

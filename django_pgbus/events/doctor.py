@@ -2,23 +2,40 @@
 
 from __future__ import annotations
 
-from django_pgbus.events import subscriptions
+from collections import defaultdict
+
+from django_pgbus.events import names, subscriptions
+from django_pgbus.events.handlers import handler_at
 from django_pgbus.plugins.findings import Finding, Findings, Grade
+from django_pgbus.releases import known
 
 
 def check() -> Findings:
-    """Check that every event handler that is subscribed in the database exists in this code."""
+    """Check that every event handler that is subscribed in the database exists in this code, and under one name only."""
     paths = {row.handler for row in subscriptions.stored()}
-    unknown = subscriptions.unknown(paths)
+    first = names.first_names(known.view(fresh=True)) if paths else {}
+    unknown, by_handler = subscriptions.unknown(paths), defaultdict(list)
+    for path in sorted(paths):
+        name = handler.stored_name if (handler := handler_at(path)) else path
+        by_handler[first.get(name, name)].append(path)
+    doubled = [same for same in by_handler.values() if len(same) > 1]
+    for same in doubled:
+        yield Finding(
+            Grade.WARN,
+            "events",
+            f"one handler is subscribed as {' and as '.join(same)}, so it gets several copies of each event",
+            "Run manage.py migrate, or start a worker. If it happens again, stop the workers of pgbus 0.3.0.",
+            same[0],
+        )
     for path in unknown:
         yield Finding(
             Grade.WARN,
             "events",
             f"{path} is subscribed, but does not exist in this code",
-            f"If no other service defines it: manage.py pgbus_subscriptions --unbind {path}",
+            f"If no other service or running release defines it: manage.py pgbus_subscriptions --unbind {path}",
             path,
         )
-    if not unknown:
+    if not unknown and not doubled:
         yield Finding(Grade.OK, "events", f"all {len(paths)} subscribed handler(s) exist in this code")
 
 

@@ -42,6 +42,21 @@ class Subscription(models.Model):
         return f"{self.pattern} → {self.handler}"
 
 
+class Unbinding(models.Model):
+    """A subscription that an operator has removed. It stays removed until `migrate` or a starting worker declares it."""
+
+    pk = models.CompositePrimaryKey("handler", "pattern")
+    handler = models.TextField()
+    pattern = models.CharField(max_length=255)
+
+    class Meta:
+        db_table = "pgbus_unbindings"
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return f"{self.pattern} → {self.handler}"
+
+
 # --- The models for idempotency claims and event counts -----------------------------------------------------
 # The docstring of `django_pgbus.events.claims` explains claims.
 

@@ -10,10 +10,13 @@ from typing import Any
 
 from django_pgbus import signals
 from django_pgbus.conf import get_settings
+from django_pgbus.events import names
 from django_pgbus.events.event import Event, current
 from django_pgbus.events.handlers import find_handler
+from django_pgbus.events.topics import matches
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.queues.message import Delivery
+from django_pgbus.releases.needs import Need
 from django_pgbus.tasks import payload
 from django_pgbus.tasks.execution.runnable import Call, Runnable
 from django_pgbus.tasks.masking import secrets_in, without
@@ -24,7 +27,13 @@ class RunnableHandler(Runnable):
     """An event handler that a worker can run. The handler's return value is not stored."""
 
     def __init__(self, path: str) -> None:
-        handler, self.func = find_handler(path)
+        try:
+            handler, self.func = find_handler(path)
+        except ImportError:
+            if (same := names.handler_for(path)) is None:
+                raise
+            handler, self.func = find_handler(same.stored_name)
+        self.handler = handler
         self.is_async = inspect.iscoroutinefunction(self.func)
         self.policy = dataclasses.replace(
             handler.policy, max_attempts=handler.policy.max_attempts or get_settings().MAX_ATTEMPTS
@@ -34,6 +43,13 @@ class RunnableHandler(Runnable):
         """Build the `Event` that is passed to the handler."""
         call.subject = event_of(call.delivery)
         call.args = (call.subject,)
+
+    def lacks(self, call: Call, error: BaseException | None) -> Need | None:
+        """Return a subscription to the event's topic, if this code's handler has none."""
+        topic = call.delivery.topic or ""
+        if any(matches(pattern, topic) for pattern in self.handler.patterns):
+            return None
+        return Need("handler", call.delivery.task, topic, only_if_declared=True)
 
     def enter(self, call: Call) -> None:
         """Set the current event, so that events published by the handler inherit its correlation id."""

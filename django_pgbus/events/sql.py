@@ -1,8 +1,9 @@
 """
 The SQL statements of the event bus. Each statement declares the tables whose rows it locks.
 
-Publishing locks no rows and never waits for a row lock. Subscriptions are changed in short transactions, when a worker
-starts or an operator removes one. Those transactions lock rows in (handler, pattern) order, which prevents deadlocks.
+Publishing locks no rows and never waits for a row lock. Subscriptions are changed in short transactions, when the
+deployed code changes or an operator removes one. Those transactions lock rows in (handler, pattern) order, which
+prevents deadlocks.
 """
 
 from django_pgbus.postgres import Statement
@@ -82,6 +83,17 @@ PUBLISH = Statement(
 
 # --- subscriptions ------------------------------------------------------------------------------------
 
+# Let one transaction at a time derive the subscriptions. Row locks would not cover the rows that another one inserts.
+LOCK_WRITERS = Statement(
+    sql="""
+    WITH timeout_set AS MATERIALIZED (
+        SELECT set_config('lock_timeout', coalesce(%(lock_timeout)s::text, current_setting('lock_timeout')), true)
+    )
+    SELECT pg_advisory_xact_lock(hashtextextended('pgbus subscriptions', 0))
+    FROM timeout_set
+    """
+)
+
 # Lock the subscriptions of these handlers. If `lock_timeout` is given, it applies for the rest of the transaction.
 LOCK_SUBSCRIPTIONS = Statement(
     sql="""
@@ -109,6 +121,16 @@ DROP_OTHERS = Statement(
           WHERE declared.handler = subscription.handler
             AND declared.pattern = subscription.pattern
       )
+    """,
+    locks=("subscriptions",),
+)
+
+DROP = Statement(
+    sql="""
+    DELETE FROM pgbus_subscriptions AS subscription
+    USING unnest(%(handlers)s::text[], %(patterns)s::text[]) AS stale (handler, pattern)
+    WHERE subscription.handler = stale.handler
+      AND subscription.pattern = stale.pattern
     """,
     locks=("subscriptions",),
 )
@@ -143,13 +165,39 @@ UNBIND = Statement(
           AND subscription.pattern = coalesce(%(pattern)s::text, subscription.pattern)
         ORDER BY subscription.handler, subscription.pattern
         FOR UPDATE OF subscription
+    ), removed AS (
+        DELETE FROM pgbus_subscriptions AS subscription
+        USING mine
+        WHERE subscription.id = mine.id
+        RETURNING subscription.handler, subscription.pattern
+    ), recorded AS (
+        INSERT INTO pgbus_unbindings (handler, pattern)
+        SELECT handler, pattern
+        FROM removed
+        ORDER BY handler, pattern
+        ON CONFLICT DO NOTHING
     )
-    DELETE FROM pgbus_subscriptions AS subscription
-    USING mine
-    WHERE subscription.id = mine.id
-    RETURNING subscription.pattern
+    SELECT pattern
+    FROM removed
     """,
     locks=("subscriptions",),
+)
+
+REBIND = Statement(sql="DELETE FROM pgbus_unbindings WHERE handler = ANY (%(handlers)s::text[])", locks=("unbindings",))
+
+# List what operators have unbound, and return whether a worker runs that names no release, as those of 0.3.0 do. After a
+# restart of PostgreSQL each worker has one lease period to return.
+UNBOUND_AND_LEGACY = Statement(
+    sql="""
+    SELECT coalesce(array_agg(unbound.handler), '{}') AS handlers,
+           coalesce(array_agg(unbound.pattern::text), '{}') AS patterns,
+           EXISTS (
+               SELECT FROM pgbus_workers AS worker
+               WHERE worker.release IS NULL
+                 AND greatest(worker.beat_at, pg_postmaster_start_time()) + worker.lease > statement_timestamp()
+           ) AS has_legacy_worker
+    FROM (SELECT handler, pattern FROM pgbus_unbindings ORDER BY handler, pattern LIMIT %(limit)s::int) AS unbound
+    """
 )
 
 SUBSCRIPTIONS = Statement(
@@ -382,7 +430,8 @@ SUM_COUNTS = Statement(
 
 # Delete old completed claims. A claim is kept while a job or dead letter exists for the same event and handler, because
 # the handler could otherwise run again. OFFSET 0 makes PostgreSQL check the claims one by one, oldest first, until it
-# reaches the limit. With joins it would read all jobs and all claims.
+# reaches the limit. With joins it would read all jobs and all claims. The job of a `renamed` handler has another name than
+# its claim, so it keeps all claims of its event.
 PURGE_CLAIMS = Statement(
     sql="""
     WITH old AS (
@@ -393,21 +442,21 @@ PURGE_CLAIMS = Statement(
               SELECT 1
               FROM pgbus_messages AS copy
               WHERE copy.event_id = claim.event_id
-                AND copy.task = claim.handler
+                AND (copy.task = claim.handler OR copy.task = ANY (%(renamed)s::text[]))
               OFFSET 0
           )
           AND NOT EXISTS (
               SELECT 1
               FROM pgbus_delayed AS copy
               WHERE copy.event_id = claim.event_id
-                AND copy.task = claim.handler
+                AND (copy.task = claim.handler OR copy.task = ANY (%(renamed)s::text[]))
               OFFSET 0
           )
           AND NOT EXISTS (
               SELECT 1
               FROM pgbus_dead_letters AS copy
               WHERE copy.event_id = claim.event_id
-                AND copy.task = claim.handler
+                AND (copy.task = claim.handler OR copy.task = ANY (%(renamed)s::text[]))
               OFFSET 0
           )
         ORDER BY claim.completed_at
@@ -462,12 +511,4 @@ PURGE_COUNTS = Statement(
     locks=("event_counts",),
 )
 
-
-# The latest time at which any process stored its event subscriptions. If this time goes backwards, as it can after a
-# failover, the database has lost subscriptions.
-LAST_DECLARED = Statement(
-    sql="""
-    SELECT coalesce(extract(epoch FROM max(declared_at)), 0)::float8 AS seconds
-    FROM pgbus_subscriptions
-    """
-)
+IN_USE = {"subscriptions": "(SELECT min(id) FROM pgbus_subscriptions) IS NOT NULL"}

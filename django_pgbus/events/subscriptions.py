@@ -1,8 +1,7 @@
-"""Maintain the subscriptions table, which `publish()` reads. It is written when a worker starts and after `migrate`."""
+"""Declare, list and remove the subscriptions that `publish()` reads. `reconciling.py` decides them during a deploy."""
 
 from __future__ import annotations
 
-import sys
 import time
 from collections.abc import Callable, Iterable
 from typing import Any, Final
@@ -11,13 +10,12 @@ from django.db import transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database
-from django_pgbus.events import sql
-from django_pgbus.events.handlers import Handler, handler_at, handler_for_target, handlers
-from django_pgbus.events.topics import compiled
+from django_pgbus.events import reconciling, sql
+from django_pgbus.events.declarations import HANDLERS, MAX_SUBSCRIPTIONS
+from django_pgbus.events.handlers import Handler, handler_at, handlers, loaded_handler_at
 from django_pgbus.postgres import retrying
+from django_pgbus.releases import known
 
-MAX_SUBSCRIPTIONS: Final = 10_000
-STARTUP_LOCK_TIMEOUT: Final = "250ms"
 DECLARE_RETRY_SECONDS: Final = 15.0  # between a worker's attempts to write the subscriptions
 
 
@@ -29,64 +27,69 @@ def declare(declared: Iterable[Handler] | None = None, *, lock_timeout: str | No
     to another service that shares the database. If `declared` is None, subscriptions under the old path of a renamed
     handler are also removed if that path remains as an alias, since the handler would otherwise receive each event twice.
 
+    This stores no release. If a release in force declares one of the handlers, workers restore that release's terms.
+
     `lock_timeout` is a duration such as "250ms". If a subscription stays locked for longer, the database error is raised.
 
-    Locks: subscriptions.
+    Locks: subscriptions, unbindings.
     """
-    chosen = {handler.path: handler for handler in (handlers.values() if declared is None else declared)}
-    rows = [(path, pattern, chosen[path]) for path in sorted(chosen) for pattern in sorted(chosen[path].patterns)]
+    chosen = {handler.stored_name: handler for handler in (handlers.values() if declared is None else declared)}
+    rows = [
+        reconciling.Row(name, pattern, handler.queue, handler.priority, handler.idempotent)
+        for name, handler in chosen.items()
+        for pattern in handler.patterns
+    ]
     if not rows:
         return 0
-    patterns = [compiled(pattern) for _, pattern, _ in rows]
-    paths = [path for path, _, _ in rows]
+    names = [row.handler for row in rows]
 
     def transition() -> None:
         with transaction.atomic(using=database()):
-            old_paths = [] if declared is not None else _renamed_paths()
-            sql.LOCK_SUBSCRIPTIONS.tuples(handlers=[*paths, *old_paths], lock_timeout=lock_timeout)
-            sql.DROP_OTHERS.count(handlers=paths, patterns=[pattern.text for pattern in patterns])
-            sql.DECLARE.count(
-                patterns=[pattern.text for pattern in patterns],
-                handlers=paths,
-                queues=[handler.queue for *_, handler in rows],
-                priorities=[handler.priority for *_, handler in rows],
-                idempotents=[handler.idempotent for *_, handler in rows],
-                prefixes=[pattern.prefix for pattern in patterns],
-                suffixes=[pattern.suffix for pattern in patterns],
-                regexes=[pattern.regex for pattern in patterns],
-            )
-            for path in old_paths:
-                sql.UNBIND.tuples(handler=path, pattern=None)
+            sql.LOCK_WRITERS.tuples(lock_timeout=lock_timeout)
+            others = [row for row in stored() if row.handler not in chosen] if declared is None else []
+            old = [row for row in others if loaded_handler_at(row.handler)]
+            sql.LOCK_SUBSCRIPTIONS.tuples(handlers=[*names, *(row.handler for row in old)], lock_timeout=lock_timeout)
+            sql.DROP_OTHERS.count(handlers=names, patterns=[row.pattern for row in rows])
+            if old:
+                sql.DROP.count(handlers=[row.handler for row in old], patterns=[row.pattern for row in old])
+            reconciling.write(rows)
+            sql.REBIND.count(handlers=names)
 
     retrying(transition)
     signals.subscriptions_declared.send_robust(sender=None, count=len(rows))
     return len(rows)
 
 
-def declare_at_start() -> int:
+def declare_for_migrate() -> int:
     """
-    Store the subscriptions of all loaded handlers when a worker starts, and return their number.
+    Bring the release that `migrate` has stored into the table, and return the number of its subscriptions.
 
-    This uses a short lock timeout, so that a locked subscription does not hold up the worker.
-
-    Locks: subscriptions.
+    Locks: subscriptions, unbindings.
     """
-    return declare(lock_timeout=STARTUP_LOCK_TIMEOUT)
+    return _declare_release(rebinds=True, waits=True)
 
 
-def _renamed_paths() -> list[str]:
-    return [path for path in sorted({row.handler for row in stored()} - handlers.keys()) if _is_renamed(path)]
+def declare_at_start(*, rebinds: bool = True) -> int:
+    """
+    Bring the release that a worker has stored into the table, and return the number of its subscriptions.
+
+    This uses a short lock timeout, so that a locked subscription does not hold up the worker. If `rebinds` is false, what an
+    operator has unbound stays unbound. A process without a release stores its loaded handlers.
+
+    Locks: subscriptions, unbindings.
+    """
+    if not known.is_worker():
+        return declare(lock_timeout=reconciling.WORKER_LOCK_TIMEOUT)
+    return _declare_release(rebinds=rebinds, waits=False)
 
 
-def _is_renamed(path: str) -> bool:
-    """Return whether `path`, in an already imported module, is an alias of a handler declared under another path."""
-    names = path.split(".")
-    for cut in range(len(names) - 1, 0, -1):
-        if (found := sys.modules.get(".".join(names[:cut]))) is not None:
-            for name in names[cut:]:
-                found = getattr(found, name, None)
-            return handler_for_target(found) is not None
-    return False
+def _declare_release(*, rebinds: bool, waits: bool) -> int:
+    own = HANDLERS.declared()
+    reconciling.reconcile(own=own, rebinds=rebinds, waits=waits)
+    count = sum(len(one.terms["patterns"]) for one in own.values())
+    if count and rebinds:
+        signals.subscriptions_declared.send_robust(sender=None, count=count)
+    return count
 
 
 def unknown(paths: Iterable[str]) -> list[str]:
@@ -102,8 +105,8 @@ def unbind(handler: str, pattern: str | None = None, by: str = "") -> list[str]:
     """
     Remove a handler's subscription to one pattern (by default, to all patterns), and return the removed patterns.
 
-    The handler still receives events that were already published. If the handler is still in the code, the next worker
-    that starts subscribes it again.
+    The handler still receives events that were already published. If the handler is still in the code, the next
+    `runworker` or `migrate` subscribes it again.
 
     Locks: subscriptions.
     """
@@ -119,22 +122,16 @@ def stored() -> list[Any]:
 
 
 class SubscriptionWriter:
-    """Writes the event subscriptions by calling `declare`. Used only in the thread of the worker's `loop`."""
+    """Stores the worker's release and subscriptions by calling `declare`. Used only in the thread of the worker's `loop`."""
 
     def __init__(self, loop: Any, declare: Callable[[], Any]) -> None:
         self._loop = loop
         self._declare = declare
         self.due_at = 0.0  # when to write the event subscriptions; infinite once they are written
-        # The time at which any process last stored its event subscriptions, read after storing ours. If the database
-        # later reports an earlier time, a failover has lost them.
-        self._last_declared = 0.0
 
     def check_if_lost(self) -> None:
-        """Schedule the event subscriptions to be stored again if the database has lost them, as it can in a failover."""
-        if self._last_declared and sql.LAST_DECLARED.row().seconds < self._last_declared:
-            # A failover lost the event subscriptions, so write them again. They are not rewritten at every reconnect,
-            # because a newer release may have replaced them.
-            self.due_at = 0.0
+        """Schedule another write, because a failover may have lost the last one. It cannot undo a newer release."""
+        self.due_at = 0.0
 
     def write_if_due(self) -> None:
         """Write this code's event subscriptions once. A failure is retried later and does not stop jobs from running."""
@@ -142,8 +139,7 @@ class SubscriptionWriter:
             return
         self.due_at = time.monotonic() + DECLARE_RETRY_SECONDS
         try:
-            if self._declare():
-                self._last_declared = sql.LAST_DECLARED.row().seconds
+            self._declare()
         except Exception as error:
             if self._loop.is_loss(error):
                 raise

@@ -1,11 +1,11 @@
-"""Periodic cleanup of idempotency claims and event counts. Each call handles a limited number of rows."""
+"""Periodic upkeep of subscriptions, idempotency claims and event counts. Each call handles a limited number of rows."""
 
 from __future__ import annotations
 
 from typing import Final
 
 from django_pgbus.conf import get_settings
-from django_pgbus.events import sql
+from django_pgbus.events import names, reconciling, sql
 from django_pgbus.queues.sweeps import Sweep
 
 MAX_ROWS: Final = 1000
@@ -20,7 +20,9 @@ def purge_claims() -> int:
 
     Locks: processed_events (SKIP LOCKED).
     """
-    return sql.PURGE_CLAIMS.count(age=f"{get_settings().IDEMPOTENCY_TTL} seconds", limit=MAX_ROWS)
+    return sql.PURGE_CLAIMS.count(
+        age=f"{get_settings().IDEMPOTENCY_TTL} seconds", renamed=names.renamed(), limit=MAX_ROWS
+    )
 
 
 def purge_orphaned() -> int:
@@ -51,6 +53,7 @@ def purge_counts() -> int:
 
 
 SWEEPS: Final = (
+    Sweep("reconcile subscriptions", 10, reconciling.reconcile, needs="subscriptions"),
     Sweep("purge event claims", 60, purge_claims, MAX_ROWS),
     Sweep("purge orphaned event claims", 300, purge_orphaned, MAX_ROWS),
     Sweep("merge event counts", 60, sum_counts, MAX_MERGED_ROWS),

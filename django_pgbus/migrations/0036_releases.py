@@ -2,7 +2,7 @@
 
 from django.db import migrations, models
 
-from django_pgbus.migrations._base import OnlineMigration
+from django_pgbus.migrations._base import OnlineMigration, RollbackGuard
 from django_pgbus.queues.models import ClockTimestamp
 
 
@@ -11,7 +11,31 @@ class Migration(OnlineMigration):
         ("pgbus", "0035_movable_streams"),
     ]
 
+    rollback_guards = [
+        RollbackGuard(
+            "pgbus_blocked_executions",
+            "waits_for = 'feature' AND key ~ '=[^:]*=[^:]*$'",
+            "jobs that wait for newer code of the project",
+            "Start a worker that has their code, or discard them.",
+            lock="pgbus_messages",
+        )
+    ]
+
     operations = [
+        migrations.CreateModel(
+            name="Unbinding",
+            fields=[
+                (
+                    "pk",
+                    models.CompositePrimaryKey(
+                        "handler", "pattern", blank=True, editable=False, primary_key=True, serialize=False
+                    ),
+                ),
+                ("handler", models.TextField()),
+                ("pattern", models.CharField(max_length=255)),
+            ],
+            options={"db_table": "pgbus_unbindings", "default_permissions": ()},
+        ),
         migrations.CreateModel(
             name="Release",
             fields=[
@@ -25,6 +49,9 @@ class Migration(OnlineMigration):
                 ("worked_at", models.DateTimeField(null=True)),
             ],
             options={"db_table": "pgbus_releases", "default_permissions": ()},
+        ),
+        migrations.AddField(
+            model_name="consumergroup", name="awaited_at", field=models.DateTimeField(editable=False, null=True)
         ),
         migrations.AddField(
             model_name="worker", name="release", field=models.CharField(editable=False, max_length=32, null=True)

@@ -17,6 +17,9 @@ from datetime import datetime, timedelta
 from enum import IntEnum
 from typing import Any, Final, NamedTuple
 
+from django.utils import timezone
+
+from django_pgbus.postgres.values import from_microseconds
 from django_pgbus.releases import sql
 from django_pgbus.releases.kinds import Declaration, Terms
 
@@ -46,6 +49,7 @@ class Release:
     declarations: Mapping[str, Mapping[str, Declaration]]  # by kind and name
     state: State
     deployed_at: datetime
+    is_migrated: bool = False  # whether `migrate` has stored it, and not only workers
 
     def covers(self, module: str) -> bool:
         """Return whether the module belongs to one of the release's apps."""
@@ -115,6 +119,11 @@ def is_worker() -> bool:
     return _Cache.first_seen_at is not None
 
 
+def own_first_seen_at() -> datetime | None:
+    """Return when this worker's release was first seen, or None if the process is no worker."""
+    return _Cache.first_seen_at
+
+
 def is_removed(kind: str, name: str, enqueued_at: datetime, has: Callable[[Terms], bool] = lambda terms: True) -> bool:
     """
     Return whether something that a job needs, and that this process lacks, has been removed from the code.
@@ -125,6 +134,8 @@ def is_removed(kind: str, name: str, enqueued_at: datetime, has: Callable[[Terms
     """
     if _Cache.first_seen_at is None or (now := (known := view()).now) is None:
         return False
+    if timezone.is_naive(enqueued_at):
+        enqueued_at = timezone.make_aware(enqueued_at, timezone.get_default_timezone())
     if states := [found.release.state for found in known.in_force(kind, name) if has(found.declaration.terms)]:
         return State.RUNNING not in states and now - enqueued_at > MAX_WAIT
     return enqueued_at < _Cache.first_seen_at or now - enqueued_at > GRACE
@@ -135,14 +146,18 @@ def _read(before: View) -> View:
     rows = sql.RELEASES.rows(cached=list(cached), limit=MAX_RELEASES)
     releases = [
         Release(
-            row.fingerprint, *(cached.get(row.fingerprint) or _parse(row.contents)), _state(row, rows), row.deployed_at
+            row.fingerprint,
+            *(cached.get(row.fingerprint) or _parse(row.contents)),
+            _state(row, rows),
+            row.deployed_at,
+            row.migrated_at is not None,
         )
         for row in rows
     ]
     releases.sort(
         key=lambda release: (release.state >= State.AWAITED, release.deployed_at, release.state), reverse=True
     )
-    return View(tuple(releases), rows[0].now if rows else None)
+    return View(tuple(releases), from_microseconds(rows[0].clock) if rows else None)
 
 
 def _parse(contents: str) -> tuple[tuple[str, ...], dict[str, dict[str, Declaration]]]:

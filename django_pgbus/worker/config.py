@@ -114,7 +114,7 @@ class ProcessPlan:
     log_level: int | None = None
     streams: tuple[str, ...] = ()  # patterns of STREAM/GROUP
     inboxes: tuple[str, ...] = ()  # keys of the INBOXES setting
-    declares: bool = True  # whether the process stores its event subscriptions in the database at startup
+    declares: bool = True  # whether the process restores the subscriptions that an operator has removed
     project: Project | None = None  # how to set up Django; None uses only the settings module
     tickets: dict[str, Connection] | None = None  # see `stages.once_per_worker()`
 

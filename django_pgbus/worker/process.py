@@ -22,6 +22,7 @@ from typing import Any, Final
 from django_pgbus import signals
 from django_pgbus.brokers.inbox.loop import InboxLoop
 from django_pgbus.conf import PROCESS, get_settings
+from django_pgbus.events import names as event_names
 from django_pgbus.events import subscriptions
 from django_pgbus.isolation import kept_sessions
 from django_pgbus.jobs.outcomes import Rescheduled
@@ -43,7 +44,7 @@ from django_pgbus.tasks.execution.timeouts import LeasedWork as Leased
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.task import process_paths
-from django_pgbus.worker import stages
+from django_pgbus.worker import sql, stages
 from django_pgbus.worker.config import ProcessPlan, QueueGroupSpec
 from django_pgbus.worker.console import FLUSH_SECONDS, exit_now
 from django_pgbus.worker.loops.completer import Completer
@@ -65,6 +66,7 @@ from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage, shutdo
 from django_pgbus.worker.supervisor.exit_codes import DONE, HARD_TIMEOUT, HELD_AT_STOP, RECYCLE, SOME_FAILED
 
 RECYCLE_CHECK_SECONDS: Final = 1.0
+FIRST_BEAT_SECONDS: Final = 2.0  # how long storing the release waits for the worker's row
 BURST_CHECK_SECONDS: Final = 0.05
 # `--max-memory` does not apply to a process that has had no work until it is this old. If the limit is below what a new
 # process needs, an idle worker would otherwise do nothing but restart.
@@ -214,12 +216,17 @@ class WorkerProcess:
         )
         self._deadlines = DeadlineLoop(self._watch, shutdown.poke, self._heartbeat.check)
         self._dispatcher = Dispatcher(lambda: self._heartbeat.is_dispatcher and self._heartbeat.alive)
+        self._has_beaten = threading.Event()
+        self._worker = worker
+        self._rebinds = plan.declares
         self._worked_at = 0.0
         self._outage = Outage()
         self._threads: dict[Loop, threading.Thread] = {}
 
     def run(self) -> int:
         """Start the loops, wait for a reason to exit, shut down and return the exit code."""
+        own.forget()  # An embedded worker may follow another one in its process, which has imported more since.
+        event_names.forget()
         self._report_consumer_groups()
         for group in self._child_groups if self._plan.starts_children else ():
             group.children.add_children(group.spec.threads)
@@ -451,10 +458,14 @@ class WorkerProcess:
         self._stream_loop.catch_up()
 
     def _declare(self) -> int:
-        """Store the project's event subscriptions in the database, and return how many there are."""
+        """Store this code's release and its event subscriptions, and return how many of those there are."""
         own.store_for_worker()
-        self._heartbeat.wake()  # The worker's row names its release.
-        count = subscriptions.declare_at_start() if self._plan.declares else 0
+        # A release is in force once a worker's row names it. If the row is late, the heartbeat and a sweep make up for it.
+        self._has_beaten.wait(FIRST_BEAT_SECONDS)
+        sql.NAME_RELEASE.count(worker=self._worker, release=own.fingerprint())
+        self._heartbeat.wake()
+        count = subscriptions.declare_at_start(rebinds=self._rebinds)
+        self._rebinds = False
         self._reporter.declared()
         return count
 
@@ -511,6 +522,7 @@ class WorkerProcess:
         self._fetch_loop.may_claim = self._stream_loop.may_claim = False
 
     def _on_heartbeat(self, confirmed: bool) -> None:  # noqa: FBT001
+        self._has_beaten.set()
         if self._fetch_loop.may_claim != confirmed:
             self._fetch_loop.may_claim = confirmed
             self._fetch_loop.wake()

@@ -212,7 +212,7 @@ class Reporter(Loop):
         self._send("state", state)
 
     def declared(self) -> None:
-        """Tell the supervisor that the event subscriptions are stored, so that a replacement process can skip that."""
+        """Tell the supervisor that the event subscriptions are stored, so that no replacement undoes an unbind."""
         self._send("declared", True)
 
     def process_task(self, path: str) -> None:

@@ -29,7 +29,7 @@ HEARTBEAT = Statement(
             superseded = excluded.superseded,
             state = excluded.state,
             listening = excluded.listening,
-            release = excluded.release,
+            release = coalesce(excluded.release, worker.release),
             beat_at = statement_timestamp()
         RETURNING worker.id
     ), renewed AS (
@@ -49,6 +49,11 @@ HEARTBEAT = Statement(
            (SELECT min(id) FROM pgbus_schedules) IS NOT NULL AS has_schedules
     """,
     locks=("workers", "election"),
+)
+
+# Name a worker's release at once, instead of with its next heartbeat.
+NAME_RELEASE = Statement(
+    sql="UPDATE pgbus_workers SET release = %(release)s::text WHERE id = %(worker)s::uuid", locks=("workers",)
 )
 
 # Leader election: take a role if it is free, its lease has expired or an older release holds it, or renew the caller's

@@ -249,7 +249,7 @@ def test_a_worker_whose_subscriptions_cannot_be_written_works_all_the_same(monke
     def fails(**kwargs):
         raise RuntimeError("no")
 
-    monkeypatch.setattr("django_pgbus.events.subscriptions.declare", fails)
+    monkeypatch.setattr("django_pgbus.events.reconciling.reconcile", fails)
     failed, _keep = heard(signals.loop_failed)
     result = jobs.noop.enqueue()
     assert run_burst() == 0

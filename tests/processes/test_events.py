@@ -11,11 +11,11 @@ import uuid
 import pytest
 
 from django_pgbus import publish
-from django_pgbus.events import subscriptions
-from django_pgbus.events.handlers import Handler, handlers
-from django_pgbus.tasks.policy import Policy
+from django_pgbus.events import reconciling, subscriptions
+from django_pgbus.events.handlers import handlers
 from tests.processes import tasks
 from tests.processes.harness import count, execute, finished, runs, suspend, until, value
+from tests.releases import stored
 from tests.settings import WORKER_APPS
 
 pytestmark = [pytest.mark.processes, pytest.mark.django_db(transaction=True, available_apps=["django_pgbus"])]
@@ -221,16 +221,10 @@ def test_a_replaced_process_takes_away_no_pattern_that_a_newer_worker_has_writte
     """In a rolling deployment: the old supervisor still replaces its processes, and those have the old code."""
     w = worker() if killed else worker("--max-jobs=1")
     (child,) = w.ready()
-    newer = Handler(
-        path=f"{MODULE}.trips",
-        target=print,
-        patterns=("trips.#", "journeys.#"),
-        queue="@events",
-        priority=0,
-        idempotent=False,
-        policy=Policy(max_attempts=0),
-    )
-    assert subscriptions.declare([newer]) == 2
+    terms = {"patterns": ["trips.#", "journeys.#"], "queue": "@events", "priority": 0, "idempotent": False}
+    stored.migrate("newer", handler=stored.declared(f"{MODULE}.trips", **terms))
+    reconciling.reconcile()
+    assert subscriptions.unbind(f"{MODULE}.aslow") == ["slow.async"]
     if killed:
         os.kill(child, signal.SIGKILL)
     else:
@@ -238,7 +232,7 @@ def test_a_replaced_process_takes_away_no_pattern_that_a_newer_worker_has_writte
     until(lambda: child not in w.children())
     event = published("trips.on")
     until(lambda: archived(event))  # by the replacement, which would have declared before
-    assert publish("journeys.begun") == 1
+    assert (publish("journeys.begun"), publish("slow.async")) == (1, 0)
     assert w.stop() == 0
 
 

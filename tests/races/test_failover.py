@@ -278,21 +278,15 @@ def test_the_fetch_loop_resets_without_a_reconnect(worker):  # noqa: F811
     assert execute("SELECT queue FROM pgbus_levels ORDER BY queue") == [("default",), ("mail",)]
 
 
-@pytest.mark.parametrize("lost", [True, False])
-def test_the_fetch_loop_stores_its_subscriptions_again_only_if_they_were_lost(worker, lost):  # noqa: F811
-    Subscription.objects.all().delete()
+def test_the_fetch_loop_declares_again_after_a_failover(worker):  # noqa: F811
     w = worker()
-    w.loop._subscriptions._declare = lambda: sample_handlers.declare() or 2
+    w.loop._subscriptions._declare = sample_handlers.declare
     w.settle()
-    if lost:
-        Subscription.objects.all().delete()
-    else:
-        Subscription.objects.update(queue="of a newer release")
+    Subscription.objects.all().delete()
     change_server()
     w.settle()
     w.settle()
     assert Subscription.objects.count() == 2
-    assert Subscription.objects.filter(queue="of a newer release").exists() != lost
 
 
 def test_one_batch_of_outcomes_stores_the_result_of_the_new_job(completer, superseded):  # noqa: F811

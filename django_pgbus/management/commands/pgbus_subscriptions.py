@@ -9,6 +9,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from django_pgbus.conf import database
 from django_pgbus.events import handlers, subscriptions
+from django_pgbus.releases import own
 from django_pgbus.worker.django_setup import use_database
 
 
@@ -50,7 +51,9 @@ class Command(BaseCommand):
             self._unbind(options["unbind"], options["pattern"])
         elif options["declare"]:
             handlers.autodiscover()
-            self.stdout.write(f"{subscriptions.declare()} subscriptions declared.")
+            handlers.autodiscover(own.DISCOVERED, send_signal=False)
+            own.store_for_migrate()  # Otherwise running workers would restore the terms of their own release.
+            self.stdout.write(f"{subscriptions.declare_for_migrate()} subscriptions declared.")
         else:
             self._list()
 

@@ -236,8 +236,7 @@ class Supervisor:
 
     def _process_plan(self, slot: ProcessSlot) -> ProcessPlan:
         """Return the configuration for a slot's next worker process."""
-        # Have only the first worker processes store the event subscriptions. In a rolling deployment, a replacement
-        # process would otherwise overwrite those that newer code has stored since.
+        # An operator's unbind lasts until the next `runworker`, so a replacement process must not undo it.
         self._declared |= any(child.reported.declared for child in self._children())
         self._process_tasks = self._process_tasks.union(*(child.reported.process_tasks for child in self._children()))
         plan = dataclasses.replace(self.plan.of_process(self.slots.index(slot)), process_tasks=self._process_tasks)

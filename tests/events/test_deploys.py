@@ -1,0 +1,266 @@
+"""The subscriptions follow the releases in force, and a handler is the same handler under each of its names."""
+
+from __future__ import annotations
+
+import importlib
+import sys
+import uuid
+from datetime import timedelta
+
+import pytest
+from django.db import connection
+from django.db.models import F
+from django.test.utils import CaptureQueriesContext, modify_settings
+
+from django_pgbus import publish, subscribe
+from django_pgbus.events import claims, doctor, names, subscriptions, sweeps
+from django_pgbus.events.handlers import find_handler, handlers
+from django_pgbus.events.reconciling import reconcile
+from django_pgbus.exceptions import InvalidHandler
+from django_pgbus.models import Message, ProcessedEvent, Release, Subscription, Worker
+from django_pgbus.plugins.findings import Grade
+from django_pgbus.releases import known, own
+from django_pgbus.tasks.execution import runnable
+from django_pgbus.testing import deliver_published
+from tests.events import examples
+from tests.events.examples import a_handler
+from tests.queueing import COMMITTED
+from tests.releases import stored
+from tests.sessions import sessions
+
+pytestmark = pytest.mark.django_db
+
+HEADER = """
+import functools
+from django_pgbus import subscribe
+from tests.events.examples import seen
+
+def bare(function):
+    return lambda event: function(event)
+
+def wrapping(function):
+    return functools.wraps(function)(bare(function))
+"""
+OLD, NEW = "depot.handlers.audit", "depot.handlers.audit_orders"
+
+
+def handler(function="audit", options='"a"', above="", below=""):
+    return (
+        f"\n{above}\n@subscribe({options}, idempotent=True)\n{below}\ndef {function}(event): seen.append(event.topic)\n"
+    )
+
+
+RENAMED = handler("audit_orders") + "audit = audit_orders"
+
+
+class Project:
+    """An app whose code a test replaces. The test's process acts as each of its processes in turn."""
+
+    def __init__(self, folder):
+        self.folder = folder
+
+    def load(self, code, **modules):
+        self.unload()
+        for module, text in {"handlers": code, **modules}.items():
+            (self.folder / f"{module}.py").write_text(HEADER + text)
+        importlib.invalidate_caches()
+        subscriptions.unknown(["depot.handlers.anything"])
+
+    def unload(self):
+        for module in [module for module in sys.modules if module.startswith("depot.")]:
+            del sys.modules[module]
+            vars(sys.modules["depot"]).pop(module.removeprefix("depot."), None)
+        handlers.clear()
+        for forget in (own.forget, names.forget, runnable.forget, claims.completed.clear):
+            forget()
+
+    def migrate(self, code, **modules):
+        self.load(code, **modules)
+        own.store_for_migrate()
+        subscriptions.declare_for_migrate()
+
+    def start(self, code, *, rebinds=True, **modules):
+        self.load(code, **modules)
+        own.store_for_worker()
+        stored.add_worker_row(own.fingerprint())
+        subscriptions.declare_at_start(rebinds=rebinds)
+        return own.fingerprint()
+
+
+@pytest.fixture
+def project(tmp_path, monkeypatch):
+    (folder := tmp_path / "depot").mkdir()
+    (folder / "__init__.py").touch()
+    monkeypatch.syspath_prepend(str(tmp_path))
+    monkeypatch.setattr(sys, "dont_write_bytecode", True)
+    Subscription.objects.all().delete()
+    Release.objects.all().delete()
+    examples.seen.clear()
+    before, project = dict(handlers), Project(folder)
+    with modify_settings(INSTALLED_APPS={"append": "depot"}):
+        yield project
+    project.unload()
+    del sys.modules["depot"]
+    handlers.update(before)
+
+
+def table():
+    return set(Subscription.objects.values_list("handler", "pattern"))
+
+
+def swept():
+    reconcile()
+    return table()
+
+
+def test_patterns_are_united_until_the_old_workers_stop_and_a_rollback_needs_no_command(project):
+    old_code = handler(options='"a", "b"')
+    new_code = handler(options='"b", "c", queue_name="new"').replace("idempotent=True", "idempotent=False")
+    old = project.start(old_code)
+    project.migrate(new_code)
+    project.start(old_code)
+    assert swept() == {(OLD, "a"), (OLD, "b"), (OLD, "c")}
+    assert set(Subscription.objects.values_list("queue", "idempotent")) == {("@new", True)}
+    new = project.start(new_code)
+    stored.stop_workers(old)
+    assert swept() == {(OLD, "b"), (OLD, "c")}
+    assert set(Subscription.objects.values_list("queue", "idempotent")) == {("@new", False)}
+    project.start(old_code)
+    stored.stop_workers(new)
+    stored.let_pass(2 * known.GRACE)
+    assert swept() == {(OLD, "a"), (OLD, "b")}
+    assert set(Subscription.objects.values_list("queue", "idempotent")) == {("@events", True)}
+
+
+@pytest.mark.parametrize(
+    ("code", "name", "later"),
+    [
+        (RENAMED, NEW, handler("audit_orders")),
+        (
+            handler("audit_orders", above="@bare", below="@wrapping") + "audit = audit_orders",
+            NEW,
+            handler("audit_orders"),
+        ),
+        ("from depot.moved import check as audit", "depot.moved.check", "import depot.moved"),
+        (handler(options='"a", name="audit"'), "audit", handler("other", '"a", name="audit"', "@bare")),
+    ],
+    ids=["alias", "decorated", "moved", "named"],
+)
+def test_a_renamed_handler_handles_an_event_once_under_either_name(project, code, name, later):
+    moved = handler("check", above="@bare")
+    event = uuid.uuid4()
+    old = project.start(handler())
+    publish("a", event_id=event)
+    project.migrate(code, moved=moved)
+    project.start(handler())
+    assert swept() == {(name, "a")}
+    new = project.start(code)
+    assert publish("a", event_id=event) == 1
+    deliver_published()
+    assert examples.seen == ["a"]
+
+    # The alias is removed, and then everything is rolled back. Each time one stored copy is a duplicate.
+    stored.stop_workers(old)
+    stored.stop_workers(new)
+    for runs, current in enumerate((later, handler()), 2):
+        assert (publish("a", event_id=event), publish("a")) == (1, 1)
+        project.migrate(current)
+        project.start(current)
+        deliver_published()
+        assert len(examples.seen) == runs
+    assert swept() == {(OLD, "a")}
+    assert set(ProcessedEvent.objects.values_list("handler", flat=True)) == {OLD}
+
+
+def test_a_copy_under_the_new_name_keeps_its_claim_and_finds_it_without_a_statement(project):
+    project.start(handler())
+    project.start(RENAMED)
+    with CaptureQueriesContext(connection) as queries:
+        assert names.first_name(NEW) == OLD
+    assert not queries.captured_queries
+    publish("a", event_id=(event := uuid.uuid4()))
+    deliver_published()
+    publish("a", event_id=event)
+    ProcessedEvent.objects.update(completed_at=F("completed_at") - timedelta(days=30))
+    assert sweeps.purge_claims() == 0
+    Message.objects.all().delete()
+    assert sweeps.purge_claims() == 1
+
+
+def test_what_a_worker_of_0_3_0_has_written_is_repaired(project):
+    project.start(RENAMED)
+    stored.add_worker_row(None)
+    subscriptions.declare([a_handler(OLD, "z"), a_handler("depot.handlers.legacy", "a")])
+    Subscription.objects.update(declared_at=F("declared_at") - 2 * known.GRACE)
+    stored.let_pass(2 * known.GRACE)
+    assert [(one.grade, one.where) for one in doctor.check()] == [
+        (Grade.WARN, OLD),
+        (Grade.WARN, "depot.handlers.legacy"),
+    ]
+    assert swept() == {(OLD, "a"), (OLD, "z"), ("depot.handlers.legacy", "a")}
+    Worker.objects.filter(release=None).delete()
+    assert swept() == {(NEW, "a")}
+    assert [one.grade for one in doctor.check()] == [Grade.OK]
+
+
+def test_only_a_worker_that_has_verified_its_absence_removes_a_handler(project):
+    subscriptions.declare([a_handler("billing.handlers.book", "a")])
+    project.migrate(handler())
+    old = project.start(handler())
+    project.migrate("")
+    project.start("")
+    assert len(swept()) == 2
+    stored.stop_workers(old)
+    project.migrate("")
+    assert len(swept()) == 2
+    for broken in ("import a_missing_library", "from depot import nothing", "raise SystemExit"):
+        project.start(broken)
+        assert len(swept()) == 2
+    project.start("")
+    assert table() == {("billing.handlers.book", "a")}
+    stored.let_pass(2 * known.GRACE)
+    Subscription.objects.update(declared_at=F("declared_at") - 2 * known.GRACE)
+    assert swept() == {("billing.handlers.book", "a")}
+
+
+def test_a_handler_that_only_some_workers_declare_outlasts_their_restart(project):
+    stored.stop_workers(project.start(handler()))
+    project.migrate("")
+    project.start("")
+    assert swept() == {(OLD, "a")}
+    stored.let_pass(2 * known.GRACE)
+    assert swept() == set()
+
+
+def test_an_unbind_lasts_until_the_next_runworker_or_migrate(project):
+    code = handler(options='"a", "b"')
+    project.start(code)
+    for restore in (project.start, project.migrate):
+        subscriptions.unbind(OLD, "a")
+        project.start(code, rebinds=False)
+        assert swept() == {(OLD, "b")}
+        restore(code)
+        assert swept() == {(OLD, "a"), (OLD, "b")}
+
+
+@COMMITTED
+def test_a_writer_that_has_waited_uses_the_releases_as_they_are_then(project):
+    project.start(handler())
+    Subscription.objects.all().delete()
+    with sessions(2) as (first, second):
+        first.open()
+        first.do(project.migrate, RENAMED)
+        waits = second.begin(lambda: reconcile(waits=True))
+        second.wait_until_blocked()
+        first.commit()
+        waits.result(20)
+    assert table() == {(NEW, "a")}
+
+
+def test_a_name_is_found_before_its_module_is_imported_and_must_be_valid_and_unique(project):
+    project.load(handler(options='"a", name="audit"'))
+    project.unload()
+    assert find_handler("audit")[0].path == OLD
+    for name in ("audit", "", "a b", "a/b", "x" * 201, 5):
+        with pytest.raises(InvalidHandler):
+            subscribe("a", name=name)(examples.note)
