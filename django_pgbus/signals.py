@@ -152,6 +152,9 @@ task_dead_lettered = Signal()  # delivery, exception, reason, traceback, exc_inf
 # A job raised Snooze and will run again in `delay` seconds.
 task_snoozed = Signal()  # delivery, delay
 
+# A worker process has parked its first job whose code it lacks. `kind` is a word such as "task" or "handler".
+code_awaited = Signal()  # kind, name
+
 # A job's lease was lost while the job was running, so the result of that run was not stored.
 task_superseded = Signal()  # delivery
 

@@ -13,6 +13,7 @@ from django_pgbus.limits.overrides import sql as overrides_sql
 from django_pgbus.plugins.findings import Finding, Findings, Grade, first_line
 from django_pgbus.queues import requirements
 from django_pgbus.queues import stats as queue_stats
+from django_pgbus.releases.needs import Need
 from django_pgbus.reprs import first_few
 from django_pgbus.tasks.execution.runnable import kind_of, load_path
 from django_pgbus.worker import stats as worker_stats
@@ -131,6 +132,15 @@ def required_features() -> Findings:
     running = worker_stats.workers() if keys else []
     for key in keys:
         queue, required = requirements.parse_key(key)
+        if need := Need.from_key(key):
+            yield Finding(
+                Grade.WARN,
+                "features",
+                f"jobs in {queue!r} wait for a worker whose code has the {need.kind} {need.name!r}",
+                "Start a worker of the new release for this queue. `pgbus status` shows how long the jobs wait.",
+                queue,
+            )
+            continue
         able = sum(required.issubset(worker.features) for worker in worker_stats.serving(queue, running))
         yield Finding(
             Grade.WARN if able else Grade.FAIL,
@@ -221,7 +231,7 @@ def tasks() -> Findings:
             "tasks",
             f"{path} has {waiting[path]:,}{_bounded(waiting[path])} waiting job(s) and cannot be imported: "
             f"{first_line(reason)}",
-            "Deploy the code that defines it, or discard these jobs. Until then, every attempt fails.",
+            "Deploy the code that defines it, or discard these jobs. They fail once the task counts as removed.",
             path,
         )
     if len(unknown) > MAX_FINDINGS:

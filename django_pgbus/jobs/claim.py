@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from uuid import UUID
 
-from django_pgbus.jobs import hooks, parked
+from django_pgbus.jobs import hooks, missing_code, parked
 from django_pgbus.jobs.outcomes import PickedUp, ReadyRow
 from django_pgbus.postgres import atomically
 from django_pgbus.queues import requirements, sql
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.message import Delivery, Level, token_arrays
+from django_pgbus.releases.needs import Need
 
 
 def claim(line: Claimer, levels: Sequence[Level], limit: int, worker: UUID, lease: float) -> list[Delivery]:
@@ -26,11 +27,16 @@ def claim(line: Claimer, levels: Sequence[Level], limit: int, worker: UUID, leas
 
 
 def supported_keys() -> list[tuple[str, str]]:
-    """Return (queue, key) for the jobs that are parked for a newer worker and whose features this process supports."""
-    parsed = {
-        key: requirements.parse_key(key) for key in parked.awaited_keys(requirements.WAITS_FOR, "", parked.MAX_ROWS)
-    }
-    return [(queue, key) for key, (queue, required) in parsed.items() if required <= requirements.supported()]
+    """Return (queue, key) for the jobs that are parked for a newer worker and that this process may be able to run."""
+    keys = parked.awaited_keys(requirements.WAITS_FOR, "", parked.MAX_ROWS)
+    return [(requirements.parse_key(key)[0], key) for key in keys if is_supported(key)]
+
+
+def is_supported(key: str) -> bool:
+    """Return whether this process has the features that a key names, or is not known to lack the code that it names."""
+    if Need.from_key(key):
+        return missing_code.may_take(key)
+    return requirements.parse_key(key)[1] <= requirements.supported()
 
 
 def promote_supported(key: str, limit: int) -> list[ReadyRow]:

@@ -9,7 +9,7 @@ requires of its worker (see `queues/requirements.py`).
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import cache, lru_cache
 from typing import Any, ClassVar, NamedTuple, Protocol, Self, TypeVar
@@ -76,6 +76,14 @@ class Bound:
     def without_rejection(self) -> Self | None:
         """Return what applies to a job that must be accepted."""
         return self
+
+    def strictest(self, declared: Sequence[Self]) -> Self:
+        """Return this rule with the strictest of the terms that several releases declare for it."""
+        return self
+
+    def for_backlog(self) -> Bound | None:
+        """Return what applies to a job that was enqueued before its task declared this rule."""
+        return self.without_rejection()
 
     @property
     def label(self) -> str:

@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 
 from django_pgbus import signals
 from django_pgbus.exceptions import TaskTimeout
-from django_pgbus.jobs import constraints, document, hooks
+from django_pgbus.jobs import constraints, document, hooks, missing_code
 from django_pgbus.jobs.outcomes import (
     Cancelled,
     DeadLettered,
@@ -130,6 +130,15 @@ def snooze(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
     return parked | _store(lambda ordered: _reschedule(ordered, now), rest, "waiting")
 
 
+def await_code(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
+    """
+    Park jobs whose code this worker lacks, without counting an attempt. They release what a snoozed job releases.
+
+    Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
+    """
+    return _store(missing_code.park, outcomes, "waiting")
+
+
 def dead_letter(outcomes: Sequence[DeadLettered], now: float) -> dict[int, bool]:
     """
     Move jobs to the dead letters, or to the archive if they have expired or their failure is expected.
@@ -167,7 +176,7 @@ def transition_for(outcome: StoredOutcome) -> Transition:
     if type(outcome) is Success:
         return complete
     if type(outcome) is Rescheduled:
-        return snooze if outcome.reason == "snoozed" else retry
+        return await_code if outcome.need else snooze if outcome.reason == "snoozed" else retry
     return dead_letter if type(outcome) is DeadLettered else archive_cancelled
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Final, Literal, Protocol
+from typing import TYPE_CHECKING, Final, Literal, Protocol
 from uuid import UUID
 
 from django_pgbus import signals
@@ -15,6 +15,9 @@ from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, BaseTaskBackend
 from django_pgbus.tasks.payload import Payload
+
+if TYPE_CHECKING:
+    from django_pgbus.releases.needs import Need
 
 # The `reason` of a `DeadLettered` outcome whose job expired before it could start. It is also stored in the `note`
 # column of the job's archive row.
@@ -102,6 +105,7 @@ class Rescheduled:
     wait: AwaitedStep | None = None  # set if the job is a suspended workflow
     replacement: NewJob | None = None  # has the payload, queue and priority for the job's next attempt
     shortage: str = ""  # what the database lacked, if the run was excused for that; see tasks/execution/shortages.py
+    need: Need | None = None  # the code that this worker lacks; the job is then parked for `delay` seconds at most
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -234,10 +234,10 @@ LONGEST_WAITING = Statement(
             LIMIT 1
         ) AS following
     )
-    SELECT head.id, head.task, head.constraints::text AS constraints
+    SELECT head.id, head.task, head.constraints::text AS constraints, head.enqueued_at
     FROM line
     CROSS JOIN LATERAL (
-        SELECT blocked.id, blocked.task, blocked.constraints, blocked.parked_at
+        SELECT blocked.id, blocked.task, blocked.constraints, blocked.parked_at, blocked.enqueued_at
         FROM pgbus_blocked_executions AS blocked
         WHERE {_IN_TURN} AND blocked.queue = line.queue
         ORDER BY blocked.parked_at, blocked.id
@@ -316,6 +316,26 @@ STARTED_WORKFLOWS_OF_KEY = Statement(
         ORDER BY due_at, priority DESC, id
         LIMIT %(limit)s::int
     ) AS blocked
+    """
+)
+
+# Count up to `limit` jobs of each key, and tell when the first and the last of those were enqueued.
+COUNT_OF_KEYS = Statement(
+    sql="""
+    SELECT wanted.key, count(*) AS number,
+           (extract(epoch FROM min(job.enqueued_at)) * 1e6)::bigint AS oldest,
+           (extract(epoch FROM max(job.enqueued_at)) * 1e6)::bigint AS newest
+    FROM unnest(%(keys)s::text[]) AS wanted (key)
+    CROSS JOIN LATERAL (
+        SELECT blocked.enqueued_at
+        FROM pgbus_blocked_executions AS blocked
+        WHERE blocked.waits_for = %(waits_for)s::text
+          AND blocked.key = wanted.key
+        ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
+        LIMIT %(limit)s::int
+    ) AS job
+    GROUP BY wanted.key
+    ORDER BY oldest, wanted.key
     """
 )
 

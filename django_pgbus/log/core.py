@@ -24,6 +24,12 @@ log_line(signals.task_discarded, INFO, "%(delivery)s was cancelled or discarded.
 log_line(
     signals.backoff_broken, ERROR, "The backoff function of %(task)s failed; using the default backoff.", exc_info=True
 )
+log_line(
+    signals.code_awaited,
+    WARNING,
+    "Parked jobs that need the %(kind)s %(name)s as another release has it. They use no attempt, and become ready "
+    "when a worker of that release starts, or when the code counts as removed.",
+)
 log_line(signals.leases_released, WARNING, "Requeued %(count)d jobs whose leases expired.")
 log_line(signals.server_changed, INFO, "The database server was restarted or replaced; rescanning all queues.")
 log_line(signals.jobs_handed_back, INFO, "Requeued %(count)d jobs without counting an attempt.")

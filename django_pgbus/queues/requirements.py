@@ -9,6 +9,8 @@ list nothing. If the worker lacks a feature, the trigger parks the job under the
 does not return it. Workers that support those features take it from there.
 
 Code that lacks a feature finds the job's constraints invalid. It therefore copies them unchanged when it moves the job.
+
+Jobs that wait for newer code of the project are parked in the same way. See `jobs/missing_code.py`.
 """
 
 from __future__ import annotations

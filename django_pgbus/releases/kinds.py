@@ -27,9 +27,11 @@ class Kind:
     resolve: takes a name that another release declares, with its declaration if that is known. It returns the name that
         this code has for the same thing, or None. It may import modules, and must not raise.
     stored: returns further names to resolve, which releases of pgbus before 0.4.0 may have stored.
+    handles: returns whether a declaration with these terms covers a detail of a job, such as its topic. See `needs.py`.
     """
 
     name: str
     declared: Callable[[], Mapping[str, Declaration]]
     resolve: Callable[[str, Declaration | None], str | None] = lambda name, declaration: None
     stored: Callable[[], Iterable[str]] = tuple
+    handles: Callable[[Terms, str], bool] = lambda terms, detail: True

@@ -10,9 +10,11 @@ from typing import Any, Final
 from django.apps import apps
 
 from django_pgbus import features
+from django_pgbus.postgres.values import from_microseconds
 from django_pgbus.releases import known, sql
 from django_pgbus.releases.kinds import Declaration, Kind
 from django_pgbus.tasks.declarations import TASKS
+from django_pgbus.tasks.signatures import SIGNATURES
 
 # The modules of each app that both `migrate` and workers import.
 DISCOVERED: Final = ("streams", "handlers", "tasks", "schedules")
@@ -29,12 +31,17 @@ def fingerprint() -> str | None:
     return Own.row["fingerprint"] if Own.row else None
 
 
+def all_kinds() -> list[Kind]:
+    """Return every kind of declaration."""
+    return [TASKS, SIGNATURES, *features.collect("declarations", "KINDS")]
+
+
 def store_for_worker() -> None:
     """Store this worker's release, or restore its row after a failover. Locks: releases."""
     row = Own.row or _describe()
     first_seen_at = sql.STORE.row(**row, migrates=False).first_seen_at
     Own.row = row
-    known.note_own(first_seen_at)
+    known.note_own(from_microseconds(first_seen_at))
 
 
 def store_for_migrate() -> None:
@@ -69,7 +76,7 @@ def declarations(kind: Kind, view: known.View) -> dict[str, Declaration]:
 
 def _describe() -> dict[str, str]:
     view, names = known.view(fresh=True), sorted(config.name for config in apps.get_app_configs())
-    kinds = {kind.name: declarations(kind, view) for kind in (TASKS, *features.collect("declarations", "KINDS"))}
+    kinds = {kind.name: declarations(kind, view) for kind in all_kinds()}
     discovered = [f"{app}.{module}" for app in names for module in DISCOVERED]
     core = {
         kind: {name: one.terms for name, one in named.items() if known.is_in_apps(one.module, discovered)}

@@ -11,10 +11,13 @@ _IS_LIVE = """release.fingerprint IN (
       AND greatest(worker.beat_at, pg_postmaster_start_time()) + worker.lease > statement_timestamp()
 )"""
 
+# Times that are compared with those of jobs. Without USE_TZ, a timestamp would arrive without its time zone.
+_MICROSECONDS = "(extract(epoch FROM {}) * 1e6)::bigint"
+
 # Store a release for a worker or for `migrate`. Only `migrate` makes a known release the newest. A worker's release that
 # differs from a known one only outside the core takes that one's age, so an old worker never looks new.
 STORE = Statement(
-    sql="""
+    sql=f"""
     INSERT INTO pgbus_releases AS release (fingerprint, core, apps, declarations, first_seen_at, deployed_at, migrated_at,
                                            worked_at)
     SELECT %(fingerprint)s::text, %(core)s::text, %(apps)s::jsonb, %(declarations)s::jsonb,
@@ -28,7 +31,7 @@ STORE = Statement(
     SET deployed_at = coalesce(excluded.migrated_at, release.deployed_at),
         migrated_at = coalesce(excluded.migrated_at, release.migrated_at),
         worked_at = coalesce(excluded.worked_at, release.worked_at)
-    RETURNING release.first_seen_at
+    RETURNING {_MICROSECONDS.format("release.first_seen_at")} AS first_seen_at
     """,
     locks=("releases",),
 )
@@ -42,7 +45,7 @@ RELEASES = Statement(
                WHEN release.fingerprint <> ALL (%(cached)s::text[])
                THEN jsonb_build_array(release.apps, release.declarations)::text
            END AS contents,
-           statement_timestamp() AS now
+           statement_timestamp() AS now, {_MICROSECONDS.format("statement_timestamp()")} AS clock
     FROM pgbus_releases AS release
     ORDER BY is_live DESC, release.deployed_at DESC, release.fingerprint
     LIMIT %(limit)s::int

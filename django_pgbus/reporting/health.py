@@ -38,6 +38,7 @@ from django_pgbus.postgres.stats import TableStats
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count, QueueStats, QueueTotals
 from django_pgbus.reporting import formatting, job_status
+from django_pgbus.reporting.awaited_code import awaited_code, without_awaited
 from django_pgbus.reporting.keys import names_of
 from django_pgbus.reporting.queues import QueueView, queue_views
 from django_pgbus.reporting.sql import STUCK_KEYS
@@ -184,6 +185,7 @@ PARTS: Final[dict[str, Part]] = {
     "queues": Part(_("queues"), lambda: queue_stats.queues(), ("message", "delayed", "deadletter", "queuestate")),
     "workers": Part(_("workers"), worker_stats.workers, ("worker", "queuestate", "streamlog", "subscription")),
     "parked": Part(_("parked jobs"), concurrency_stats.parked, ("blockedexecution",)),
+    "code": Part(_("jobs that wait for new code"), awaited_code, ("blockedexecution",)),
     "stopped": Part(_("halted keys"), stopped_counts, ("semaphore",)),
     "stuck": Part(_("stuck locks"), lambda: stuck_keys(), ("semaphore", "uniquenesskey")),
     "died": Part(
@@ -346,14 +348,17 @@ def _job_problems(found: Mapping[str, Any]) -> Iterator[Problem]:
                 else gettext("Queue %(queue)s is paused: %(backlog)s.")
             ) % {"queue": queue.name, "person": queue.paused_by, "backlog": _backlog(queue)}
             yield Problem("paused_queue", text, "queuestate")
-    if (parked := found.get("parked")) and (jobs := parked["feature"].number):
+    for code in (awaited := found.get("code") or ()):
+        yield Problem("awaited_code", code.explain(), "blockedexecution", _search(code.need.name))
+    if (parked := found.get("parked")) and (jobs := without_awaited(parked["feature"].number, awaited)):
         text = ngettext(
             "%(number)s job requires a feature that a worker lacks. Upgrade the workers.",
             "%(number)s jobs require a feature that a worker lacks. Upgrade the workers.",
             jobs.number,
         )
         yield Problem("missing_feature", text % _counted(jobs), "blockedexecution", "?waits_for=feature")
-    for path in found.get("unknown") or ():
+    explained = {code.need.name for code in awaited}
+    for path in (path for path in found.get("unknown") or () if path not in explained):
         text = gettext("%(task)s has waiting jobs, but cannot be imported on this server.")
         yield Problem("unknown_task", text % {"task": path[:MAX_NAME_CHARACTERS]}, "message", _search(path))
 

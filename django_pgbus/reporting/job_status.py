@@ -24,6 +24,7 @@ from django_pgbus.jobs.stats import discard_reason
 from django_pgbus.limits.stats import StoppedKey, all_stopped_keys
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Pauses
+from django_pgbus.reporting import awaited_code
 from django_pgbus.worker import stats
 from django_pgbus.worker.config import parse_queues
 from django_pgbus.worker.stats import Health, WorkerStats
@@ -166,7 +167,7 @@ PARKED_UNTIL_DUE: Final = _(
 
 TASK_NOT_FOUND: Final = _(
     "The task cannot be imported. It was renamed or removed, or is not deployed on this server yet. If the "
-    "worker cannot import it either, each run counts as a failed attempt."
+    "worker cannot import it either, the job waits for new code, and fails once the task counts as removed."
 )
 
 # These tables map what a job waits for to the label and the reason of its status.
@@ -335,6 +336,9 @@ def describe_parked(job: Any, now: SystemSnapshot) -> DisplayStatus:
         return DisplayStatus(
             kind=StatusKind.WAITING, state=_("queue paused"), reason=PARKED_IN_PAUSED_QUEUE % {"queue": job.queue}
         )
+    if need := awaited_code.need_of(job.waits_for, job.key):
+        reason = awaited_code.explain_job(need, job.enqueued_at)
+        return DisplayStatus(kind=StatusKind.WAITING, state=awaited_code.STATE, reason=reason)
     texts = texts_for(job.waits_for)
     return DisplayStatus(kind=StatusKind.WAITING, state=texts.state, reason=texts.reason)
 

@@ -35,6 +35,7 @@ from django_pgbus.postgres.keys import StoredKey, key_problem, stored
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import sql
 from django_pgbus.reprs import escaped
+from django_pgbus.tasks import default_keys
 from django_pgbus.tasks.compat import AnyTask
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.masking import MASK, secrets_of
@@ -307,4 +308,4 @@ def _first_and_last(key: KeyStats) -> list[int | None]:
 
 def _stored_forms(search: str) -> list[str]:
     key = secret_keys.resolve(search)
-    return [] if key_problem(key) else sorted({key, stored(key)})
+    return [] if key_problem(key) else sorted({key, stored(key), stored(default_keys.meant_by(key))})

@@ -46,10 +46,15 @@ def prepare_call(task: AnyTask | None, args: Sequence[Any], kwargs: Mapping[str,
     return call
 
 
+def arguments_error(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str | None:
+    """Return why the task cannot be called with these arguments, or None if its signature accepts them."""
+    find = _cached_call_error if len(kwargs) <= MAX_CACHED_KEYWORDS else call_error
+    return find(task.func, len(args) + bool(task.takes_context), tuple(kwargs))
+
+
 def check_arguments(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
     """Raise InvalidPayloadType (a TypeError) if a worker could never call the task with these arguments."""
-    find = _cached_call_error if len(kwargs) <= MAX_CACHED_KEYWORDS else call_error
-    if error := find(task.func, len(args) + bool(task.takes_context), tuple(kwargs)):
+    if error := arguments_error(task, args, kwargs):
         parameters = inspect.signature(task.func, follow_wrapped=False).parameters
         unknown = [name for name in kwargs if name not in parameters]
         message = f"{task.module_path}({', '.join(parameters)}) cannot be called with these arguments: {error}."

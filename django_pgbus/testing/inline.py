@@ -221,6 +221,8 @@ def _promote_and_finish_batches() -> None:
 class _InlineExecutor(Executor):
     """The worker's executor, adapted so that the test's open transaction survives each job."""
 
+    waits_for_code = False  # No other release will run a test's job.
+
     def __init__(self) -> None:
         self.worker = requirements.UNREGISTERED_WORKER
         super().__init__(worker=str(self.worker), watch=TimeoutWatch())

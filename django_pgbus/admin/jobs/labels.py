@@ -24,6 +24,7 @@ from django_pgbus.limits import secret_keys
 from django_pgbus.progress.reporting import JobProgress
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.reporting import job_status
+from django_pgbus.reporting.awaited_code import need_of
 from django_pgbus.reporting.export import last_traceback
 from django_pgbus.reporting.formatting import dead_letter_summary
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, SystemSnapshot, Text
@@ -93,6 +94,8 @@ def why(job: ListedJob, status: DisplayStatus, code: Code, now: SystemSnapshot) 
         return next_attempt(job, code)
     if waits and job.reason == Delayed.Reason.SCHEDULED:
         return gettext("Waits until %(time)s.") % {"time": formatting.clock(job.due_at)}
+    if need_of(job.waits_for, job.key):
+        return str(status.reason)
     if job.place == stats.PARKED and status.kind is StatusKind.WAITING and job.due_at is None and not now.stop_of(job):
         return str(texts_for(job.waits_for).before_key)
     if status.reason is job_status.TASK_NOT_FOUND:

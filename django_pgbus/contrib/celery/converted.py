@@ -13,9 +13,10 @@ from celery.backends.base import DisabledBackend
 from django_pgbus.contrib.celery import payloads, sql
 from django_pgbus.contrib.celery.lookup import celery_app
 from django_pgbus.exceptions import WorkflowError
-from django_pgbus.jobs import constraints, create, document, operations
+from django_pgbus.jobs import constraints, document, operations
 from django_pgbus.jobs.outcomes import FoundJobRow
 from django_pgbus.queues.requirements import UNBOUND_RULES
+from django_pgbus.tasks import rules
 from django_pgbus.tasks.execution.runnable import Call, RunnableTask
 from django_pgbus.tasks.lookup import import_task
 from django_pgbus.tasks.payload import decode_result
@@ -46,8 +47,8 @@ class RunnableConvertedTask(RunnableTask):
         if not is_redriven and document.options_in(job.payload).expires is None:
             options = document.to_store(self.task, payloads.time_in(sent.headers, "eta"))
             job.payload = document.with_job_options(job.payload, **options)
-        stored, declared = constraints.read(job.constraints), create.link_constraints(self.task, call.args, call.kwargs)
-        if {rule.option for rule in declared.rules} - {rule.option for rule in stored.rules}:
+        stored = constraints.read(job.constraints)
+        if any(not rule.covers_backlog for rule in rules.missing(self.rules, stored)):
             job.constraints = replace(stored, requires=stored.requires | {UNBOUND_RULES}).text()
 
 

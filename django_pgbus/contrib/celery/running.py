@@ -6,6 +6,7 @@ Run a Celery job through Celery's own `Request` and tracer.
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import json
 import logging
@@ -37,7 +38,8 @@ from django_pgbus.contrib.celery import (
     sending,
     sql,
 )
-from django_pgbus.contrib.celery.lookup import celery_app
+from django_pgbus.contrib.celery.declarations import CELERY_TASKS
+from django_pgbus.contrib.celery.lookup import celery_app, rate_of
 from django_pgbus.contrib.celery.requests import (
     TIMED_OUT,
     context_of,
@@ -51,6 +53,7 @@ from django_pgbus.jobs import operations
 from django_pgbus.jobs.document import Document, JobOptions, slot_in, with_job_options
 from django_pgbus.jobs.outcomes import NewJob
 from django_pgbus.queues.message import current_job
+from django_pgbus.releases.needs import Need
 from django_pgbus.tasks.execution import shortages
 from django_pgbus.tasks.execution.executor import START_RETRY_SECONDS
 from django_pgbus.tasks.execution.outcomes import RetryAs, expires_within
@@ -84,6 +87,8 @@ class RunnableCeleryTask(Runnable):
                 outlasts_grace=True,
                 repeats_crashes=bool(task.acks_late and task.reject_on_worker_lost),
             )
+            with contextlib.suppress(ValueError):  # The system checks report an invalid `rate_limit`.
+                self.rules = [rate] if (rate := rate_of(task)) else ()
 
     def for_options(self, options: JobOptions) -> Runnable:
         """Return a copy whose limit leaves room for the job's Celery retries."""
@@ -103,6 +108,10 @@ class RunnableCeleryTask(Runnable):
             soft = run.soft and (run.soft, SoftTimeLimitExceeded)
             retry_on = (TaskTimeout,) if run.repeats_timeouts else ()
             own.policy = replace(self.policy, timeout=run.hard, soft_timeout=soft, retry_on=retry_on)
+
+    def lacks(self, call: Call, error: BaseException | None) -> Need | None:
+        """Return the task if its name is not registered."""
+        return Need(CELERY_TASKS.name, call.delivery.task) if isinstance(error, NotRegistered) else None
 
     def enter(self, call: Call) -> None:
         """Set `current_job`."""

@@ -30,7 +30,7 @@ from django_pgbus.jobs.outcomes import Enqueued, NewJob
 from django_pgbus.postgres.keys import key_problem, shown, stored
 from django_pgbus.queues.message import current_job
 from django_pgbus.queues.requirements import UNBOUND_RULES
-from django_pgbus.tasks import middleware, rules, tracing
+from django_pgbus.tasks import default_keys, middleware, rules, tracing
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.payload import decode
 from django_pgbus.tasks.policy import checked_queue
@@ -87,6 +87,7 @@ def send(queue: str, message: dict[str, Any], priority: int, sender: caller.Call
             task=task, payload=payload, queue=queue, priority=priority, due=due, constraints=_constraints(task)
         )
         if native and native.rules and UNBOUND_RULES in job.constraints.requires:
+            connecting.call(default_keys.prepare, native)  # The lookup may run SQL, and this may be an event loop.
             job.constraints = _native_constraints(native, job, headers)
         if (take := intercept.get()) is None or not take(job, headers):
             _store(job, str(headers["id"]), sender)

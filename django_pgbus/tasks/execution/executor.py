@@ -25,18 +25,18 @@ from types import CoroutineType
 from typing import Any, Final
 
 from asgiref.sync import async_to_sync, sync_to_async
-from django.db import DatabaseError, OperationalError, connections, transaction
+from django.db import DatabaseError, Error, OperationalError, connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import JobCancelled, Snooze, TaskSuperseded, TaskTimeout, WorkerLost
-from django_pgbus.jobs import constraints, create, end, hooks
+from django_pgbus.jobs import create, end, hooks
 from django_pgbus.jobs.document import PLAIN_PREFIX, for_error_entry, has_chain, options_in
 from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Rescheduled, Success
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
 from django_pgbus.queues.message import Delivery, StartGate, Stop
-from django_pgbus.queues.requirements import UNBOUND_RULES
+from django_pgbus.releases.needs import Need
 from django_pgbus.tasks import tracing
 from django_pgbus.tasks.execution import (
     awaiting,
@@ -47,6 +47,7 @@ from django_pgbus.tasks.execution import (
     shortages,
     stop_signal,
     threads,
+    waiting,
     wrapping,
 )
 from django_pgbus.tasks.execution.awaiting import (
@@ -76,7 +77,7 @@ from django_pgbus.tasks.execution.reporting import (
     report_failure,
     send_safely,
 )
-from django_pgbus.tasks.execution.runnable import Call, Runnable, load
+from django_pgbus.tasks.execution.runnable import Call, Runnable, RunnableTask, load
 from django_pgbus.tasks.execution.timeouts import Aborted, TimeoutWatch
 from django_pgbus.tasks.masking import Masked
 from django_pgbus.tasks.results import history
@@ -203,6 +204,8 @@ class JobRun:
 class Executor:
     """Runs the jobs of one worker. It keeps no per-job state, so all job threads share it."""
 
+    waits_for_code = True
+
     def __init__(self, *, worker: str, watch: TimeoutWatch, armed: Callable[[], None] = lambda: None) -> None:
         self._worker = worker
         self._watch = watch
@@ -225,6 +228,8 @@ class Executor:
             runnable = call.runnable = load(delivery)
         except BaseException as error:
             call.began = time.monotonic()
+            if (outcome := self._awaiting(run, waiting.need_after(error, delivery))) is not None:
+                return outcome
             if delivery.attempts > run.max_attempts:
                 return self._exhausted(delivery)
             return self._failed_before_call(run, error)
@@ -236,13 +241,10 @@ class Executor:
                 if is_server_trouble(delivery.not_picked_up):
                     return self.snooze_unstarted(run, "pick-up", delivery.not_picked_up)
                 raise delivery.not_picked_up
-            runnable.open(call, self._worker)
-            # read() raises if a stored key or limit is unreadable. It was not enforced then, so the job must not run.
-            unbound = (
-                delivery.constraints is not None and UNBOUND_RULES in constraints.read(delivery.constraints).requires
-            )
-            if unbound and create.bind_late(delivery, call.args, call.kwargs):
-                return snoozed(type(self), call, 0.0)
+            if (outcome := self._open(run)) is not None:
+                return outcome
+            if (runnable.rules or delivery.constraints is not None) and (outcome := self._bind_late(run, runnable)):
+                return outcome
             if runnable.has_middleware:
                 wrapping.attach(call, runnable)
         except BaseException as error:
@@ -254,6 +256,37 @@ class Executor:
         delivery.started_at = call.began
         delivery.started = call.started = True
         return run
+
+    def _open(self, run: JobRun) -> Outcome | None:
+        """Decode the job's arguments. Return an outcome if the job must wait for another release."""
+        runnable = run.runnable
+        try:
+            runnable.open(run.call, self._worker)
+        except Exception as error:
+            if (need := runnable.lacks(run.call, error)) and (outcome := self._awaiting(run, need)):
+                return outcome
+            raise
+        return self._awaiting(run, need) if (need := runnable.lacks(run.call, None)) else None
+
+    def _bind_late(self, run: JobRun, runnable: Runnable) -> Outcome | None:
+        """
+        Give the job the rules that it lacks, and return an outcome if they must admit it first.
+
+        This raises if a stored key or limit is unreadable. It was not enforced then, so the job must not run.
+        """
+        call, task = run.call, runnable.task if isinstance(runnable, RunnableTask) else None
+        try:
+            is_parked = create.bind_late(run.delivery, call.args, call.kwargs, runnable.rules, task)
+        except OperationalError as error:
+            return self.snooze_unstarted(run, "binding of new rules", error)
+        return Requeued(delivery=run.delivery, ran_for=0.0) if is_parked else None
+
+    def _awaiting(self, run: JobRun, need: Need) -> Outcome | None:
+        """Return the outcome of a job that waits for code which this process lacks, or None if it does not wait."""
+        try:
+            return waiting.outcome_if_awaited(type(self), run.call, need) if self.waits_for_code else None
+        except Error as error:
+            return self.snooze_unstarted(run, "look-up of the releases", error)
 
     def run(self, run: JobRun) -> Outcome:
         """Call a sync function and return the outcome."""

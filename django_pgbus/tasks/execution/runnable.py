@@ -7,6 +7,7 @@ handlers and stream handlers. Tasks are implemented here; a feature lists its `L
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import inspect
 import logging
@@ -29,8 +30,11 @@ from django_pgbus.jobs import constraints
 from django_pgbus.jobs.document import PLAIN_PREFIX, JobOptions, options_in
 from django_pgbus.postgres.values import first_missing, server_encoding
 from django_pgbus.queues.message import Delivery, current_job, handler_job
+from django_pgbus.releases.known import is_worker
+from django_pgbus.releases.needs import Need
 from django_pgbus.signals import asend_to_each, send_to_each
-from django_pgbus.tasks import payload, results
+from django_pgbus.tasks import payload, results, signatures
+from django_pgbus.tasks.calls import arguments_error
 from django_pgbus.tasks.compat import (
     AnyTask,
     AnyTaskResult,
@@ -44,6 +48,7 @@ from django_pgbus.tasks.listeners import has_effect, only_django_listens
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import secrets_of, without
 from django_pgbus.tasks.policy import Policy, SensitiveSteps, policy_of
+from django_pgbus.tasks.rules import Rule, rules_of
 from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.tasks.task import as_stored, with_options
 
@@ -89,6 +94,7 @@ class Runnable:
     func: Callable[..., Any]
     is_async: bool
     policy: Policy
+    rules: Sequence[Rule] = ()  # as this code declares them
     has_middleware = False
     needs_autocommit = False  # the function stores records of its run, which no rollback may undo
     may_commit_outcome = False  # the function may store its job's outcome itself, and then sets `Delivery.ended`
@@ -104,6 +110,10 @@ class Runnable:
     def open(self, call: Call, worker: str) -> None:
         """Decode the job's payload into `call`. Raise if the payload is invalid."""
         raise NotImplementedError
+
+    def lacks(self, call: Call, error: BaseException | None) -> Need | None:
+        """Return what the job needs that only another release may have. `error` is what `open()` has raised, if anything."""
+        return None
 
     def subject_of(self, call: Call) -> Any:
         """Return the call's TaskResult, Event or Entry, or None if the payload could not be decoded."""
@@ -154,6 +164,7 @@ class RunnableTask(Runnable):
         self.func = task.func
         self.is_async = inspect.iscoroutinefunction(task.func)
         self.policy = policy_of(task)
+        self.rules = rules_of(task)
         self._sender = type(task.get_backend())
 
     def for_options(self, options: JobOptions) -> Runnable:
@@ -167,6 +178,12 @@ class RunnableTask(Runnable):
         """Decode the arguments."""
         call.args, call.kwargs = payload.decode(call.delivery.payload)
         call.worker = worker
+
+    def lacks(self, call: Call, error: BaseException | None) -> Need | None:
+        """Return a signature that accepts the arguments, if this one does not. The sender has checked them against its own."""
+        if error is not None or not arguments_error(self.task, call.args, call.kwargs):
+            return None
+        return Need(signatures.SIGNATURES.name, call.delivery.task, signatures.shape_of(len(call.args), call.kwargs))
 
     def subject_of(self, call: Call) -> Any:
         """Return the job's TaskResult. It is created on first use, because most runs never need it."""
@@ -328,7 +345,30 @@ def known(delivery: Delivery) -> Runnable | None:
 
 def load(delivery: Delivery) -> Runnable:
     """Return the job's runnable, importing it if necessary. A failed import raises, and is tried again next time."""
-    return known(delivery) or _for_job(load_path(delivery.task, _kind_of_job(delivery)), delivery)
+    return known(delivery) or _for_job(_load_under_any_name(delivery), delivery)
+
+
+def need_of(delivery: Delivery) -> Need:
+    """Return the declaration that a job needs in order to be loaded."""
+    kind = _kind_of_job(delivery)
+    return Need("group", delivery.topic or "") if kind == "entry" else Need(kind, delivery.task)
+
+
+def _load_under_any_name(delivery: Delivery) -> Runnable:
+    """Load a job's function. After the rollback of a rename, a worker has it under another name than the job stores."""
+    kind = _kind_of_job(delivery)
+    try:
+        return load_path(delivery.task, kind)
+    except ImportError:
+        if (
+            kind == "entry" and delivery.topic
+        ):  # The group may have another function now, which may serve several groups.
+            with contextlib.suppress(ImportError):
+                return load_path(delivery.topic, kind)
+        for name in need_of(delivery).other_names() if kind == "task" and is_worker() else ():
+            with contextlib.suppress(ImportError):
+                return _loaded[kind].setdefault(delivery.task, load_path(name, kind))
+        raise
 
 
 def _for_job(runnable: Runnable, delivery: Delivery) -> Runnable:

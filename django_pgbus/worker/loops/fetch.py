@@ -425,7 +425,7 @@ class FetchLoop(ConnectedLoop):
     def _take_parked(self, group: QueueGroup, limit: int) -> None:
         """Claim jobs that an older worker could not run. They skip their queue, where that worker would find them again."""
         key = self._parked_keys[group].pop(0)
-        if requirements.parse_key(key)[0] in self._paused:
+        if requirements.parse_key(key)[0] in self._paused or not claim.is_supported(key):
             return
         rows = claim.promote_supported(key, limit)
         claimer = Claimer()

@@ -35,6 +35,7 @@ from django_pgbus.isolation.cleanup import JobContext, adopt_thread, reset_threa
 from django_pgbus.jobs.outcomes import DeadLettered
 from django_pgbus.progress.reporting import storable_report
 from django_pgbus.queues.message import Delivery, ProgressReport, StartGate, Token
+from django_pgbus.releases import known
 from django_pgbus.tasks.execution import reporting, scope, shortages
 from django_pgbus.tasks.execution.executor import Executor, JobRun, Outcome
 from django_pgbus.tasks.execution.reporting import call_safely
@@ -189,6 +190,8 @@ class _Server:
         if job.start is not None:
             gate = SimpleNamespace(reserve=partial(self._ask_gate, "reserve"), spend=partial(self._ask_gate, "spend"))
             job.start = cast(StartGate, gate)
+        if not known.is_worker():
+            known.note_own(job.release_seen_at)
         self._job = job
         prepared = self._executor.prepare(job)
         if not isinstance(prepared, JobRun):

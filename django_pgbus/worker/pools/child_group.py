@@ -7,6 +7,7 @@ from functools import partial
 
 from django_pgbus.exceptions import TaskTimeout, WorkerLost
 from django_pgbus.queues.message import Delivery
+from django_pgbus.releases.known import own_first_seen_at
 from django_pgbus.tasks.execution import scope
 from django_pgbus.tasks.execution.executor import JobRun, Outcome, Requeued
 from django_pgbus.tasks.execution.outcomes import outcome_if_skipped
@@ -58,6 +59,7 @@ class ChildGroup(QueueGroup):
         return self._ended(outcome)
 
     def _run_in_child(self, delivery: Delivery, runnable: Runnable) -> Outcome:
+        delivery.release_seen_at = own_first_seen_at()
         try:
             ended = self.children.run(delivery, runnable.policy, partial(self._begin, delivery, runnable))
         except NotStarted as error:

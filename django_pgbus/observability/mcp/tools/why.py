@@ -18,6 +18,7 @@ from django_pgbus.observability.mcp.tools.locks import LimitedKey, Lock, limited
 from django_pgbus.queues import requirements
 from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count
+from django_pgbus.releases.needs import Need
 from django_pgbus.reporting.job import JobView
 from django_pgbus.reporting.keys import K
 from django_pgbus.tasks.masking import MASK
@@ -173,8 +174,8 @@ def _unfinished(context: JobFacts) -> Iterator[str]:
     if not context.view.code.importable:
         yield (
             f"This process cannot import the {KINDS[context.view.code.kind]} {formatting.name(job.task)}. "
-            "It may have been renamed or removed, or is not deployed yet. If the worker cannot import it either, each "
-            "attempt fails with ImportError."
+            "It may have been renamed or removed, or is not deployed yet. If the worker cannot import it either, the "
+            "job waits for new code, and fails with ImportError once that code counts as removed."
         )
 
 
@@ -184,6 +185,8 @@ def _parked(context: JobFacts) -> Iterator[str]:
         yield f"It waits for the key {_key(context)}."
     elif job.waits_for == "key":
         yield _behind_lock(context)
+    elif need := Need.from_key(job.key) if job.waits_for == "feature" else None:
+        yield f"It needs a worker whose code has the {need.kind} {formatting.name(need.name)}."
     elif job.waits_for == "feature":
         yield f"It needs a worker that supports {formatting.name(', '.join(sorted(requirements.parse_key(job.key)[1])))}."
     elif job.waits_for == "rate" and (override := overrides("rate", [job.key], 1).get(job.key)):

@@ -1,0 +1,105 @@
+"""Explain which code of another release parked jobs wait for, and for how long. See `jobs/missing_code.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Final
+
+from django.utils import timezone
+from django.utils.translation import gettext, ngettext
+from django.utils.translation import gettext_lazy as _
+
+from django_pgbus.jobs import parked, sql
+from django_pgbus.postgres.values import from_microseconds
+from django_pgbus.queues import requirements
+from django_pgbus.queues.stats import MAX_COUNT, Count
+from django_pgbus.releases.needs import Need
+from django_pgbus.reporting.filters import aware
+from django_pgbus.reprs import escaped
+
+MAX_KEYS: Final = 20
+STATE: Final = _("waiting for new code")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AwaitedCode:
+    """The jobs of one queue that wait for the same code. `until` is None while a running release has it."""
+
+    need: Need
+    queue: str
+    jobs: Count
+    since: datetime
+    until: datetime | None
+
+    def explain(self) -> str:
+        """Return what the jobs wait for, since when and until when."""
+        text = ngettext(
+            "%(number)s job in queue %(queue)s waits for a worker that has %(code)s. It was enqueued at %(time)s.",
+            "%(number)s jobs in queue %(queue)s wait for a worker that has %(code)s. The oldest was enqueued at %(time)s.",
+            self.jobs.number,
+        )
+        values = {"number": self.jobs, "queue": self.queue, "code": _label(self.need)}
+        return f"{text % {**values, 'time': _time(self.since)}} {_end(self.until)}"
+
+
+def awaited_code() -> list[AwaitedCode]:
+    """Return the code that jobs wait for, the longest wait first. If there is none, this is one query."""
+    keys = parked.awaited_keys(requirements.WAITS_FOR, "", parked.MAX_ROWS)
+    if not (needs := {key: need for key in keys if (need := Need.from_key(key))}):
+        return []
+    rows = sql.COUNT_OF_KEYS.rows(waits_for=requirements.WAITS_FOR, keys=list(needs)[:MAX_KEYS], limit=MAX_COUNT + 1)
+    return [
+        AwaitedCode(
+            need=needs[row.key],
+            queue=requirements.parse_key(row.key)[0],
+            jobs=Count.capped(row.number, MAX_COUNT),
+            since=from_microseconds(row.oldest),
+            until=needs[row.key].awaited_until(from_microseconds(row.newest)),
+        )
+        for row in rows
+    ]
+
+
+def without_awaited(parked_jobs: Count, awaited: Sequence[AwaitedCode]) -> Count:
+    """Return how many of the jobs that are parked for a newer worker are known to need a feature of pgbus instead."""
+    if len(awaited) >= MAX_KEYS or any(code.jobs.more for code in awaited):
+        return Count(0)
+    rest = parked_jobs.number - sum(code.jobs.number for code in awaited)
+    return Count(rest, parked_jobs.more) if rest > 0 else Count(0)
+
+
+def need_of(waits_for: str, key: str) -> Need | None:
+    """Return the code that a parked job waits for, or None if it waits for something else."""
+    return Need.from_key(key) if waits_for == requirements.WAITS_FOR else None
+
+
+def explain_job(need: Need, enqueued_at: datetime) -> str:
+    """Return why one job waits, and until when."""
+    text = gettext("The job waits for a worker that has %(code)s, and uses no attempt.") % {"code": _label(need)}
+    return f"{text} {_end(need.awaited_until(aware(enqueued_at)))}"
+
+
+def _label(need: Need) -> str:
+    if need.kind == "signature":
+        text = gettext("a version of the task %(name)s that accepts the arguments")
+    elif need.kind == "handler" and need.detail:
+        text = gettext("the handler %(name)s for the topic %(topic)s")
+    elif need.kind == "handler":
+        text = gettext("the handler %(name)s")
+    elif need.kind == "group":
+        text = gettext("the consumer group %(name)s")
+    else:
+        text = gettext("the task %(name)s")
+    return text % {"name": escaped(need.name), "topic": escaped(need.detail)}
+
+
+def _end(until: datetime | None) -> str:
+    if until is None:
+        return gettext("A running release has that code, so check that one of its workers serves the queue.")
+    return gettext("If no such worker has started by %(time)s, the code counts as removed.") % {"time": _time(until)}
+
+
+def _time(at: datetime) -> str:
+    return f"{at.astimezone(timezone.get_current_timezone()):%Y-%m-%d %H:%M %Z}"
