@@ -125,6 +125,15 @@ def _whole_menu():
     menu.usage.expires = float("inf")
 
 
+@pytest.fixture(autouse=True)
+def _no_release():
+    """Keep a worker that ran in this process from making it a worker in the next test."""
+    from django_pgbus.releases import own
+
+    yield
+    own.forget()
+
+
 @pytest.fixture(scope="session", autouse=True)
 def _cheap_flush():
     enter_atomics = TestCase._enter_atomics.__func__

@@ -6,13 +6,13 @@ import json
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final, TypeVar, cast
 
 from django.db import Error
 
 from django_pgbus import signals
 from django_pgbus.breakers import sql, state
-from django_pgbus.breakers.policy import BoundBreaker
+from django_pgbus.breakers.policy import BoundBreaker, CircuitBreaker
 from django_pgbus.conf import database
 from django_pgbus.jobs import constraints, parked
 from django_pgbus.jobs.claim import lock_leased
@@ -109,7 +109,7 @@ def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool) -> boo
     Locks: breakers.
     """
     bound, later = _breaker_of(delivery), backoff.try_later_in(error)
-    if bound is None or delivery.superseded or (rule := getattr(task_at(delivery.task), "breaker", None)) is None:
+    if bound is None or delivery.superseded or (rule := _rule_for(delivery, bound)) is None:
         return False
     if later is None and not rule.matches(error):
         return False
@@ -161,13 +161,29 @@ def _breaker_of(delivery: Delivery) -> BoundBreaker | None:
     return constraints.readable(delivery.constraints).get(BoundBreaker)
 
 
+def _rule_for(delivery: Delivery, bound: BoundBreaker) -> CircuitBreaker | None:
+    """
+    Return the breaker that judges a job's failure.
+
+    Code that lacks the breaker cannot tell which errors show that the service is down. While the breaker is open, it
+    assumes that all do. Otherwise it would probe with one job after another, and use up their attempts.
+    """
+    if (rule := getattr(task_at(delivery.task), "breaker", None)) is not None:
+        return cast(CircuitBreaker, rule)
+    if _seen.get(bound.key, (0.0, False))[1] and _in_job_thread(lambda: _is_subject(delivery)):
+        return CircuitBreaker(on=Exception, after=bound.after, at_most=bound.at_most)
+    return None
+
+
 def _is_success(job: EndedJob) -> bool:
     return job.state == "succeeded" or (job.outcome is not None and job.outcome.delivery.waits_after_work)
 
 
 def _is_subject(delivery: Delivery) -> bool:
     """Return whether an open breaker stops this job. It lets an expired job through, which then ends without running."""
-    return not expired_before_claim(delivery) and state.is_declared(delivery.task, delivery.constraints)
+    return not expired_before_claim(delivery) and state.is_declared(
+        delivery.task, delivery.constraints, delivery.enqueued_at
+    )
 
 
 def _was_excused(delivery: Delivery) -> bool:

@@ -37,6 +37,7 @@ class CircuitBreaker(Rule):
     decorator = "circuit_breaker"
     example = "CircuitBreaker(on=ConnectionError)"
     phrase = "has a circuit breaker"
+    covers_backlog = True
 
     on: ExceptionClasses
     key: Key | None = None

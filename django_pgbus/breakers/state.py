@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import asdict, dataclass
+from datetime import datetime
 from functools import partial
 from typing import Any, Final
 
@@ -99,10 +100,10 @@ def lock_open(keys: Collection[str]) -> dict[str, State]:
     return {key: state for key, state in locked.items() if state.is_open}
 
 
-def is_declared(task: str, stored_constraints: str | None) -> bool:
-    """Return whether a job has a breaker that its task still declares."""
+def is_declared(task: str, stored_constraints: str | None, enqueued_at: datetime) -> bool:
+    """Return whether a job has a breaker that no deploy has removed."""
     bound = constraints.readable(stored_constraints).get(BoundBreaker)
-    return bound is not None and as_declared_now(task, bound) is not None
+    return bound is not None and as_declared_now(task, bound, enqueued_at) is not None
 
 
 def advance(keys: Collection[str]) -> int:
@@ -124,7 +125,7 @@ def _advance(key: str) -> list[ReadyRow]:
         state.save()
     if state.needs_nothing or not (heads := parked.longest_waiting(WAITS_FOR, key)):
         return []
-    if not all(is_declared(head.task, head.constraints) for head in heads):
+    if not all(is_declared(head.task, head.constraints, head.enqueued_at) for head in heads):
         announce_closed(sql.CLOSE.rows(key=key), "removed")
         return _release(key)
     offered: list[ReadyRow] = []

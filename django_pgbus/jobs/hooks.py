@@ -18,6 +18,7 @@ from collections.abc import Callable, Collection, Sequence
 from typing import Generic, ParamSpec, TypeVar
 
 from django_pgbus import features
+from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.outcomes import AdmissionResult, EndedJob, NewJob, PickedUp, Rescheduled
 from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.split_claimer import StartMarks
@@ -95,6 +96,11 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
 
     `deliveries` are the jobs with constraints that the earlier features have let through.
     """
+
+
+@Hook
+def on_rules_added(delivery: Delivery, before: Constraints, now: Constraints) -> None:
+    """Park a claimed job if a rule that it has just gained makes jobs wait. The caller has locked its row."""
 
 
 @Hook

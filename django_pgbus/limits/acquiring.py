@@ -7,6 +7,7 @@ Check the limits of claimed jobs: take the slot, the uniqueness key and the rate
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
 from django_pgbus import signals
@@ -26,8 +27,11 @@ from django_pgbus.limits.uniqueness.policy import BoundKey, while_executing
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.after_commit import in_autocommit
 from django_pgbus.postgres.timeouts import all_or_each
+from django_pgbus.postgres.values import numbers
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Delivery, token_arrays
+from django_pgbus.queues.sql import SET_CONSTRAINTS
+from django_pgbus.tasks.rules import as_declared_now
 
 
 class _Needs(NamedTuple):
@@ -36,22 +40,25 @@ class _Needs(NamedTuple):
     limit: BoundLimit | None
     key: BoundKey | None
     rate: BoundRate | None
+    allowed: int  # the concurrency limit that applies now, or 0 if the job has none
 
     @classmethod
     def of(cls, delivery: Delivery) -> _Needs:
         bound = constraints.readable(delivery.constraints)
         rate = bound.get(BoundRate) if delivery.rate_token is None else None
-        return cls(bound.get(BoundLimit), while_executing(bound), rate)
+        limit = bound.get(BoundLimit)
+        now = limit and as_declared_now(delivery.task, limit, delivery.enqueued_at)
+        return cls(limit, while_executing(bound), rate, now.to if now else slots.UNLIMITED if limit else 0)
 
 
 def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
     """
     Acquire the slots, uniqueness keys and rate tokens that newly claimed jobs need.
 
-    A job that needs both a slot and a key gets both or neither. If its slot is gone or its concurrency key is paused, the
-    job is parked without a slot. If it has expired by then, it is marked as `too_late` instead. If its uniqueness key is
-    held, the job is parked or discarded, depending on `on_conflict`. A workflow that has stored a step is always parked.
-    Neither case counts as an attempt. A rate-limited job also takes a token, unless it was claimed with
+    A job that needs both a slot and a key gets both or neither. If its slot is gone or above the limit, or its concurrency
+    key is paused, the job is parked without a slot. If it has expired by then, it is marked as `too_late` instead. If its
+    uniqueness key is held, the job is parked or discarded, depending on `on_conflict`. A workflow that has stored a step is
+    always parked. Neither case counts as an attempt. A rate-limited job also takes a token, unless it was claimed with
     one. Without a token it is parked, and keeps its slot.
 
     Keys held by unresponsive workers are freed first, in an earlier transaction.
@@ -60,7 +67,7 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
     """
     result = PickedUp()
     needs = {delivery: needed for delivery in deliveries if any(needed := _Needs.of(delivery))}
-    for delivery in _start_with_slot([d for d, needed in needs.items() if not (needed.key or needed.rate)]):
+    for delivery in _start_with_slot({d: one.allowed for d, one in needs.items() if not (one.key or one.rate)}):
         result.taken.append(delivery)
         del needs[delivery]
     if not needs:
@@ -81,16 +88,18 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
     return result
 
 
-def _start_with_slot(deliveries: Sequence[Delivery]) -> list[Delivery]:
+def _start_with_slot(limits: Mapping[Delivery, int]) -> list[Delivery]:
     """
     Start the slot leases of jobs that need nothing else, in one statement, and return the jobs that may run.
 
-    A job is left out if it has lost its lease or its slot, if either is locked, or if its key is paused.
+    A job is left out if it has lost its lease or its slot, if either is locked, or if `slots.start_leases` would refuse it.
     """
     # In the caller's transaction, the slots would stay locked while other jobs' rows are locked, against the lock order.
-    if not deliveries or not in_autocommit():
+    if not limits or not in_autocommit():
         return []
-    rows = retrying(lambda: sql.START_WITH_SLOT.tuples(**token_arrays(deliveries), least=slots.min_lease_seconds()))
+    deliveries = list(limits)
+    params = {**token_arrays(deliveries), "limits": numbers(list(limits.values())), "least": slots.min_lease_seconds()}
+    rows = retrying(lambda: sql.START_WITH_SLOT.tuples(**params))
     return [deliveries[index] for index, _ in sorted(rows)]
 
 
@@ -106,14 +115,14 @@ def _acquire_slot_and_key(
     picked = PickedUp(lost=[delivery for delivery in deliveries if delivery not in locked])
     leased = {delivery: needs[delivery] for delivery in deliveries if delivery in locked}
     tokens = pacing.TokenRequests({d: needed.rate for d, needed in leased.items() if needed.rate})
-    is_paused = slots.start_leases(sorted(d.id for d, needed in leased.items() if needed.limit))
-    has_slot = {id for id, paused in is_paused.items() if not paused}
-    wanted = {d: key for d, (limit, key, _) in leased.items() if key and (not limit or d.id in has_slot)}
+    is_refused = slots.start_leases({d.id: needed.allowed for d, needed in leased.items() if needed.limit})
+    has_slot = {id for id, refused in is_refused.items() if not refused}
+    wanted = {d: key for d, (limit, key, _, _) in leased.items() if key and (not limit or d.id in has_slot)}
     has_key = keys.take(wanted)
     waits_for_key = {d.id: key.key for d, key in wanted.items() if d.id not in has_key}
     semaphores = set(slots.free(sorted(waits_for_key.keys() & has_slot)))
     parks = []
-    for delivery, (limit, key, _) in leased.items():
+    for delivery, (limit, key, _, allowed) in leased.items():
         if key and delivery.id in waits_for_key:
             dropped = "" if key.on_conflict == "reject" else "Another job held its key."
             parks.append(ParkRequest(delivery, key, limit, dropped=dropped))
@@ -122,6 +131,8 @@ def _acquire_slot_and_key(
                 delivery.too_late = True  # It needs no slot to be archived as expired.
                 picked.taken.append(delivery)
             else:
+                if allowed < limit.to:
+                    _store_lower_limit(delivery, replace(limit, to=allowed))
                 parks.append(ParkRequest(delivery, limit, limit, deadline=pacing.deadline_of(delivery)))
                 semaphores.add(limit.key)
         else:
@@ -129,7 +140,7 @@ def _acquire_slot_and_key(
     refused = tokens.take(picked.taken)
     parks += [ParkRequest(d, rate, needs[d].limit, deadline=pacing.deadline_of(d)) for d, rate in refused.items()]
     gone = parked.park(parks)
-    semaphores.update(slots.free(sorted(gone.keys() & is_paused.keys() - has_slot)))
+    semaphores.update(slots.free(sorted(gone.keys() & is_refused.keys() - has_slot)))
     for request in parks:
         is_dropped = request.dropped and gone[request.delivery.id].discarded
         (picked.dropped if is_dropped else picked.parked).append(request.delivery)
@@ -142,6 +153,12 @@ def _acquire_slot_and_key(
         wake.once_committed(lambda: _mark_ended(picked))  # before the commit hooks of the features, which may take long
         end(discarded)
     return picked, semaphores, {*freed, *waits_for_key.values()}
+
+
+def _store_lower_limit(delivery: Delivery, limit: BoundLimit) -> None:
+    """Store a lowered limit with a locked job. Old code then notices the change, and does not promote the job again."""
+    now = constraints.read(delivery.constraints).changed(lambda rule: limit if isinstance(rule, BoundLimit) else rule)
+    SET_CONSTRAINTS.count(id=delivery.id, delivery=delivery.delivery, constraints=now.text())
 
 
 def _mark_ended(picked: PickedUp) -> None:

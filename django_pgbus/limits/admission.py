@@ -238,7 +238,7 @@ def _admit_single(candidate: Candidate) -> Enqueued | None:
     job = candidate.job
     if not candidate.limit or candidate.key or candidate.rate or job.due is not None or job.id is not None:
         return None
-    if (limit := as_declared_now(job.task, candidate.limit)) is None:
+    if (limit := as_declared_now(job.task, candidate.limit, None)) is None:
         return None
     columns = {
         "queue": job.queue,

@@ -1,6 +1,7 @@
 """The SQL statements that admit new jobs, and that let claimed jobs start."""
 
-from django_pgbus.limits.overrides.sql import override, slots_allowed
+from django_pgbus.limits.overrides.sql import slots_allowed
+from django_pgbus.limits.sql import may_start
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import JOB, job, queue_paused, same_claim
 
@@ -252,7 +253,7 @@ START_WITH_SLOT = Statement(
             SELECT mine.message_id
             FROM pgbus_semaphore_slots AS mine
             WHERE mine.message_id = ANY (ARRAY(SELECT id FROM leased))
-              AND {override("semaphore", "mine.key")} IS DISTINCT FROM 0
+              AND {may_start("mine")}
             FOR UPDATE OF mine SKIP LOCKED
         ))
         RETURNING slot.message_id

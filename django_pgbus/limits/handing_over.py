@@ -97,9 +97,11 @@ def leased_to(worker: UUID, keys: Collection[str]) -> list[Token]:
 
 
 def _key_arrays(outcomes: Sequence[Success]) -> dict[str, Any]:
-    """Describe each key by one of its jobs, and by the limit that this job's task declares now, unless it was removed."""
+    """Describe each key by one of its jobs, and by the limit that applies to this job now, unless it was removed."""
     runs = {limit.key: (one.delivery, limit) for one in outcomes if (limit := limit_to_hand_over(one.delivery))}
-    limits = [(run, limit) for run, stored in runs.values() if (limit := as_declared_now(run.task, stored))]
+    limits = [
+        (run, now) for run, stored in runs.values() if (now := as_declared_now(run.task, stored, run.enqueued_at))
+    ]
     return {
         "keys": texts([limit.key for _, limit in limits]),
         "limits": numbers([limit.to for _, limit in limits]),

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from django_pgbus import signals
 from django_pgbus.jobs import constraints, parked
 from django_pgbus.jobs.claim import lock_leased
+from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob, Rescheduled
 from django_pgbus.limits.acquiring import acquire as acquire
@@ -16,9 +18,12 @@ from django_pgbus.limits.debounce.storing import merge_calls as merge_calls
 from django_pgbus.limits.promoting import promote as promote
 from django_pgbus.limits.promoting import promote_parked_after_commit
 from django_pgbus.limits.rate.pacing import deadline_of
+from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.limits.uniqueness.policy import BoundKey
 from django_pgbus.postgres import atomically
+from django_pgbus.queues import wake
+from django_pgbus.queues.message import Delivery
 
 
 def on_end(jobs: Sequence[EndedJob]) -> None:
@@ -70,6 +75,21 @@ def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:
         return jobs
 
     return atomically(transition) if limited else []
+
+
+def on_rules_added(delivery: Delivery, before: Constraints, now: Constraints) -> None:
+    """Park a job that has gained a concurrency limit or a rate limit, as its enqueue would have."""
+    limit, rate = now.get(BoundLimit), now.get(BoundRate)
+    if (rule := limit if limit != before.get(BoundLimit) else rate if rate != before.get(BoundRate) else None) is None:
+        return
+    gone = parked.park([parked.ParkRequest(delivery, rule, limit, deadline=deadline_of(delivery))])
+    end(
+        EndedJob(id, "discarded" if one.discarded else "waiting", one.batch, constrained=True)
+        for id, one in gone.items()
+        if one.discarded or before.rules
+    )
+    parked.promote_after_commit([(rule.waits_for, rule.key)])
+    wake.once_committed(lambda: signals.jobs_parked.send_robust(sender=None, count=len(gone)))
 
 
 def before_cancel_parked(queued: Sequence[EndedJob]) -> None:

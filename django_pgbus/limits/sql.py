@@ -28,12 +28,12 @@ from django_pgbus.queues.sql import ARCHIVE_SUCCEEDED, DELETE_SUCCEEDED
 # match the index.
 FIND_PROMOTABLE = Statement(
     sql=f"""
-    SELECT wanted.key, best.task, best.constraints::text AS constraints, held.slots,
+    SELECT wanted.key, best.task, best.constraints::text AS constraints, best.enqueued_at, held.slots,
            EXISTS (SELECT 1 FROM pgbus_semaphores AS semaphore WHERE semaphore.key = wanted.key OFFSET 0) AS created,
            {override("semaphore", "wanted.key")} AS override
     FROM unnest(%(keys)s::text[]) AS wanted (key)
     CROSS JOIN LATERAL (
-        SELECT blocked.task, blocked.constraints
+        SELECT blocked.task, blocked.constraints, blocked.enqueued_at
         FROM pgbus_blocked_executions AS blocked
         WHERE blocked.waits_for = 'semaphore'
           AND blocked.key = wanted.key
@@ -75,7 +75,7 @@ PARKED_BEFORE = Statement(
 CANDIDATES = Statement(
     sql=f"""
     SELECT wanted.key, held.ordinals, best.id, best.priority, best.task, best.constraints::text AS constraints,
-           {override("semaphore", "wanted.key")} AS override,
+           best.enqueued_at, {override("semaphore", "wanted.key")} AS override,
            CASE WHEN {is_ordered("best.constraints")} THEN best.id <> (
                SELECT id
                FROM pgbus_blocked_executions
@@ -90,7 +90,7 @@ CANDIDATES = Statement(
         WHERE slot.key = wanted.key
     ) AS held
     CROSS JOIN LATERAL (
-        SELECT blocked.id, blocked.task, blocked.constraints, blocked.priority
+        SELECT blocked.id, blocked.task, blocked.constraints, blocked.priority, blocked.enqueued_at
         FROM pgbus_blocked_executions AS blocked
         WHERE blocked.waits_for = 'semaphore'
           AND blocked.key = wanted.key
@@ -157,7 +157,7 @@ POINT_TO_SEMAPHORE = Statement(
 
 # Archive jobs that succeeded, and pass each one's slot to the next parked job of its key, or else free the slot.
 #
-# `chosen` pairs slots with parked jobs. The key must hold exactly as many slots as its override or declared limit allows, so
+# `chosen` pairs slots with parked jobs. The key must hold exactly the slots that its override or declared limit allows, so
 # a changed limit is left to a promotion. The first parked jobs must all have the task and constraints of the finished job,
 # so the same limit and no other rule applies to them. That is checked before any is locked, because a concurrent promotion
 # would overtake a job that was locked and then left. Up to ten more are read than needed, as other workers may be taking
@@ -204,7 +204,8 @@ HAND_OVER = Statement(
             HAVING bool_and((head.task, head.constraints::text) IS NOT DISTINCT FROM
                             ((%(tasks)s::text[])[own.nth], (%(constraints)s::text[])[own.nth]))
                AND own.declared = (SELECT capacity FROM pgbus_semaphores WHERE key = own.key)
-               AND allowed.slots = (SELECT count(*) FROM pgbus_semaphore_slots WHERE key = own.key)
+               AND (SELECT count(*) = allowed.slots AND max(ordinal) = allowed.slots
+                    FROM pgbus_semaphore_slots WHERE key = own.key)
         ) AS front
         CROSS JOIN LATERAL (
             SELECT blocked.id, blocked.queue, blocked.priority, blocked.suspect
@@ -434,8 +435,20 @@ HELD = Statement(
     """
 )
 
+
+def may_start(slot: str) -> str:
+    """
+    Return the condition under which a slot's job may start. The parameter `limits` has the limit of each of the `ids`.
+
+    A process with other code may have assigned the slot under a higher limit. Slot numbers are unique, so refusing those
+    above the limit keeps it without a lock. An override is the same for every process.
+    """
+    limit = f"(%(limits)s::int[])[array_position(%(ids)s::bigint[], {slot}.message_id)]"
+    return f"coalesce({override('semaphore', f'{slot}.key')} > 0, {slot}.ordinal <= {limit})"
+
+
 # Start the slot leases of jobs that are about to run. A job that is missing from the result has lost its slot and must
-# not run. Nor must a job whose key is paused.
+# not run. `may_start()` decides for the others.
 START_LEASES = Statement(
     sql=f"""
     WITH mine AS (
@@ -448,7 +461,7 @@ START_LEASES = Statement(
     UPDATE pgbus_semaphore_slots AS slot
     SET leased_until = statement_timestamp() + make_interval(secs => greatest(slot.duration, %(least)s::float8))
     WHERE slot.message_id = ANY (ARRAY(SELECT message_id FROM mine))
-    RETURNING slot.message_id, {override("semaphore", "slot.key")} IS NOT DISTINCT FROM 0 AS is_paused
+    RETURNING slot.message_id, NOT {may_start("slot")} AS is_refused
     """,
     locks=("semaphore_slots",),
 )

@@ -10,13 +10,16 @@ from __future__ import annotations
 import inspect
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
 from typing import Any, ClassVar, cast
 
 from django_pgbus import features
 from django_pgbus.exceptions import InvalidKey
 from django_pgbus.jobs.constraints import NO_CONSTRAINTS, B, Bound, Constraints
 from django_pgbus.postgres.keys import key_problem, shown, stored
+from django_pgbus.releases import known
 from django_pgbus.reprs import short_repr
+from django_pgbus.tasks import default_keys
 from django_pgbus.tasks.compat import AnyTask, InvalidTask
 from django_pgbus.tasks.lookup import find_task
 from django_pgbus.tasks.masking import secrets_of
@@ -46,6 +49,8 @@ class Rule:
     )
     # Whether the key identifies duplicates. Tenants have their own ids, so their calls never duplicate each other.
     is_per_tenant: ClassVar[bool] = False
+    # Whether the rule also applies to jobs that were enqueued before a deploy added it.
+    covers_backlog: ClassVar[bool] = False
 
     key: Key | None
 
@@ -112,7 +117,7 @@ class Rule:
 
     def scoped_key_of(self, task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> str:
         """Return the key of a call, prefixed with the selected tenant if each tenant has its own keys."""
-        key = self.key_of(task, args, kwargs)
+        key = default_keys.of(task) if self.key is None else self.key_of(task, args, kwargs)
         return f"{tenant}:{key}" if self.is_per_tenant and (tenant := current_tenant()) else key
 
 
@@ -169,9 +174,18 @@ def merging_rule(task: AnyTask | None) -> Rule | None:
     return next((rule for rule in rules_of(task) if rule.merges_calls), None)
 
 
-def bind(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Constraints:
+def missing(declared_rules: Sequence[Rule], job: Constraints) -> list[Rule]:
+    """Return those of a task's rules that a new job would store, and that this job lacks."""
+    had = {rule.option for rule in job.rules}
+    return [rule for rule in declared_rules if not (rule.option in had or rule.merges_calls)]
+
+
+def bind(
+    task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any], only: Sequence[Rule] | None = None
+) -> Constraints:
     """Compute the constraints of one job from its JSON-decoded arguments. Raise InvalidKey if a key function fails."""
-    keys = [(rule, rule.scoped_key_of(task, args, kwargs)) for rule in rules_of(task) if not rule.merges_calls]
+    wanted = rules_of(task) if only is None else only
+    keys = [(rule, rule.scoped_key_of(task, args, kwargs)) for rule in wanted if not rule.merges_calls]
     if not keys:
         return NO_CONSTRAINTS
     secrets = secrets_of(task, args, kwargs) if getattr(task, "sensitive", ()) else []
@@ -185,16 +199,61 @@ def _display_name(key: str, secrets: Sequence[Any]) -> str:
     return shown(key) if masked == unmasked else masked
 
 
-def as_declared_now(path: str, bound: B) -> B | None:
+def as_declared_now(path: str, bound: B, enqueued_at: datetime | None) -> B | None:
     """
-    Return a stored rule with the terms that its task declares in this process, or None if the rule no longer applies.
+    Return a stored rule with the terms that apply now, or None if it was removed. Without `enqueued_at`, it never is.
 
-    If the task cannot be imported here, the stored terms apply. The job then fails with the import error when it runs.
+    If this process declares the stored terms, they apply and no statement runs. Otherwise a deploy has changed the rule,
+    and the strictest terms of the running workers apply. If none of them declares the rule, this process's own terms
+    apply, or else the stored ones.
     """
     try:
         task = find_task(path)
     except KeyboardInterrupt:
         raise
     except BaseException:  # Importing runs the project's code, which may even raise SystemExit.
+        task = None
+    rule = getattr(task, bound.option, None)
+    if (own := cast("B | None", bound.redeclared(rule))) == bound:
         return bound
-    return cast("B | None", bound.redeclared(getattr(task, bound.option, None)))
+    view = known.view()
+    paths = _paths_of(view, path, task.module_path if task else path)
+    # A task that cannot be imported keeps its rules, because the fault may be in this process alone.
+    if own is None and task and enqueued_at and _is_removed(view, paths, bound.option, enqueued_at):
+        return None
+    running = [
+        parsed
+        for one in paths
+        for found in view.in_force("task", one)
+        if found.release.state is known.State.RUNNING and (terms := found.declaration.terms.get(bound.option))
+        if (parsed := bound.parse(bound.key, bound.name, terms))
+    ]
+    if own is not None and known.is_worker():
+        running.insert(0, own)
+    return (own or bound).strictest(running) if running else own or bound
+
+
+def _is_removed(view: known.View, paths: Sequence[str], option: str, enqueued_at: datetime) -> bool:
+    """Return whether a deploy has removed the rule, which this process lacks, from the task with these paths."""
+    if all(known.is_removed("task", path, enqueued_at, lambda terms: option in terms) for path in paths):
+        return True
+    in_force = [found.declaration for path in paths for found in view.in_force("task", path)]
+    if not known.is_worker() or any(option in one.terms for one in in_force):
+        return False
+    # The job is too new to tell. But if the release that has just been replaced had the rule, that release enqueued it.
+    replaced = [
+        release.declarations.get("task", {}) for release in view.releases if release.state is known.State.RECENT
+    ]
+    return any(option in tasks[path].terms for tasks in replaced for path in paths if path in tasks)
+
+
+_paths: dict[str, tuple[known.View, list[str]]] = {}
+
+
+def _paths_of(view: known.View, path: str, own_path: str) -> list[str]:
+    """Return the paths under which releases may declare a job's task, which a deploy may have renamed."""
+    if path not in _paths or _paths[path][0] is not view:  # The search reads every task of every release.
+        tasks = (item for release in view.releases for item in release.declarations.get("task", {}).items())
+        same = [(name, *one.aliases) for name, one in tasks if not {path, own_path}.isdisjoint((name, *one.aliases))]
+        _paths[path] = view, sorted({path, own_path}.union(*same))
+    return _paths[path][1]

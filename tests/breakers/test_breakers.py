@@ -40,7 +40,7 @@ from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.task import changed
 from django_pgbus.testing import inline, run_enqueued, run_workflow
 from tests import queueing
-from tests.limits.constrained import enqueue
+from tests.limits.constrained import as_first_worker_without, enqueue
 from tests.observability.reading import Scraped
 from tests.queueing import long_server_uptime  # noqa: F401
 from tests.running import a_worker, run_burst
@@ -662,7 +662,8 @@ def test_a_deploy_that_removes_the_breaker_releases_its_jobs(monkeypatch, sent):
     outage()
     errors.clear()
     monkeypatch.setitem(globals(), "call", changed(call, breaker=None))
-    let_pass(1)
+    with as_first_worker_without("breaker", call):
+        let_pass(1)
     assert (succeeded(), sent[-1]) == (3, ("closed", "a", "removed"))
 
 

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import contextlib
+from collections.abc import Iterable, Iterator
 from datetime import timedelta
 from typing import Any
+from unittest import mock
 
 from django_pgbus import ensures_uniqueness, limits_concurrency, task
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.jobs.outcomes import PickedUp
-from django_pgbus.models import BlockedExecution, Slot, UniquenessKey
+from django_pgbus.models import BlockedExecution, Release, Slot, UniquenessKey
 from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks import rules
 from tests.queueing import claim
+from tests.releases import stored
 from tests.sessions import execute
 
 
@@ -121,6 +125,16 @@ def slots(key: str | None = None) -> dict[int, int]:
 def keys() -> dict[str, int]:
     """Return {key: job id} for the uniqueness keys that are held."""
     return dict(UniquenessKey.objects.values_list("key", "message_id"))
+
+
+@contextlib.contextmanager
+def as_first_worker_without(option: str, task: Any) -> Iterator[None]:
+    """Act as the worker of a release that has just been deployed, and in which `task` lacks this rule."""
+    Release.objects.all().delete()
+    with mock.patch.dict(rules.declared[option]):
+        del rules.declared[option][task.module_path]
+        with stored.as_worker():
+            yield
 
 
 def expire_slot_leases(*ids: int) -> None:

@@ -67,10 +67,11 @@ def test_a_removed_limit_promotes_all_jobs_in_bounded_steps(monkeypatch, counted
     monkeypatch.setattr(slots_module, "MAX_JOBS_PER_KEY", 2)
     monkeypatch.setattr(slots_module, "MAX_ROUNDS", 2)
     promoted = counted("PROMOTE", "ids", jobs_sql)
-    assert promoting.promote_parked(["a"]) == 4
-    assert promoted == [2, 2]
-    while PromotionSweep().sweep():
-        assert max(promoted) == 2
+    with constrained.as_first_worker_without("limit", one):
+        assert promoting.promote_parked(["a"]) == 4
+        assert promoted == [2, 2]
+        while PromotionSweep().sweep():
+            assert max(promoted) == 2
     assert {state(id) for id in ids} == {"ready"}
     assert slots() == {}
     assert len(claim_and_pick_up().taken) == 11

@@ -314,7 +314,8 @@ def test_a_removed_limit_promotes_all_parked_jobs(monkeypatch):
 
     plain = one.__class__(**{f: getattr(one, f) for f in one.__dataclass_fields__} | {"limit": None, "func": _plain})
     monkeypatch.setattr(constrained, "one", plain)
-    assert promoting.promote_parked(["a"]) == 2
+    with constrained.as_first_worker_without("limit", one):
+        assert promoting.promote_parked(["a"]) == 2
     assert {state(id) for id in ids} == {"ready"}
     assert len(claim_and_pick_up().taken) == 3
 

@@ -115,7 +115,8 @@ def test_a_redrive_is_held_to_the_limit_that_is_declared_now(now, expected, monk
     fields = {field: getattr(one_or_error, field) for field in one_or_error.__dataclass_fields__}
     func = unlimited if now is None else one_or_error.func
     monkeypatch.setattr(constrained, "one_or_error", type(one_or_error)(**fields | {"limit": limit, "func": func}))
-    lifecycle.redrive([first])
+    with constrained.as_first_worker_without("limit", one_or_error):
+        lifecycle.redrive([first])
     assert state(first) == expected
 
 

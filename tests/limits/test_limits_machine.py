@@ -360,8 +360,8 @@ def test_limits_match_the_model(monkeypatch):
     Machine.limits = {}
     real = slots_module.limit_for_parked
 
-    def declared(path: str, text: str) -> BoundLimit:
-        terms = real(path, text)
+    def declared(path: str, text: str, enqueued_at) -> BoundLimit:
+        terms = real(path, text, enqueued_at)
         limit = constraints.read(text).get(BoundLimit)
         assert limit is not None
         return replace(terms, to=Machine.limits.get(limit.key, terms.to))

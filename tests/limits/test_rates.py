@@ -30,7 +30,7 @@ from django_pgbus.queues.message import Level
 from django_pgbus.tasks import lifecycle
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.testing import run_enqueued
-from tests.limits.constrained import claim_and_pick_up, enqueue, keys, parked, slots
+from tests.limits.constrained import as_first_worker_without, claim_and_pick_up, enqueue, keys, parked, slots
 from tests.mutations import fails_if, without_code
 from tests.queueing import claim, complete, fail, make_due
 from tests.running import a_worker, run_burst
@@ -260,7 +260,9 @@ def test_a_removed_limit_frees_the_waiting_jobs(monkeypatch):
     ids = [enqueue(hourly) for _ in range(3)]
     assert start_all() == ids[:1]
     monkeypatch.setattr("django_pgbus.tasks.rules.find_task", lambda path: plain)
-    assert start_all() == ids[1:]
+    assert start_all() == []
+    with as_first_worker_without("rate", hourly):
+        assert start_all() == ids[1:]
 
 
 def test_a_suspect_goes_through_its_queue_and_keeps_its_turn():

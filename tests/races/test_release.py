@@ -64,7 +64,7 @@ def test_a_release_that_waited_for_an_acquisition_leaves_its_slot():
     id = enqueue(one, "a")
     with sessions(2) as (worker, person):
         worker.open()
-        worker.do(slots_module.start_leases, [id])
+        worker.do(slots_module.start_leases, {id: 1})
         begun = person.begin(release)
         assert waits(person, begun)
         worker.commit()

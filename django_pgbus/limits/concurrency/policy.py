@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Any, ClassVar, Final, Literal, Self, get_args
@@ -43,6 +44,7 @@ class Limit(Rule):
     option = "limit"
     decorator = "limits_concurrency"
     example = "Limit(to=4)"
+    covers_backlog = True
 
     to: int
     key: Key | None = None
@@ -169,6 +171,11 @@ class BoundLimit(Bound):
         """Apply the task's current `to` and `duration`."""
         return replace(self, to=rule.to, duration=rule.seconds) if rule else None
 
+    def strictest(self, declared: Sequence[Self]) -> Self:
+        """Apply the lowest `to`, with its `duration`."""
+        lowest = min(declared, key=lambda one: one.to)
+        return replace(self, to=min(lowest.to, self.highest), duration=lowest.duration)
+
     @property
     def highest(self) -> int:
         """Return the most slots that an override can give the job's key."""
@@ -208,3 +215,7 @@ class OrderedLimit(BoundLimit):
     def redeclared(self, rule: Limit | None) -> Self:
         """Apply only the task's current `duration`. During a deploy, this process may not know of the order yet."""
         return replace(self, duration=rule.seconds) if rule else self
+
+    def for_backlog(self) -> BoundLimit:
+        """Share the key's one slot. The job cannot be ordered, because later jobs may already have run."""
+        return BoundLimit(key=self.key, name=self.name, to=1, duration=self.duration, on_conflict="block")

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
 from itertools import count, groupby, islice
 from typing import Any, Final, NamedTuple
 
@@ -48,9 +49,9 @@ MAX_ROUNDS: Final = 20
 FALLBACK_LIMIT: Final = Limit(to=1).bind("", "")
 
 
-def limit_for_parked(path: str, text: str) -> BoundLimit | None:
+def limit_for_parked(path: str, text: str, enqueued_at: datetime) -> BoundLimit | None:
     """Return the limit that applies now to a job with this task and stored constraints, or None if it was removed."""
-    return as_declared_now(path, limit) if (limit := readable(text).get(BoundLimit)) else FALLBACK_LIMIT
+    return as_declared_now(path, limit, enqueued_at) if (limit := readable(text).get(BoundLimit)) else FALLBACK_LIMIT
 
 
 def _without_limit(text: str) -> str:
@@ -78,8 +79,8 @@ class PromotableKey(NamedTuple):
 def find_promotable(keys: Sequence[str]) -> dict[str, PromotableKey]:
     """Return the concurrency keys that have both a free slot and a due job that is waiting for one. Takes no lock."""
     found: dict[str, PromotableKey] = {}
-    for key, task, constraints, held, created, override in sql.FIND_PROMOTABLE.tuples(keys=sorted(keys)):
-        if (limit := limit_for_parked(task, constraints)) is None or held < limit.allowed(override):
+    for key, task, constraints, enqueued_at, held, created, override in sql.FIND_PROMOTABLE.tuples(keys=sorted(keys)):
+        if (limit := limit_for_parked(task, constraints, enqueued_at)) is None or held < limit.allowed(override):
             found[key] = PromotableKey(limit, created, override)
     return found
 
@@ -166,7 +167,7 @@ def _promote_locked(locked: dict[str, int], promotable: Mapping[str, PromotableK
     Give the free slots of these keys to waiting jobs, move those jobs to their queues, and return their new rows.
 
     `locked` maps each key whose semaphore row the caller has locked to the capacity stored in that row. Jobs get slots by
-    priority, and then oldest first. Each job is checked against the limit that its task declares in the running code, and
+    priority, and then oldest first. Each job is checked against the limit that applies to it now, and
     the stored capacity is updated if it differs.
     """
     limits = [
@@ -182,7 +183,7 @@ def _promote_locked(locked: dict[str, int], promotable: Mapping[str, PromotableK
         slots_in_use = len(held)
         free = _free_ordinals(held)
         for candidate in waiting:
-            if (limit := limit_for_parked(candidate.task, candidate.constraints)) is None:
+            if (limit := limit_for_parked(candidate.task, candidate.constraints, candidate.enqueued_at)) is None:
                 chosen.append(_Assignment(candidate.id, constraints=_without_limit(candidate.constraints)))
                 continue
             declared[key] = limit.to
@@ -275,13 +276,17 @@ def min_lease_seconds() -> float:
     return settings.VISIBILITY_TIMEOUT + settings.beat_interval
 
 
-def start_leases(ids: Sequence[int]) -> dict[int, bool]:
+def start_leases(limits: Mapping[int, int]) -> dict[int, bool]:
     """
-    Start the slot leases of jobs that are about to run, and return {id: whether its key is paused} for those with a slot.
+    Start the slot leases of jobs that are about to run, given {id: limit}. Return {id: is refused} for those with a slot.
+
+    A job is refused if its key is paused, or if it got its slot under a higher limit.
 
     Locks: semaphore_slots.
     """
-    return dict(sql.START_LEASES.tuples(ids=list(ids), least=min_lease_seconds())) if ids else {}
+    if not limits:
+        return {}
+    return dict(sql.START_LEASES.tuples(ids=list(limits), limits=list(limits.values()), least=min_lease_seconds()))
 
 
 def renew_leases(deliveries: Sequence[Delivery]) -> None:

@@ -53,7 +53,7 @@ def heads(keys: Sequence[str]) -> dict[str, list[Head]]:
     if rows:
         clock.measure(sent, rows[0].now, time.monotonic())
     for row in sorted(rows, key=lambda row: (-row.priority, row.id)):
-        rate, due = policy.of_parked(row.task, row.constraints)[1], 0.0
+        rate, due = policy.of_parked(row.task, row.constraints, row.enqueued_at)[1], 0.0
         if rate is not None and policy.is_paused(row.override):
             continue
         if rate is not None and row.next_at is not None:
@@ -103,8 +103,12 @@ def claim_waiting(
             return []
         given: dict[int, Token | None] = {}
         suspects, spent, limit_of = [], set(), cache(policy.of_parked)
-        for row in _lock_waiting(wanted, states, limit, ahead):
-            state, (name, rate) = states[row.key], limit_of(row.task, row.constraints)
+        rows = _lock_waiting(wanted, states, limit, ahead)
+        # A limit that still applies to the oldest job applies to all, which saves a look at each job's task.
+        oldest = min((row.enqueued_at for row in rows), default=None)
+        for row in rows:
+            state, (name, rate) = states[row.key], limit_of(row.task, row.constraints, oldest)
+            rate = rate or limit_of(row.task, row.constraints, row.enqueued_at)[1]
             if not accepts(row.task):
                 spent.add(row.key)
             if row.key in spent or len(given) >= limit:
@@ -185,7 +189,7 @@ class TokenRequests:
         self._wanted = {
             delivery: (one, rate)
             for delivery, one in bound.items()
-            if (rate := policy.current(delivery.task, one)) is not None
+            if (rate := policy.current(delivery.task, one, delivery.enqueued_at)) is not None
         }
         self._states = tokens.lock(one.key for one, _ in self._wanted.values())
 

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass
-from datetime import timedelta
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
 from typing import Any, Final, Self
 
 from django.utils.translation import gettext
@@ -44,6 +45,7 @@ class Rate(Rule):
     decorator = "limits_rate"
     example = "Rate(to=100, per=60)"
     phrase = "has a rate limit"
+    covers_backlog = True
 
     to: int
     per: float | timedelta
@@ -144,6 +146,11 @@ class BoundRate(Bound):
         """Apply the task's current limit."""
         return rule.bind(self.key, self.name) if rule else None
 
+    def strictest(self, declared: Sequence[Self]) -> Self:
+        """Apply the slowest rate and the smallest burst."""
+        slowest = max(declared, key=lambda one: one.declared.interval)
+        return replace(self, to=slowest.to, per=slowest.per, burst=min(one.burst for one in declared))
+
     @property
     def declared(self) -> Rate:
         """Return the limit as a `Rate`."""
@@ -166,12 +173,12 @@ def overridden(declared: Rate, override: Override) -> Rate:
     return Rate(to=to, per=per, burst=min(declared.burst, to))
 
 
-def current(path: str, bound: BoundRate) -> Rate | None:
-    """Return the rate limit that applies to a stored job now, or None if its task no longer declares one."""
-    return now.declared if (now := as_declared_now(path, bound)) else None
+def current(path: str, bound: BoundRate, enqueued_at: datetime | None) -> Rate | None:
+    """Return the rate limit that applies to a stored job now, or None if it was removed."""
+    return now.declared if (now := as_declared_now(path, bound, enqueued_at)) else None
 
 
-def of_parked(path: str, constraints: str) -> tuple[str, Rate | None]:
+def of_parked(path: str, constraints: str, enqueued_at: datetime | None = None) -> tuple[str, Rate | None]:
     """Return the display name of the rate limit key that a job waits for, and the job's current rate limit."""
     bound = readable(constraints).get(BoundRate)  # A job whose column is invalid will fail without running.
-    return (bound.name, current(path, bound)) if bound else ("", None)
+    return (bound.name, current(path, bound, enqueued_at)) if bound else ("", None)

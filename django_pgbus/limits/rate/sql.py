@@ -101,12 +101,12 @@ HEADS = Statement(
         ) AS following
     )
     SELECT line.key, line.queue, head.id, head.priority, head.task, head.constraints::text AS constraints,
-           rate.starts, rate.period, rate.burst, extract(epoch FROM rate.next_at)::float8 AS next_at,
+           head.enqueued_at, rate.starts, rate.period, rate.burst, extract(epoch FROM rate.next_at)::float8 AS next_at,
            extract(epoch FROM statement_timestamp())::float8 AS now,
            {override("rate", "line.key", _OVERRIDE)} AS override
     FROM line
     CROSS JOIN LATERAL (
-        SELECT blocked.id, blocked.priority, blocked.task, blocked.constraints
+        SELECT blocked.id, blocked.priority, blocked.task, blocked.constraints, blocked.enqueued_at
         FROM pgbus_blocked_executions AS blocked
         WHERE {_WAITING} AND blocked.key = line.key AND blocked.queue = line.queue AND {_HAS_TIME_LEFT}
         ORDER BY blocked.priority DESC, blocked.id
@@ -163,11 +163,12 @@ FIRST_QUEUED = Statement(
 LOCK_WAITING = Statement(
     sql=f"""
     SELECT next.id, wanted.key, wanted.queue, next.priority, next.task, next.constraints::text AS constraints,
-           next.deadline, next.suspect
+           next.deadline, next.suspect, next.enqueued_at
     FROM unnest(%(keys)s::text[], %(queues)s::text[], %(priorities)s::smallint[], %(before)s::bigint[], %(counts)s::int[])
          AS wanted (key, queue, priority, before, most)
     CROSS JOIN LATERAL (
-        SELECT blocked.id, blocked.priority, blocked.task, blocked.constraints, blocked.deadline, blocked.suspect
+        SELECT blocked.id, blocked.priority, blocked.task, blocked.constraints, blocked.deadline, blocked.suspect,
+               blocked.enqueued_at
         FROM pgbus_blocked_executions AS blocked
         WHERE {_WAITING} AND blocked.key = wanted.key AND blocked.queue = wanted.queue AND {_HAS_TIME_LEFT}
         ORDER BY blocked.priority DESC, blocked.id

@@ -1,0 +1,217 @@
+"""Limits and breakers while old and new code run side by side. This process plays each release in turn."""
+
+from __future__ import annotations
+
+import contextlib
+
+import pytest
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+
+from django_pgbus import CircuitBreaker, Limit, Rate, Unique, signals, task, workflows
+from django_pgbus.breakers import hooks as breaker_hooks
+from django_pgbus.breakers.models import Breaker
+from django_pgbus.jobs import constraints, create, operations
+from django_pgbus.limits import promoting
+from django_pgbus.limits.concurrency.policy import BoundLimit
+from django_pgbus.limits.rate import policy as rates
+from django_pgbus.models import BlockedExecution
+from django_pgbus.tasks import declarations, rules
+from django_pgbus.tasks.execution import runnable
+from django_pgbus.tasks.task import changed
+from django_pgbus.testing import run_enqueued
+from tests import queueing
+from tests.limits.constrained import claim_and_pick_up, enqueue, parked, slots
+from tests.releases import stored
+from tests.running import run_burst
+
+pytestmark = pytest.mark.django_db
+PATH = f"{__name__}.push"
+calls = []
+
+
+@task(max_attempts=1)
+def push(number=0):
+    calls.append(number)
+    if number == "fails":
+        raise ConnectionError
+    if number == "sleeps":
+        workflows.step("first", lambda: calls.append("step"))
+        workflows.sleep("pause", 60)
+
+
+@pytest.fixture(autouse=True)
+def deploy(monkeypatch):
+    """Return a function that gives this process's `push` exactly these rules."""
+    plain = push
+
+    def deploy(**options):
+        for by_path in rules.declared.values():
+            by_path.pop(PATH, None)
+        monkeypatch.setitem(globals(), "push", changed(plain, **options))
+        rules.declared.update({option: {**rules.declared[option], PATH: rule} for option, rule in options.items()})
+        runnable.forget()
+
+    calls.clear()
+    yield deploy
+    deploy()
+    breaker_hooks._seen.clear()
+
+
+def start_other_worker(name, path=PATH, aliases=(), **options):
+    terms = {option: declarations._terms(rule) for option, rule in options.items()}
+    stored.start_worker(name, task=stored.declared(path, aliases=aliases, **terms))
+
+
+def promote():
+    return promoting.promote_parked([PATH])
+
+
+def stored_rules(id):
+    return constraints.read(operations.find(id).constraints)
+
+
+# --- A process that lacks the rule ---
+
+
+@pytest.mark.parametrize("declared_as", [{}, {"path": "shop.tasks.renamed", "aliases": [PATH]}])
+def test_a_limit_is_lifted_only_by_a_worker_and_after_the_last_one_that_declares_it(deploy, declared_as):
+    deploy(limit=Limit(to=1))
+    ids = [enqueue(push) for _ in range(3)]
+    deploy()
+    assert (promote(), parked()) == (1, ids[1:])  # as a web process
+    start_other_worker("limited", **declared_as, limit=Limit(to=1))
+    with stored.as_worker():
+        stored.migrate("unlimited")
+        assert promote() == 0
+        stored.stop_workers("limited")
+        assert promote() == 2
+    assert not stored_rules(ids[2]).rules
+
+
+def test_an_old_worker_keeps_a_limit_that_only_the_web_processes_have_yet(deploy):
+    with stored.as_worker():
+        deploy(limit=Limit(to=1), rate=Rate(to=1, per=60))
+        ids = [enqueue(push) for _ in range(3)]
+        deploy()
+        assert (promote(), parked()) == (1, ids[1:])
+        [running] = claim_and_pick_up().taken
+        queueing.complete(running)
+        promote()
+        assert claim_and_pick_up().taken == []  # The next job waits for the rate limit.
+
+
+def test_a_redrive_from_code_without_the_limit_keeps_it_and_is_not_refused(deploy):
+    deploy(limit=Limit(to=1, on_conflict="raise"))
+    dead = enqueue(push)
+    queueing.dead_letter(*claim_and_pick_up().taken)
+    enqueue(push)
+    deploy()
+    assert (create.redrive([dead]).ids, parked()) == ([dead], [dead])
+
+
+def test_an_old_worker_neither_closes_a_new_breaker_nor_uses_up_its_jobs(deploy):
+    with stored.as_worker():
+        deploy(breaker=CircuitBreaker(on=ConnectionError, after=1))
+        ids = [enqueue(push, "fails") for _ in range(3)]
+        run_enqueued(raise_failures=False)
+        deploy()
+        run_enqueued(include_delayed=True, raise_failures=False)
+    assert len(calls) > 1
+    assert (parked(), Breaker.objects.exclude(opened_at=None).count()) == (ids, 1)
+
+
+# --- Changed terms ---
+
+
+@pytest.mark.parametrize("other_rules", [{}, {"unique": Unique(key=str, strategy="while_executing")}])
+def test_slots_that_were_assigned_under_a_higher_limit_do_not_start_jobs(deploy, other_rules):
+    deploy(limit=Limit(to=5), **other_rules)
+    ids = [enqueue(push, number) for number in range(6)]
+    assert promote() == 5
+    deploy(limit=Limit(to=2), **other_rules)
+    with stored.as_worker():
+        assert [job.id for job in claim_and_pick_up().taken] == ids[:2]
+    assert (sorted(slots()), parked()) == (ids[:2], ids[2:])
+    deploy(limit=Limit(to=5), **other_rules)  # A web process with the higher limit does not promote them again.
+    assert promote() == 0
+
+
+def test_the_strictest_terms_of_the_running_workers_apply(deploy):
+    bound = Rate(to=50, per=1).bind("key", "")
+    deploy(rate=Rate(to=50, per=1))
+    with CaptureQueriesContext(connection) as queries:
+        assert rates.current(PATH, bound, None) == Rate(to=50, per=1)
+    assert not queries
+    deploy(rate=Rate(to=5, per=1, burst=2))
+    assert rates.current(PATH, bound, None) == Rate(to=5, per=1, burst=2)
+    start_other_worker("slow", rate=Rate(to=600, per=60, burst=9))
+    start_other_worker("fast", rate=Rate(to=20, per=1, burst=3))
+    assert rates.current(PATH, bound, None) == Rate(to=600, per=60, burst=3)
+    with stored.as_worker():
+        assert rates.current(PATH, bound, None) == Rate(to=5, per=1, burst=2)
+
+
+# --- A rule that is newer than the job ---
+
+
+@pytest.mark.parametrize("limit", [Limit(to=1), Limit(to=1, on_conflict="discard"), Limit(to=1, ordered=True)])
+def test_a_new_limit_covers_ready_delayed_and_suspended_jobs(deploy, limit):
+    ids = [enqueue(push, "sleeps")]
+    run_enqueued()
+    ids += [enqueue(push, 1), enqueue(push, 2, after=60), enqueue(push, 3)]
+    deploy(limit=limit)
+    holder = enqueue(push.using(queue_name="other"), "new")
+    promote()
+    calls.clear()
+    queueing.make_due(*ids)
+    run_enqueued("default")
+    assert (calls, parked(), list(slots())) == ([], ids, [holder])
+    run_enqueued(include_delayed=True)
+    assert calls == ["new", "sleeps", 1, 2, 3, "sleeps"]  # The workflow first goes back to sleep.
+    assert {push.get_result(str(id)).attempts for id in ids} == {1}
+
+
+def test_a_job_keeps_its_slot_and_gains_a_rate_limit_but_no_uniqueness(deploy):
+    deploy(limit=Limit(to=2))
+    ids = [enqueue(push) for _ in range(3)]
+    deploy(limit=Limit(to=2), rate=Rate(to=1, per=3600), unique=Unique(key=lambda: "same", on_conflict="discard"))
+    run_enqueued()
+    assert (calls, sorted(slots())) == ([0], ids[1:])
+    assert list(BlockedExecution.objects.values_list("waits_for", flat=True)) == ["rate"] * 2
+    run_enqueued(include_delayed=True)
+    assert calls == [0] * 3
+
+
+def test_a_new_breaker_covers_the_backlog(deploy):
+    ids = [enqueue(push, "fails") for _ in range(3)]
+    deploy(breaker=CircuitBreaker(on=ConnectionError, after=1))
+    run_enqueued(raise_failures=False)
+    assert (calls, parked()) == (["fails"], ids)
+
+
+def test_old_jobs_for_which_the_key_function_fails_share_the_default_key(deploy):
+    ids = [enqueue(push, number) for number in (0, 1)]
+    deploy(limit=Limit(to=1, key=lambda number: str(1 // number)))
+    run_enqueued()
+    assert calls == [0, 1]
+    assert [stored_rules(id).get(BoundLimit).key for id in ids] == [PATH, "1"]
+
+
+@pytest.mark.django_db(transaction=True)
+def test_a_worker_binds_a_backlog_in_one_pass_without_reporting_runs(deploy):
+    ids = [enqueue(push, number) for number in range(20)]
+    deploy(limit=Limit(to=1))
+    sent = []
+
+    def record(**kwargs):
+        sent.append(kwargs)
+
+    with contextlib.ExitStack() as stack:
+        for signal in (signals.task_snoozed, signals.loop_failed):
+            signal.connect(record)
+            stack.callback(signal.disconnect, record)
+        run_burst()
+    assert (sorted(calls), sent) == (list(range(20)), [])
+    assert {push.get_result(str(id)).attempts for id in ids} == {1}
+    assert max(operations.find(id).delivery for id in ids) <= 3  # two claims, and one parking
