@@ -7,12 +7,13 @@ module may define `ready()` and `after_migrate()`.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from importlib.util import find_spec
 from typing import Any
 
 import django
 from django.apps import AppConfig
-from django.db import connections
+from django.db import ProgrammingError, connections
 from django.db.models.signals import post_migrate, pre_migrate, pre_save
 from django.utils.translation import gettext_lazy as _
 
@@ -67,7 +68,6 @@ def _after_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:
     from django_pgbus.migrations import _syncdb
     from django_pgbus.postgres.tenants import in_tenant_schema
     from django_pgbus.queues import wake
-    from django_pgbus.releases import own
     from django_pgbus.tasks.lookup import autodiscover
     from django_pgbus.worker import migration_wait, sequences, under_test
 
@@ -80,11 +80,40 @@ def _after_migrate(*, using: str, plan: Any = None, **kwargs: Any) -> None:
             sequences.advance_all()  # This comes first, because the features insert rows.
         autodiscover()
         if plan is not None:
-            autodiscover(own.DISCOVERED, send_signal=False)  # A task module may need what only workers have.
-            own.store_for_migrate()
+            _store_release()
         for after_migrate in features.attributes("apps", "after_migrate"):
             after_migrate(using, is_flush=plan is None)
     under_test.export_test_databases()
+
+
+def _store_release() -> None:
+    from django.core.management import CommandError
+
+    from django_pgbus.releases import first_names, own
+    from django_pgbus.tasks.lookup import autodiscover
+
+    if _may_have_tasks():
+        autodiscover(own.DISCOVERED, send_signal=False)  # A task module may need what only workers have.
+    try:
+        own.store_for_migrate()
+    except ProgrammingError as error:
+        raise CommandError(
+            f"pgbus could not store what this code declares: {str(error).strip()}. Run migrate as the owner of the tables, "
+            "or grant this role SELECT, INSERT and UPDATE on pgbus_releases and SELECT on pgbus_workers."
+        ) from error
+    first_names.load()
+
+
+def _may_have_tasks() -> bool:
+    """Return whether an entry of TASKS stores its jobs in pgbus. Otherwise the `tasks` modules are another library's."""
+    from django_pgbus.tasks.backend import PgbusBackend
+    from django_pgbus.tasks.compat import task_backends
+
+    for alias in task_backends.settings:
+        with suppress(Exception):  # The system checks report a backend that cannot be loaded.
+            if isinstance(task_backends[alias], PgbusBackend):
+                return True
+    return False
 
 
 def _reserve_ids(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import difflib
+import sys
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, fields
 from functools import cache
@@ -345,6 +346,11 @@ def database() -> str:
             "uses it."
         )
     return database_alias()
+
+
+def is_test_run() -> bool:
+    """Return whether a test runner has called Django's `setup_test_environment()` in this process."""
+    return hasattr(getattr(sys.modules.get("django.test.utils"), "_TestState", None), "saved_data")
 
 
 def has_postgres() -> bool:

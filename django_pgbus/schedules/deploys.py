@@ -8,13 +8,15 @@ like a lease, and each row lists the versions that declare it as it is stored. T
 - If two live versions define one name differently, the version that was first seen later wins. An old worker that restarts
   during a deploy reverts nothing, and a rollback takes effect once the newer version has expired.
 - No worker deletes a row that its own code lacks. A sweep marks rows that no live version lists (see sweeps.py).
+
+The schedule of a renamed task keeps its row, so the rename is a change like any other (see declarations.py).
 """
 
 from __future__ import annotations
 
 import hashlib
 from collections.abc import Sequence
-from dataclasses import astuple
+from dataclasses import astuple, replace
 from datetime import timedelta
 from typing import Final
 
@@ -25,6 +27,7 @@ from django_pgbus.conf import database
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.schedules import sql, store
+from django_pgbus.schedules.declarations import stored_name
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.tasks.execution.failures import describe
@@ -59,9 +62,10 @@ class CodeVersion:
             return True
         if sql.RENEW_VERSION.row(version=self.fingerprint, lease=self._lease).declared == len(self.definitions):
             return True
-        stored = store.find(definition.name for definition in self.definitions)
+        definitions = self._under_first_names()
+        stored = store.find(definition.name for definition in definitions)
         complete = True
-        for definition in self.definitions:
+        for definition in definitions:
             if (row := stored.get(definition.name)) is not None and self._is_current(row, definition):
                 continue
             try:
@@ -76,6 +80,14 @@ class CodeVersion:
                 else:
                     _report_failure(definition, error)
         return complete
+
+    def _under_first_names(self) -> list[Definition]:
+        """Return the definitions with the names of their rows. Two that descend from one schedule cannot share its row."""
+        names = [stored_name(definition.name) for definition in self.definitions]
+        return [
+            replace(definition, name=name) if name != definition.name and names.count(name) == 1 else definition
+            for definition, name in zip(self.definitions, names, strict=True)
+        ]
 
     def _is_current(self, row: StoredSchedule, definition: Definition) -> bool:
         return row.is_in_code and row.definition == definition and self.fingerprint in (row.declared_by or ())

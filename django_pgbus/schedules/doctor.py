@@ -7,6 +7,7 @@ from typing import Final
 
 from django_pgbus.plugins.findings import Finding, Findings, Grade
 from django_pgbus.schedules import clock, registry, stats, store
+from django_pgbus.schedules.declarations import stored_name
 from django_pgbus.tasks.lookup import find_task
 
 SUBJECT: Final = "schedules"
@@ -49,7 +50,7 @@ def _broken_modules() -> Findings:
 
 def _not_stored() -> Findings:
     """Report schedules that are declared in code but have no database row, which the lateness check cannot see."""
-    declared = list(registry.registry.declarations)
+    declared = [stored_name(name) for name in list(registry.registry.declarations)]
     if declared and (missing := sorted(set(declared) - store.find(declared).keys())):
         yield Finding(
             Grade.WARN,

@@ -13,7 +13,9 @@ from django.db import transaction
 from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.exceptions import InvalidSchedule, ScheduleDoesNotExist
+from django_pgbus.releases import first_names
 from django_pgbus.schedules import jobs, sql, store
+from django_pgbus.schedules.declarations import SCHEDULES, stored_name
 from django_pgbus.schedules.definition import (
     DEFAULT_MAX_MISSED,
     Definition,
@@ -199,7 +201,9 @@ async def arun_schedule(name: str) -> AnyTaskResult:
 
 
 def _lock_existing(name: str) -> StoredSchedule:
-    if (stored := store.lock(name)) is None:
+    """Lock a schedule. That of a renamed task is also found by the task's new path, even if that is not imported."""
+    stored = store.lock(stored_name(name)) or store.lock(first_names.view().first_name(SCHEDULES.name, name) or name)
+    if stored is None:
         raise ScheduleDoesNotExist(
             f"There is no schedule named {name!r}. A schedule in code exists once a worker has started with that code."
         )

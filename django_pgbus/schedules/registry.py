@@ -79,8 +79,8 @@ def recurring(
     """
     Run the decorated task on a cron expression or at an interval. Put it above @task; it can be repeated.
 
-    `name` identifies the schedule across deploys and defaults to the task's path. The other arguments are those of
-    `schedule()`. Raises InvalidSchedule or InvalidPayload at import time.
+    `name` identifies the schedule across deploys and defaults to the task's first path. The other arguments are those
+    of `schedule()`. Raises InvalidSchedule or InvalidPayload at import time.
     """
     if isinstance(cron, Task) or callable(cron):
         raise InvalidSchedule('@recurring needs a timing, as in @recurring("0 8 * * *") or @recurring(every=60).')
@@ -102,7 +102,7 @@ def recurring(
             overlap=overlap,
         )
         options = (task.backend, task.queue_name, task.priority)
-        candidates = _default_names(unnamed) if name is None else [name]
+        candidates = default_names(unnamed) if name is None else [name]
         for candidate in candidates:
             if registry.add(Declaration(replace(unnamed, name=candidate), task, options)):
                 if candidate != candidates[0]:
@@ -125,7 +125,7 @@ def autodiscover(*, send_signal: bool = True) -> dict[str, Exception]:
     return failed
 
 
-def _default_names(unnamed: Definition) -> list[str]:
+def default_names(unnamed: Definition) -> list[str]:
     """Return the task's path, and the name to use if another schedule of the task already has that name."""
     path, timing = unnamed.target.path, unnamed.timing
     digest = hashlib.sha256(f"{path} {timing} {timing.timezone} {unnamed.payload}".encode()).hexdigest()[:8]

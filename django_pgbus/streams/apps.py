@@ -6,31 +6,34 @@ from functools import partial
 from typing import Any
 
 from django.db import IntegrityError, connections
-from django.db.models import Q
+from django.db.models import F, Q
 from django.db.models.signals import post_save, pre_save
 
-from django_pgbus.conf import database
-from django_pgbus.streams.models import Cursor, StreamLog
+from django_pgbus.conf import database, is_test_run
+from django_pgbus.streams.models import ConsumerGroup, Cursor, StreamLog
 
 
 def ready() -> None:
     """Connect the receivers for fixtures."""
     pre_save.connect(_replace_stream, sender=StreamLog, dispatch_uid="pgbus.fixtures")
     post_save.connect(_create_log, sender=StreamLog, dispatch_uid="pgbus.fixtures")
+    pre_save.connect(_replace_group, sender=ConsumerGroup, dispatch_uid="pgbus.fixtures")
     pre_save.connect(_forget_transaction_id, sender=Cursor, dispatch_uid="pgbus.fixtures")
     post_save.connect(_continue_log, sender=Cursor, dispatch_uid="pgbus.fixtures")
 
 
 def after_migrate(using: str, *, is_flush: bool) -> None:
-    """Create the declared streams, update those of older releases, and resume the groups of streams that have moved."""
+    """Create the declared streams and groups, update the streams of older releases, and resume those that have moved."""
     from django_pgbus.postgres.schema_changes import run_with_retries
-    from django_pgbus.streams import layout, resuming, stream
+    from django_pgbus.streams import groups, layout, resuming, stream
 
     if is_flush:
         stream.declare_after_flush()
     else:
         for name in sorted(stream.streams):
             run_with_retries(connections[using], f"Declaring the stream {name!r}", partial(stream.ensure, name))
+        if not is_test_run():  # Each test creates the groups that it runs, whether or not a `flush` came before it.
+            groups.declare_for_migrate(using)
         resuming.anchor_all()
         resuming.resume_all()
         for outdated in layout.outdated():
@@ -66,6 +69,13 @@ def _create_log(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
         from django_pgbus.streams import logs
 
         logs.ensure(instance.name)
+
+
+def _replace_group(*, instance: Any, raw: bool, using: str, **kwargs: Any) -> None:
+    """Before a fixture's consumer group is saved, delete any with its name or id that only `migrate` has declared."""
+    if raw:
+        same = Q(pk=instance.pk) | Q(stream=instance.stream_id, name=instance.name)
+        ConsumerGroup.objects.using(using).filter(same, awaited_at=F("declared_at")).delete()
 
 
 def _forget_transaction_id(*, instance: Any, raw: bool, **kwargs: Any) -> None:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from datetime import timedelta
 from typing import Any, Final
 
 from django_pgbus.brokers.remote import GROUP, STREAM
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.plugins.findings import Finding, Grade
-from django_pgbus.streams import groups, logs, logs_sql, partitions, sql, stats
+from django_pgbus.streams import declarations, groups, logs, logs_sql, partitions, sql, stats
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.stats import GroupState, HeldByEntry, HeldByGap, HeldByLease, Hold, StreamState, Writer
 from django_pgbus.streams.stream import streams
@@ -103,7 +104,7 @@ def _halted_groups(known: list[StreamState]) -> Iterator[Finding]:
 
 def _groups(known: list[StreamState]) -> Iterator[Finding]:
     """Report consumer groups that are not declared in code, are paused, have no worker, back off, or are far behind."""
-    followed = _followed()
+    followed, awaited = _followed(), _awaited()
     for stream in known:
         if stream.more_groups:
             yield Finding(
@@ -118,7 +119,7 @@ def _groups(known: list[StreamState]) -> Iterator[Finding]:
                     Grade.WARN,
                     "streams",
                     f"{name} exists in the database, but this code does not declare it",
-                    _undeclared_remedy(stream.name, group),
+                    _undeclared_remedy(stream.name, group, is_awaited=name in awaited),
                     name,
                 )
             elif group.paused:
@@ -129,6 +130,8 @@ def _groups(known: list[StreamState]) -> Iterator[Finding]:
                     "Resume it on the Streams page of the admin.",
                     name,
                 )
+            elif name in awaited:
+                continue  # `_never_followed()` reports it.
             elif group.lag and group.refusal is None and name not in followed:
                 yield Finding(
                     Grade.FAIL,
@@ -150,12 +153,17 @@ def _groups(known: list[StreamState]) -> Iterator[Finding]:
                 yield from _late(name, group)
 
 
-def _undeclared_remedy(stream: str, group: GroupState) -> str:
+def _undeclared_remedy(stream: str, group: GroupState, *, is_awaited: bool) -> str:
     delete = f"ConsumerGroup.objects.get(stream__name={stream!r}, name={group.name!r}).delete()"
     if group.name == GROUP and f"{stream}.".startswith(f"{STREAM}."):
         return (
             "This group sends remote jobs. Restore PGBUS['REMOTES'] and its broker, and run a worker until all jobs are "
             f"sent. Delete the group only if you no longer need it, which abandons {_unhandled(group)}: {delete}"
+        )
+    if is_awaited:
+        return (
+            "`migrate` created the group, but no worker has run it. Unless another service declares it, it stops holding "
+            f"back retention {declarations.MAX_AWAITED.days} days later. Deleting it abandons {_unhandled(group)}: {delete}"
         )
     return (
         "If no other service declares the group, restore its handler or delete it, because entries it has not handled "
@@ -174,15 +182,15 @@ def _has_failures(group: GroupState) -> bool:
 
 
 def _never_followed(known: list[StreamState]) -> Iterator[Finding]:
-    """Report declared consumer groups that have no database row. The first worker to run a group creates its row."""
+    """Report declared consumer groups that have no database row, or only the one that `migrate` created."""
     existing = {stream.name for stream in known}
     pairs = sorted(pair for pair in consumers if pair[0] in existing)
     if not pairs:
         return
-    stored, followed = groups.stored(pairs), _followed()
+    stored, followed, awaited = groups.stored(pairs), _followed(), _awaited()
     for pair in pairs:
         name = "/".join(pair)
-        if pair not in stored and name not in followed:
+        if (pair not in stored or name in awaited) and name not in followed:
             yield Finding(
                 Grade.WARN,
                 "streams",
@@ -209,6 +217,10 @@ def _never_declared() -> Iterator[Finding]:
                 "if another service declares it.",
                 name,
             )
+
+
+def _awaited() -> set[str]:
+    return {row.name for row in sql.AWAITED_GROUPS.rows(age=timedelta(0))}
 
 
 def _followed() -> set[str]:
@@ -271,8 +283,9 @@ def _held_by(hold: Hold) -> str:
 
 
 def _pinned(known: list[StreamState]) -> Iterator[Finding]:
+    abandoned = declarations.abandoned_groups() if any(stream.pinned_by for stream in known) else []
     for stream in known:
-        for group in stream.pinned_by:
+        for group in (one for one in stream.pinned_by if one.id not in abandoned):
             yield Finding(
                 Grade.WARN,
                 "streams",

@@ -5,16 +5,18 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from datetime import datetime
+from functools import partial
 from typing import Any, Final
 
-from django.db import transaction
+from django.db import connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import StreamDoesNotExist
 from django_pgbus.postgres import retrying
+from django_pgbus.postgres.schema_changes import run_with_retries
 from django_pgbus.reprs import short_repr
-from django_pgbus.streams import logs, logs_sql, partitions, sql
+from django_pgbus.streams import declarations, logs, logs_sql, partitions, sql
 from django_pgbus.streams.consumers import Consumer, Start, consumers
 from django_pgbus.streams.consuming import backing_off
 from django_pgbus.streams.consuming.fence import FENCE_VERSION
@@ -34,27 +36,29 @@ def declare(declared: Iterable[Consumer]) -> int:
     """
     Store the groups of these consumers, save a start position for each new group, and return the number of groups.
 
-    Missing streams are created too. Locks: stream_groups.
+    Missing streams are created too. A worker keeps the options of a newer release. Locks: stream_groups.
     """
     count = 0
     for consumer in sorted(declared, key=lambda consumer: (consumer.stream, consumer.group)):
-        ensure(consumer.stream)
-        retrying(lambda consumer=consumer: _declare(consumer))  # type: ignore[misc]
+        ensure(consumer.stream, keeps_retention=bool(declarations.newer_terms(declarations.STREAMS, consumer.stream)))
+        retrying(partial(_declare, consumer))
         count += 1
     return count
 
 
-def _declare(consumer: Consumer) -> None:
+def declare_for_migrate(using: str) -> None:
+    """Store every declared group, so that it gets the entries that are appended before its first worker starts."""
+    for _, consumer in sorted(consumers.items()):
+        store = partial(_declare, consumer, migrates=True)
+        run_with_retries(connections[using], f"Declaring the consumer group {consumer.name!r}", store)
+
+
+def _declare(consumer: Consumer, *, migrates: bool = False) -> None:
+    terms = declarations.newer_terms(declarations.GROUPS, consumer.name) or declarations.terms_of(consumer)
     with transaction.atomic(using=database()):
         log = logs.find(consumer.stream)
         stream = log.id
-        group, is_new = sql.DECLARE_GROUP.tuples(
-            stream=stream,
-            name=consumer.group,
-            handler=consumer.path,
-            keyed=consumer.key is not None,
-            routes=consumer.route_to is not None,
-        )[0]
+        group, is_new = sql.DECLARE_GROUP.tuples(stream=stream, name=consumer.group, migrates=migrates, **terms)[0]
         if is_new:
             partitions.keep_entries(stream)
             start = _start(stream, log.partition_size, consumer.start)
@@ -103,7 +107,7 @@ def find(stream: str, group: str) -> GroupId:
     if not found:
         known = ", ".join(sorted(consumer.name for consumer in consumers.values() if consumer.stream == stream))
         raise StreamDoesNotExist(
-            f"The stream {stream!r} has no group {group!r}. A group is created when a worker first runs it."
+            f"The stream {stream!r} has no group {group!r}. A group is created by `migrate` or a worker."
             + (f" Groups declared in this project: {known}." if known else "")
         )
     return found[stream, group]

@@ -69,6 +69,9 @@ INSERT_STREAM = Statement(
     RETURNING id, partition_size
     """
 )
+RETENTIONS = Statement(
+    sql="SELECT name, retention FROM pgbus_streams WHERE name = ANY (%(names)s::text[]) ORDER BY name"
+)
 SET_RETENTION = Statement(
     sql="""
     UPDATE pgbus_streams
@@ -374,7 +377,7 @@ PARTITION_HEADROOM = Statement(
 )
 # Lists the streams that have a retention period. `handled` is the position up to which all of the stream's consumer groups
 # have finished (their lowest `committed`). A group that has not started counts as 0. `handled` is NULL if the stream has no
-# groups, or if retention may drop unhandled entries.
+# groups, or if retention may drop unhandled entries. An `abandoned` group does not count, unless a worker has just run it.
 RETAINED = Statement(
     sql="""
     SELECT log.id, log.partition_size, log.retention,
@@ -384,6 +387,7 @@ RETAINED = Statement(
                FROM pgbus_stream_groups AS groups
                LEFT JOIN pgbus_stream_cursors AS cursors ON cursors.group_id = groups.id
                WHERE groups.stream_id = log.id
+                 AND (groups.id <> ALL (%(abandoned)s::bigint[]) OR groups.awaited_at IS DISTINCT FROM groups.declared_at)
            ) END AS handled
     FROM pgbus_streams AS log
     WHERE log.retention IS NOT NULL

@@ -67,6 +67,8 @@ class ConsumerGroup(models.Model):
     paused_at = models.DateTimeField(_("paused at"), null=True)
     created_at = models.DateTimeField(_("created at"), db_default=ClockTimestamp())
     declared_at = models.DateTimeField(_("last declared at"), db_default=ClockTimestamp())
+    # Equal to `declared_at` while only `migrate` has declared the group. A worker of any release makes them differ.
+    awaited_at = models.DateTimeField(null=True, editable=False)
     # Set from the handler's first TryLater until its next success. Workers claim nothing before `backoff_until`.
     backoff_since = models.DateTimeField(null=True, editable=False)
     backoff_until = models.DateTimeField(null=True, editable=False)

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.queues.message import Delivery
+from django_pgbus.releases.needs import Need
 from django_pgbus.streams.consumers import Consumer, consumers
 from django_pgbus.streams.entry import Entry
 from django_pgbus.tasks import payload
@@ -40,6 +41,7 @@ class RunnableEntry(Runnable):
         # Whether the handler expects a list. `route_to` excludes `batch_size` and `transactional`, but the group's
         # declaration may have changed since the job was enqueued.
         self._takes_list = consumer.batch_size is not None
+        self._group = consumer.name
         self._by_topic = {one.name: RunnableEntry(path, one.name) for one in found} if topic is None else {}
 
     def for_topic(self, topic: str) -> Runnable:
@@ -50,6 +52,11 @@ class RunnableEntry(Runnable):
         """Decode the stream entry stored in the job, and make it the handler's argument."""
         call.subject = entry_in(call.delivery)
         call.args = ([call.subject] if self._takes_list else call.subject,)
+
+    def lacks(self, call: Call, error: BaseException | None) -> Need | None:
+        """Return the job's group if this code lacks it, because another release may have the options that apply."""
+        topic = call.delivery.topic
+        return Need("group", topic, only_if_declared=True) if topic and topic != self._group else None
 
     def scrubbed(self, text: str, call: Call) -> str:
         """Return `text` with the entry's sensitive values masked."""
@@ -80,4 +87,11 @@ def entry_in(delivery: Delivery) -> Entry:
     )
 
 
-LOADERS = {"entry": RunnableEntry}
+def _load(name: str) -> RunnableEntry:
+    """Load a handler by its path, or by its group ("STREAM/GROUP") if the function has been renamed."""
+    stream, _, group = name.partition("/")
+    consumer = consumers.get((stream, group))
+    return RunnableEntry(consumer.path if consumer else name)
+
+
+LOADERS = {"entry": _load}

@@ -35,17 +35,49 @@ GROUPS = Statement(
 )
 DECLARE_GROUP = Statement(
     sql="""
-    INSERT INTO pgbus_stream_groups AS groups (stream_id, name, handler, keyed, routes)
-    VALUES (%(stream)s::bigint, %(name)s::text, %(handler)s::text, %(keyed)s::boolean, %(routes)s::boolean)
+    INSERT INTO pgbus_stream_groups AS groups (stream_id, name, handler, keyed, routes, declared_at, awaited_at)
+    VALUES (%(stream)s::bigint, %(name)s::text, %(handler)s::text, %(keyed)s::boolean, %(routes)s::boolean,
+            statement_timestamp(), CASE WHEN %(migrates)s::boolean THEN statement_timestamp() END)
     ON CONFLICT (stream_id, name) DO UPDATE
     SET handler = excluded.handler,
         keyed = excluded.keyed,
         routes = excluded.routes,
-        declared_at = statement_timestamp()
+        declared_at = excluded.declared_at,
+        awaited_at = CASE WHEN groups.awaited_at = groups.declared_at THEN excluded.awaited_at END
     RETURNING groups.id, (SELECT count(*) = 0 FROM pgbus_stream_cursors AS cursors WHERE cursors.group_id = groups.id)
         AS is_new
     """,
     locks=("stream_groups",),
+)
+# Give existing groups the options of the release in force.
+SET_GROUP_OPTIONS = Statement(
+    sql="""
+    UPDATE pgbus_stream_groups AS groups
+    SET handler = outdated.handler, keyed = outdated.keyed, routes = outdated.routes
+    FROM (
+        SELECT stored.id, wanted.handler, wanted.keyed, wanted.routes
+        FROM pgbus_stream_groups AS stored
+        JOIN pgbus_streams AS streams ON streams.id = stored.stream_id
+        JOIN jsonb_to_recordset(%(groups)s::jsonb) AS wanted (name text, handler text, keyed boolean, routes boolean)
+          ON wanted.name = streams.name || '/' || stored.name
+        WHERE (stored.handler, stored.keyed, stored.routes) <> (wanted.handler, wanted.keyed, wanted.routes)
+        ORDER BY stored.id
+        LIMIT %(limit)s::int
+        FOR NO KEY UPDATE OF stored SKIP LOCKED
+    ) AS outdated
+    WHERE groups.id = outdated.id
+    """,
+    locks=("stream_groups",),
+)
+# List the groups that no worker has run, and that `migrate` last declared at least `age` ago.
+AWAITED_GROUPS = Statement(
+    sql="""
+    SELECT groups.id, streams.name || '/' || groups.name AS name
+    FROM pgbus_stream_groups AS groups
+    JOIN pgbus_streams AS streams ON streams.id = groups.stream_id
+    WHERE groups.awaited_at = groups.declared_at
+      AND groups.awaited_at <= statement_timestamp() - %(age)s::interval
+    """
 )
 ADD_CURSOR = Statement(
     sql="""

@@ -11,6 +11,7 @@ that is declared anywhere else, call `ensure()`.
 
 from __future__ import annotations
 
+import inspect
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
@@ -53,6 +54,7 @@ class Declared:
     partition_size: int = UNSET
     # False if the name only appears in `@consume`, and no Stream() declares it.
     by_hand: bool = field(default=True, compare=False)
+    module: str = field(default="", compare=False)  # the module that specifies the retention
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,6 +91,7 @@ class Stream:
         known = streams.get(name, declared)
         streams[name] = replace(
             declared,
+            module=known.module or ("" if retention is UNSET else _calling_module()),
             retention=_merge_option(name, "retention", known.retention, declared.retention),
             partition_size=_merge_option(name, "partition_size", known.partition_size, declared.partition_size),
         )
@@ -148,7 +151,7 @@ class Stream:
         found = logs_sql.COMMITTED.tuples(stream=logs.find(self.name).id, group=group)
         if not found:
             raise StreamDoesNotExist(
-                f"The stream {self.name!r} has no group {group!r}. A group is created when a worker first runs it."
+                f"The stream {self.name!r} has no group {group!r}. A group is created by `migrate` or a worker."
             )
         ((committed,),) = found
         entries = max(0, self.head() - committed)
@@ -209,16 +212,16 @@ def register_name(name: str) -> None:
     streams.setdefault(name, Declared(name=check_stream_name(name), by_hand=False))
 
 
-def ensure(name: str) -> bool:
+def ensure(name: str, *, keeps_retention: bool = False) -> bool:
     """
-    Create a stream with its declared options, or store its declared retention if it exists.
+    Create a stream with its declared options, or store its declared retention unless `keeps_retention` is set.
 
     Return whether it was created. Locks: streams.
     """
     declared = streams.get(name) or Declared(name=name)
     options = _options(declared)
     new = logs.ensure(name, **options)
-    if "retention" in options and not new:
+    if "retention" in options and not new and not keeps_retention:
         logs.set_retention(name, declared.retention)
     return new
 
@@ -232,6 +235,14 @@ def declare_after_flush() -> int:
     logs.forget()
     logs.drop_orphaned_tables(logs.StreamSpec(name=name, **_options(declared)) for name, declared in streams.items())
     return sum(ensure(name) for name in sorted(streams))
+
+
+def _calling_module() -> str:
+    """Return the name of the module that called `Stream()`."""
+    frame = inspect.currentframe()
+    while frame is not None and frame.f_globals is globals():
+        frame = frame.f_back
+    return str(frame.f_globals.get("__name__", "")) if frame else ""
 
 
 def _options(declared: Declared) -> dict[str, Any]:

@@ -6,6 +6,8 @@ Each sweep does a bounded amount of work, and two processes may run the same swe
 
 from __future__ import annotations
 
+import json
+from datetime import timedelta
 from functools import partial
 from typing import Any, Final
 
@@ -14,7 +16,7 @@ from django.db import DatabaseError, transaction
 from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres import is_conflict, retrying
 from django_pgbus.queues.sweeps import Sweep
-from django_pgbus.streams import groups, layout, logs_sql, partitions, resuming, sql
+from django_pgbus.streams import declarations, groups, layout, logs, logs_sql, partitions, resuming, sql
 
 # The most rows that one DELETE statement removes.
 MAX_DELETE_ROWS: Final = 1000
@@ -66,7 +68,7 @@ def drop_old_partitions() -> int:
     """
     return sum(
         partitions.drop_before(log.id, log.partition_size, partial(_kept_from_now, log.id))
-        for log in logs_sql.RETAINED.rows(stream=None)
+        for log in _retained()
         if _kept_from(log) >= log.partition_size
     )
 
@@ -79,7 +81,11 @@ def trim_tail() -> int:
     partition is skipped, and keeps its oldest entries until that whole partition has expired. Locks: streams
     (skipping), stream_0.
     """
-    return sum(_trim(log) for log in logs_sql.RETAINED.rows(stream=None))
+    return sum(_trim(log) for log in _retained())
+
+
+def _retained(stream: int | None = None) -> list[Any]:
+    return logs_sql.RETAINED.rows(stream=stream, abandoned=declarations.abandoned_groups())
 
 
 def _trim(log: Any) -> int:
@@ -94,7 +100,7 @@ def _trim(log: Any) -> int:
                 return 0
             # Read the groups' progress again now that the retention lock is held: a consumer group may have been rewound or
             # added meanwhile, and need older entries.
-            current = logs_sql.RETAINED.row(stream=log.id)
+            current = next(iter(_retained(log.id)), None)
             if current is None:
                 return 0
             return logs_sql.TRIM.of(log.id).count(
@@ -110,7 +116,7 @@ def _handled(log: Any) -> int:
 
 
 def _kept_from_now(stream: int) -> int:
-    log = logs_sql.RETAINED.row(stream=stream)
+    log = next(iter(_retained(stream)), None)
     return 0 if log is None else _kept_from(log)
 
 
@@ -147,7 +153,26 @@ def update_older_streams() -> int:
     return resuming.anchor_all() + layout.convert_small()
 
 
+def store_options() -> int:
+    """
+    Give streams and groups the options of the release in force, and return how many changed.
+
+    This completes a rollback whose workers started while the newer ones still ran. Locks: streams, stream_groups (skipping).
+    """
+    changed = 0
+    if declared := declarations.terms_in_force(declarations.STREAMS):
+        for log in logs_sql.RETENTIONS.rows(names=list(declared)):
+            seconds = declared[log.name]["retention"]
+            if (retention := None if seconds is None else timedelta(seconds=seconds)) != log.retention:
+                changed += logs.set_retention(log.name, retention)
+    if declared := declarations.terms_in_force(declarations.GROUPS):
+        wanted = json.dumps([{"name": name, **terms} for name, terms in declared.items()])
+        changed += sql.SET_GROUP_OPTIONS.count(groups=wanted, limit=MAX_DELETE_ROWS)
+    return changed
+
+
 SWEEPS: Final = (
+    Sweep("store stream options", 60, store_options, needs="streams"),
     Sweep("create upcoming partitions", 10, make_partitions_ahead, needs="streams"),
     Sweep("record consumer group progress", 60, roll_forward, needs="streams"),
     Sweep("purge failed entries", 300, purge_dead, MAX_DELETE_ROWS, needs="streams"),

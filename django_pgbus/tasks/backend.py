@@ -19,7 +19,7 @@ from django_pgbus.jobs import create, operations
 from django_pgbus.jobs.create import ResultOrError
 from django_pgbus.jobs.document import PLAIN, Document
 from django_pgbus.reprs import short_repr
-from django_pgbus.tasks import middleware, patching, results, tracing
+from django_pgbus.tasks import default_keys, middleware, patching, results, tracing
 from django_pgbus.tasks.calls import check_arguments, prepare_call, suggest_awaiting
 from django_pgbus.tasks.checks import check_backend
 from django_pgbus.tasks.compat import (
@@ -120,6 +120,7 @@ class PgbusBackend(BaseTaskBackend):
         With `single`, there is one call, and its error is raised instead of returned. `sensitive` names the parameters
         that receive a secret of the caller.
         """
+        default_keys.prepare(task)
         around = Document(context=middleware.capture()) if get_settings().MIDDLEWARE else PLAIN
         if sensitive:
             task, around = with_sensitive(task, sensitive), around._replace(options={"sensitive": sensitive})
@@ -141,6 +142,7 @@ class PgbusBackend(BaseTaskBackend):
         jobs = []
         for one, slot in zip(payloads, slots or [""] * len(payloads), strict=True):
             check_arguments(task, one.args, one.kwargs)
+            default_keys.prepare(task)
             jobs += create.new_jobs(self, task, [one], Document(slot=slot))
         return create.enqueue(jobs, create.SCHEDULE)
 

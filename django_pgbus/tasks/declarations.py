@@ -29,7 +29,7 @@ def _terms(rule: rules.Rule) -> dict[str, Any]:
 def _resolve(path: str, declaration: Declaration | None) -> str | None:
     """Return the task's path in this code. A module may be slow to import, so only a default key is worth that."""
     assert declaration is not None
-    has_default_key = any(not rule["key"] for rule in declaration.terms.values())
+    has_default_key = "debounce" in declaration.terms or any(not rule["key"] for rule in declaration.terms.values())
     task = task_at(path) if has_default_key or declaration.module in sys.modules else None
     return task and task.module_path
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import sys
 from collections.abc import Collection
 from typing import Any, Final
 
@@ -15,13 +14,9 @@ from django.db.backends.base.creation import TEST_DATABASE_PREFIX
 from django.db.backends.signals import connection_created
 
 from django_pgbus.conf import database_alias, get_settings
+from django_pgbus.conf import is_test_run as is_test_run
 
 VARIABLE: Final = "PGBUS_DATABASES_UNDER_TEST"  # JSON: {alias: name of its test database}
-
-
-def is_test_run() -> bool:
-    """Return whether a test runner has called Django's `setup_test_environment()` in this process."""
-    return hasattr(getattr(sys.modules.get("django.test.utils"), "_TestState", None), "saved_data")
 
 
 def real_aliases() -> list[str]:

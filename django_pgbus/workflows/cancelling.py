@@ -13,7 +13,7 @@ from django_pgbus.jobs.document import Document
 from django_pgbus.jobs.outcomes import NewJob
 from django_pgbus.postgres import atomically
 from django_pgbus.queues import wake
-from django_pgbus.tasks import middleware
+from django_pgbus.tasks import default_keys, middleware
 from django_pgbus.tasks.execution.outcomes import WorkerStopping
 from django_pgbus.tasks.execution.runnable import scrubber_of
 from django_pgbus.tasks.masking import receiving_secrets
@@ -130,6 +130,7 @@ def _job_of(run: WorkflowRun, given: CallLike) -> NewJob:
     scrub = scrubber_of(run.delivery)
     sensitive = receiving_secrets(task, payload.args, payload.kwargs, scrub) if scrub else ()
     around = Document(options={"sensitive": sensitive} if sensitive else {}, context=middleware.capture())
+    default_keys.prepare(task)
     [job] = create.new_jobs(backend, with_sensitive(task, sensitive), [payload], around)
     job.constraints = job.constraints.changed(lambda rule: rule.without_rejection())
     return job

@@ -15,7 +15,7 @@ from django_pgbus.exceptions import InvalidPayload
 from django_pgbus.jobs import create
 from django_pgbus.jobs.document import Document, to_store
 from django_pgbus.jobs.sql import ALLOCATE_IDS
-from django_pgbus.tasks import middleware, rules, tracing
+from django_pgbus.tasks import default_keys, middleware, rules, tracing
 from django_pgbus.tasks.compat import AnyTask, AnyTaskResult, InvalidTask
 from django_pgbus.workflows import links
 from django_pgbus.workflows.calls import Call, CallLike, checked_call, count_for_schedule
@@ -62,6 +62,7 @@ class Chain:
         first.backend.validate_task(first.task)
         remaining = tuple(_stored(link) for link in self._links[1:])
         _check_size(remaining)
+        default_keys.prepare(first.task)
         context = middleware.capture()
         trace = tracing.Sending(operation="send", destination=first.task.queue_name, task=first.path)
         # One transaction, because a standby that is promoted between the two statements could issue the ids again.

@@ -28,6 +28,7 @@ DEBOUNCE = Statement(
         ON CONFLICT (debounce_key) WHERE debounce_key IS NOT NULL DO UPDATE
         SET queue = excluded.queue,
             priority = excluded.priority,
+            task = excluded.task,
             backend = excluded.backend,
             constraints = excluded.constraints,
             (due_at, payload) = (

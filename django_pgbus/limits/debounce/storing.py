@@ -12,6 +12,7 @@ from django_pgbus.limits.debounce.policy import Debounce, as_timedelta
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
+from django_pgbus.tasks import default_keys
 from django_pgbus.tasks.compat import InvalidTask
 from django_pgbus.tasks.rules import merging_rule
 
@@ -56,10 +57,10 @@ def merge_calls(jobs: Sequence[NewJob]) -> list[AdmissionResult] | None:
 
 def _stored_key(rule: Debounce, call: Call) -> str:
     """
-    Return the hash of the task's path and a call's key.
+    Return the hash of the task's first path and a call's key.
 
     With the path, one task cannot replace the job of another. With the hash, a key may have any length and contain
     sensitive arguments.
     """
     key = rule.scoped_key_of(call.task, call.arguments.args, call.arguments.kwargs)
-    return hashlib.sha256(f"{call.task.module_path}\x00{key}".encode()).hexdigest()
+    return hashlib.sha256(f"{default_keys.of(call.task)}\x00{key}".encode()).hexdigest()

@@ -14,6 +14,7 @@ from django_pgbus.limits.overrides import sql
 from django_pgbus.limits.rate.policy import MAX_TO, BoundRate, Rate
 from django_pgbus.postgres.keys import key_problem, shown, stored
 from django_pgbus.reprs import short_repr
+from django_pgbus.tasks import default_keys
 
 
 def set_concurrency_limit(key: str, to: int | None) -> None:
@@ -70,6 +71,7 @@ def _validate(key: object, to: object, most: int) -> None:
 
 
 def _store(kind: type[Bound], key: str, to: int | None, period: float | None) -> None:
+    key = default_keys.meant_by(key, kind.option)
     row = {"kind": kind.waits_for, "key": stored(key)}
     if to is None:
         sql.REMOVE.tuples(**row)

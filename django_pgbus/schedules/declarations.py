@@ -1,0 +1,54 @@
+"""
+What a release declares about its @recurring schedules. See `releases/`.
+
+Releases only carry a schedule's identity across the rename of its task. `deploys.py` decides which definition fires.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from django_pgbus.releases import first_names
+from django_pgbus.releases.kinds import Declaration, Kind
+from django_pgbus.schedules.definition import Target
+from django_pgbus.schedules.registry import default_names, registry
+from django_pgbus.tasks.lookup import task_at
+
+
+def _declared() -> dict[str, Declaration]:
+    """Return the schedules. The terms leave out the arguments, which may be secret or differ between processes."""
+    found = {}
+    for name, one in list(registry.declarations.items()):
+        if one.task is not None:
+            definition, timing = one.definition, one.definition.timing
+            terms = {
+                "task": definition.target.path,
+                "timing": f"{timing} {timing.timezone}",
+                "policies": [definition.missed, definition.max_missed, definition.overlap],
+                "is_named": name not in default_names(definition),
+            }
+            found[name] = Declaration(one.task.func.__module__, terms)
+    return found
+
+
+def _resolve(name: str, declaration: Declaration | None) -> str | None:
+    """Return the name of the schedule that would have the default name `name` if its task had not been renamed."""
+    if declaration is None or declaration.terms["is_named"] or (task := task_at(declaration.terms["task"])) is None:
+        return None
+    for own_name, one in list(registry.declarations.items()):
+        if one.definition.target.path == task.module_path:
+            before = replace(one.definition, target=Target(path=declaration.terms["task"]))
+            if (name, own_name) in zip(default_names(before), default_names(one.definition), strict=True):
+                return own_name
+    return None
+
+
+SCHEDULES: Final = Kind(name="schedule", declared=_declared, resolve=_resolve)
+KINDS: Final = (SCHEDULES,)
+
+
+def stored_name(name: str) -> str:
+    """Return the name of the row for a schedule in this process's code, or else `name`."""
+    one = registry.declarations.get(name)
+    return first_names.of(SCHEDULES, name) if one and one.task is not None else name

@@ -1,0 +1,70 @@
+"""What a release declares about its streams and consumer groups, and whose options are stored. See `releases/`."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Final
+
+from django_pgbus.releases import known, own
+from django_pgbus.releases.kinds import Declaration, Kind, Terms
+from django_pgbus.streams import sql
+from django_pgbus.streams.consumers import Consumer, consumers
+from django_pgbus.streams.stream import UNSET, streams
+from django_pgbus.tasks.lookup import is_worker
+
+# How long the group of a deploy that never started a worker holds back retention.
+MAX_AWAITED: Final = timedelta(days=7)
+
+
+def terms_of(consumer: Consumer) -> Terms:
+    """Return the options that are stored with a consumer's group."""
+    return {"handler": consumer.path, "keyed": consumer.key is not None, "routes": consumer.route_to is not None}
+
+
+def _groups() -> dict[str, Declaration]:
+    return {one.name: Declaration(one.path.rpartition(".")[0], terms_of(one)) for one in list(consumers.values())}
+
+
+def _streams() -> dict[str, Declaration]:
+    """Return the streams that specify a retention, which is given in seconds or as None."""
+    return {
+        one.name: Declaration(
+            one.module, {"retention": None if one.retention is None else one.retention.total_seconds()}
+        )
+        for one in list(streams.values())
+        if one.retention is not UNSET
+    }
+
+
+GROUPS: Final = Kind(name="group", declared=_groups)
+STREAMS: Final = Kind(name="stream", declared=_streams)
+KINDS: Final = (GROUPS, STREAMS)
+
+
+def newer_terms(kind: Kind, name: str) -> Terms | None:
+    """In a worker, return the terms of a newer release that is running or awaited, which the worker must not revert."""
+    if not is_worker():
+        return None
+    if own.fingerprint() is None:  # The thread that stores the release starts together with the stream loop.
+        own.store_for_worker()
+    view = known.view()
+    mine = next((release for release in view.releases if release.fingerprint == own.fingerprint()), None)
+    first = _first_in_use(view, kind, name)
+    return first.declaration.terms if first and mine and first.release.deployed_at > mine.deployed_at else None
+
+
+def terms_in_force(kind: Kind) -> dict[str, Terms]:
+    """Return the terms that apply to each name that a running or awaited release declares."""
+    view = known.view()
+    found = (_first_in_use(view, kind, name) for name in sorted(view.names(kind.name)))
+    return {one.name: one.declaration.terms for one in found if one}
+
+
+def _first_in_use(view: known.View, kind: Kind, name: str) -> known.Found | None:
+    return next((one for one in view.in_force(kind.name, name) if one.release.state >= known.State.AWAITED), None)
+
+
+def abandoned_groups() -> list[int]:
+    """Return the ids of the groups that a failed deploy left behind long ago: never run, and in no release in force."""
+    rows = sql.AWAITED_GROUPS.rows(age=MAX_AWAITED)
+    return [row.id for row in rows if not known.view().in_force(GROUPS.name, row.name)]

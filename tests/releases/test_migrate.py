@@ -1,0 +1,59 @@
+"""What `migrate` imports and reports when it stores its release."""
+
+from __future__ import annotations
+
+import sys
+import uuid
+
+import pytest
+from django.core.management import CommandError
+from django.core.management.sql import emit_post_migrate_signal
+
+from django_pgbus.doctor import permissions
+from django_pgbus.models import Release
+from django_pgbus.releases import first_names
+from tests.sessions import execute
+
+pytestmark = pytest.mark.django_db
+
+
+@pytest.fixture(autouse=True)
+def _forget_releases():
+    yield
+    first_names.forget()
+
+
+def migrate():
+    emit_post_migrate_signal(0, False, "default", plan=[])
+
+
+@pytest.mark.parametrize("has_backend", [True, False])
+def test_task_modules_are_imported_silently_and_only_for_a_backend(
+    has_backend, settings, tmp_path, monkeypatch, capfd, caplog
+):
+    (app := tmp_path / "deployed").mkdir()
+    (app / "__init__.py").write_text("imported = False")
+    (app / "tasks.py").write_text("import deployed\ndeployed.imported = True\nraise SystemExit('only for workers')")
+    monkeypatch.syspath_prepend(tmp_path)
+    settings.INSTALLED_APPS = [*settings.INSTALLED_APPS, "deployed"]
+    if not has_backend:
+        settings.TASKS = {"default": {"BACKEND": "no.such.Backend"}}
+    try:
+        migrate()
+        assert sys.modules["deployed"].imported is has_backend
+    finally:
+        del sys.modules["deployed"]
+    assert Release.objects.filter(apps__contains="deployed").exists()
+    assert (*capfd.readouterr(), caplog.text) == ("", "", "")
+
+
+def test_missing_grant_is_reported_by_the_doctor_and_by_migrate():
+    role = f"migrator_{uuid.uuid4().hex}"
+    execute(f"CREATE ROLE {role}")
+    for kind in ("TABLES", "SEQUENCES"):
+        execute(f"GRANT ALL ON ALL {kind} IN SCHEMA public TO {role}")
+    execute(f"REVOKE ALL ON pgbus_releases FROM {role}")
+    execute(f"SET LOCAL ROLE {role}")
+    assert any("pgbus_releases" in str(finding) for finding in permissions.check())
+    with pytest.raises(CommandError, match="pgbus_releases"):
+        migrate()

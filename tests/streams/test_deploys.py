@@ -1,0 +1,117 @@
+"""Consumer groups and retention while several releases are deployed."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from unittest import mock
+
+import pytest
+from django.core.management import call_command
+from django.core.management.sql import emit_post_migrate_signal
+from django.db.models import F
+
+from django_pgbus import consume
+from django_pgbus.models import ConsumerGroup, Cursor, Release, StreamLog
+from django_pgbus.plugins.findings import Grade
+from django_pgbus.releases import first_names, own
+from django_pgbus.streams import apps, declarations, doctor, groups, sweeps
+from django_pgbus.streams.consumers import consumers
+from django_pgbus.tasks import lookup
+from django_pgbus.testing import consume_stream
+from tests.releases import stored
+from tests.streams.logs import age, declared, made, payloads  # noqa: F401
+
+pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.usefixtures("declared")]
+
+seen = []
+
+
+def handle(entry):
+    seen.append(entry.payload)
+
+
+@pytest.fixture(autouse=True)
+def _no_other_groups(declared):  # noqa: F811
+    seen.clear()
+    Release.objects.all().delete()
+    with mock.patch.dict(consumers, clear=True):
+        yield
+    own.forget()
+    first_names.forget()
+
+
+def migrate():
+    with mock.patch.object(apps, "is_test_run", return_value=False):
+        emit_post_migrate_signal(0, False, "default", plan=[])
+
+
+def test_group_starts_at_migrate_except_in_a_test_database():
+    log = made()
+    log.append("before")
+    consume(log, group="new", start="end")(handle)
+    emit_post_migrate_signal(0, False, "default", plan=[])
+    assert not ConsumerGroup.objects.exists()
+    migrate()
+    log.append("after")
+    migrate()
+    assert [one.grade for one in doctor.check() if one.grade is not Grade.OK] == [Grade.WARN]
+    consume_stream(log)
+    assert seen == ["after"]
+
+
+def test_old_worker_keeps_the_newer_options_until_the_rollback_is_complete():
+    def options():
+        group = ConsumerGroup.objects.get()
+        return group.handler, group.keyed, StreamLog.objects.get().retention
+
+    consume(made(retention=60), group="readers")(handle)
+    with lookup.as_worker(), stored.as_worker():
+        groups.declare(consumers.values())
+        old = options()
+        group = stored.declared("ledger/readers", handler="shop.new", keyed=True, routes=False)
+        stored.start_worker("new", group=group, stream=stored.declared("ledger", retention=None))
+        assert sweeps.store_options() == 2
+        groups.declare(consumers.values())
+        assert options() == ("shop.new", True, None)
+        stored.stop_workers("new")
+        sweeps.store_options()
+        assert options() == old
+
+
+@pytest.mark.parametrize("was_run", [False, True])
+def test_only_a_group_that_never_ran_stops_holding_back_retention(was_run):
+    def kept():
+        sweeps.trim_tail()
+        return payloads(log)
+
+    log = made(retention=60)
+    consume(log, group="new")(handle)
+    if was_run:
+        consume_stream(log)
+    migrate()
+    log.append_many([1, 2])
+    age(log, 3600, upto=1)
+    long_ago = declarations.MAX_AWAITED + timedelta(seconds=1)
+    ConsumerGroup.objects.update(declared_at=F("declared_at") - long_ago, awaited_at=F("awaited_at") - long_ago)
+    assert kept() == [1, 2], "the release is in force"
+    consumers.clear()
+    migrate()
+    assert kept() == ([1, 2] if was_run else [2])
+    consume(log, group="new")(handle)
+    consume_stream(log)
+    assert seen == ([1, 2] if was_run else [2])
+
+
+def test_loaddata_replaces_the_groups_and_releases_that_migrate_created(tmp_path):
+    log, file = made(), str(tmp_path / "dump.json")
+    consume(log, group="second")(handle)
+    consume(log, group="first")(handle)
+    migrate()
+    Cursor.objects.filter(group__name="second").update(claimed=5, committed=5)
+    before = set(ConsumerGroup.objects.values_list("pk", "name", "cursor__committed"))
+    call_command("dumpdata", "pgbus", output=file, verbosity=0)
+    ConsumerGroup.objects.all().delete()
+    migrate()
+    call_command("loaddata", file, verbosity=0)
+    assert set(ConsumerGroup.objects.values_list("pk", "name", "cursor__committed")) == before
+    assert Release.objects.count() == 1
