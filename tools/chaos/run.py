@@ -5,7 +5,7 @@ Run the chaos test on a new PostgreSQL server, and print the result:
     python tools/chaos/run.py [--minutes 10] [--seed 1] [--json]
     python tools/chaos/run.py --minutes 1 --only kill_child,stop_child --kinds limited,unique
     python tools/chaos/run.py --scenario storm|mix|limits|pool       (the same options, with other defaults)
-    python tools/chaos/run.py --scenario relay|failover [--json]     (each has its own --help)
+    python tools/chaos/run.py --scenario relay|failover|deploys        (each has its own --help)
 
 The exit status is 1 if a check fails. README.md describes the scenarios and the checks.
 """
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from tools.chaos.chaos import Chaos, Found, Plan
 
 ROOT = Path(__file__).resolve().parents[2]
-OWN_PROGRAMS = ("relay", "failover")  # each is a package here with a main(argv)
+OWN_PROGRAMS = ("relay", "failover", "deploys")  # each is a package here with a main(argv)
 # The defaults in which a scenario differs from the default run.
 SCENARIOS: dict[str, dict[str, Any]] = {
     "default": {},
@@ -55,6 +55,7 @@ SCENARIOS: dict[str, dict[str, Any]] = {
         "whole_deck": True,
     },
 }
+DEPLOYS = 3
 TOLD = 3  # violations printed per check
 SERVER = {"fsync": "on", "max_connections": "200", "max_prepared_transactions": "32", "max_wal_size": "512MB"}
 
@@ -92,6 +93,7 @@ def main(arguments: list[str] | None = None) -> int:
     parser.add_argument("--whole-deck", action="store_true", help="continue until each fault has happened")
     parser.add_argument("--totals-take", type=float, default=0.0, help="seconds of a transaction of the group `totals`")
     parser.add_argument("--settle", type=float, default=600.0, help="seconds to wait for the remaining jobs at the end")
+    parser.add_argument("--deploys", type=int, help=f"generated deploys to run afterwards ({DEPLOYS} in a full run)")
     parser.add_argument("--logs", type=Path, help="keep the workers' logs in this folder")
     parser.set_defaults(**SCENARIOS[selected.scenario])
     options = parser.parse_args(arguments)
@@ -103,7 +105,8 @@ def main(arguments: list[str] | None = None) -> int:
 
     django.setup()
 
-    from tools.chaos.chaos import Chaos, Plan
+    from tools.chaos import deploys
+    from tools.chaos.chaos import WHOLE_DECK_FROM, Chaos, Plan
     from tools.chaos.faults import FAULTS
     from tools.chaos.mix.scenario import Mix
     from tools.chaos.producers import DEFAULT_KINDS, KINDS
@@ -128,6 +131,10 @@ def main(arguments: list[str] | None = None) -> int:
         totals_take=options.totals_take,
     )
     found = run(Mix if selected.scenario == "mix" else Chaos, plan, options.logs)
+    if (count := options.deploys) is None:
+        is_narrowed = selected.scenario != "default" or options.only or options.kinds
+        count = 0 if is_narrowed or plan.seconds < WHOLE_DECK_FROM else DEPLOYS
+    deploys.run(found, range(plan.seed, plan.seed + count), logs=options.logs)
     tell(found)
     if options.json:
         print(json.dumps(as_json(found), default=str))

@@ -1,0 +1,43 @@
+"""Carry out generated deploys with real processes. tools/chaos/README.md describes the changes and the checks."""
+
+import pytest
+
+from tests.compatibility.database import ROOT, configured_server, empty_database
+from tests.compatibility.test_mixed_workers import released  # noqa: F401
+from tools.chaos.deploys.changes import NEW, OLD
+from tools.chaos.deploys.plan import draw
+from tools.chaos.deploys.scenario import Deploy
+
+pytestmark = [pytest.mark.processes, pytest.mark.timeout(300)]
+
+# The web process comes first, and the old worker restarts after `migrate` and after the new worker has started.
+ADVERSE_SEED = 38
+
+
+def violations(plan, folder, package=ROOT, **options):
+    print(f"Steps: {', '.join(plan.steps)}. The code and the logs are in {folder}.")
+    with empty_database(configured_server()) as database:
+        deploy = Deploy(plan, folder, database, {OLD: package, NEW: package}, **options)
+        found = deploy.run()
+    assert {run.release for run in deploy.records.runs} >= {OLD, plan.final}
+    assert {run.subject for run in deploy.records.runs} >= {one.name for one in plan.subjects if one.code(plan.final)}
+    return {check: lines for check, lines in found.items() if lines}
+
+
+def test_a_deploy_in_an_adverse_order_loses_doubles_and_unlimits_nothing(tmp_path):
+    plan = draw(ADVERSE_SEED)
+    assert plan.steps == ("web_new", "start_new", "migrate_new", "restart_old", "stop_old")
+    assert violations(plan, tmp_path) == {}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(1, 13))
+def test_deploys_and_rollbacks_in_any_order_lose_double_and_unlimit_nothing(seed, tmp_path):
+    assert violations(draw(seed), tmp_path) == {}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("released", ["0.3.0"], indirect=True)
+def test_the_checks_find_the_faults_of_0_3_0(released, tmp_path):  # noqa: F811
+    found = violations(draw(ADVERSE_SEED, handler_names=False), tmp_path, released, patience=10)
+    assert found.keys() >= {"doubled", "lost", "attempts", "stored", "over-the-limit"}

@@ -1,0 +1,108 @@
+"""
+Generate deploys of a project's code, and carry them out under traffic while processes are killed and PostgreSQL restarts.
+
+Exits with 1 if a check fails. tools/chaos/README.md describes the changes, the steps and the checks.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import signal
+import tempfile
+import time
+from collections import Counter
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from tools.chaos.run import ROOT, SERVER, as_json, tell
+
+if TYPE_CHECKING:
+    from tools.chaos.chaos import Found
+
+
+def main(arguments: list[str] | None = None) -> int:
+    """Run the scenario, print its result and return the exit status."""
+    parser = argparse.ArgumentParser(prog="run.py --scenario deploys", description=__doc__)
+    add = parser.add_argument
+    add("--seed", type=int, default=1, help="the seed of the first deploy")
+    add("--deploys", type=int, default=5, help="how many deploys to run, with consecutive seeds")
+    add("--no-faults", action="store_true", help="kill no process, and do not restart PostgreSQL")
+    add("--patience", type=float, default=90.0, help="seconds to wait when nothing makes progress")
+    add("--old-package", type=Path, default=ROOT, help="the folder with the django_pgbus that the old release uses")
+    add("--new-package", type=Path, default=ROOT, help="the same for the new release")
+    add("--logs", type=Path, help="keep the generated code and the logs in this folder")
+    add("--json", action="store_true", help="print the result as one JSON object on the last line")
+    options = parser.parse_args(arguments)
+    if options.deploys < 1:
+        parser.error(f"--deploys must be at least 1, got {options.deploys}.")
+    for package in (options.old_package, options.new_package):
+        if not (package / "django_pgbus").is_dir():
+            parser.error(f"Expected a folder that contains django_pgbus, got {package}.")
+
+    os.environ["PGBUS_EMBEDDED"] = "0"  # The scenario starts its own server.
+    os.environ["DJANGO_SETTINGS_MODULE"] = "tests.processes.settings"
+    os.environ.pop("DATABASE_URL", None)
+    import django
+
+    django.setup()
+
+    from tools.chaos.chaos import Found
+
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # Stop the workers on SIGTERM too, as on Ctrl-C.
+    found = Found(settings=vars(options))
+    run(
+        found,
+        range(options.seed, options.seed + options.deploys),
+        logs=options.logs,
+        faults=not options.no_faults,
+        old_package=options.old_package.resolve(),
+        new_package=options.new_package.resolve(),
+        patience=options.patience,
+    )
+    tell(found)
+    if options.json:
+        print(json.dumps(as_json(found), default=str))
+    return int(bool(found.red))
+
+
+def run(
+    found: Found,
+    seeds: range,
+    *,
+    logs: Path | None,
+    faults: bool = True,
+    old_package: Path = ROOT,
+    new_package: Path = ROOT,
+    patience: float = 90.0,
+) -> None:
+    """Run the deploy of each seed on a new PostgreSQL server, and add the results to `found`."""
+    from tests.processes.server import SETTINGS, Server
+    from tools.chaos.deploys.changes import NEW, OLD
+    from tools.chaos.deploys.plan import FAULTS, draw
+    from tools.chaos.deploys.scenario import Deploy
+
+    def restart() -> None:
+        server.stop()
+        server.start()
+
+    began, packages = time.monotonic(), {OLD: old_package, NEW: new_package}
+    for seed in seeds:
+        plan = draw(seed, faults=faults, handler_names=old_package == ROOT, migrates_first=old_package != new_package)
+        server = Server(options={**SETTINGS, **SERVER})
+        try:
+            with tempfile.TemporaryDirectory(prefix="pgbus-chaos-") as temporary:
+                (parent := (logs or Path(temporary)).resolve()).mkdir(parents=True, exist_ok=True)
+                folder = Path(tempfile.mkdtemp(prefix=f"deploy-{seed}-", dir=parent))
+                database = {key: server.settings[key] for key in ("NAME", "HOST", "PORT", "USER", "PASSWORD")}
+                deploy = Deploy(plan, folder, database, packages, patience=patience, restart=restart)
+                for check, lines in deploy.run().items():
+                    found.wrong.setdefault(f"deploy-{check}", []).extend(f"seed {seed}: {line}" for line in lines)
+        finally:
+            server.stop()
+        found.faults = dict(Counter(found.faults) + Counter(f"deploy_{step}" for step in plan.steps if step in FAULTS))
+        runs = Counter(f"runs on {run.release}" for run in deploy.records.runs)
+        found.workload[f"deploy {seed}"] = {"sent": len(deploy.records.sent), **runs, "dead": len(deploy.records.dead)}
+        found.seen[f"steps of deploy {seed}"] = ", ".join(plan.steps)
+    found.seconds += time.monotonic() - began

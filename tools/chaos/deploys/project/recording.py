@@ -1,0 +1,45 @@
+"""What every generated task and handler does. Runs are recorded in a file, so that a restart of PostgreSQL loses none."""
+
+import functools
+import json
+import time
+from pathlib import Path
+
+from django.db import connection
+
+from django_pgbus import current_job
+
+RELEASE = Path(__file__).parent.name
+SHARED = Path(__file__).parents[1]
+HOLD_SECONDS = 0.03  # long enough for the jobs of a burst to overlap if nothing limits them
+
+
+def run(subject, number, attempt, transactional, kind=None, argument=None):
+    record = {"subject": subject, "number": number, "attempt": attempt, "release": RELEASE, "argument": argument}
+    record["claimed"] = record["began"] = time.time()
+    record["failed"] = kind == "breaker" and (SHARED / "outage").exists()
+    if kind == "rate":
+        claimed = "SELECT extract(epoch FROM min(claimed_at))::float8 FROM pgbus_messages WHERE id = %s"
+        record["claimed"] = execute(claimed, current_job().id)[0] or 0.0
+    if kind in {"limit", "ordered"}:
+        time.sleep(HOLD_SECONDS)
+    if transactional:
+        execute("INSERT INTO deploy_effects VALUES (%s, %s) RETURNING 1", subject, number)
+    with (SHARED / "runs").open("ab", buffering=0) as file:
+        file.write(f"{json.dumps(record | {'ended': time.time()})}\n".encode())
+    if record["failed"]:
+        raise ConnectionError("The service is down.")
+
+
+def execute(statement, *values):
+    with connection.cursor() as cursor:
+        cursor.execute(statement, values)
+        return cursor.fetchone()
+
+
+def wrapped(function):
+    @functools.wraps(function)
+    def wrapper(*args, **kwargs):
+        return function(*args, **kwargs)
+
+    return wrapper
