@@ -1,19 +1,21 @@
 """
 What a release declares about its @recurring schedules. See `releases/`.
 
-Releases only carry a schedule's identity across the rename of its task. `deploys.py` decides which definition fires.
+Releases carry a schedule's identity across the rename of its task, and tell when a new one was deployed.
+`deploys.py` decides which definition fires.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import datetime
 from typing import Final
 
-from django_pgbus.releases import first_names
+from django_pgbus.releases import first_names, known
 from django_pgbus.releases.kinds import Declaration, Kind
-from django_pgbus.schedules.definition import Target
+from django_pgbus.schedules.definition import Definition, Target
 from django_pgbus.schedules.registry import default_names, registry
-from django_pgbus.tasks.lookup import task_at
+from django_pgbus.tasks.lookup import is_worker, task_at
 
 
 def _declared() -> dict[str, Declaration]:
@@ -46,6 +48,26 @@ def _resolve(name: str, declaration: Declaration | None) -> str | None:
 
 SCHEDULES: Final = Kind(name="schedule", declared=_declared, resolve=_resolve)
 KINDS: Final = (SCHEDULES,)
+
+
+def counts_from(definition: Definition) -> datetime | None:
+    """
+    Return the time of the `migrate` that declared a new schedule, if its worker must make up for the slots since then.
+
+    Only `missed="all"` asks for every slot. A schedule that replaces one with another name must not repeat that one's slots.
+    """
+    if definition.missed != "all" or not is_worker() or (now := (view := known.view()).now) is None:
+        return None
+    for name, other in view.names(SCHEDULES.name).items():
+        is_replaced = name not in registry.declarations and other.terms["task"] == definition.target.path
+        if is_replaced and any(release.state for release in _declaring(view, name)):
+            return None
+    migrated = (release.deployed_at for release in _declaring(view, definition.name) if release.is_migrated)
+    return max((at for at in migrated if now - at < known.MAX_WAIT), default=None)
+
+
+def _declaring(view: known.View, name: str) -> list[known.Release]:
+    return [release for release in view.releases if name in release.declarations.get(SCHEDULES.name, {})]
 
 
 def stored_name(name: str) -> str:

@@ -27,7 +27,7 @@ from django_pgbus.conf import database
 from django_pgbus.postgres import is_conflict, is_connection_loss
 from django_pgbus.postgres.timeouts import set_lock_timeout
 from django_pgbus.schedules import sql, store
-from django_pgbus.schedules.declarations import stored_name
+from django_pgbus.schedules.declarations import counts_from, stored_name
 from django_pgbus.schedules.definition import Definition
 from django_pgbus.schedules.store import StoredSchedule
 from django_pgbus.tasks.execution.failures import describe
@@ -93,7 +93,7 @@ class CodeVersion:
         return row.is_in_code and row.definition == definition and self.fingerprint in (row.declared_by or ())
 
     def _write(self, definition: Definition, *, may_roll_back: bool) -> None:
-        row = store.lock_or_insert(definition, [self.fingerprint])
+        row = store.lock_or_insert(definition, [self.fingerprint], counts_from(definition))
         if row is None or self._is_current(row, definition):
             return
         versions = sql.VERSIONS.rows(version=self.fingerprint, fingerprints=row.declared_by or [], lease=self._lease)

@@ -95,10 +95,16 @@ def lock(name: str) -> StoredSchedule | None:
     return None if row is None else read_row(row)
 
 
-def lock_or_insert(definition: Definition, declared_by: list[str] | None) -> StoredSchedule | None:
-    """Return the locked schedule of this name, or insert the definition and return None. Locks: schedules."""
+def lock_or_insert(
+    definition: Definition, declared_by: list[str] | None, since: datetime | None = None
+) -> StoredSchedule | None:
+    """
+    Return the locked schedule of this name, or insert the definition and return None.
+
+    A new schedule counts from `since`, or else from now. Locks: schedules.
+    """
     while (stored := lock(definition.name)) is None:
-        if _write(sql.INSERT.count, definition, declared_by, definition.timing.next_slot(database_now())):
+        if _write(sql.INSERT.count, definition, declared_by, definition.timing.next_slot(since or database_now())):
             return None
     return stored
 

@@ -31,7 +31,7 @@ def _resolve(path: str, declaration: Declaration | None) -> str | None:
     assert declaration is not None
     has_default_key = "debounce" in declaration.terms or any(not rule["key"] for rule in declaration.terms.values())
     task = task_at(path) if has_default_key or declaration.module in sys.modules else None
-    return task and task.module_path
+    return None if task is None else task.module_path
 
 
 TASKS: Final = Kind(name="task", declared=_declared, resolve=_resolve)

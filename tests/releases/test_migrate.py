@@ -1,17 +1,25 @@
-"""What `migrate` imports and reports when it stores its release."""
+"""What `migrate` imports and reports when it stores its release, and from when its schedules count."""
 
 from __future__ import annotations
 
 import sys
 import uuid
+from datetime import timedelta
 
 import pytest
 from django.core.management import CommandError
 from django.core.management.sql import emit_post_migrate_signal
+from django.utils import timezone
 
+from django_pgbus import recurring
 from django_pgbus.doctor import permissions
-from django_pgbus.models import Release
+from django_pgbus.models import Release, Schedule
 from django_pgbus.releases import first_names
+from django_pgbus.schedules.deploys import CodeVersion
+from django_pgbus.schedules.registry import registry
+from django_pgbus.tasks import lookup
+from tests.releases import stored
+from tests.schedules.support import empty_registry, other, plain  # noqa: F401
 from tests.sessions import execute
 
 pytestmark = pytest.mark.django_db
@@ -57,3 +65,17 @@ def test_missing_grant_is_reported_by_the_doctor_and_by_migrate():
     assert any("pgbus_releases" in str(finding) for finding in permissions.check())
     with pytest.raises(CommandError, match="pgbus_releases"):
         migrate()
+
+
+@pytest.mark.usefixtures("empty_registry")
+def test_new_schedule_that_wants_every_slot_counts_from_migrate():
+    stored.start_worker("old", schedule=stored.declared("before", task=other.module_path, is_named=True))
+    recurring(every=60, name="all", missed="all")(plain)
+    recurring(every=60, name="latest")(plain)
+    recurring(every=60, name="renamed", missed="all")(other)
+    migrate()
+    stored.let_pass(timedelta(minutes=10))
+    with lookup.as_worker():
+        assert CodeVersion(registry.definitions(), lease_seconds=0).sync()
+    overdue = Schedule.objects.filter(next_slot__lt=timezone.now() - timedelta(minutes=5))
+    assert [one.name for one in overdue] == ["all"]

@@ -17,7 +17,7 @@ from django_pgbus.releases import first_names, own
 from django_pgbus.streams import apps, declarations, doctor, groups, sweeps
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.tasks import lookup
-from django_pgbus.testing import consume_stream
+from django_pgbus.testing import consume_stream, deliver_published
 from tests.releases import stored
 from tests.streams.logs import age, declared, made, payloads  # noqa: F401
 
@@ -115,3 +115,19 @@ def test_loaddata_replaces_the_groups_and_releases_that_migrate_created(tmp_path
     call_command("loaddata", file, verbosity=0)
     assert set(ConsumerGroup.objects.values_list("pk", "name", "cursor__committed")) == before
     assert Release.objects.count() == 1
+
+
+def renamed(entry):
+    seen.append(("renamed", entry.payload))
+
+
+def test_routed_job_of_a_renamed_function_runs_the_current_one(monkeypatch):
+    log = made()
+    consume(log, group="routed", route_to="entries")(handle)
+    log.append(1)
+    consume_stream(log)
+    consumers.clear()
+    monkeypatch.delitem(globals(), "handle")
+    consume(log, group="routed", route_to="entries")(renamed)
+    deliver_published()
+    assert seen == [("renamed", 1)]
