@@ -174,7 +174,7 @@ class EventsAdmin(ObjectActionAdmin):
 
     def _table(self, request: HttpRequest, copies: list[Copy], most: int, now: SystemSnapshot) -> dict[str, Any]:
         errors = listed_contents(copy for copy in copies if copy.place == "dead")
-        return formatting.first_rows(copy_rows(self, request, copies, now, errors), most)
+        return formatting.first_rows(copy_rows(self, request, visible(self, request, copies), now, errors), most)
 
     def _cards(self, request: HttpRequest, counts: Counts, skipped: Sequence[Skipped]) -> list[dict[str, Any]]:
         card = partial(self.card, request, kind="events")

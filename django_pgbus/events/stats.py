@@ -17,6 +17,7 @@ from uuid import UUID
 from django_pgbus.conf import get_settings
 from django_pgbus.events import stats_sql
 from django_pgbus.events.topics import lookups
+from django_pgbus.queues import requirements
 from django_pgbus.queues.stats import MAX_COUNT, Count
 
 MAX_COPIES: Final = 50
@@ -40,9 +41,9 @@ class Copy:
     """
     The job that delivers an event to one handler, with the fields needed to show its status.
 
-    task: the handler's dotted path.
-    place: "line" (ready or running), "delayed", "dead" or "done". Fields that do not apply to that state are empty.
-    state: "ready", "running", "delayed" or "dead" or, for a finished job, its outcome (such as "succeeded").
+    task: the handler's name or dotted path.
+    place: "line" (ready or running), "delayed", "parked", "dead" or "done". Fields that do not apply are empty.
+    state: "ready", "running", "delayed", "parked" or "dead" or, for a finished job, its outcome (such as "succeeded").
     reason: why the job is delayed, why it became a dead letter, or the note of a finished job.
     ended_at: when the job finished or became a dead letter.
     """
@@ -65,6 +66,8 @@ class Copy:
     enqueued_at: datetime
     started_at: datetime | None
     ended_at: datetime | None
+    waits_for: str = ""
+    key: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -111,7 +114,7 @@ def processed(text: str = "", most: int = MAX_COPIES) -> list[Copy]:
 
 def copies(event: UUID, most: int = MAX_COPIES) -> list[Copy]:
     """Return the handler jobs of one event in any state, ordered by job id."""
-    return [_copy(row) for row in stats_sql.COPIES.rows(event=event, most=most)]
+    return [_copy(row) for row in stats_sql.COPIES.rows(event=event, reach=MAX_SEARCHED_ROWS, most=most)]
 
 
 def subscriptions(text: str = "", most: int = MAX_SUBSCRIPTIONS) -> list[SubscriptionStats]:
@@ -244,6 +247,8 @@ def _lease() -> str:
 def _copy(row: Any) -> Copy:
     fields = row._asdict()
     note = fields.pop("note")
+    if row.place == "parked":
+        return Copy(**fields | {"reason": ""}, state=row.place, waits_for=requirements.WAITS_FOR, key=row.reason)
     if row.place == "done":
         return Copy(**fields | {"reason": note}, state=row.reason)
     return Copy(**fields, state=row.place if row.place != "line" else "running" if row.leased_until else "ready")

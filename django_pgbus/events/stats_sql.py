@@ -10,6 +10,21 @@ first `reach` rows. The jobs of one event are selected with BETWEEN, so that onl
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import LEASES_CAN_EXPIRE
 
+# The parked handler jobs. They only ever wait for a newer worker, and no index lists them by event, so `reach` limits the
+# read. `reason` carries the key under which a job is parked.
+_PARKED = """SELECT 'parked', parked.id, parked.event_id, parked.topic, parked.task, parked.queue, parked.attempts,
+                   parked.suspect, false, NULL, NULL,
+                   parked.due_at, parked.key, '', parked.enqueued_at,
+                   NULL, NULL
+            FROM (
+                SELECT blocked.id, blocked.event_id, blocked.topic, blocked.task, blocked.queue, blocked.attempts,
+                       blocked.suspect, blocked.due_at, blocked.key, blocked.enqueued_at
+                FROM pgbus_blocked_executions AS blocked
+                WHERE blocked.waits_for = 'feature'
+                ORDER BY blocked.key, blocked.due_at, blocked.priority DESC, blocked.id
+                LIMIT %(reach)s::int
+            ) AS parked"""
+
 # Count the event handlers' jobs in each state, up to `limit` + 1 per table. The oldest events are read first, so the
 # running jobs are usually counted even if the limit is reached.
 COUNTS = Statement(
@@ -62,7 +77,7 @@ COUNTS = Statement(
 
 # List the unfinished handler jobs. The oldest events come first, because they are the most likely to be overdue.
 PENDING = Statement(
-    sql="""
+    sql=f"""
     SELECT copy.place, copy.id, copy.event_id, copy.topic, copy.task, copy.queue, copy.attempts, copy.suspect,
            copy.discard_requested, copy.leased_until, copy.worker, copy.due_at, copy.reason, copy.note, copy.enqueued_at,
            copy.started_at, copy.ended_at
@@ -103,6 +118,14 @@ PENDING = Statement(
             WHERE strpos(lower(later.topic), %(text)s::text) > 0
                OR strpos(lower(later.task), %(text)s::text) > 0
             ORDER BY later.event_id, later.id
+            LIMIT %(most)s::int
+        )
+        UNION ALL
+        (
+            {_PARKED}
+            WHERE parked.event_id IS NOT NULL
+              AND (strpos(lower(parked.topic), %(text)s::text) > 0 OR strpos(lower(parked.task), %(text)s::text) > 0)
+            ORDER BY parked.event_id, parked.id
             LIMIT %(most)s::int
         )
     ) AS copy
@@ -155,7 +178,7 @@ PROCESSED = Statement(
 # List the handler jobs of one event. The statement uses a single snapshot, so a job that is moving between tables appears
 # exactly once.
 COPIES = Statement(
-    sql="""
+    sql=f"""
     SELECT copy.place, copy.id, copy.event_id, copy.topic, copy.task, copy.queue, copy.attempts, copy.suspect,
            copy.discard_requested, copy.leased_until, copy.worker, copy.due_at, copy.reason, copy.note, copy.enqueued_at,
            copy.started_at, copy.ended_at
@@ -179,6 +202,13 @@ COPIES = Statement(
             FROM pgbus_delayed AS delayed
             WHERE delayed.event_id BETWEEN %(event)s::uuid AND %(event)s::uuid
             ORDER BY delayed.event_id, delayed.id
+            LIMIT %(most)s::int
+        )
+        UNION ALL
+        (
+            {_PARKED}
+            WHERE parked.event_id = %(event)s::uuid
+            ORDER BY parked.id
             LIMIT %(most)s::int
         )
         UNION ALL

@@ -249,7 +249,9 @@ class WorkerProcess:
                 self._threads[loop] = threading.Thread(target=loop.run, name=f"pgbus-{loop.part}", daemon=True)
                 self._threads[loop].start()
             code = self._wait_for_exit_reason()
-        return self._shut_down(code)
+        code = self._shut_down(code)
+        own.forget()  # The process of an embedded worker goes on.
+        return code
 
     def _report_consumer_groups(self) -> None:
         """

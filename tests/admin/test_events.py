@@ -24,6 +24,7 @@ from django_pgbus.jobs import recover
 from django_pgbus.models import Archived, Message, QueueState, Subscription
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.stats import Count
+from django_pgbus.releases.needs import Need
 from django_pgbus.reporting import job_status
 from django_pgbus.tasks.masking import MASK
 from tests.admin import handlers, rows  # noqa: F401  (the handlers are declared)
@@ -539,6 +540,16 @@ def test_the_page_offers_only_the_actions_that_the_user_may_take(login: Login) -
     assert "/redrive/" in said
     assert said.count("/discard/") == 3  # ready, running and delayed
     assert "/unbind/" not in said
+
+
+def test_a_copy_that_waits_for_newer_code_is_listed_for_those_who_may_view_parked_jobs(login: Login) -> None:
+    job = rows.a_parked(Need("handler", rows.HANDLER).key("@events"), waits_for="feature", **rows.event())
+    address = reverse("admin:pgbus_blockedexecution_change", args=[job.pk])
+    reader = login("view_subscription", *COPIES)
+    operator = login("view_subscription", *COPIES, "view_blockedexecution", username="operator")
+    for search in ("", str(job.event_id)):
+        assert address in operator.get(reverse(PAGE), {"q": search}).content.decode()
+        assert address not in reader.get(reverse(PAGE), {"q": search}).content.decode()
 
 
 def test_each_section_requires_its_own_permission(login: Login) -> None:

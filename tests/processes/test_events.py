@@ -13,6 +13,7 @@ import pytest
 from django_pgbus import publish
 from django_pgbus.events import reconciling, subscriptions
 from django_pgbus.events.handlers import handlers
+from tests.events.examples import a_handler
 from tests.processes import tasks
 from tests.processes.harness import count, execute, finished, runs, suspend, until, value
 from tests.releases import stored
@@ -43,6 +44,14 @@ def published(topic, **body):
     """Publish and return the id of the event."""
     event = uuid.uuid4()
     assert publish(topic, body, event_id=event) == 1
+    return event
+
+
+def published_before_removal(path, topic, **body):
+    """Publish to an idempotent handler that no worker has. A copy that is newer than the workers' code would wait."""
+    subscriptions.declare([a_handler(path, topic, idempotent=True)])
+    event = published(topic, **body)
+    subscriptions.unbind(path)
     return event
 
 
@@ -247,10 +256,9 @@ def test_a_replaced_process_takes_away_no_pattern_that_a_newer_worker_has_writte
 @pytest.mark.slow
 def test_an_event_for_a_missing_handler_becomes_a_dead_letter_with_a_reason(name, said, worker):
     """It was renamed or removed while events were on their way: attempts, and then a dead letter that says why."""
-    w = worker()
     path = f"{MODULE}.{name}"
-    execute("UPDATE pgbus_subscriptions SET handler = %s WHERE handler = %s", path, f"{MODULE}.aslow")
-    event = published("slow.async")
+    event = published_before_removal(path, "slow.async")
+    w = worker()
     others = published("trips.created.us")
     until(lambda: count("pgbus_dead_letters"))
     until(lambda: archived(others))
@@ -268,9 +276,8 @@ def test_an_event_for_a_missing_handler_becomes_a_dead_letter_with_a_reason(name
 
 
 def test_a_dead_letter_of_a_renamed_handler_runs_once_the_name_is_there(worker):
+    event = published_before_removal(f"{MODULE}.gone", "slow.sync", name="renamed", seconds=0)
     w = worker()
-    execute("UPDATE pgbus_subscriptions SET handler = %s WHERE handler = %s", f"{MODULE}.gone", f"{MODULE}.slow")
-    event = published("slow.sync", name="renamed", seconds=0)
     until(lambda: count("pgbus_dead_letters"))
     execute("UPDATE pgbus_dead_letters SET task = %s", f"{MODULE}.slow")  # as one would after a rename
     from django_pgbus.tasks import lifecycle
