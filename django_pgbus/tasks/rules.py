@@ -11,6 +11,7 @@ import inspect
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
+from itertools import product
 from typing import Any, ClassVar, cast
 
 from django_pgbus import features
@@ -217,14 +218,14 @@ def as_declared_now(path: str, bound: B, enqueued_at: datetime | None) -> B | No
     if (own := cast("B | None", bound.redeclared(rule))) == bound:
         return bound
     view = known.view()
-    paths = _paths_of(view, path, task.module_path if task else path)
+    names = _names_of(view, path, task.module_path if task else path)
     # A task that cannot be imported keeps its rules, because the fault may be in this process alone.
-    if own is None and task and enqueued_at and _is_removed(view, paths, bound.option, enqueued_at):
+    if own is None and task and enqueued_at and _is_removed(view, names, bound.option, enqueued_at):
         return None
     running = [
         parsed
-        for one in paths
-        for found in view.in_force("task", one)
+        for name in names
+        for found in view.in_force(*name)
         if found.release.state is known.State.RUNNING and (terms := found.declaration.terms.get(bound.option))
         if (parsed := bound.parse(bound.key, bound.name, terms))
     ]
@@ -233,27 +234,32 @@ def as_declared_now(path: str, bound: B, enqueued_at: datetime | None) -> B | No
     return (own or bound).strictest(running) if running else own or bound
 
 
-def _is_removed(view: known.View, paths: Sequence[str], option: str, enqueued_at: datetime) -> bool:
-    """Return whether a deploy has removed the rule, which this process lacks, from the task with these paths."""
-    if all(known.is_removed("task", path, enqueued_at, lambda terms: option in terms) for path in paths):
+def _is_removed(view: known.View, names: Sequence[_Name], option: str, enqueued_at: datetime) -> bool:
+    """Return whether a deploy has removed the rule, which this process lacks, from the task with these names."""
+    if all(known.is_removed(*name, enqueued_at, lambda terms: option in terms) for name in names):
         return True
-    in_force = [found.declaration for path in paths for found in view.in_force("task", path)]
+    in_force = [found.declaration for name in names for found in view.in_force(*name)]
     if not known.is_worker() or any(option in one.terms for one in in_force):
         return False
     # The job is too new to tell. But if the release that has just been replaced had the rule, that release enqueued it.
-    replaced = [
-        release.declarations.get("task", {}) for release in view.releases if release.state is known.State.RECENT
-    ]
-    return any(option in tasks[path].terms for tasks in replaced for path in paths if path in tasks)
+    replaced = [release.declarations for release in view.releases if release.state is known.State.RECENT]
+    before = [kinds.get(kind, {}).get(path) for kinds in replaced for kind, path in names]
+    return any(one and option in one.terms for one in before)
 
 
-_paths: dict[str, tuple[known.View, list[str]]] = {}
+_Name = tuple[str, str]  # the kind and the name of a declaration
+_names: dict[str, tuple[known.View, list[_Name]]] = {}  # by path
 
 
-def _paths_of(view: known.View, path: str, own_path: str) -> list[str]:
-    """Return the paths under which releases may declare a job's task, which a deploy may have renamed."""
-    if path not in _paths or _paths[path][0] is not view:  # The search reads every task of every release.
+def _names_of(view: known.View, path: str, own_path: str) -> list[_Name]:
+    """
+    Return the names under which releases may declare a job's task, which a deploy may have renamed.
+
+    A feature that declares tasks of its own lists the names of their kinds as `TASK_KINDS` in its `declarations` module.
+    """
+    if path not in _names or _names[path][0] is not view:  # The search reads every task of every release.
         tasks = (item for release in view.releases for item in release.declarations.get("task", {}).items())
         same = [(name, *one.aliases) for name, one in tasks if not {path, own_path}.isdisjoint((name, *one.aliases))]
-        _paths[path] = view, sorted({path, own_path}.union(*same))
-    return _paths[path][1]
+        kinds = ("task", *features.collect("declarations", "TASK_KINDS"))
+        _names[path] = view, list(product(kinds, sorted({path, own_path}.union(*same))))
+    return _names[path][1]

@@ -7,15 +7,18 @@ from celery import Celery
 
 from django_pgbus import set_rate_limit, task
 from django_pgbus.contrib.celery import sending
+from django_pgbus.contrib.celery.declarations import CELERY_TASKS
 from django_pgbus.contrib.celery.lookup import rate_of
 from django_pgbus.jobs import constraints
 from django_pgbus.limits.rate.policy import BoundRate, Rate
 from django_pgbus.models import Archived, BlockedExecution, Message
+from django_pgbus.tasks import lookup
 from django_pgbus.testing import fire_schedules, run_enqueued
 from tests.celery import control_tasks, tasks
 from tests.celery.app import app
 from tests.celery.test_beat import NOON, entries  # noqa: F401
 from tests.processes.harness import until
+from tests.releases import stored as releases
 
 
 def task_with(limit=None, **conf):
@@ -84,6 +87,28 @@ def test_the_limit_is_overridden_under_the_name_of_the_task():
     set_rate_limit(control_tasks.hourly.name, 1000, per=1)
     run_enqueued()
     assert Archived.objects.count() == 2
+
+
+@pytest.mark.django_db
+def test_a_new_limit_covers_the_backlog_and_binds_workers_that_lack_it(monkeypatch):
+    app.finalize()
+    hourly = app.tasks[control_tasks.hourly.name]
+    with monkeypatch.context() as old_code:
+        old_code.setattr(hourly, "rate_limit", None)
+        for number in range(3):
+            hourly.delay(number)
+    run_enqueued()
+    assert (Archived.objects.count(), BlockedExecution.objects.count()) == (1, 2)
+    with lookup.as_worker():
+        releases.start_worker("new", **{CELERY_TASKS.name: CELERY_TASKS.declared()})
+    monkeypatch.setattr(hourly, "rate_limit", None)
+    releases.migrate("rolled back")
+    with releases.as_worker():
+        run_enqueued()
+        assert Archived.objects.count() == 1
+        releases.stop_workers("new")
+        run_enqueued()
+    assert Archived.objects.count() == 3
 
 
 @task(rate=Rate(to=1, per=7200))

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Final
+from dataclasses import asdict
+from typing import Any, Final
 
 from django_pgbus.conf import get_settings
-from django_pgbus.contrib.celery.lookup import celery_app
-from django_pgbus.releases.kinds import Declaration, Kind
+from django_pgbus.contrib.celery.lookup import celery_app, rate_of
+from django_pgbus.releases.kinds import Declaration, Kind, Terms
 from django_pgbus.tasks.lookup import is_worker
 
 
@@ -16,9 +17,19 @@ def _declared() -> dict[str, Declaration]:
 
     They have no module, so that the release of a worker keeps the same core as that of its `migrate`.
     """
-    names = list(celery_app().tasks) if get_settings().CELERY_APP and is_worker() else []
-    return {name: Declaration("", {}) for name in names}
+    tasks = dict(celery_app().tasks) if get_settings().CELERY_APP and is_worker() else {}
+    return {name: Declaration("", _terms(task)) for name, task in tasks.items()}
+
+
+def _terms(task: Any) -> Terms:
+    """Return the task's `rate_limit`, as the terms of a native task would have it."""
+    try:
+        rate = rate_of(task)
+    except ValueError:  # The system checks report it.
+        return {}
+    return {rate.option: asdict(rate.bind("", ""))} if rate else {}
 
 
 CELERY_TASKS: Final = Kind(name="Celery task", declared=_declared)
 KINDS: Final = (CELERY_TASKS,)
+TASK_KINDS: Final = (CELERY_TASKS.name,)
