@@ -27,8 +27,8 @@ log_line(
 log_line(
     signals.code_awaited,
     WARNING,
-    "Parked jobs that need the %(kind)s %(name)s as another release has it. They use no attempt, and become ready "
-    "when a worker of that release starts, or when the code counts as removed.",
+    "Parked jobs that need newer or other code for the %(kind)s %(name)s. They use no attempt. "
+    "`pgbus status` shows how long they wait.",
 )
 log_line(signals.leases_released, WARNING, "Requeued %(count)d jobs whose leases expired.")
 log_line(signals.server_changed, INFO, "The database server was restarted or replaced; rescanning all queues.")

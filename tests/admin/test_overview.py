@@ -232,7 +232,7 @@ def test_sections_that_the_user_may_not_view_run_no_query(
     for name, part in overview_page.PARTS.items():
         monkeypatch.setitem(overview_page.PARTS, name, replace(part, ask=lambda name=name: asked.append(name)))
     shown(login("view_blockedexecution"))
-    assert asked == ["parked"]
+    assert asked == ["parked", "code"]
 
 
 def test_warnings_omit_pages_that_the_user_may_not_view(login: Login) -> None:

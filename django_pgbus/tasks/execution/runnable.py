@@ -180,7 +180,7 @@ class RunnableTask(Runnable):
         call.worker = worker
 
     def lacks(self, call: Call, error: BaseException | None) -> Need | None:
-        """Return a signature that accepts the arguments, if this one does not. The sender has checked them against its own."""
+        """Return another signature if this one rejects the arguments, which the sender's has accepted."""
         if error is not None or not arguments_error(self.task, call.args, call.kwargs):
             return None
         return Need(signatures.SIGNATURES.name, call.delivery.task, signatures.shape_of(len(call.args), call.kwargs))
