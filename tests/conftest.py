@@ -128,10 +128,11 @@ def _whole_menu():
 @pytest.fixture(autouse=True)
 def _no_release():
     """Keep a worker that ran in this process from making it a worker in the next test."""
-    from django_pgbus.releases import own
+    from django_pgbus.releases import first_names, own
 
     yield
     own.forget()
+    first_names.forget()
 
 
 @pytest.fixture(scope="session", autouse=True)

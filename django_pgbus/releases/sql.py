@@ -62,7 +62,7 @@ MARK_WORKED = Statement(
         WHERE {_IS_LIVE}
         ORDER BY release.fingerprint
         LIMIT %(limit)s::int
-        FOR UPDATE SKIP LOCKED
+        FOR UPDATE OF release SKIP LOCKED
     ))
     """,
     locks=("releases",),

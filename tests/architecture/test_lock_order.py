@@ -84,6 +84,7 @@ from tests.queueing import (
 )
 from tests.races.guards import skipping_promotion_check
 from tests.races.test_handing_over import hand_over
+from tests.releases import stored as stored_releases
 from tests.sessions import execute
 from tests.workflows.waiting import dying_after_commit, suspend
 
@@ -242,6 +243,8 @@ class World:
         filenode = f"pg_relation_filenode('pgbus_stream_{group.stream_id}_position')"
         epoch = RawSQL(f"(SELECT system_identifier::text FROM pg_control_system()) || '/' || {filenode}", [])
         Cursor.objects.create(group=older, claimed=5, fence=1, epoch=epoch)
+        options = stored_releases.declared("left/left", handler="moved", keyed=False, routes=False)
+        stored_releases.migrate("rolled back", group=options, stream=stored_releases.declared("left", retention=1e8))
 
     @staticmethod
     def _fill_logs() -> None:

@@ -14,7 +14,6 @@ from django.utils import timezone
 from django_pgbus import recurring
 from django_pgbus.doctor import permissions
 from django_pgbus.models import Release, Schedule
-from django_pgbus.releases import first_names
 from django_pgbus.schedules.deploys import CodeVersion
 from django_pgbus.schedules.registry import registry
 from django_pgbus.tasks import lookup
@@ -23,12 +22,6 @@ from tests.schedules.support import empty_registry, other, plain  # noqa: F401
 from tests.sessions import execute
 
 pytestmark = pytest.mark.django_db
-
-
-@pytest.fixture(autouse=True)
-def _forget_releases():
-    yield
-    first_names.forget()
 
 
 def migrate():

@@ -72,9 +72,6 @@ def other():
 def _new_process(db):
     Release.objects.all().delete()
     first_names.forget()
-    yield
-    first_names.forget()
-    own.forget()
 
 
 def keys_of_jobs():

@@ -13,7 +13,6 @@ from django.db.models import F
 from django_pgbus import consume
 from django_pgbus.models import ConsumerGroup, Cursor, Release, StreamLog
 from django_pgbus.plugins.findings import Grade
-from django_pgbus.releases import first_names, own
 from django_pgbus.streams import apps, declarations, doctor, groups, sweeps
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.tasks import lookup
@@ -36,8 +35,6 @@ def _no_other_groups(declared):  # noqa: F811
     Release.objects.all().delete()
     with mock.patch.dict(consumers, clear=True):
         yield
-    own.forget()
-    first_names.forget()
 
 
 def migrate():
