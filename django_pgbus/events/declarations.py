@@ -61,7 +61,7 @@ def _resolve(name: str, declaration: Declaration | None) -> str | None:
     _strays.update({new: handlers[new] for new in set(handlers) - before})
     if handler and handler.stored_name != name:  # An alias leads to it.
         _strays.pop(handler.path, None)
-    return handler and handler.stored_name
+    return handler.stored_name if handler else None
 
 
 def _stored() -> set[str]:

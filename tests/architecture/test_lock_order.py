@@ -20,7 +20,7 @@ from django_pgbus import Batch, circuit_breaker, limits_concurrency, limits_rate
 from django_pgbus.batches import finish
 from django_pgbus.breakers import hooks as breaker_hooks
 from django_pgbus.breakers import state as breaker_state
-from django_pgbus.events import claiming
+from django_pgbus.events import claiming, subscriptions
 from django_pgbus.jobs import constraints, create, end, operations, parked, recover
 from django_pgbus.jobs.claim import lock_leased, pick_up, promote_supported
 from django_pgbus.jobs.outcomes import Cancelled, EndedJob, HeldMessage, NewJob
@@ -29,6 +29,7 @@ from django_pgbus.limits import acquiring, promoting
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.rate import pacing
+from django_pgbus.limits.rate.policy import Rate
 from django_pgbus.models import (
     ConsumerGroup,
     Cursor,
@@ -54,6 +55,7 @@ from django_pgbus.worker.loops.sweeps import SWEEPS
 from django_pgbus.workflows import compensations, hooks, mailbox, waking
 from tests.architecture.statements import LockGuard, LockOrderBroken
 from tests.docs.pages import generator
+from tests.events.examples import a_handler
 from tests.events.sample_handlers import claim_events, publish_once
 from tests.jobs import noop
 from tests.jobs.option_tasks import debounced
@@ -211,6 +213,9 @@ class World:
 
     def leave_behind(self) -> None:
         """Leave what only a restore leaves behind, and what is old."""
+        terms = {"patterns": ["orders.#"], "queue": "@events", "priority": 0, "idempotent": False}
+        subscriptions.declare([a_handler("shop.handlers.audit", "dropped")])
+        stored_releases.start_worker("new pattern", handler=stored_releases.declared("shop.handlers.audit", **terms))
         old = timezone.now() - timedelta(days=100)
         ProcessedEvent.objects.create(event_id=uuid.uuid4(), handler="old", message_id=1, delivery=1, completed_at=old)
         for _ in range(2):
@@ -334,9 +339,8 @@ def halt_a_key() -> int:
     return delivery.id
 
 
-def bind_a_link(delivery: Any) -> None:
-    delivery.task = one.module_path
-    create.bind_late(delivery, ["key"], {})
+def add_a_rate_limit(delivery: Any) -> None:
+    create.bind_late(delivery, ["key"], {}, [Rate(to=1, per=1)])
 
 
 def key_of_a_silent_run() -> str:
@@ -359,7 +363,7 @@ CASES: dict[str, list[Case]] = {
         lambda w: partial(debounced.enqueue, "new"),
         lambda w: partial(unique_or_error.enqueue, "new"),
     ],
-    "jobs.create.bind_late": [lambda w: partial(bind_a_link, w.running)],
+    "jobs.create.bind_late": [lambda w: partial(add_a_rate_limit, w.limited_running)],
     "jobs.create.redrive": [lambda w: partial(create.redrive, [w.dead.id, w.limited_dead, halt_a_key()])],
     "jobs.claim.claim": [lambda w: claim],
     "jobs.claim.promote_supported": [lambda w: partial(promote_supported, "default: teleport", 10)],
