@@ -104,5 +104,7 @@ def run(
         found.faults = dict(Counter(found.faults) + Counter(f"deploy_{step}" for step in plan.steps if step in FAULTS))
         runs = Counter(f"runs on {run.release}" for run in deploy.records.runs)
         found.workload[f"deploy {seed}"] = {"sent": len(deploy.records.sent), **runs, "dead": len(deploy.records.dead)}
-        found.seen[f"steps of deploy {seed}"] = ", ".join(plan.steps)
+        found.seen[f"steps of deploy {seed}"] = ", ".join(
+            f"{step.name} at {step.began - deploy.records.steps[0].began:.0f} s" for step in deploy.records.steps
+        )
     found.seconds += time.monotonic() - began

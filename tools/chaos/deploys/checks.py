@@ -85,12 +85,8 @@ class Checker:
 
     def _is_deployed(self, sent: Sent) -> bool:
         """Return whether the final release has the code for this job, event or entry."""
-        subject = self.subjects[sent.subject]
-        if not (code := subject.code(self.plan.final)):
-            return False
-        if subject.kind == "handler":
-            return sent.topic in code.topics
-        return not subject.is_enqueued or code.renamed or not subject.code(sent.release).renamed
+        code = self.subjects[sent.subject].code(self.plan.final)
+        return bool(code) and (sent.topic is None or sent.topic in code.topics)
 
     def _unfinished(self) -> Iterator[Sent]:
         return (sent for key, sent in self.sent.items() if not self.successes[key] and self._is_owed(sent))
@@ -106,17 +102,17 @@ class Checker:
     # Nothing is lost or doubled
 
     def stalled(self) -> list[str]:
-        """Work whose code is deployed runs before hours have passed, unless it is ordered behind work whose code is not."""
-        unfinished = [sent for sent in self._unfinished() if sent.reference not in self.dead]
-        behind = {sent.subject for sent in unfinished if not self._is_deployed(sent) and "ordered" in sent.subject}
-        return [self._describe(sent) for sent in unfinished if self._is_deployed(sent) and sent.subject not in behind]
+        """Work whose code is deployed runs before hours have passed."""
+        unfinished = (sent for sent in self._unfinished() if sent.reference not in self.dead)
+        return [self._describe(sent) for sent in unfinished if self._is_deployed(sent)]
 
     def lost(self) -> list[str]:
         """Work whose code is deployed has run. Other work has run or is a dead letter."""
         return [
             f"{self._describe(sent)} {'is a dead letter' if sent.reference in self.dead else 'never ran'}"
             for sent in self._unfinished()
-            if self._is_deployed(sent) or sent.reference not in self.dead
+            if sent.reference not in self.dead
+            or (self._is_deployed(sent) and not self._was_removed(self.subjects[sent.subject], sent))
         ]
 
     def doubled(self) -> list[str]:
@@ -160,21 +156,37 @@ class Checker:
             for run in runs:
                 sent = self.sent.get((name, run.number))
                 faults = sum(fault.began < run.began for fault in self.faults)
-                if run.attempt > 1 + failures[run.number] + faults:
+                if run.attempt > 1 + failures[run.number] + faults and not self._was_removed(subject, sent):
                     found.append(f"{self._at(run)} was attempt {run.attempt}")
                 if run.failed and not (subject.code(sent.release).breaker and subject.code(run.release).breaker):
                     failures[run.number] += 1
         return found
+
+    def _was_removed(self, subject: Subject, sent: Sent | None) -> bool:
+        """Return whether the job met only workers of a release that had removed its code, before a rollback restored it."""
+        if subject.new and not (sent and sent.topic and sent.topic not in subject.new.topics):
+            return False
+        old = [shift for shift in self.records.shifts if shift.release == OLD]
+        gaps = [(shift.stopping, following.ready) for shift, following in pairwise(old)]
+        return any(
+            max(shift.began, since, sent.began if sent else 0) < min(shift.ended, until)
+            for shift in self.records.shifts
+            if shift.release == NEW
+            for since, until in gaps
+        )
 
     def stranded(self) -> list[str]:
         """A day after the deploy, every job has ended."""
         return self.records.left
 
     def stored(self) -> list[str]:
-        """A day after the deploy, the database declares what the running code does."""
+        """A day after the deploy, the database declares what the running code does. A removed group keeps its cursor."""
         declared = {row for subject in self.plan.subjects for row in self._rows(subject)}
-        return [f"{row} is missing" for row in sorted(declared - self.records.stored)] + [
-            f"{row} is left" for row in sorted(self.records.stored - declared)
+        stored = {
+            row for row in self.records.stored if row[0] != "group" or self.subjects[row[1]].code(self.plan.final)
+        }
+        return [f"{row} is missing" for row in sorted(declared - stored)] + [
+            f"{row} is left" for row in sorted(stored - declared)
         ]
 
     def _rows(self, subject: Subject) -> Iterator[tuple[object, ...]]:
@@ -202,8 +214,8 @@ class Checker:
                 since = min((run.number for run in self.runs[subject.name]), default=step("begin").ended)
             slots = range(math.ceil(since), math.ceil(step("settled").began))
             missing = [slot for slot in slots if slot % code.every == 0 and not self.successes[subject.name, slot]]
-            # After a rollback, a job under the task's new name has no code.
-            excused = sum(task.endswith(f"{subject.name}_2") for task, _ in self.records.dead) * (not code.renamed)
+            dead = sum(subject.name in task for task, _ in self.records.dead)
+            excused = dead if self._was_removed(subject, None) else 0
             if len(missing) > excused:
                 found.append(f"{subject.name} lacks {len(missing)} of its slots, from {missing[0] - since:.0f} s on")
         return found

@@ -53,6 +53,8 @@ def _traffic(subject: Subject, release: str) -> list[dict[str, object]]:
 def _task(subject: str, function: str, code: Code) -> str:
     key = f", key=lambda number: {subject!r}" if code.keyed else ""
     kind = subject.partition("_")[0]
+    # A job that no breaker covers must outlast the outage.
+    retries = ", max_attempts=20, backoff=lambda error, context: 60" if kind == "breaker" else ""
     lines = []
     if code.limit:
         lines.append(f"@limits_concurrency(to={code.limit}, ordered={code.ordered}{key})")
@@ -61,7 +63,7 @@ def _task(subject: str, function: str, code: Code) -> str:
     if code.breaker:
         lines.append(f"@circuit_breaker(on=ConnectionError, after=1, at_most={code.breaker}{key})")
     lines += [
-        f"@task(queue_name={code.queue!r}, transactional={code.transactional})",
+        f"@task(queue_name={code.queue!r}, transactional={code.transactional}{retries})",
         f"def {function}(number):",
         f"    run({subject!r}, number, current_job().attempt, {code.transactional}, kind={kind!r})\n",
     ]

@@ -13,6 +13,6 @@ PGBUS = {
     "VISIBILITY_TIMEOUT": float(os.environ["DEPLOY_LEASE"]),
     "BEAT_INTERVAL": 0.5,
     "POLL_INTERVAL": 0.25,
-    "MAX_ATTEMPTS": 20,
-    "BACKOFF_BASE": 60,
+    "MAX_ATTEMPTS": 3,
+    "BACKOFF_BASE": 0,
 }
