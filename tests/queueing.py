@@ -18,6 +18,7 @@ from django_pgbus.queues import wake
 from django_pgbus.queues.claimer import Claimer
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery, Level
+from django_pgbus.releases.needs import Need
 from tests.mutations import sql_modules
 from tests.sessions import execute
 
@@ -102,6 +103,11 @@ def fail(*deliveries: Delivery, delay: float = 0.0, reason: str = "retry") -> di
 
 def snooze(*deliveries: Delivery, delay: float = 60.0) -> dict[int, bool]:
     return fail(*deliveries, delay=delay, reason="snoozed")
+
+
+def await_code(*deliveries: Delivery) -> dict[int, bool]:
+    common = {"delay": 60.0, "reason": "snoozed", "error": None, "ran_for": 0.0, "ended": 0.0}
+    return end.await_code([Rescheduled(delivery=d, need=Need("task", d.task), **common) for d in deliveries], 0.0)
 
 
 def dead_letter(*deliveries: Delivery, reason: str = "exhausted") -> dict[int, bool]:

@@ -13,7 +13,13 @@ from django_pgbus.releases.kinds import Declaration, Kind, Terms
 from django_pgbus.tasks.lookup import import_task
 from django_pgbus.tasks.task import task_modules
 
-_PARAMETER_KINDS: Final = tuple(type(Parameter.KEYWORD_ONLY))
+_PARAMETER_KINDS: Final = (
+    Parameter.POSITIONAL_ONLY,
+    Parameter.POSITIONAL_OR_KEYWORD,
+    Parameter.VAR_POSITIONAL,
+    Parameter.KEYWORD_ONLY,
+    Parameter.VAR_KEYWORD,
+)
 
 
 def shape_of(positional: int, keywords: Iterable[str]) -> str:
@@ -28,7 +34,7 @@ def _declared() -> dict[str, Declaration]:
             if module in sys.modules:  # Do not repeat an import that has failed.
                 task = import_task(path)
                 parameters = inspect.signature(task.func, follow_wrapped=False).parameters.values()
-                listed = [[one.name, int(one.kind), one.default is one.empty] for one in parameters]
+                listed = [[one.name, _PARAMETER_KINDS.index(one.kind), one.default is one.empty] for one in parameters]
                 found[path] = Declaration(module, {"parameters": listed, "context": bool(task.takes_context)})
     return found
 

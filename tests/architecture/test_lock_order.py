@@ -71,6 +71,7 @@ from tests.limits.constrained import (
 from tests.queueing import (
     COMMITTED,
     LEASE,
+    await_code,
     claim,
     complete,
     complete_transactional,
@@ -391,6 +392,7 @@ CASES: dict[str, list[Case]] = {
         lambda w: partial(snooze, w.running, w.marked, w.event_running),
         lambda w: partial(suspend, w.limited_failing),
     ],
+    "jobs.end.await_code": [lambda w: partial(await_code, *EVERY_KIND(w))],
     "jobs.end.dead_letter": [lambda w: partial(dead_letter, *EVERY_KIND(w))],
     "jobs.end.archive_cancelled": [lambda w: partial(cancel_runs, *EVERY_KIND(w))],
     "jobs.end.fail_timed_out": [
