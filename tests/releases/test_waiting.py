@@ -148,6 +148,7 @@ def test_a_worker_takes_the_jobs_back_when_the_release_is_rolled_back():
         Message.objects.update(enqueued_at=F("enqueued_at") - MINUTE)
         stored.migrate("new", task=declared(NEW))
         run_burst()
+        own.store_for_worker()
         assert claim.supported_keys() == []
         own.store_for_migrate()
         assert claim.supported_keys() == [("default", waiting().get(id=result.id).key)]
@@ -160,6 +161,7 @@ def test_a_call_waits_for_a_signature_that_accepts_it():
     stored.migrate("new", signature=declared(name, parameters=parameters, context=False))
     run_burst()
     assert Need.from_key(waiting().get().key) == Need("signature", name, "1 force")
+    own.store_for_worker()
     enqueued_at = waiting().get().enqueued_at - 2 * GRACE
     assert Need("signature", name, "1 force").is_awaited(enqueued_at)
     assert not Need("signature", name, "1 other").is_awaited(enqueued_at)

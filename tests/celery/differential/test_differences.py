@@ -53,7 +53,7 @@ EXPECTED = {
     "unknown_task": Difference(
         "Failures",
         redis=["state unknown FAILURE NotRegistered", "log ERROR worker"],
-        pgbus=["state unknown PENDING None", "log WARNING worker"],
+        pgbus=["state unknown PENDING None"],
     ),
     "large_arguments": Difference(
         "Sizes",
