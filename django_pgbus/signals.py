@@ -277,7 +277,7 @@ partitions_made = Signal()  # stream, count
 # Partitions were dropped because they were past the stream's retention.
 partitions_dropped = Signal()  # stream, count
 
-# A starting worker created a consumer group, which begins after `position`.
+# `migrate` or a starting worker created a consumer group, which begins after `position`.
 group_created = Signal()  # stream, group, position
 
 # A starting worker process will run these consumer groups. `groups` is one string.

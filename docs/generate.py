@@ -797,7 +797,8 @@ COLUMNS = {
         "handler": "The dotted path of the consumer function.",
         "keyed": "Whether entries with the same key are handled in order.",
         "routes": "Whether the group routes entries into queues.",
-        "declared_at": "When a worker with this group in its code last started.",
+        "declared_at": "When `migrate` or a starting worker last declared the group.",
+        "awaited_at": "Equal to `declared_at` while only `migrate` has declared the group.",
     },
     "pgbus_stream_cursors": {
         "claimed": "Entries up to this position are leased, failed or handled.",
