@@ -104,7 +104,15 @@ class Checker:
     def stalled(self) -> list[str]:
         """Work whose code is deployed runs before hours have passed."""
         unfinished = (sent for sent in self._unfinished() if sent.reference not in self.dead)
-        return [self._describe(sent) for sent in unfinished if self._is_deployed(sent)]
+        return [self._describe(sent) for sent in unfinished if self._is_deployed(sent) and not self._may_wait(sent)]
+
+    def _may_wait(self, sent: Sent) -> bool:
+        """Return whether the work may be stored under a new name whose release has migrated and is still awaited."""
+        migrated, new = self.records.step("migrate_new").ended, self.subjects[sent.subject].new
+        if self.plan.final == NEW or "migrate_old" in self.plan.steps or migrated == math.inf:
+            return False
+        has_started = any(shift.release == NEW and shift.began > migrated for shift in self.records.shifts)
+        return bool(new and (new.renamed or new.named)) and not has_started
 
     def lost(self) -> list[str]:
         """Work whose code is deployed has run. Other work has run or is a dead letter."""

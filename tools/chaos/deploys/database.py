@@ -83,6 +83,8 @@ class Database:
             sql.SQL("UPDATE {} SET {}").format(sql.Identifier(table), sql.SQL(", ").join(assignments))
             for table, assignments in columns.items()
         ]
+        deadlines = sql.SQL("UPDATE pgbus_blocked_executions SET deadline = deadline - {}")  # They are epoch seconds.
+        updates.append(deadlines.format(duration.total_seconds()))
         # One transaction, so that no job escapes by changing tables. It gives way before a worker sees a deadlock.
         lock = sql.SQL("LOCK {} IN EXCLUSIVE MODE").format(sql.SQL(", ").join(map(sql.Identifier, columns)))
         while True:
