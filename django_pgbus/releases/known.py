@@ -5,6 +5,9 @@ A release is *running* while a worker runs it, and *awaited* from its `migrate` 
 after its last worker has stopped, it is *recent* for an hour, because its workers may only be restarting.
 
 A running release is in force. An awaited or recent one is in force until a newer release replaces it.
+
+Many containers run `migrate` whenever they start. A `migrate` of code that workers have run before may therefore be a
+rollback or only a restart, and leaves the releases that were deployed in between in force for an hour.
 """
 
 from __future__ import annotations
@@ -50,6 +53,7 @@ class Release:
     state: State
     deployed_at: datetime
     is_migrated: bool = False  # whether `migrate` has stored it, and not only workers
+    worked_since: datetime | None = None  # when its code was first seen, if a worker has run that code
 
     def covers(self, module: str) -> bool:
         """Return whether the module belongs to one of the release's apps."""
@@ -94,10 +98,16 @@ class View:
     def _is_replaced(self, release: Release, module: str) -> bool:
         # A release without the module's app may be another service that shares the database.
         return any(
-            other.state and other.deployed_at > release.deployed_at
+            other.state and other.deployed_at > release.deployed_at and not self._may_be_restart(other, release)
             for other in self.releases
             if other.covers(module) or not release.covers(module)
         )
+
+    def _may_be_restart(self, other: Release, release: Release) -> bool:
+        """Return whether the later `migrate` of `other` may come from a container that `release` is yet to replace."""
+        if other.worked_since is None or other.worked_since >= release.deployed_at:
+            return False
+        return release.state is State.RECENT or self.now is None or self.now - _aware(other.deployed_at) < GRACE
 
 
 class _Cache:
@@ -134,11 +144,14 @@ def is_removed(kind: str, name: str, enqueued_at: datetime, has: Callable[[Terms
     """
     if _Cache.first_seen_at is None or (now := (known := view()).now) is None:
         return False
-    if timezone.is_naive(enqueued_at):
-        enqueued_at = timezone.make_aware(enqueued_at, timezone.get_default_timezone())
+    enqueued_at = _aware(enqueued_at)
     if states := [found.release.state for found in known.in_force(kind, name) if has(found.declaration.terms)]:
         return State.RUNNING not in states and now - enqueued_at > MAX_WAIT
     return enqueued_at < _Cache.first_seen_at or now - enqueued_at > GRACE
+
+
+def _aware(moment: datetime) -> datetime:
+    return timezone.make_aware(moment, timezone.get_default_timezone()) if timezone.is_naive(moment) else moment
 
 
 def _read(before: View) -> View:
@@ -151,6 +164,7 @@ def _read(before: View) -> View:
             _state(row, rows),
             row.deployed_at,
             row.migrated_at is not None,
+            row.first_seen_at if any(one.worked_at for one in rows if one.core == row.core) else None,
         )
         for row in rows
     ]

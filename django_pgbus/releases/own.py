@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import sys
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -60,7 +61,13 @@ def declarations(kind: Kind, view: known.View) -> dict[str, Declaration]:
     """Return what this code declares of one kind, with the earlier names of what it has renamed."""
     others: dict[str, Declaration | None] = {**dict.fromkeys(kind.stored()), **view.names(kind.name)}
     aliases: dict[str, list[str]] = {}
-    for other in sorted(others.keys() - kind.declared().keys()):
+    ours = kind.declared().keys()
+    new_functions = {name.rpartition(".")[2] for name in ours - others.keys()}
+    renamed = {alias for name in ours if (one := others.get(name)) for alias in one.aliases}
+    for other in sorted(others.keys() - ours):
+        # Importing another service's module would declare its contents here. A new namesake suggests a renamed app.
+        if _is_foreign(others[other], view) and other not in renamed and other.rpartition(".")[2] not in new_functions:
+            continue
         if (name := kind.resolve(other, others[other])) not in {None, other}:
             aliases.setdefault(str(name), []).append(other)
     found = {}
@@ -72,6 +79,14 @@ def declarations(kind: Kind, view: known.View) -> dict[str, Declaration]:
         # A name that has been given to something else no longer identifies its former owner.
         found[name] = declaration._replace(first_name="" if first in declared else first, aliases=tuple(earlier))
     return found
+
+
+def _is_foreign(declaration: Declaration | None, view: known.View) -> bool:
+    """Return whether a declaration is in a module that is not imported, of an app that only other releases install."""
+    if declaration is None or (module := declaration.module) in sys.modules:
+        return False
+    is_ours = known.is_in_apps(module, (config.name for config in apps.get_app_configs()))
+    return not is_ours and any(release.covers(module) for release in view.releases)
 
 
 def _describe() -> dict[str, str]:

@@ -40,7 +40,7 @@ STORE = Statement(
 RELEASES = Statement(
     sql=f"""
     SELECT release.fingerprint, release.core, release.deployed_at, release.migrated_at, release.worked_at,
-           {_IS_LIVE} AS is_live,
+           release.first_seen_at, {_IS_LIVE} AS is_live,
            CASE
                WHEN release.fingerprint <> ALL (%(cached)s::text[])
                THEN jsonb_build_array(release.apps, release.declarations)::text

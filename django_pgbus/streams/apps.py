@@ -25,13 +25,14 @@ def ready() -> None:
 def after_migrate(using: str, *, is_flush: bool) -> None:
     """Create the declared streams and groups, update the streams of older releases, and resume those that have moved."""
     from django_pgbus.postgres.schema_changes import run_with_retries
-    from django_pgbus.streams import groups, layout, resuming, stream
+    from django_pgbus.streams import declarations, groups, layout, resuming, stream
 
     if is_flush:
         stream.declare_after_flush()
     else:
         for name in sorted(stream.streams):
-            run_with_retries(connections[using], f"Declaring the stream {name!r}", partial(stream.ensure, name))
+            ensure = partial(stream.ensure, name, keeps_retention=declarations.is_retained_longer(name, migrates=True))
+            run_with_retries(connections[using], f"Declaring the stream {name!r}", ensure)
         if not is_test_run():  # Each test creates the groups that it runs, whether or not a `flush` came before it.
             groups.declare_for_migrate(using)
         resuming.anchor_all()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from datetime import timedelta
 from typing import Final
 
@@ -45,12 +46,24 @@ def newer_terms(kind: Kind, name: str) -> Terms | None:
     """In a worker, return the terms of a newer release that is running or awaited, which the worker must not revert."""
     if not is_worker():
         return None
-    if own.fingerprint() is None:  # The thread that stores the release starts together with the stream loop.
-        own.store_for_worker()
-    view = known.view()
+    view = _view_of_worker()
     mine = next((release for release in view.releases if release.fingerprint == own.fingerprint()), None)
     first = _first_in_use(view, kind, name)
     return first.declaration.terms if first and mine and first.release.deployed_at > mine.deployed_at else None
+
+
+def is_retained_longer(name: str, *, migrates: bool = False) -> bool:
+    """In a worker or `migrate`, return whether a running or awaited release has a longer retention than this code."""
+    if not (migrates or is_worker()) or (mine := _streams().get(name)) is None:
+        return False
+    longest = _first_in_use(known.view() if migrates else _view_of_worker(), STREAMS, name)
+    return longest is not None and _seconds_kept(longest.declaration) > _seconds_kept(mine)
+
+
+def _view_of_worker() -> known.View:
+    if own.fingerprint() is None:  # The thread that stores the release starts together with the stream loop.
+        own.store_for_worker()
+    return known.view()
 
 
 def terms_in_force(kind: Kind) -> dict[str, Terms]:
@@ -61,7 +74,14 @@ def terms_in_force(kind: Kind) -> dict[str, Terms]:
 
 
 def _first_in_use(view: known.View, kind: Kind, name: str) -> known.Found | None:
-    return next((one for one in view.in_force(kind.name, name) if one.release.state >= known.State.AWAITED), None)
+    in_use = [one for one in view.in_force(kind.name, name) if one.release.state >= known.State.AWAITED]
+    if kind is STREAMS:  # The latest `migrate` may be that of an old container, and deleted entries do not come back.
+        return max(in_use, key=lambda one: _seconds_kept(one.declaration), default=None)
+    return next(iter(in_use), None)
+
+
+def _seconds_kept(stream: Declaration) -> float:
+    return math.inf if (seconds := stream.terms["retention"]) is None else float(seconds)
 
 
 def abandoned_groups() -> list[int]:

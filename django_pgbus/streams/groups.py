@@ -40,7 +40,7 @@ def declare(declared: Iterable[Consumer]) -> int:
     """
     count = 0
     for consumer in sorted(declared, key=lambda consumer: (consumer.stream, consumer.group)):
-        ensure(consumer.stream, keeps_retention=bool(declarations.newer_terms(declarations.STREAMS, consumer.stream)))
+        ensure(consumer.stream, keeps_retention=declarations.is_retained_longer(consumer.stream))
         retrying(partial(_declare, consumer))
         count += 1
     return count

@@ -99,6 +99,22 @@ def test_the_deploy_of_another_service_replaces_nothing():
     assert declaring() == ["shop"]
 
 
+def test_the_modules_of_another_service_are_not_imported_to_look_for_aliases():
+    def resolve(name, declaration):
+        resolved.append(name)
+
+    resolved = []
+    migrate("other", apps=["billing"], task=declared("billing.tasks.charge") | declared("billing.tasks.push"))
+    kind = Kind(name="task", declared=lambda: HAS["task"], resolve=resolve)
+    migrate("own", task=own.declarations(kind, known.view()))
+    assert resolved == ["billing.tasks.push"]  # Its app may have been renamed, which one look rules out.
+    own.declarations(kind, known.view())
+    assert len(resolved) == 1
+    migrate("renamed", task=declared(NAME, aliases=["billing.tasks.push"]))
+    own.declarations(kind, known.view())
+    assert resolved == ["billing.tasks.push"] * 2
+
+
 def test_only_a_worker_concludes_that_something_was_removed():
     before = timezone.now() - MINUTE
     migrate("other")

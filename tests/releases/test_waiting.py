@@ -145,12 +145,15 @@ def test_the_wait_ends_when_the_code_counts_as_removed():
 def test_a_worker_takes_the_jobs_back_when_the_release_is_rolled_back():
     with stored.as_worker():
         result = store_as(NEW, old.enqueue(1))
-        Message.objects.update(enqueued_at=F("enqueued_at") - MINUTE)
+        Message.objects.update(enqueued_at=F("enqueued_at") - 2 * GRACE)
         stored.migrate("new", task=declared(NEW))
         run_burst()
         own.store_for_worker()
         assert claim.supported_keys() == []
         own.store_for_migrate()
+        assert claim.supported_keys() == []  # An old container may only have restarted.
+        stored.let_pass(GRACE + MINUTE)
+        own.store_for_worker()
         assert claim.supported_keys() == [("default", waiting().get(id=result.id).key)]
 
 

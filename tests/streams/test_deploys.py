@@ -75,6 +75,18 @@ def test_old_worker_keeps_the_newer_options_until_the_rollback_is_complete():
         assert options() == old
 
 
+def test_migrate_of_old_code_does_not_shorten_the_retention_of_running_workers():
+    made(retention=60)
+    stored.start_worker("new", stream=stored.declared("ledger", retention=3600))
+    sweeps.store_options()
+    for step in (migrate, sweeps.store_options):
+        step()
+        assert StreamLog.objects.get().retention == timedelta(hours=1)
+    stored.stop_workers("new")
+    sweeps.store_options()
+    assert StreamLog.objects.get().retention == timedelta(minutes=1)
+
+
 @pytest.mark.parametrize("was_run", [False, True])
 def test_only_a_group_that_never_ran_stops_holding_back_retention(was_run):
     def kept():
