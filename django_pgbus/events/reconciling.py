@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from importlib import import_module
 from typing import Any, Final, NamedTuple
 
+from django.apps import apps
 from django.db import transaction
 from django.utils import timezone
 
@@ -205,6 +206,11 @@ def _is_absent(name: str, view: known.View) -> bool:
     """Return whether imports show that this code lacks a handler that would belong to it."""
     path = path_of(name, view.names(HANDLERS.name).get(name))
     if not is_ours(path):
+        return False
+    # Services that share an app need not declare the same handlers in it.
+    installed = [config.name for config in apps.get_app_configs()]
+    declaring = [release for release in view.releases if name in release.declarations.get(HANDLERS.name, ())]
+    if declaring and all(release.is_other_service(installed) for release in declaring):
         return False
     parts = path.split(".")
     for module in (".".join(parts[:count]) for count in range(1, len(parts))):

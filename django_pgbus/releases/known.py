@@ -59,6 +59,11 @@ class Release:
         """Return whether the module belongs to one of the release's apps."""
         return is_in_apps(module, self.apps)
 
+    def is_other_service(self, apps: Iterable[str]) -> bool:
+        """Return whether the release and code with these apps each have an app that the other lacks."""
+        mine, theirs = set(self.apps), set(apps)
+        return bool(mine - theirs and theirs - mine)
+
 
 class Found(NamedTuple):
     """A declaration of a stored release."""
@@ -100,7 +105,7 @@ class View:
         return any(
             other.state and other.deployed_at > release.deployed_at and not self._may_be_restart(other, release)
             for other in self.releases
-            if other.covers(module) or not release.covers(module)
+            if (other.covers(module) or not release.covers(module)) and not release.is_other_service(other.apps)
         )
 
     def _may_be_restart(self, other: Release, release: Release) -> bool:

@@ -132,6 +132,22 @@ def test_patterns_are_united_until_the_old_workers_stop_and_a_rollback_needs_no_
     assert set(Subscription.objects.values_list("queue", "idempotent")) == {("@events", True)}
 
 
+@pytest.mark.parametrize("has_started", [False, True])
+def test_an_old_container_that_migrates_when_it_restarts_removes_nothing(project, has_started):
+    old_code, new_code = handler(), handler(options='"a", "b"') + handler("added")
+    project.migrate(old_code)
+    old = project.start(old_code)
+    project.migrate(new_code)
+    if has_started:
+        stored.stop_workers(project.start(new_code))
+    stored.stop_workers(old)
+    project.migrate(old_code)
+    project.start(old_code)
+    assert swept() == {(OLD, "a"), (OLD, "b"), ("depot.handlers.added", "a")}
+    stored.let_pass(known.GRACE + timedelta(minutes=1))  # It was a rollback after all.
+    assert swept() == {(OLD, "a")}
+
+
 @pytest.mark.parametrize(
     ("code", "name", "later"),
     [
@@ -230,6 +246,17 @@ def test_a_handler_that_only_some_workers_declare_outlasts_their_restart(project
     assert swept() == {(OLD, "a")}
     stored.let_pass(2 * known.GRACE)
     assert swept() == set()
+
+
+def test_a_service_keeps_what_only_it_declares_in_a_shared_app(project):
+    project.migrate(handler(options='"a", "b"') + handler("extra"))
+    Release.objects.update(apps=["depot", "billing"])
+    stored.stop_workers(project.start(handler(options='"a", "b"') + handler("extra")))
+    project.migrate(handler())
+    project.start(handler())
+    assert swept() == {(OLD, "a"), (OLD, "b"), ("depot.handlers.extra", "a")}
+    stored.let_pass(2 * known.MAX_WAIT)
+    assert ("depot.handlers.extra", "a") in swept()
 
 
 def test_an_unbind_lasts_until_the_next_runworker_or_migrate(project):
