@@ -27,9 +27,7 @@ from django_pgbus.releases import sql
 from django_pgbus.releases.kinds import Declaration, Terms
 
 GRACE: Final = timedelta(hours=1)  # how long a release is recent, and how long work waits for code that is unknown
-MAX_WAIT: Final = timedelta(
-    hours=24
-)  # how long a release is awaited, and how long work waits for code that is in force
+MAX_WAIT: Final = timedelta(hours=24)  # how long a release is awaited, and work waits for code that is in force
 MAX_RELEASES: Final = 100
 CACHE_SECONDS: Final = 2.0
 
@@ -173,10 +171,14 @@ def _read(before: View) -> View:
         )
         for row in rows
     ]
-    releases.sort(
-        key=lambda release: (release.state >= State.AWAITED, release.deployed_at, release.state), reverse=True
-    )
+    releases.sort(key=_precedence, reverse=True)
     return View(tuple(releases), from_microseconds(rows[0].clock) if rows else None)
+
+
+def _precedence(release: Release) -> tuple[Any, ...]:
+    """Order releases by whose terms apply. Code that has run before may be migrated again without ever returning."""
+    is_current = release.state is State.RUNNING or (release.state is State.AWAITED and release.worked_since is None)
+    return is_current, release.state >= State.AWAITED, release.deployed_at, release.state
 
 
 def _parse(contents: str) -> tuple[tuple[str, ...], dict[str, dict[str, Declaration]]]:

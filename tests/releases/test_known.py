@@ -86,6 +86,16 @@ def test_a_rollback_with_migrate_takes_effect_at_once():
     assert declaring() == []
 
 
+def test_the_migrate_of_an_old_container_leaves_the_terms_to_the_running_release():
+    start_worker("old", **HAS)
+    start_worker("new", **HAS)
+    stop_workers("old")
+    migrate("old", **HAS)
+    assert declaring() == ["new", "old"]
+    stop_workers("new")
+    assert declaring()[0] == "old"
+
+
 def test_what_only_migrate_imports_lasts_as_long_as_the_workers_of_its_code():
     migrate("migrate", core="same", **HAS)
     start_worker("worker", core="same")
