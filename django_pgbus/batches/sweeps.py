@@ -62,6 +62,6 @@ def purge_counts() -> int:
 
 SWEEPS: Final = (
     Sweep("finish batches", 5, BatchFinisher().sweep, needs="batches"),
-    Sweep("purge batches", 60, purge_batches, MAX_ROWS),
+    Sweep("purge batches", 120, purge_batches, MAX_ROWS),
     Sweep("purge orphaned batch counts", 300, purge_counts, MAX_ROWS),
 )

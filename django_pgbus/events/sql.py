@@ -8,6 +8,7 @@ prevents deadlocks.
 
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import LEASES_CAN_EXPIRE
+from django_pgbus.releases.sql import IS_DEPLOYING
 
 # Publish any number of events in one statement. An index finds the patterns whose literal prefix and suffix fit the
 # topic, and each pattern's regular expression confirms the match. A handler gets one job per event, even if several of
@@ -511,4 +512,5 @@ PURGE_COUNTS = Statement(
     locks=("event_counts",),
 )
 
-IN_USE = {"subscriptions": "(SELECT min(id) FROM pgbus_subscriptions) IS NOT NULL"}
+_HAS_SUBSCRIPTIONS = "(SELECT min(id) FROM pgbus_subscriptions) IS NOT NULL"
+IN_USE = {"subscriptions": _HAS_SUBSCRIPTIONS, "subscriptions_in_deploy": f"{_HAS_SUBSCRIPTIONS} AND {IS_DEPLOYING}"}

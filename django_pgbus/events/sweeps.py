@@ -53,8 +53,11 @@ def purge_counts() -> int:
 
 
 SWEEPS: Final = (
-    Sweep("reconcile subscriptions", 10, reconciling.reconcile, needs="subscriptions"),
-    Sweep("purge event claims", 60, purge_claims, MAX_ROWS),
+    Sweep("reconcile subscriptions", 10, reconciling.reconcile, needs="subscriptions_in_deploy"),
+    Sweep(
+        "expire subscriptions", 300, reconciling.reconcile, needs="subscriptions"
+    ),  # A release lapses without an event.
+    Sweep("purge event claims", 120, purge_claims, MAX_ROWS),
     Sweep("purge orphaned event claims", 300, purge_orphaned, MAX_ROWS),
     Sweep("merge event counts", 60, sum_counts, MAX_MERGED_ROWS),
     Sweep("purge event counts", 300, purge_counts, MAX_ROWS),

@@ -14,6 +14,14 @@ _IS_LIVE = """release.fingerprint IN (
 # Times that are compared with those of jobs. Without USE_TZ, a timestamp would arrive without its time zone.
 _MICROSECONDS = "(extract(epoch FROM {}) * 1e6)::bigint"
 
+# Whether a worker has started, or the last one of a release has stopped, within ten minutes, or one of 0.3.0 is listed.
+IS_DEPLOYING = f"""(EXISTS (
+    SELECT FROM pgbus_workers WHERE release IS NULL OR started_at > statement_timestamp() - interval '10 minutes'
+) OR EXISTS (
+    SELECT FROM pgbus_releases AS release
+    WHERE release.worked_at > statement_timestamp() - interval '10 minutes' AND NOT {_IS_LIVE}
+))"""
+
 # Store a release for a worker or for `migrate`. Only `migrate` makes a known release the newest. A worker's release that
 # differs from a known one only outside the core takes that one's age, so an old worker never looks new.
 STORE = Statement(

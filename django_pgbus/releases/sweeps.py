@@ -21,6 +21,6 @@ def purge() -> int:
 
 
 SWEEPS: Final = (
-    Sweep("mark running releases", 60, mark_worked),
+    Sweep("mark running releases", 120, mark_worked),
     Sweep("purge releases", 3600, purge, MAX_ROWS_PER_SWEEP),
 )

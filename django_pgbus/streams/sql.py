@@ -18,6 +18,7 @@ expired range. Appends never wait for any of these statements.
 """
 
 from django_pgbus.postgres import Statement
+from django_pgbus.releases.sql import IS_DEPLOYING
 from django_pgbus.streams.logs_sql import LogStatement
 
 # --- Statements that declare, pause and rewind consumer groups, restart halted ones, and record their progress
@@ -1509,4 +1510,5 @@ FOLLOWERS = Statement(
 
 
 # The conditions under which the sweeps have work. The worker checks those of all features in one statement.
-IN_USE = {"streams": "EXISTS (SELECT FROM pgbus_streams)"}
+_HAS_STREAMS = "EXISTS (SELECT FROM pgbus_streams)"
+IN_USE = {"streams": _HAS_STREAMS, "streams_in_deploy": f"{_HAS_STREAMS} AND {IS_DEPLOYING}"}

@@ -172,7 +172,8 @@ def store_options() -> int:
 
 
 SWEEPS: Final = (
-    Sweep("store stream options", 60, store_options, needs="streams"),
+    Sweep("store stream options", 60, store_options, needs="streams_in_deploy"),
+    Sweep("expire stream options", 300, store_options, needs="streams"),  # A release lapses without an event.
     Sweep("create upcoming partitions", 10, make_partitions_ahead, needs="streams"),
     Sweep("record consumer group progress", 60, roll_forward, needs="streams"),
     Sweep("purge failed entries", 300, purge_dead, MAX_DELETE_ROWS, needs="streams"),
