@@ -112,12 +112,6 @@ ON_OBJECTS: Final = (
     ),
     ("wait", "postgres.stall_detection", "The worker's own connections notice a server that has stopped answering."),
     ("sleep", _CELERY, "A module of Celery tasks may have run `from time import sleep` before the worker's patch."),
-    ("backend", "contrib.celery.ending", "A worker commits a Celery task's result and canvas with its job's outcome."),
-    (
-        "__call__",
-        "contrib.celery.errbacks",
-        "A worker sees the function of a Celery task end. It wraps `run` if it can.",
-    ),
     (
         "get_app_list",
         "admin.common.menu",

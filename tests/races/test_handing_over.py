@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import time
 import uuid
+from types import SimpleNamespace
 
 import pytest
 
@@ -15,7 +16,16 @@ from django_pgbus.limits import handing_over, promoting
 from django_pgbus.models import BlockedExecution, Message, Semaphore, Slot
 from django_pgbus.queues import heartbeat, queue
 from django_pgbus.queues.message import Level
-from tests.limits.constrained import claim_and_pick_up, enqueue, one, one_or_error, parked, slots, two
+from tests.limits.constrained import (
+    as_first_worker_without,
+    claim_and_pick_up,
+    enqueue,
+    one,
+    one_or_error,
+    parked,
+    slots,
+    two,
+)
 from tests.mutations import fails_if, without
 from tests.queueing import COMMITTED, LEASE, SAME_OUTCOME, complete, expire_leases, holding, put, release, state
 from tests.races.guards import run_without_blocking, skipping_promotion_check, started, waits
@@ -101,20 +111,27 @@ def test_a_job_with_other_rules_is_promoted_and_not_overtaken():
     assert (state(second), slots(), parked()) == ("ready", {second: 1}, [third])
 
 
-@fails_if(without("HAND_OVER", "AND allowed.slots = (SELECT count(*) FROM pgbus_semaphore_slots WHERE key = own.key)"))
+@fails_if(without("HAND_OVER", ("count(*) = allowed.slots AND max(ordinal) = allowed.slots", "count(*) > 0")))
 def test_a_lowered_limit_frees_the_surplus_slot(monkeypatch):
     (first, second), (third,) = full(two, running=2)
     monkeypatch.setattr("django_pgbus.tasks.rules.find_task", lambda path: one)
     Semaphore.objects.update(capacity=1)
     assert (hand_over(first), list(slots()), parked()) == ([], [second.id], [third])
-    assert ids(hand_over(second)) == [third]
+    assert hand_over(second) == []  # Its slot's number is above the limit, so the next job gets another.
+    assert (state(third), slots(), parked()) == ("ready", {third: 1}, [])
 
 
-@pytest.mark.parametrize(("declared", "left", "capacity"), [(two, 1, 2), (object(), 0, 1)], ids=["raised", "removed"])
-def test_a_raised_or_removed_limit_applies_at_once(declared, left, capacity, monkeypatch):
+def test_a_raised_limit_applies_at_once(monkeypatch):
     (first,), _ = full(one, waiting=3)
-    monkeypatch.setattr("django_pgbus.tasks.rules.find_task", lambda path: declared)
-    assert (hand_over(first), len(parked()), Semaphore.objects.get().capacity) == ([], left, capacity)
+    monkeypatch.setattr("django_pgbus.tasks.rules.find_task", lambda path: two)
+    assert (hand_over(first), len(parked()), Semaphore.objects.get().capacity) == ([], 1, 2)
+
+
+def test_a_removed_limit_is_lifted_at_once(monkeypatch):
+    (first,), _ = full(one, waiting=3)
+    monkeypatch.setattr("django_pgbus.tasks.rules.find_task", lambda path: SimpleNamespace(module_path=path))
+    with as_first_worker_without("limit", one):
+        assert (hand_over(first), len(parked()), Semaphore.objects.get().capacity) == ([], 0, 1)
 
 
 @fails_if(without("HAND_OVER", (SAME_OUTCOME, "true")))

@@ -36,7 +36,7 @@ def old(value):
     calls.append(value)
 
 
-@limits_concurrency(to=1, key=lambda value: "one", ordered=True)
+@limits_concurrency(to=1, key=lambda value: "awaited", ordered=True)
 @task
 def ordered(value):
     calls.append(value)

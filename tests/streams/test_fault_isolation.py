@@ -74,10 +74,10 @@ def test_a_stream_that_cannot_be_made_does_not_keep_others_waiting(monkeypatch):
     consume("sound", group="totals")(takes)
     ensure = groups.ensure
 
-    def refuses(name):
+    def refuses(name, **options):
         if name == "refused":
             raise PermissionError
-        return ensure(name)
+        return ensure(name, **options)
 
     monkeypatch.setattr(groups, "ensure", refuses)
     with a_worker(**FOLLOW):
