@@ -50,6 +50,7 @@ class Confirmation:
     key: str = ""  # A masked key to show, if the title does not name the object.
     hidden: Sequence[tuple[str, Any]] = ()  # What the operator saw. `carry_out` gets it back as strings.
     type_number: int | None = None  # The number of jobs, which the operator must type in the admin.
+    cancel_instead: Sequence[int] = ()  # The jobs that the operator is offered to cancel instead.
     template: str = "confirm.html"
     context: Data = field(default_factory=dict)  # More for the template, such as `criteria` and `choices`.
 

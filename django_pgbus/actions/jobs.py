@@ -106,6 +106,7 @@ class JobAction:
     apply: changes jobs that are either all dead letters or none.
     objection: returns why the action does not apply to a job or a model's row, or "" if it does.
     notes: returns what else the confirmation must say about these jobs. `partial` means that there are more.
+    oldest_first: whether the jobs must be changed in the order of their ids, so that ordered keys keep their order.
     """
 
     name: str
@@ -119,6 +120,7 @@ class JobAction:
     objection: Callable[[Any], Text] = lambda job: ""
     notes: Callable[..., list[str]] = lambda ids, partial=False: []
     destroys: bool = False
+    oldest_first: bool = False
 
     def select(self, ids: Collection[int], terms: Terms, tally: Tally) -> list[ListedJob]:
         """Return those of the jobs to which the action applies now, and record the others as unchanged."""
@@ -130,6 +132,13 @@ class JobAction:
                 tally.unchanged[id] = gettext("its state is %(state)s") % {"state": job.state}
             elif job.state == "dead" and job.since and aware(job.since) > aware(terms.seen):
                 tally.unchanged[id] = gettext("it failed again after the confirmation was shown")
+            elif (
+                self.destroys
+                and terms.bulk
+                and job.reason == "debounced"
+                and aware(job.enqueued_at) > aware(terms.seen)
+            ):
+                tally.unchanged[id] = gettext("it was enqueued again after the confirmation was shown")
             elif reason := self.objection(job):
                 tally.unchanged[id] = str(reason)
         return [job for id, job in jobs.items() if id not in tally.unchanged]
@@ -319,6 +328,7 @@ RETRY: Final = JobAction(
         " does not count it again and is not reopened."
     ),
     apply=_retry,
+    oldest_first=True,
 )
 RETRY_OR_RUN: Final = replace(
     RETRY,

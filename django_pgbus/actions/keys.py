@@ -88,8 +88,10 @@ class Release(Action):
 
     def ask(self, found: KeyStats) -> Confirmation:
         """Return the confirmation, with a stronger warning if a job that holds a slot is running."""
+        holders = [holder.message for holder in found.holders]
         if found.ordered:
-            return Confirmation(title=_("This slot cannot be released"), warning=self.refusal, key=found.label)
+            title = gettext("This slot cannot be released")
+            return Confirmation(title=title, warning=self.refusal, key=found.label, cancel_instead=holders)
         slots, number = found.slots.number, {"number": formatting.count(found.slots)}
         if running := len(found.leased):
             title = ngettext(
@@ -119,6 +121,11 @@ class Release(Action):
             title=title % number,
             warning=warning,
             key=found.label,
+            stands=gettext(
+                "The jobs that are parked now run first. A job that loses its slot runs again after them, and may hold "
+                "up the key again. If it should not run again, cancel it instead."
+            ),
+            cancel_instead=holders,
             stern=bool(running),
             destroys=bool(running),
             button=ngettext("Release %(number)s slot", "Release %(number)s slots", slots) % number,

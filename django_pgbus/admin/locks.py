@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 from django.contrib.admin.utils import quote
@@ -12,6 +13,7 @@ from django.utils.translation import gettext, ngettext
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.actions.base import Action
+from django_pgbus.actions.jobs import CANCEL, FORCE_CANCEL
 from django_pgbus.actions.keys import (
     DISCARD_LOCK,
     DISCARD_PARKED,
@@ -24,7 +26,11 @@ from django_pgbus.actions.keys import (
 )
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.objects import ObjectActionAdmin
+from django_pgbus.admin.jobs.actions import jobs_page
+from django_pgbus.admin.jobs.labels import MODELS
+from django_pgbus.admin.jobs.selection import permitted_states
 from django_pgbus.batches.models import Batch
+from django_pgbus.jobs import stats as job_stats
 from django_pgbus.limits.concurrency import stats as concurrency_stats
 from django_pgbus.limits.concurrency.stats import ConcurrencyTotals, KeyStats
 from django_pgbus.limits.secret_keys import ListedKey
@@ -59,7 +65,7 @@ class LocksAdmin(ObjectActionAdmin):
 
     def page_context(self, request: HttpRequest) -> dict[str, Any]:
         """Return the context for the locks page, restricted to the searched key if there is one."""
-        search = key_names.Search.of(request.GET.get("q", ""))
+        search = replace(key_names.Search.of(request.GET.get("q", "")), by_wait=request.GET.get("order") == "wait")
         context: dict[str, Any] = {"stopped": None, "limited": None, "unique": None, "rates": None}
         sections = ["concurrency", "uniqueness", "rates"]
         if self.has_all(request, VIEW_UNIQUE):
@@ -73,14 +79,31 @@ class LocksAdmin(ObjectActionAdmin):
             }
             waits = dict(zip(sections, (totals.parked, totals.parked_for_keys, totals.parked_for_rates), strict=True))
             sections.sort(key=lambda name: (not waits[name].number, -(waits[name].oldest or 0)))
+            if not search.by_wait:
+                sections.sort(key=lambda name: -waits[name].number.number)
         return {
             "title": _("Locks"),
             "search": formatting.printable(search.text),
             "no_match": search.text and not any(section and section["rows"] for section in context.values()),
+            "by_wait": search.by_wait,
             "all_url": self.url("changelist"),
             "sections": [f"admin/pgbus/locks/{name}.html" for name in sections],
             **context,
         }
+
+    def cancel_links(self, request: HttpRequest, ids: Sequence[int]) -> list[dict[str, Any]]:
+        """Return the ways in which the user may cancel each of the jobs."""
+        links = []
+        for job in sorted(job_stats.jobs(ids), key=lambda job: job.id):
+            page = jobs_page(self, MODELS[job.place])
+            buttons = [
+                {"label": action.label, "url": page.url(action.name, quote(job.id))}
+                for action in (CANCEL, FORCE_CANCEL)
+                if page and job.state in permitted_states(page, request, action) and not action.objection(job)
+            ]
+            if buttons:
+                links.append({"job": job.id, "task": formatting.printable(job.task), "buttons": buttons})
+        return links
 
     def _stopped(self, request: HttpRequest, search: key_names.Search) -> dict[str, Any]:
         rows = [

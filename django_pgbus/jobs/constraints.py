@@ -97,6 +97,8 @@ class Bound:
 
 
 B = TypeVar("B", bound=Bound)
+# Starts the key that a cancelled job holds until it stops, once a new job has taken its uniqueness key.
+STOPPING_PREFIX = "pgbus-stopping:"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -125,6 +127,8 @@ class Constraints:
 
     def name_of(self, key: str) -> str:
         """Return the display name for one of the job's stored keys."""
+        if key.startswith(STOPPING_PREFIX) and self.exclusive:
+            return self.exclusive.label
         return next((rule.name for rule in self.rules if rule.key == key and rule.name), key)
 
     def text(self) -> str | None:

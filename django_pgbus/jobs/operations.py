@@ -122,16 +122,22 @@ def _cancel_once(wanted: list[int], *, force: bool, children: bool) -> tuple[lis
         return jobs, marked
 
 
-def cancel_queued(ids: Iterable[int]) -> list[int]:
+def cancel_queued(ids: Iterable[int], seen_at: datetime | None = None) -> list[int]:
     """
     Archive ready and delayed jobs as discarded, and return their ids. Running and parked jobs are left unchanged.
+
+    So is a delayed job into which a debounced call was merged after `seen_at`.
 
     Locks: messages, delayed, semaphore_slots, uniqueness_keys, processed_events.
     """
     wanted = sorted(set(ids))
 
     def transition() -> list[int]:
-        gone: list[DiscardedRow] = sql.DISCARD_READY.rows(ids=wanted) + sql.DISCARD_DELAYED.rows(ids=wanted)
+        gone: list[DiscardedRow] = sql.DISCARD_READY.rows(ids=wanted)
+        delayed = (
+            [id for (id,) in jobs_sql.LOCK_DELAYED_AS_SEEN.tuples(ids=wanted, seen_at=seen_at)] if seen_at else wanted
+        )
+        gone += sql.DISCARD_DELAYED.rows(ids=delayed)
         end(map(EndedJob.from_row, gone))
         return sorted(row.id for row in gone)
 
@@ -271,7 +277,7 @@ def purge_queue(
 
     def discard(ids: Sequence[int]) -> list[int]:
         with transaction.atomic(using=database()):
-            discarded = cancel_queued(ids)
+            discarded = cancel_queued(ids, seen_at)
             if discarded and record is not None:
                 record(discarded)
             return discarded
@@ -281,7 +287,9 @@ def purge_queue(
         discarded = retrying(lambda: discard(found))  # noqa: B023
         # A job that became due between the statements for the two tables was missed by both. The second try needs its
         # own transaction to keep the lock order.
-        if missed := sorted(set(found) - set(discarded)):
-            discarded += retrying(lambda: discard(missed))
+        if missed := set(found) - set(discarded):
+            # Search again, because a debounced call may have been merged into such a job.
+            again = jobs_sql.NEXT_JOBS.rows(queue=queue, seen_at=seen_at, after=min(missed) - 1, limit=len(found))
+            discarded += retrying(partial(discard, [row.id for row in again if row.id in missed]))
         after = found[-1]
         yield PurgedBatch(found=found, discarded=sorted(discarded))

@@ -15,17 +15,22 @@ from django_pgbus.queues.fragments import (
 
 # --- Parked jobs (see `parked.py`) ----------------------------------------------------------------------------
 
+RELEASED_RECHECK = "interval '2 seconds'"  # how often a job whose slot was released checks for its turn
 _HAS_STEPS = "EXISTS (SELECT FROM pgbus_steps AS step WHERE step.job_id = {}.id OFFSET 0)"
 
 # Move claimed jobs to `pgbus_blocked_executions`, to wait for a slot or a uniqueness key. No attempt is counted. A job
 # is archived as discarded instead if an operator asked to discard it, or if `dropped` gives a reason to drop it. A
-# workflow that has stored a step is never dropped, because its work would stay half done.
+# workflow that has stored a step is never dropped, because its work would stay half done. Nor is a job whose
+# key is held by a cancelled job, which will not do the work.
 PARK = Statement(
     sql=f"""
     WITH mine AS (
         SELECT message.id, held.waits_for, held.key, held.semaphore, held.due_in, held.raised, held.deadline,
-               CASE WHEN held.dropped <> '' AND NOT {_HAS_STEPS.format("message")} THEN held.dropped ELSE '' END
-                   AS dropped
+               CASE WHEN held.dropped <> '' AND NOT {_HAS_STEPS.format("message")} AND (
+                   SELECT holder.discard_requested
+                   FROM pgbus_messages AS holder
+                   WHERE holder.id = (SELECT message_id FROM pgbus_uniqueness_keys WHERE key = held.key)
+               ) IS NOT TRUE THEN held.dropped ELSE '' END AS dropped
         FROM pgbus_messages AS message
         JOIN unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(claimed_at)s::float8[], %(waits_for)s::text[],
                     %(keys)s::text[], %(semaphores)s::text[], %(due_in)s::float8[], %(raised)s::int[],
@@ -127,13 +132,26 @@ AWAITED_KEYS = Statement(
 
 # Mark waiting jobs as due once their scheduled time has passed, so that they can get a slot or a uniqueness key. Their
 # waiting time is measured from the scheduled time. Only the returned rows are locked.
+#
+# A job whose slot was released is postponed instead, while a job that was parked before it is among the next of its key.
 MAKE_DUE = Statement(
-    sql="""
-    WITH due AS (
-        SELECT candidate.id
+    sql=f"""
+    WITH due AS MATERIALIZED (
+        SELECT candidate.id,
+               CASE WHEN candidate.released THEN EXISTS (
+                   SELECT
+                   FROM (
+                       SELECT other.queue, other.parked_at
+                       FROM pgbus_blocked_executions AS other
+                       WHERE other.waits_for = 'semaphore' AND other.key = candidate.key AND other.due_at IS NULL
+                       ORDER BY other.due_at, other.priority DESC, other.id
+                       LIMIT 1000
+                   ) AS ahead
+                   WHERE ahead.parked_at < candidate.parked_at AND NOT {queue_paused("ahead.queue")}
+               ) END AS yields
         FROM unnest(%(queues)s::text[]) AS mine (queue)
         CROSS JOIN LATERAL (
-            SELECT waiting.id
+            SELECT waiting.id, waiting.key, waiting.released, waiting.parked_at
             FROM pgbus_blocked_executions AS waiting
             WHERE waiting.queue = mine.queue
               AND waiting.due_at <= statement_timestamp()
@@ -144,8 +162,11 @@ MAKE_DUE = Statement(
         LIMIT %(limit)s::int
     )
     UPDATE pgbus_blocked_executions AS blocked
-    SET due_at = NULL,
-        parked_at = blocked.due_at
+    SET (due_at, parked_at) = (
+        SELECT CASE WHEN yields THEN statement_timestamp() + {RELEASED_RECHECK} END,
+               CASE WHEN yields THEN blocked.parked_at ELSE blocked.due_at END
+        FROM (SELECT blocked.id = ANY (ARRAY(SELECT id FROM due WHERE yields)) AS yields) AS job
+    )
     WHERE blocked.id = ANY (ARRAY(SELECT id FROM due))
     RETURNING blocked.waits_for, blocked.key
     """,
@@ -210,43 +231,6 @@ NEXT_OF_KEY = Statement(
     ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
     LIMIT %(limit)s::int
     FOR UPDATE SKIP LOCKED
-    """,
-    locks=("blocked_executions",),
-)
-
-# The last condition selects the index `pgbus_blocked_turns`.
-_IN_TURN = """blocked.waits_for = %(waits_for)s::text AND blocked.key = %(key)s::text
-              AND blocked.waits_for NOT IN ('semaphore', 'key', 'rate', 'feature')"""
-
-# Lock the job that has waited longest for one key, in each unpaused queue. A loose index scan finds the queues.
-LONGEST_WAITING = Statement(
-    sql=f"""
-    WITH RECURSIVE line AS (
-        SELECT ''::text AS queue
-        UNION ALL
-        SELECT following.queue
-        FROM line
-        CROSS JOIN LATERAL (
-            SELECT blocked.queue::text
-            FROM pgbus_blocked_executions AS blocked
-            WHERE {_IN_TURN} AND blocked.queue > line.queue
-            ORDER BY blocked.queue
-            LIMIT 1
-        ) AS following
-    )
-    SELECT head.id, head.task, head.constraints::text AS constraints, head.enqueued_at
-    FROM line
-    CROSS JOIN LATERAL (
-        SELECT blocked.id, blocked.task, blocked.constraints, blocked.parked_at, blocked.enqueued_at
-        FROM pgbus_blocked_executions AS blocked
-        WHERE {_IN_TURN} AND blocked.queue = line.queue
-        ORDER BY blocked.parked_at, blocked.id
-        LIMIT 1
-        FOR UPDATE SKIP LOCKED
-    ) AS head
-    WHERE NOT {queue_paused("line.queue")}
-    ORDER BY head.parked_at, head.id
-    LIMIT %(limit)s::int
     """,
     locks=("blocked_executions",),
 )
@@ -584,12 +568,39 @@ NEXT_JOBS = Statement(
     """
 )
 
+# Locks those of the delayed jobs into which no debounced call was merged after `seen_at`.
+LOCK_DELAYED_AS_SEEN = Statement(
+    sql="""
+    SELECT delayed.id
+    FROM pgbus_delayed AS delayed
+    WHERE delayed.id = ANY (%(ids)s::bigint[])
+      AND delayed.enqueued_at <= %(seen_at)s::timestamptz
+    ORDER BY delayed.id
+    FOR UPDATE OF delayed
+    """,
+    locks=("delayed",),
+)
+
 
 # --- The read-only statements behind `stats.py` -------------------------------------------------------------
 # Each one reads a bounded number of rows.
 #
 # All job ids come from one sequence, so the primary keys order jobs across all tables. A page continues below the last id
 # of the previous page, so every page costs the same. One statement finds the ids of a page, and another reads those rows.
+
+# The id that follows `rows` jobs from `start` in any of these tables, or NULL if none has more.
+END_OF_RANGE = Statement(
+    sql="""
+    SELECT least(
+        (SELECT id FROM pgbus_dead_letters WHERE 'dead' = ANY (%(places)s::text[]) AND id >= %(start)s::bigint
+         ORDER BY id LIMIT 1 OFFSET %(rows)s::int),
+        (SELECT id FROM pgbus_delayed WHERE 'delayed' = ANY (%(places)s::text[]) AND id >= %(start)s::bigint
+         ORDER BY id LIMIT 1 OFFSET %(rows)s::int),
+        (SELECT id FROM pgbus_blocked_executions WHERE 'parked' = ANY (%(places)s::text[]) AND id >= %(start)s::bigint
+         ORDER BY id LIMIT 1 OFFSET %(rows)s::int)
+    ) AS id
+    """
+)
 
 # The ids of the newest jobs. A single statement has one snapshot, so a job that moves between tables is found once.
 NEWEST = Statement(

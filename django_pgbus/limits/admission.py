@@ -7,6 +7,7 @@ Check the limits of new jobs: decide which unique and limited jobs may be enqueu
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any, Final, NamedTuple
 
@@ -21,6 +22,7 @@ from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness import keys
+from django_pgbus.limits.uniqueness.keys import CancelledHolder
 from django_pgbus.limits.uniqueness.policy import BoundKey, until_executed
 from django_pgbus.postgres import Statement, is_conflict
 from django_pgbus.postgres.after_commit import collect, in_autocommit
@@ -45,12 +47,15 @@ def admit(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
     parked, and moves to its queue after the commit if a slot is free. Outside a transaction, a single job takes a free
     slot as it is inserted. All jobs of one call must have the same due time.
 
+    A running job that was cancelled makes no new job a duplicate, and does not count towards a limit that rejects jobs. The
+    new job is parked until it has stopped.
+
     If another open transaction has taken a key, this call waits for that transaction. All jobs are inserted by one
     statement, however many there are. With several statements, two callers could take the same keys in opposite order
     and deadlock.
 
     Locks: semaphores (under `discard` and `raise`; otherwise skipping, and only outside a transaction),
-    semaphore_slots (for a redrive).
+    semaphore_slots (for a redrive); messages and uniqueness_keys (to follow a cancelled job).
     """
     candidates = [Candidate(job) for job in jobs]
     if len(candidates) == 1 and (enqueued := _admit_single(candidates[0])):
@@ -100,6 +105,7 @@ class Admission:
         self._keys = {one: key for one in candidates if (key := one.key)}
         # The keys whose parked jobs may be promoted after the commit. A rate limit's row is never locked before that.
         self.awaited: set[parked.Awaited] = set()
+        self._cancelled: dict[str, int] = {}  # the wanted keys whose holder is cancelled, with its id
 
     def decide(self) -> list[AdmissionResult]:
         """Enqueue or reject each job, and return the outcomes in the order of the jobs."""
@@ -108,9 +114,8 @@ class Admission:
         needs_savepoint = any(one.needs_slot for one in self._candidates) or (
             bool(self._keys) and len(self._candidates) > 1
         )
-        attempt = self._try_in_savepoint if needs_savepoint else self._try
         tries = 1
-        while not attempt(tries):
+        while not (self._try_in_savepoint if needs_savepoint or self._cancelled else self._try)(tries):
             tries += 1
         return [candidate.outcome for candidate in self._candidates if candidate.outcome is not None]
 
@@ -125,11 +130,23 @@ class Admission:
         """Set the outcome of each job. Return False if the outcomes are not final and another try is needed."""
         for candidate in self._candidates:
             candidate.outcome = candidate.ordinal = None
+        if self._cancelled:
+            keys.mark_stopping(self._cancelled)
         self._store(self._assign_slots(check_keys_first=tries > 1 and len(self._candidates) > 1))
         refused = [candidate for candidate in self._candidates if candidate.outcome is None]
         if not refused:
             return True
         holders = keys.holders([self._keys[candidate].key for candidate in refused])
+        # A redrive has locked its dead letters, so it must not lock a running job. Its caller is told of the conflict.
+        cancelled = {
+            key: holder
+            for one in refused
+            if one.job.enqueued_at is None
+            and isinstance(holder := holders.get(key := self._keys[one].key), CancelledHolder)
+        }
+        if not cancelled.items() <= self._cancelled.items():
+            self._cancelled |= cancelled
+            return False
         full = {one.limit.key for one in self._candidates if one.limit and isinstance(one.outcome, LimitReached)}
         for candidate in refused:
             key = self._keys[candidate]
@@ -140,6 +157,8 @@ class Admission:
                 # Try again, so that the concurrency slot reserved for a rejected duplicate can go to a job that found
                 # none.
                 return False
+            if key.key in cancelled:  # An ordered job that cannot wait for the holder must not be dropped silently.
+                key = replace(key, on_conflict="reject")
             candidate.outcome = KeyConflict(**_refused_by(key), holder=holders.get(key.key))
         return True
 
@@ -156,19 +175,23 @@ class Admission:
         # Other processes skip these keys while this transaction has them locked, so their slots are assigned afterwards.
         self.awaited |= {(limit.waits_for, limit.key) for limit in limits}
         holders = keys.holders([key.key for key in self._keys.values()]) if check_keys_first else {}
+        holders = {key: holder for key, holder in holders.items() if not isinstance(holder, CancelledHolder)}
+        freed_soon = {key: reserved.freed_soon for key, reserved in free.items()}
         asked_for: set[str] = set()
         admitted = []
         for candidate in self._candidates:
             key, limit = candidate.key, candidate.needs_slot
             if limit is not None and free[limit.key].limit == 0:
                 limit = None  # A paused key parks every job, because a pause must not lose work.
-            if limit is not None and not free[limit.key].ordinals:
+            if limit is not None and not (free[limit.key].ordinals or freed_soon[limit.key]):
                 candidate.outcome = LimitReached(**_refused_by(limit), to=free[limit.key].limit)
             elif key is not None and key.key in holders:
                 candidate.outcome = KeyConflict(**_refused_by(key), holder=holders[key.key])
             elif key is None or key.key not in asked_for:
-                if limit is not None:
+                if limit is not None and free[limit.key].ordinals:
                     candidate.ordinal = free[limit.key].ordinals.popleft()
+                elif limit is not None:
+                    freed_soon[limit.key] -= 1
                 if key is not None:
                     asked_for.add(key.key)
                 admitted.append(candidate)
@@ -178,7 +201,9 @@ class Admission:
         if not candidates:
             return
         due = candidates[0].job.due
-        rows = sql.ADMIT.rows(
+        more = {"cancelled": list(self._cancelled.values())} if self._cancelled else {}
+        rows = (sql.ADMIT_AFTER_CANCEL if more else sql.ADMIT).rows(
+            **more,
             ids=[c.job.id for c in candidates],
             queues=[c.job.queue for c in candidates],
             priorities=[c.job.priority for c in candidates],
@@ -206,7 +231,9 @@ class Admission:
             candidate = candidates[row.nth - 1]
             candidate.outcome = Enqueued(row.id, row.enqueued_at)
             level = Level(row.queue, row.priority)
-            if row.paced or (row.parks and row.due_in is None):
+            if row.behind and row.due_in is None:
+                self.awaited.add((BoundKey.waits_for, row.behind))
+            elif row.paced or (row.parks and row.due_in is None):
                 # Try to promote the job after the commit. If its queue is paused, the search would read all of that
                 # queue's parked jobs for nothing.
                 if not row.is_paused and (rule := candidate.rate if row.paced else candidate.limit):

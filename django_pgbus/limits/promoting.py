@@ -24,7 +24,8 @@ from django_pgbus.limits.uniqueness.policy import BoundKey
 from django_pgbus.postgres import atomically
 from django_pgbus.postgres.keys import stored
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
-from django_pgbus.queues import queue
+from django_pgbus.queues import queue, wake
+from django_pgbus.queues.message import Level
 
 # The most concurrency keys, and the most uniqueness keys, whose waiting jobs are checked in one call of `promote_parked`; a
 # sweep handles the rest
@@ -152,7 +153,11 @@ def presume_dead(limit: int) -> int:
 
 
 def _free_slots(
-    seen: Sequence[SlotSnapshot], *, even_running: bool, only: Collection[tuple[int, int]] | None = None
+    seen: Sequence[SlotSnapshot],
+    *,
+    even_running: bool,
+    only: Collection[tuple[int, int]] | None = None,
+    released_key: str | None = None,
 ) -> int:
     """
     Free the given concurrency slots, and return how many were freed.
@@ -160,13 +165,14 @@ def _free_slots(
     If a worker has leased the job that holds a slot, requeue that job first.
 
     A job with a valid lease keeps its slot, unless `even_running` is set and `only` is None or lists its (job id,
-    delivery number).
+    delivery number). With `released_key`, the jobs that lose their slots wait behind the parked jobs of that key.
     """
     if not seen:
         return 0
 
     def transition() -> int:
         locked_here, states = lock_lease_states(sorted(slot.message for slot in seen))
+        delayed = limits_sql.LOCK_DELAYED.rows(ids=[slot.message for slot in seen]) if released_key else []
         to_requeue = [
             RequeueRequest(row.id, row.delivery, counted=row.started, suspect=True)
             for row in states
@@ -178,6 +184,10 @@ def _free_slots(
         freed += slots.free(
             sorted(requeue_runs(to_requeue, queue.SLOT_RELEASED_MESSAGE if even_running else queue.WORKER_LOST_MESSAGE))
         )
+        if released_key and freed:
+            rows = limits_sql.PARK_RELEASED.rows(ids=[*locked_here, *(row.id for row in delayed)], key=released_key)
+            for row in rows:
+                wake.after_commit({Level(row.queue, row.priority): 0}, {row.queue: row.due_in})
         promote_parked_after_commit(freed, ())
         return len(freed)
 
@@ -193,12 +203,15 @@ def release(
     By default, a job that is running with a valid lease keeps its slot. With `even_running`, that job is requeued and
     loses its slot too. Its old run may continue until the worker finds out, so the limit can be exceeded for that time.
 
+    A job that loses its slot gets another only after the jobs that are parked for the key now.
+
     `only` restricts `even_running` to the listed (job id, delivery number) pairs, normally those that the operator
     confirmed. A slot that was taken after `seen_at` (by the database's clock) is not freed.
 
-    Locks: messages (skipping), semaphore_slots, uniqueness_keys.
+    Locks: messages (skipping), delayed (skipping), semaphore_slots, uniqueness_keys.
     """
-    return _free_slots(slots.of_key(stored(key), MAX_SLOTS_PER_RELEASE, seen_at), even_running=even_running, only=only)
+    seen = slots.of_key(stored(key), MAX_SLOTS_PER_RELEASE, seen_at)
+    return _free_slots(seen, even_running=even_running, only=only, released_key=stored(key))
 
 
 class DiscardedCount(int):

@@ -15,7 +15,7 @@ Starting the job changes the lease, so either the slot is kept or the worker not
 `= ANY (ARRAY[one])` and `OFFSET 0` only steer the planner. See `Statement` for the reason.
 """
 
-from django_pgbus.jobs.sql import FIRST_PARKED_JOBS
+from django_pgbus.jobs.sql import FIRST_PARKED_JOBS, RELEASED_RECHECK
 from django_pgbus.limits.overrides.sql import override, slots_allowed
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import JOB, is_ordered, job, lease_expired, queue_paused, same_claim
@@ -51,12 +51,19 @@ FIND_PROMOTABLE = Statement(
     """
 )
 
-# Count the waiting jobs that get a slot before a newly enqueued job. Counting stops at the key's limit.
+# Count the waiting jobs that get a slot before a newly enqueued job. Counting stops at the key's limit. For the keys
+# in `full`, also count the slots of cancelled jobs.
 PARKED_BEFORE = Statement(
     sql="""
-    SELECT wanted.key, count(parked.id) AS parked
+    SELECT wanted.key, count(parked.id) AS parked,
+           CASE WHEN wanted.key = ANY (%(full)s::text[]) THEN (
+               SELECT count(*)
+               FROM pgbus_semaphore_slots AS slot
+               WHERE slot.key = wanted.key
+                 AND (SELECT discard_requested FROM pgbus_messages WHERE id = slot.message_id)
+           ) ELSE 0 END AS cancelled
     FROM unnest(%(keys)s::text[], %(limits)s::int[]) AS wanted (key, most)
-    CROSS JOIN LATERAL (
+    LEFT JOIN LATERAL (
         SELECT blocked.id
         FROM pgbus_blocked_executions AS blocked
         WHERE blocked.waits_for = 'semaphore'
@@ -64,7 +71,7 @@ PARKED_BEFORE = Statement(
           AND blocked.due_at IS NULL
         ORDER BY blocked.due_at, blocked.priority DESC, blocked.id
         LIMIT wanted.most
-    ) AS parked
+    ) AS parked ON true
     GROUP BY wanted.key
     """
 )
@@ -575,6 +582,42 @@ OF_KEY = Statement(
     ORDER BY slot.message_id + 0 -- `+ 0` stops the planner from scanning all slots in primary key order
     LIMIT %(limit)s::int
     """
+)
+
+LOCK_DELAYED = Statement(
+    sql="SELECT id FROM pgbus_delayed WHERE id = ANY (%(ids)s::bigint[]) ORDER BY id FOR UPDATE SKIP LOCKED",
+    locks=("delayed",),
+)
+
+# Park ready and delayed jobs whose slots were released, if other jobs wait for the key. Their low ids would put them first
+# in line, so they are not due until those jobs have left (see MAKE_DUE). The caller has locked the jobs.
+PARK_RELEASED = Statement(
+    sql=f"""
+    WITH released AS MATERIALIZED (
+        SELECT one.id
+        FROM unnest(%(ids)s::bigint[]) AS one (id)
+        WHERE NOT EXISTS (SELECT FROM pgbus_semaphore_slots WHERE message_id = one.id OFFSET 0)
+          AND EXISTS (
+              SELECT FROM pgbus_blocked_executions WHERE waits_for = 'semaphore' AND key = %(key)s::text AND due_at IS NULL
+          )
+    ), ready AS (
+        DELETE FROM pgbus_messages AS message
+        WHERE message.id = ANY (ARRAY(SELECT id FROM released))
+          AND message.leased_until IS NULL
+        RETURNING {job("message")}, message.suspect, NULL::timestamptz AS due_at
+    ), waiting AS (
+        DELETE FROM pgbus_delayed AS delayed
+        WHERE delayed.id = ANY (ARRAY(SELECT id FROM released))
+        RETURNING {job("delayed")}, false AS suspect, delayed.due_at
+    )
+    INSERT INTO pgbus_blocked_executions ({JOB}, suspect, waits_for, key, semaphore, due_at, released)
+    SELECT {JOB}, suspect, 'semaphore', %(key)s::text, %(key)s::text,
+           greatest(due_at, statement_timestamp() + {RELEASED_RECHECK}), true
+    FROM (SELECT * FROM ready UNION ALL SELECT * FROM waiting) AS gone
+    RETURNING queue, priority, extract(epoch FROM due_at - statement_timestamp())::float8 AS due_in
+    """,
+    locks=("messages", "delayed"),
+    again=("messages", "delayed"),
 )
 
 # Read a page of slots and flag those whose job no longer exists. The statement uses a single snapshot, so it cannot miss

@@ -157,6 +157,8 @@ class Delayed(Work):
     reason = models.CharField(_("reason"), max_length=20, choices=Reason, db_default="scheduled")
     # Set while calls of a debounced task can be merged into this job. See `django_pgbus.limits.debounce`.
     debounce_key = models.TextField(null=True, editable=False)  # noqa: DJ001
+    # Set once a call was merged into the job, because `enqueued_at` is then the time of the latest call.
+    first_call_at = models.DateTimeField(null=True, editable=False)
 
     class Meta:
         db_table = "pgbus_delayed"
@@ -225,6 +227,8 @@ class BlockedExecution(Work):
     # When a job that waits for a slot or a rate limit expires, in seconds since 1970. It is copied from the payload so
     # that it can be indexed. The payload's value is authoritative.
     deadline = models.FloatField(null=True, editable=False)
+    # Whether an operator released the job's slot. The job then stays not due while earlier jobs of its key are parked.
+    released = models.BooleanField(null=True, editable=False)
 
     class Meta:
         db_table = "pgbus_blocked_executions"

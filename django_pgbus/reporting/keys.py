@@ -136,6 +136,7 @@ class Search:
 
     text: str = ""
     similar: Sequence[str] = ()  # Stored keys, which match if their masked name reads like `text`.
+    by_wait: bool = False  # List the longest wait first, instead of the most parked jobs.
 
     @classmethod
     def of(cls, text: str) -> Search:
@@ -173,7 +174,10 @@ def _folded(text: str) -> str:
 def unique_keys(search: Search = ALL, limit: int = MAX_KEYS) -> list[tuple[LockStats, Count]]:
     """Return the blocked uniqueness keys and then those held longest, each with the number of jobs that wait for it."""
     if (wanted := search.keys) is None:
-        wanted = [*concurrency_stats.blocked_keys("key", limit), *uniqueness_stats.oldest(limit)]
+        wanted = [
+            *concurrency_stats.blocked_keys("key", limit, by_wait=search.by_wait),
+            *uniqueness_stats.oldest(limit),
+        ]
     held = {lock.key: lock for lock in uniqueness_stats.describe_keys(wanted)}
     locks = _masked_keys([held[key] for key in dict.fromkeys(wanted) if key in held][:limit], _holder, search)
     waiting = concurrency_stats.waiting_for([lock.key for lock in locks])
@@ -183,7 +187,11 @@ def unique_keys(search: Search = ALL, limit: int = MAX_KEYS) -> list[tuple[LockS
 def concurrency_keys(search: Search = ALL, limit: int = MAX_KEYS) -> list[KeyStats]:
     """Return the blocked concurrency keys, the others in use, and then the idle keys that have an override."""
     wanted = search.keys
-    found = concurrency_stats.busiest(limit) if wanted is None else concurrency_stats.describe_keys(wanted)
+    found = (
+        concurrency_stats.busiest(limit, by_wait=search.by_wait)
+        if wanted is None
+        else concurrency_stats.describe_keys(wanted)
+    )
     found = [key for key in found if key.slots or key.parked]
     overridden, listed = overrides("semaphore", wanted, limit), {key.key for key in found}
     if idle := [key for key in overridden if key not in listed][: max(0, limit - len(found))]:
@@ -199,7 +207,9 @@ def rate_keys(search: Search = ALL) -> list[RateStats]:
     """Return the blocked rate keys, the others in use, and then the idle keys that have an override."""
     wanted = search.keys
     found = {key.key: key for key in rate_stats.keys(wanted)}
-    blocked = concurrency_stats.blocked_keys("rate") if wanted is None and len(found) > 1 else []
+    blocked = (
+        concurrency_stats.blocked_keys("rate", by_wait=search.by_wait) if wanted is None and len(found) > 1 else []
+    )
     if missing := [key for key in blocked if key not in found]:
         found |= {key.key: key for key in rate_stats.keys(missing)}
     overridden = overrides("rate", wanted, MAX_KEYS)

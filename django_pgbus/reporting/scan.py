@@ -17,6 +17,7 @@ from django.db import OperationalError, transaction
 
 from django_pgbus.conf import database
 from django_pgbus.jobs import constraints
+from django_pgbus.jobs import sql as jobs_sql
 from django_pgbus.jobs.outcomes import EXPIRED
 from django_pgbus.jobs.stats import DEAD, DELAYED, DONE, MAX_JOB_ID, MESSAGES, PARKED, PLACES, STATES
 from django_pgbus.postgres.timeouts import CANCELED, time_limited
@@ -41,16 +42,40 @@ RECENT: Final = timedelta(hours=1)
 INDEXED_BY_TIME: Final = (PARKED, DONE, DEAD)
 
 
+def oldest_matches(filter: JobFilter, start: int, wanted: int, seconds: float) -> tuple[list[int], int | None]:
+    """
+    Return the lowest ids from `start` that match, and the id at which to continue, or None if no job is left.
+
+    The filter may select only dead, delayed and parked jobs. They are scanned in ranges of `wanted` jobs per table. A
+    range is always finished, even after `seconds`, because a scan reaches its oldest jobs last.
+    """
+    deadline = monotonic() + seconds
+    places = sorted({STATES[state] for state in filter.states})
+    found: list[int] = []
+    while True:
+        end = jobs_sql.END_OF_RANGE.row(places=places, start=start, rows=max(wanted, FIRST_STEP_ROWS)).id
+        scan = Scan(filter, end or MAX_JOB_ID, start)
+        while not scan.complete:
+            found += scan.run(MAX_STEP_ROWS, seconds)
+        found.sort()
+        if len(found) > wanted:
+            return found[:wanted], found[wanted]
+        if end is None or len(found) == wanted or monotonic() >= deadline:
+            return found, end
+        start = end
+
+
 class Scan:
     """
     A search in progress. All jobs with an id of at least `before` have been covered.
 
     `scanned` is the number of those jobs, and `covered_to` the time at which the last of them was enqueued. After a `run()`
-    that found all it wanted, both also include the rest of its last step.
+    that found all it wanted, both also include the rest of its last step. Ids below `floor` are not read.
     """
 
-    def __init__(self, filter: JobFilter, before: int = MAX_JOB_ID) -> None:
+    def __init__(self, filter: JobFilter, before: int = MAX_JOB_ID, floor: int = 0) -> None:
         self.filter = filter
+        self.floor = floor
         self.before = before
         self.scanned = 0
         self.covered_to: datetime | None = None
@@ -116,6 +141,7 @@ class Scan:
         floor = max(
             (one[end - reach] for one in among.values() if (end := bisect_left(one, self.before)) > reach), default=0
         )
+        floor = max(floor, self.floor)
         window = sql.WINDOW.row(places=self.places, low=floor, before=self.before, reach=reach, **ids)
         low = floor if window.number < reach else window.low
         limit = MAX_FETCHED_ROWS if self.matcher or self.filter.error_group else min(wanted, MAX_STEP_ROWS)
@@ -130,7 +156,7 @@ class Scan:
                     break
         if stopped_at is not None and len(found) < wanted:  # The caller may stop here and report what was covered.
             window = sql.WINDOW.row(places=self.places, low=stopped_at, before=self.before, reach=reach, **ids)
-        self.complete = low == 0 and stopped_at is None
+        self.complete = low <= self.floor and stopped_at is None
         self.before = stopped_at or low
         self.scanned += window.number
         self.covered_to = window.enqueued_at or self.covered_to
@@ -140,7 +166,7 @@ class Scan:
 
     def _named_jobs(self, wanted: int) -> list[int]:
         """Cover the jobs of the external id, or as many of them as hold `wanted` matches."""
-        ids, anywhere = [id for id in self._named if id < self.before], self._restrictions({}, 0)
+        ids, anywhere = [id for id in self._named if self.floor <= id < self.before], self._restrictions({}, 0)
         found = [row.id for id in ids for row in self._in_error_group(self._candidates(id, id + 1, 1, anywhere))]
         self.scanned += len(ids)
         self.complete = len(found) <= wanted

@@ -65,12 +65,23 @@ def masked(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tup
 
 
 def secrets_of(task: AnyTask, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[Any]:
-    """Return the values of the sensitive arguments of one call."""
-    if not policy_of(task).sensitive:
+    """Return the values of the sensitive arguments of one call, and the defaults of their parameters."""
+    if not (hidden := policy_of(task).sensitive):
         return []
     shown_args, shown_kwargs = masked(task, args, kwargs)
     pairs = [*zip(shown_args, args, strict=True), *((shown_kwargs[name], kwargs[name]) for name in kwargs)]
-    return [value for shown, value in pairs if shown is MASK]
+    secrets = [value for shown, value in pairs if shown is MASK]
+    for func in (task.func, *(rule.key for rule in getattr(task, "rules", ()) if rule.key)):
+        secrets += [value for name, value in _defaults_of(func) if name in hidden]
+    return secrets
+
+
+def _defaults_of(func: Callable[..., Any]) -> list[tuple[str, Any]]:
+    try:
+        parameters = inspect.signature(func).parameters.values()
+    except (TypeError, ValueError):  # A key function may be a builtin without a signature.
+        return []
+    return [(one.name, one.default) for one in parameters if one.default is not one.empty]
 
 
 def receiving_secrets(

@@ -8,6 +8,7 @@ defines the rule enforces it through its hooks. Other code uses these two classe
 from __future__ import annotations
 
 import inspect
+import traceback
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
@@ -23,7 +24,7 @@ from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import default_keys
 from django_pgbus.tasks.compat import AnyTask, InvalidTask
 from django_pgbus.tasks.lookup import find_task
-from django_pgbus.tasks.masking import secrets_of
+from django_pgbus.tasks.masking import scrubbed, secrets_of
 from django_pgbus.tasks.middleware import current_tenant
 from django_pgbus.tasks.scrubbing import masked_key
 
@@ -31,7 +32,7 @@ Key = Callable[..., str]
 
 # The rules of all tasks in this process, by option and task path. System checks look for conflicts between them.
 declared: defaultdict[str, dict[str, Any]] = defaultdict(dict)
-# The paths of the tasks in this process whose stored keys may contain a sensitive argument.
+# The paths of the tasks in this process that have sensitive arguments. Those may be in the keys of any task that they reach.
 secret_key_paths: set[str] = set()
 
 
@@ -105,10 +106,12 @@ class Rule:
         try:
             key = self.key(*args, **kwargs)
         except Exception as error:
+            # The caller's traceback is logged without this task's masking, so leave out a cause that quotes a secret.
+            cause = "".join(traceback.format_exception(error))
             raise InvalidKey(
                 f"The key of {self.decorator} on {task.module_path} could not be computed ({type(error).__name__}). "
                 "The key function must accept the task's arguments, which it receives after a round trip through JSON."
-            ) from error
+            ) from (error if scrubbed(cause, task, args, kwargs) == cause else None)
         if problem := key_problem(key):
             raise InvalidKey(
                 f"The key computed by {self.decorator} on {task.module_path} {problem}. "
@@ -142,8 +145,6 @@ def declare(task: AnyTask, option: str, rule: object) -> None:
     if problem := _missing_key(rule, task) or rule.conflict(task):
         raise InvalidTask(f"{rule.decorator} on {task.func.__name__}() {problem}.")
     declared[option][task.module_path] = rule
-    if rule.key and not rule.merges_calls and getattr(task, "sensitive", None):
-        secret_key_paths.add(task.module_path)
 
 
 def _missing_key(rule: Rule, task: AnyTask) -> str | None:

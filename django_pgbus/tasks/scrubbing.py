@@ -127,8 +127,10 @@ def strings_in(value: Any) -> Iterator[str]:
         match one := pending.pop():
             case dict():
                 pending += one.values()
-            case list() | tuple():
+            case list() | tuple() | set() | frozenset():
                 pending += one
+            case bytes():  # A parameter's default need not be JSON.
+                yield from (one.decode("utf-8", "replace"), repr(one)[2:-1])
             case bool() | None:
                 pass
             case UUID():

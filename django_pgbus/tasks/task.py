@@ -143,6 +143,8 @@ class PgbusTask(AnyTask, patching.Patchable):
         for option in RULE_OPTIONS:  # A second pass, because a rule may conflict with a later one.
             if (rule := getattr(self, option)) is not None:
                 rules.declare(self, option, rule)
+        if self.sensitive:
+            rules.secret_key_paths.add(self.module_path)
 
     @property
     def rules(self) -> list[Rule]:

@@ -6,17 +6,21 @@ from datetime import timedelta
 
 import pytest
 from django.contrib.admin.models import LogEntry
+from django.urls import reverse
 
+from django_pgbus.admin.jobs import selection
+from django_pgbus.jobs import operations
 from django_pgbus.limits.concurrency import stats
-from django_pgbus.models import LimitOverride
+from django_pgbus.models import DeadLetter, LimitOverride
 from django_pgbus.reporting import keys as key_names
+from django_pgbus.reporting import scan
 from django_pgbus.tasks.masking import MASK
 from tests.admin import rows
 from tests.admin.test_locks import address, answer, ask, levels, shown
 from tests.admin.test_stopped_keys import TOKEN, call, secretive
 from tests.cli.terminal import Keyboard, document, pgbus
 from tests.limits.constrained import enqueue, keys, one, parked, run, slots, unique
-from tests.queueing import complete, state
+from tests.queueing import complete, dead_letter, state
 
 pytestmark = [pytest.mark.django_db(transaction=True), pytest.mark.extended]
 
@@ -152,7 +156,7 @@ def test_the_search_finds_a_masked_name_and_confirms_no_guess():
         assert pgbus("locks", "--key", guess) == pgbus("locks", "--key", "no such")
 
 
-def test_blocked_keys_come_first_by_their_longest_wait(admin_client, monkeypatch):
+def test_blocked_keys_come_first_by_their_parked_jobs_or_longest_wait(admin_client, monkeypatch):
     monkeypatch.setattr(stats, "MAX_SCAN_ROWS", 3)  # The key "hot" owns all of the oldest jobs.
     for key, minutes in [("hot", 60)] * 3 + [("z", 30)] + [("b", 1)] * 5:
         rows.a_parked(key, parked_at=rows.now() - timedelta(minutes=minutes))
@@ -161,7 +165,40 @@ def test_blocked_keys_come_first_by_their_longest_wait(admin_client, monkeypatch
         rows.a_lock(rows.a_message().pk, key=key)
     rows.a_parked("awaited", waits_for="key", semaphore=None, parked_at=rows.now() - timedelta(hours=2))
 
-    assert [key.key for key in key_names.concurrency_keys()] == ["hot", "z", "b", "a"]
-    assert [key.key for key in key_names.concurrency_keys(limit=2)] == ["hot", "z"]
+    by_wait = key_names.Search(by_wait=True)
+    assert [key.key for key in key_names.concurrency_keys(by_wait)] == ["hot", "z", "b", "a"]
+    assert [key.key for key in key_names.concurrency_keys(by_wait, limit=2)] == ["hot", "z"]
+    assert [key["key"] for key in document("locks")["concurrency"]] == ["b", "hot", "z", "a"]
+    assert [key["key"] for key in document("locks", "--order", "wait")["concurrency"]] == ["hot", "z", "b", "a"]
     assert [lock.key for lock, _ in key_names.unique_keys(limit=1)] == ["awaited"]
-    assert "uniqueness" in shown(admin_client)["sections"][0]
+    assert "uniqueness" in shown(admin_client, order="wait")["sections"][0]
+    assert "concurrency" in shown(admin_client)["sections"][0]
+
+    monkeypatch.setattr(stats, "MAX_COUNT", 6)  # The count ends before it reaches the busiest key.
+    for _ in range(7):
+        rows.a_parked("zz")
+    assert [key.key for key in key_names.concurrency_keys(limit=1)] == ["zz"]
+
+
+def test_the_release_confirmation_offers_to_cancel_the_holder(admin_client):
+    hung = enqueue(one, "a")
+    run()
+    [row] = admin_client.get(reverse("admin:pgbus_semaphore_release"), {"key": "a"}).context["instead"]
+    assert len(row["buttons"]) == 2
+    admin_client.post(row["buttons"][0]["url"], {"post": "yes"})
+    assert operations.find(hung).discard_requested
+    assert f"cancel {hung}" in pgbus("release", "a", "--dry-run").out
+
+
+def test_retry_all_starts_with_the_oldest_dead_letters(admin_client, monkeypatch):
+    monkeypatch.setattr(selection, "MAX_COUNT", 2)
+    monkeypatch.setattr(scan, "FIRST_STEP_ROWS", 2)
+    ids = []
+    for number in range(6):
+        ids.append(enqueue(unique if number in (1, 2) else one, f"key-{number}"))
+        dead_letter(run())
+    url = reverse("admin:pgbus_deadletter_changelist") + f"?task={one.module_path}"
+    page = admin_client.post(url, {"action": "redrive", "select_across": 1})
+    for left in ([1, 2, 4, 5], [1, 2]):
+        page = admin_client.post(url, {**dict(page.context["hidden"]), "post": "yes"})
+        assert sorted(DeadLetter.objects.values_list("id", flat=True)) == [ids[at] for at in left]

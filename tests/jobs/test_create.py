@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from django_pgbus import Batch, cancel, workflows
-from django_pgbus.exceptions import JobNotUnique
 from django_pgbus.jobs import constraints, create, operations
 from django_pgbus.limits.concurrency.policy import Limit
 from django_pgbus.models import DeadLetter
@@ -100,13 +99,15 @@ def test_a_secret_stays_masked_along_a_chain(importable, monkeypatch):
     assert SECRET not in repr(results)
 
 
-def test_a_duplicate_of_a_job_that_is_being_cancelled_is_reported_as_failed():
+def test_a_duplicate_of_a_job_that_is_being_cancelled_is_a_new_job():
     first = tasks.unique.enqueue(1)
     queueing.claim_one()
     assert tasks.unique.enqueue(2).id == first.id
     assert cancel(first)
     again = tasks.unique.enqueue(2)
-    assert (again.status, again.errors[0].exception_class) == ("FAILED", JobNotUnique)
+    assert again.status == "READY"
+    assert again.id != first.id
+    assert tasks.unique.enqueue(3).id == again.id
 
 
 def test_a_receiver_that_raises_for_a_callback_does_not_affect_it():

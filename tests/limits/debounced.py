@@ -57,6 +57,7 @@ def quick(key, value=None):
 def let_pass(seconds):
     """Move the delayed jobs into the past, as if this many seconds had passed."""
     execute(
-        "UPDATE pgbus_delayed SET due_at = due_at - %s::interval, enqueued_at = enqueued_at - %s::interval",
-        [timedelta(seconds=seconds)] * 2,
+        "UPDATE pgbus_delayed SET due_at = due_at - %s::interval, enqueued_at = enqueued_at - %s::interval, "
+        "first_call_at = first_call_at - %s::interval",
+        [timedelta(seconds=seconds)] * 3,
     )

@@ -25,7 +25,7 @@ pytestmark = pytest.mark.django_db
 
 def due_after_first_call():
     job = Delayed.objects.get()
-    return pytest.approx((job.due_at - job.enqueued_at).total_seconds(), abs=50)
+    return pytest.approx((job.due_at - (job.first_call_at or job.enqueued_at)).total_seconds(), abs=50)
 
 
 def values():

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, fields
 from functools import partial
 from typing import Any, ClassVar
@@ -92,6 +92,8 @@ def action_view(
     if isinstance(outcome, Confirmation):
         context = {field.name: getattr(outcome, field.name) for field in fields(outcome)}
         context |= {"crumb": action.label, "back": back, "form": form, "error": error, **outcome.context}
+        if outcome.cancel_instead and isinstance(admin, ObjectActionAdmin):
+            context["instead"] = admin.cancel_links(request, outcome.cancel_instead)
         return admin.page(request, outcome.template, context)
     admin.message_user(request, str(outcome.text), messages.SUCCESS if outcome.changed else messages.WARNING)
     for note in outcome.notes:
@@ -118,6 +120,10 @@ class ObjectActionAdmin(SinglePageAdmin):
     def action_url(self, action: Action, **query: Any) -> str:
         """Return the URL of an action's confirmation page."""
         return f"{self.url(action.name)}?{urlencode(query)}"
+
+    def cancel_links(self, request: HttpRequest, ids: Sequence[int]) -> list[dict[str, Any]]:
+        """Return links to the confirmations that cancel these jobs. A page whose actions offer that overrides this."""
+        return []
 
     def home(self, request: HttpRequest) -> str:
         """Return the URL to redirect to after an action."""

@@ -3,8 +3,9 @@ The one view of the actions on jobs: from a selection to its confirmation, the p
 
 A selection is a list of ids or a search. The confirmation page freezes a search: relative times become absolute, and the
 time range ends when the page was rendered, so later jobs are left alone. One request changes at most `MAX_COUNT` jobs,
-and the progress page then continues below the last id. Its hidden fields grant nothing, because every request checks
-the permissions again. Each transaction writes its own admin log entries, so the log always matches the changes.
+and the progress page then continues with the older jobs or, for a retry, with the newer ones. Its hidden fields grant
+nothing, because every request checks the permissions again. Each transaction writes its own admin log entries, so the
+log always matches the changes.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ from django_pgbus.reporting import errors, job_status
 from django_pgbus.reporting.filters import JobFilter, aware
 from django_pgbus.reporting.formatting import counted
 from django_pgbus.reporting.job_status import Text
-from django_pgbus.reporting.scan import Scan
+from django_pgbus.reporting.scan import Scan, oldest_matches
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.workflows.stats import at_stake
 
@@ -191,9 +192,8 @@ class Selection:
         if self.filter:
             # An exact total is a limit: the action never processes more jobs than the operator confirmed.
             remaining = stats.MAX_JOB_ID if progress.about else progress.total - progress.processed
-            scan = Scan(self.filter, start or stats.MAX_JOB_ID)
-            ids = sorted(scan.run(min(remaining, MAX_COUNT), PART_SECONDS)) if remaining > 0 else []
-            cursor = "" if scan.complete or len(ids) >= remaining else str(scan.before)
+            ids, rest = self._next_part(self.filter, start, min(remaining, MAX_COUNT)) if remaining > 0 else ([], None)
+            cursor = "" if rest is None or len(ids) >= remaining else str(rest)
         error = wrong_number(posted)
         if error or not (start or "number_shown" in posted or not self._needs_number(ids, more=False)):
             return self.ask(PART_SECONDS, error)
@@ -214,6 +214,13 @@ class Selection:
             "back": self.back,
         }
         return self.page.page(self.request, "progress.html", context)
+
+    def _next_part(self, filter: JobFilter, start: int | None, wanted: int) -> tuple[list[int], int | None]:
+        """Return the ids for this request in ascending order, and where the next request starts, if one is needed."""
+        if self.action.oldest_first:
+            return oldest_matches(filter, start or 0, wanted, PART_SECONDS)
+        scan = Scan(filter, start or stats.MAX_JOB_ID)
+        return sorted(scan.run(wanted, PART_SECONDS)), None if scan.complete else scan.before
 
     def _applicable(self, tally: Tally) -> list[int]:
         return [job.id for job in self.action.select(self.ids, self.terms, tally)]

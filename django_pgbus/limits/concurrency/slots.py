@@ -230,6 +230,7 @@ class Reserved(NamedTuple):
 
     ordinals: deque[int]
     limit: int
+    freed_soon: int  # how many more jobs fit once the cancelled holders have stopped
 
 
 def reserve(wanted: Sequence[BoundLimit]) -> dict[str, Reserved]:
@@ -259,11 +260,13 @@ def reserve(wanted: Sequence[BoundLimit]) -> dict[str, Reserved]:
     held = {row.key: set(row.ordinals) for row in rows}
     allowed = {row.key: terms[row.key].allowed(row.override) for row in rows}
     limits = [allowed[key] for key in keys]
-    parked = dict(sql.PARKED_BEFORE.tuples(keys=keys, limits=limits))
+    times = Counter(limit.key for limit in wanted)
+    full = [key for key in keys if len(held[key]) + times[key] > allowed[key]]
     free: dict[str, Reserved] = {}
-    for key, times in Counter(limit.key for limit in wanted).items():
-        available = allowed[key] - (len(held[key]) + parked.get(key, 0))
-        free[key] = Reserved(deque(islice(_free_ordinals(held[key]), max(0, min(times, available)))), allowed[key])
+    for key, parked, cancelled in sql.PARKED_BEFORE.tuples(keys=keys, limits=limits, full=full):
+        available = allowed[key] - (len(held[key]) + parked)
+        ordinals = deque(islice(_free_ordinals(held[key]), max(0, min(times[key], available))))
+        free[key] = Reserved(ordinals, allowed[key], max(0, cancelled + min(0, available)))
     return free
 
 

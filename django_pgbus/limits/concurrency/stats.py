@@ -160,16 +160,21 @@ def totals(most_parked: int | None = None) -> ConcurrencyTotals:
     )
 
 
-def blocked_keys(waits_for: str, most: int = MAX_KEYS) -> list[str]:
-    """Return the keys that jobs with this `waits_for` value are parked for, longest wait first."""
-    rows = stats_sql.BLOCKED.rows(waits_for=waits_for, reach=MAX_SCAN_ROWS, steps=MAX_STEPPED_KEYS, most=most)
-    return [row.key for row in rows]
+def blocked_keys(waits_for: str, most: int = MAX_KEYS, *, by_wait: bool = False) -> list[str]:
+    """Return the keys that jobs with this `waits_for` value are parked for, with the most jobs or the longest wait first."""
+    return [row.key for row in stats_sql.BLOCKED.rows(**_ranking(waits_for, most, by_wait=by_wait))]
 
 
-def busiest(most: int = MAX_KEYS) -> list[KeyStats]:
-    """Return the concurrency keys that have parked jobs, longest wait first, and then those with the most held slots."""
-    rows = stats_sql.BUSIEST.rows(waits_for="semaphore", reach=MAX_SCAN_ROWS, steps=MAX_STEPPED_KEYS, most=most)
-    return describe_keys([row.key for row in rows])
+def busiest(most: int = MAX_KEYS, *, by_wait: bool = False) -> list[KeyStats]:
+    """Return the concurrency keys in the order of `blocked_keys()`, and then those with the most held slots."""
+    rows = stats_sql.BUSIEST.rows(**_ranking("semaphore", most, by_wait=by_wait))
+    found = describe_keys([row.key for row in rows])
+    return found if by_wait else sorted(found, key=lambda key: -key.parked.number)  # The ranking may have estimated.
+
+
+def _ranking(waits_for: str, most: int, *, by_wait: bool) -> dict[str, Any]:
+    counted = 0 if by_wait else MAX_COUNT
+    return {"waits_for": waits_for, "reach": MAX_SCAN_ROWS, "steps": MAX_STEPPED_KEYS, "counted": counted, "most": most}
 
 
 def key(stored: str) -> KeyStats | None:

@@ -126,12 +126,49 @@ _BLOCKED = """
         LIMIT %(most)s::int
     )
 """
-BLOCKED = Statement(sql=f"WITH {_BLOCKED} SELECT key FROM blocked_keys ORDER BY since, key")
+
+# Add the keys with the most parked jobs, and rank all by that number, among the first `counted` jobs in the index. If there
+# are more, the numbers of the remaining keys are estimated from about 2,000 random pages. With a `counted` of 0, every
+# number is 0, which leaves the order by wait.
+_RANKED = f"""{_BLOCKED}, counts AS MATERIALIZED (
+        SELECT counted.key, count(*) AS number
+        FROM (
+            SELECT blocked.key
+            FROM pgbus_blocked_executions AS blocked
+            WHERE blocked.waits_for = %(waits_for)s::text
+            ORDER BY blocked.key, blocked.due_at, blocked.priority DESC, blocked.id
+            LIMIT %(counted)s::int
+        ) AS counted
+        GROUP BY counted.key
+    ), sample AS MATERIALIZED (
+        SELECT least(1, 2000 * 8192.0 / greatest(1, pg_relation_size('pgbus_blocked_executions'))) AS share
+    ), fullest AS (
+        SELECT key, max(number) AS number
+        FROM (
+            SELECT key, number FROM counts
+            UNION ALL
+            SELECT blocked.key, (count(*) / (SELECT share FROM sample))::bigint
+            FROM pgbus_blocked_executions AS blocked TABLESAMPLE SYSTEM ((SELECT 100 * share FROM sample)::real)
+            WHERE (SELECT sum(number) FROM counts) = %(counted)s::int
+              AND blocked.waits_for = %(waits_for)s::text
+              AND blocked.key >= (SELECT max(key) FROM counts)
+            GROUP BY blocked.key
+        ) AS numbers
+        GROUP BY key
+        ORDER BY max(number) DESC, key
+        LIMIT %(most)s::int
+    ), ranked AS (
+        SELECT key, coalesce(fullest.number, 0) AS number, blocked_keys.since
+        FROM blocked_keys
+        FULL JOIN fullest USING (key)
+    )
+"""
+BLOCKED = Statement(sql=f"WITH {_RANKED} SELECT key FROM ranked ORDER BY number DESC, since, key LIMIT %(most)s::int")
 
 # List the blocked concurrency keys, followed by those with the most held slots.
 BUSIEST = Statement(
     sql=f"""
-    WITH {_BLOCKED}, held AS (
+    WITH {_RANKED}, held AS (
         SELECT counted.key, count(*) AS number
         FROM (
             SELECT slot.key
@@ -141,10 +178,10 @@ BUSIEST = Statement(
         ) AS counted
         GROUP BY counted.key
     )
-    SELECT coalesce(blocked_keys.key, held.key) AS key
-    FROM blocked_keys
-    FULL JOIN held ON held.key = blocked_keys.key
-    ORDER BY blocked_keys.key IS NULL, blocked_keys.since, held.number DESC NULLS LAST, coalesce(blocked_keys.key, held.key)
+    SELECT key
+    FROM ranked
+    FULL JOIN held USING (key)
+    ORDER BY ranked.number DESC NULLS LAST, ranked.since, held.number DESC NULLS LAST, key
     LIMIT %(most)s::int
     """
 )

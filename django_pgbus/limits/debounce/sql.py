@@ -2,6 +2,9 @@
 
 from django_pgbus.postgres import Statement
 
+_FIRST_CALL = "coalesce(waiting.first_call_at, waiting.enqueued_at)"
+_LATEST_CALL = "greatest(waiting.enqueued_at, excluded.enqueued_at)"
+
 # Inserts one delayed job per key, or updates the job that already waits with that key. The keys must be distinct. They
 # are taken in ascending order, so two callers that pass many keys cannot deadlock.
 #
@@ -9,12 +12,14 @@ from django_pgbus.postgres import Statement
 # caller's changes are visible. If MOVE_DUE has deleted the row first, nothing conflicts and a new job is inserted.
 #
 # Overlapping transactions could keep the row locked forever. The first call after `at_most` therefore also retires the
-# key by appending the job's id, so that later calls insert a new job. `enqueued_at` is the time of the first call.
+# key by appending the job's id, so that later calls insert a new job.
+#
+# `enqueued_at` is the time of the latest call, so an action that was confirmed before that call leaves the job alone.
 #
 # greatest() keeps a call that has waited for the lock from moving the due time back. least() ignores a NULL `at_most`.
 # The payload of a job that expires starts with its due time (see jobs/document.py), which must move too.
 DEBOUNCE = Statement(
-    sql="""
+    sql=f"""
     WITH asked AS (
         SELECT nextval('pgbus_task_id') AS id, one.key, one.payload, one.constraints
         FROM unnest(%(keys)s::text[], %(payloads)s::text[], %(constraints)s::text[]) AS one (key, payload, constraints)
@@ -31,18 +36,20 @@ DEBOUNCE = Statement(
             task = excluded.task,
             backend = excluded.backend,
             constraints = excluded.constraints,
+            first_call_at = {_FIRST_CALL},
+            enqueued_at = {_LATEST_CALL},
             (due_at, payload) = (
                 SELECT moved.due_at,
                        regexp_replace(
                            excluded.payload::text,
-                           '^[{]"options":[{]"due_in":[^,]+',
-                           '{"options":{"due_in":' || extract(epoch FROM moved.due_at - waiting.enqueued_at)
+                           '^[{{]"options":[{{]"due_in":[^,]+',
+                           '{{"options":{{"due_in":' || extract(epoch FROM moved.due_at - {_LATEST_CALL})
                        )::json
-                FROM least(greatest(waiting.due_at, excluded.due_at), waiting.enqueued_at + %(at_most)s::interval)
+                FROM least(greatest(waiting.due_at, excluded.due_at), {_FIRST_CALL} + %(at_most)s::interval)
                      AS moved (due_at)
             ),
             debounce_key = CASE
-                WHEN waiting.enqueued_at + %(at_most)s::interval <= statement_timestamp()
+                WHEN {_FIRST_CALL} + %(at_most)s::interval <= statement_timestamp()
                 THEN waiting.debounce_key || '/' || waiting.id
                 ELSE waiting.debounce_key
             END

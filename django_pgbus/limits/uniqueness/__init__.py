@@ -9,5 +9,8 @@ tasks share one namespace of keys. There are two strategies:
 - `while_executing`: the worker takes the key just before it runs the job, and the key is valid while that run has a
   lease. Before another job takes over the key, the old run is invalidated so that it can no longer record a result.
 
+A new `until_executed` job takes the key from a running job that was cancelled. The cancelled job gets a second row, its
+"stopping key", for which new jobs with that key are parked. Every release frees that row when it ends the job.
+
 A key is never freed because of its age. A periodic sweep frees a key only if its job no longer exists.
 """

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from django.db import transaction
 
 from django_pgbus.conf import database
-from django_pgbus.jobs.constraints import Bound
+from django_pgbus.jobs.constraints import STOPPING_PREFIX, Bound
 from django_pgbus.limits.uniqueness import sql
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.keys import stored
@@ -21,6 +21,10 @@ class KeyHolder(NamedTuple):
     key: str
     message: int
     delivery: int | None  # None if the key is reserved for a job that has not started yet
+
+
+class CancelledHolder(int):
+    """The id of a job that holds a key, and that was cancelled but is still running."""
 
 
 def take(wanted: Mapping[Delivery, Bound]) -> set[int]:
@@ -58,7 +62,7 @@ def reserve(waiters: Iterable[tuple[str, int]]) -> None:
 
     Locks: none.
     """
-    rows = sorted(waiters)
+    rows = sorted((key, id) for key, id in waiters if not key.startswith(STOPPING_PREFIX))
     if rows:
         sql.RESERVE.count(keys=[key for key, _ in rows], ids=[id for _, id in rows])
 
@@ -78,8 +82,18 @@ def free(ids: Sequence[int], waiting: Sequence[int] = ()) -> list[str]:
 
 
 def holders(keys: Sequence[str]) -> dict[str, int]:
-    """Return {key: job id} for the given keys that are currently held."""
-    return dict(sql.HOLDERS.tuples(keys=list(keys)))
+    """Return {key: job id} for the given keys that are currently held. The id may be a `CancelledHolder`."""
+    rows = sql.HOLDERS.tuples(keys=list(keys))
+    return {key: CancelledHolder(id) if is_cancelled else id for key, id, is_cancelled in rows}
+
+
+def mark_stopping(cancelled: Mapping[str, int]) -> None:
+    """
+    Prepare {key: cancelled holder} for being taken by new jobs in this transaction, which then wait for the holders.
+
+    Locks: messages, uniqueness_keys.
+    """
+    sql.MARK_STOPPING.count(keys=list(cancelled), ids=list(cancelled.values()))
 
 
 def expired_holders(keys: Sequence[str], lease: float) -> list[KeyHolder]:

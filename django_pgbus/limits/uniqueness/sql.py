@@ -8,8 +8,15 @@ handle several keys. The cleanup sweep skips locked rows.
 `= ANY (ARRAY[one])` and `OFFSET 0` only steer the planner. See `Statement` for the reason.
 """
 
+from django_pgbus.jobs.constraints import STOPPING_PREFIX
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import queue_paused
+
+
+def stopping_key(key: str) -> str:
+    """Return the expression for the stopping key of a uniqueness key. It is a hash, because the key may hold a secret."""
+    return f"'{STOPPING_PREFIX}' || left(encode(sha256(convert_to({key}, 'UTF8')), 'hex'), 32)"
+
 
 # Take keys for jobs that are about to run. DISTINCT ON keeps one request per key, because ON CONFLICT cannot change a
 # row twice in one statement. If the key's row already names the same job, the job gets the key. Such a row is left by an
@@ -47,10 +54,38 @@ HOLD = Statement(
 
 HOLDERS = Statement(
     sql="""
-    SELECT held.key, held.message_id
+    SELECT held.key, held.message_id,
+           (SELECT discard_requested FROM pgbus_messages WHERE id = held.message_id) AS is_cancelled
     FROM pgbus_uniqueness_keys AS held
     WHERE held.key = ANY (%(keys)s::text[])
     """
+)
+
+# Give cancelled jobs the stopping keys of the keys that they hold. The lock keeps each job from ending before the commit,
+# so the transaction that ends it sees the new row. The job's heartbeat does not conflict with this lock.
+MARK_STOPPING = Statement(
+    sql=f"""
+    WITH stopping AS MATERIALIZED (
+        SELECT message.id
+        FROM pgbus_messages AS message
+        WHERE message.id = ANY (%(ids)s::bigint[])
+          AND message.discard_requested
+        ORDER BY message.id
+        FOR KEY SHARE OF message
+    )
+    INSERT INTO pgbus_uniqueness_keys (key, message_id, strategy, queue)
+    SELECT {stopping_key("held.key")}, held.message_id, 'until_executed', held.queue
+    FROM pgbus_uniqueness_keys AS held
+    WHERE held.key = ANY (%(keys)s::text[])
+      AND held.message_id = ANY (ARRAY(SELECT id FROM stopping))
+    ORDER BY 1
+    ON CONFLICT (key) DO UPDATE
+    SET message_id = excluded.message_id,
+        delivery = NULL,
+        strategy = excluded.strategy,
+        queue = excluded.queue
+    """,
+    locks=("messages", "uniqueness_keys"),
 )
 
 # Free all keys of the jobs that have ended (`ids`). For jobs that will run again (`waiting`), free only the

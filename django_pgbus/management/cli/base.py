@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from django.core.management.base import CommandError
 
-from django_pgbus.actions.base import Action, Data, Operator, RefusedError, Result
+from django_pgbus.actions.base import Action, Confirmation, Data, Operator, RefusedError, Result
 
 if TYPE_CHECKING:
     from django_pgbus.management.cli.console import Terminal
@@ -50,6 +50,13 @@ def operator() -> Operator:
         return Operator("command line")
 
 
+def explanation(asked: Confirmation) -> list[str]:
+    """Return the sentences of a confirmation, without its question."""
+    ids = " ".join(map(str, asked.cancel_instead))
+    instead = ids and f"To cancel, run `pgbus cancel {ids}`, with --force for a job that hangs."
+    return [str(text) for text in (asked.warning, asked.stands, asked.aside, instead) if text]
+
+
 def run_action(terminal: Terminal, action: Action, given: Data, *, ask: bool = False) -> None:
     """Carry out an action and print its result. `given` names the object and fills the action's form."""
     try:
@@ -59,9 +66,7 @@ def run_action(terminal: Terminal, action: Action, given: Data, *, ask: bool = F
             raise UsageError(" ".join(f"{field.label}: {error}" for field in form for error in field.errors))
         asked = action.ask(found)
         if ask and asked.button:
-            terminal.confirm(
-                " ".join(str(text) for text in (asked.warning, asked.stands, asked.aside, asked.title) if text)
-            )
+            terminal.confirm(" ".join([*explanation(asked), str(asked.title)]))
         seen = {name: str(value) for name, value in asked.hidden}
         result = action.carry_out(found, {**seen, **given, **(form.cleaned_data if form else {})}, operator())
     except RefusedError as refusal:

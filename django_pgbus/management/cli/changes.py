@@ -19,7 +19,7 @@ from django.core.management.base import CommandError
 from django_pgbus.actions import jobs as actions
 from django_pgbus.actions import schedules
 from django_pgbus.actions.jobs import JobAction, Tally, Terms
-from django_pgbus.jobs import operations
+from django_pgbus.jobs import operations, stats
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError, run_action
 from django_pgbus.management.cli.console import Terminal, reporting_progress
@@ -91,8 +91,15 @@ def _run(verb: str, action: JobAction, default_states: tuple[str, ...], terminal
         "problems": [{"id": id, "reason": why} for id, why in islice(tally.unchanged.items(), MAX_LISTED_UNCHANGED)],
     }
     terminal.result(document, partial(_render, f"{verb} {selection}", tally))
-    if tally.unchanged:
-        raise CommandError(f"Could not {verb} {count_with_noun(len(tally.unchanged), 'job')}.")
+    done = _cancelled(list(tally.unchanged)) if action in (actions.CANCEL, FORCED) else 0
+    if failed := len(tally.unchanged) - done:
+        raise CommandError(f"Could not {verb} {count_with_noun(failed, 'job')}.")
+
+
+def _cancelled(ids: Sequence[int]) -> int:
+    """Return how many of the jobs are already cancelled. Repeating a cancellation is no error."""
+    batches = (ids[start : start + JOBS_PER_TRANSACTION] for start in range(0, len(ids), JOBS_PER_TRANSACTION))
+    return sum(job.state == "discarded" or job.discard_requested for batch in batches for job in stats.jobs(batch))
 
 
 def _matching(terminal: Terminal, filter: JobFilter) -> list[int]:
@@ -119,6 +126,8 @@ def _render(what: str, tally: Tally, terminal: Terminal, result: Document) -> No
         terminal.line(counted(effect.message)(number))
     for problem in result["problems"]:
         terminal.line(f"Job {problem['id']} was left unchanged: {problem['reason']}.")
+    if tally.unchanged and not (tally.effects or result["dry_run"]):
+        terminal.line("Nothing was changed.")
 
 
 RETRY: Final = _subcommand("retry", "Retry dead letters, or make delayed jobs due.", actions.RETRY_OR_RUN, ("dead",))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from dataclasses import replace
 from typing import Final
 
 from django.core.management.base import CommandError
@@ -14,7 +15,7 @@ from django_pgbus.limits.rate.policy import MAX_TO
 from django_pgbus.limits.secret_keys import ListedKey
 from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
-from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError, run_action
+from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError, explanation, run_action
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.postgres.keys import MAX_KEY_BYTES, stored
 from django_pgbus.reporting import inputs
@@ -30,10 +31,16 @@ def _declare(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--key", help="Only this key, in any case. End it with ... to find the keys that start with it."
     )
+    parser.add_argument(
+        "--order",
+        choices=("parked", "wait"),
+        default="parked",
+        help="List the keys with the most parked jobs first (the default), or those with the longest wait.",
+    )
 
 
 def _run(terminal: Terminal, options: Options) -> None:
-    search = Search.of(shared.string(options, "key"))
+    search = replace(Search.of(shared.string(options, "key")), by_wait=options["order"] == "wait")
     found: dict[str, list[Document]] = {
         "stopped": [
             {
@@ -200,7 +207,7 @@ def _release(terminal: Terminal, options: Options) -> None:
         action, given["job"] = actions.DISCARD_LOCK, str(lock and lock.message)
     if options["dry_run"] and (found := action.find(given)):
         asked = action.ask(found)
-        text = " ".join(str(text) for text in (asked.title, asked.warning, asked.stands, asked.aside) if text)
+        text = " ".join([str(asked.title), *explanation(asked)])
         terminal.result({"key": asked.key, "dry_run": True}, lambda out, _: out.line(f"{text} Nothing was changed."))
     else:
         run_action(terminal, action, given, ask=not options["yes"])

@@ -125,7 +125,7 @@ class Stopped(NamedKey):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Concurrency:
-    """Totals for all concurrency keys, the keys in use (longest wait first, then by slots held) and the stopped keys."""
+    """Totals for all concurrency keys, the keys in use (most parked jobs first, then by slots held) and the stopped keys."""
 
     parked_total: Count
     oldest_parked_seconds: float | None

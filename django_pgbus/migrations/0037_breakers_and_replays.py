@@ -1,0 +1,23 @@
+"""Record why a circuit breaker opened, and which code has stored each step of a workflow."""
+
+from django.db import migrations, models
+
+from django_pgbus.migrations._base import OnlineMigration
+
+
+class Migration(OnlineMigration):
+    dependencies = [
+        ("pgbus", "0036_releases"),
+    ]
+
+    operations = [
+        migrations.AddField(
+            model_name="delayed", name="first_call_at", field=models.DateTimeField(editable=False, null=True)
+        ),
+        migrations.AddField(
+            model_name="blockedexecution", name="released", field=models.BooleanField(editable=False, null=True)
+        ),
+        migrations.AddField(model_name="breaker", name="at_most", field=models.FloatField(null=True)),
+        migrations.AddField(model_name="breaker", name="cause", field=models.JSONField(null=True)),
+        migrations.AddField(model_name="storedstep", name="code_hash", field=models.TextField(null=True)),
+    ]
