@@ -11,12 +11,13 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from django_pgbus import signals
-from django_pgbus.jobs import constraints, parked
+from django_pgbus.jobs import constraints
 from django_pgbus.jobs.claim import lock_leased
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob, KeyConflict, PickedUp
 from django_pgbus.jobs.parked import ParkRequest
 from django_pgbus.limits import admission_sql as sql
+from django_pgbus.limits import parking
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.promoting import free_expired_keys, promote_parked_after_commit
@@ -59,7 +60,7 @@ def acquire(deliveries: Sequence[Delivery]) -> PickedUp:
     key is paused, the job is parked without a slot. If it has expired by then, it is marked as `too_late` instead. If its
     uniqueness key is held, the job is parked or discarded, depending on `on_conflict`. A workflow that has stored a step is
     always parked. Neither case counts as an attempt. A rate-limited job also takes a token, unless it was claimed with
-    one. Without a token it is parked, and keeps its slot.
+    one. Without a token it is parked, and keeps its slot unless its rate key is paused.
 
     Keys held by unresponsive workers are freed first, in an earlier transaction.
 
@@ -120,7 +121,7 @@ def _acquire_slot_and_key(
     wanted = {d: key for d, (limit, key, _, _) in leased.items() if key and (not limit or d.id in has_slot)}
     has_key = keys.take(wanted)
     waits_for_key = {d.id: key.key for d, key in wanted.items() if d.id not in has_key}
-    semaphores = set(slots.free(sorted(waits_for_key.keys() & has_slot)))
+    semaphores = set()
     parks = []
     for delivery, (limit, key, _, allowed) in leased.items():
         if key and delivery.id in waits_for_key:
@@ -133,20 +134,19 @@ def _acquire_slot_and_key(
             else:
                 if allowed < limit.to:
                     _store_lower_limit(delivery, replace(limit, to=allowed))
-                parks.append(ParkRequest(delivery, limit, limit, deadline=pacing.deadline_of(delivery)))
+                parks.append(parking.request(delivery, limit))
                 semaphores.add(limit.key)
         else:
             picked.taken.append(delivery)
     refused = tokens.take(picked.taken)
-    parks += [ParkRequest(d, rate, needs[d].limit, deadline=pacing.deadline_of(d)) for d, rate in refused.items()]
-    gone = parked.park(parks)
-    semaphores.update(slots.free(sorted(gone.keys() & is_refused.keys() - has_slot)))
+    parks += [parking.request(delivery, rate) for delivery, rate in refused.items()]
+    keep_slot = {d.id for d, rate in refused.items() if d.id in has_slot and not tokens.is_paused(rate)}
+    without_slot = {delivery.id for delivery in leased} - is_refused.keys()
+    gone = parking.park(parks, keep_slot | without_slot)
+    slots.stop_leases(sorted(keep_slot))
     for request in parks:
         is_dropped = request.dropped and gone[request.delivery.id].discarded
         (picked.dropped if is_dropped else picked.parked).append(request.delivery)
-    if keep_slot := sorted(has_slot.intersection(delivery.id for delivery in refused)):
-        slots.stop_leases(keep_slot)
-        semaphores.update(slots.free([id for id in keep_slot if gone[id].discarded]))
     # Release the keys that were reserved for these jobs, so that a job that waits for a slot does not block its key.
     freed = keys.free([id for id, one in gone.items() if one.discarded], sorted(gone))
     if discarded := [EndedJob(id, "discarded", one.batch) for id, one in gone.items() if one.discarded]:

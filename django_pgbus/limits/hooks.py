@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from django_pgbus import signals
 from django_pgbus.jobs import constraints, parked
@@ -10,14 +10,14 @@ from django_pgbus.jobs.claim import lock_leased
 from django_pgbus.jobs.constraints import Constraints
 from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob, Rescheduled
+from django_pgbus.limits import parking, promoting
 from django_pgbus.limits.acquiring import acquire as acquire
 from django_pgbus.limits.admission import admit as admit
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.debounce.storing import merge_calls as merge_calls
-from django_pgbus.limits.promoting import promote as promote
+from django_pgbus.limits.parking import deadline_of
 from django_pgbus.limits.promoting import promote_parked_after_commit
-from django_pgbus.limits.rate.pacing import deadline_of
 from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.limits.uniqueness.policy import BoundKey
@@ -48,6 +48,15 @@ def on_end(jobs: Sequence[EndedJob]) -> None:
         slots.stop_leases([id for id in waiting if id not in snoozed])
     has_keys = may_hold_anything or any(one.get(BoundKey) for one in bound)
     promote_parked_after_commit(semaphores, keys.free(ended, waiting) if has_keys else ())
+
+
+def promote(awaited: Collection[parked.Awaited], *, eager: bool = False) -> int:
+    """Promote the jobs that wait for these keys, as far as their rules allow, and return the count."""
+    # A job that takes its slot when it is enqueued announces both of its keys.
+    rates = [key for waits_for, key in awaited if waits_for == BoundRate.waits_for]
+    if rates and any(waits_for == BoundLimit.waits_for for waits_for, _ in awaited):
+        parking.free_slots_of_paused(rates)
+    return promoting.promote(awaited, eager=eager)
 
 
 def park_snoozed(outcomes: Sequence[Rescheduled]) -> list[EndedJob]:

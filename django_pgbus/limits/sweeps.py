@@ -17,7 +17,7 @@ from typing import Any, Final
 from django_pgbus.conf import get_settings
 from django_pgbus.jobs import constraints, hooks, parked
 from django_pgbus.jobs import sql as tasks_sql
-from django_pgbus.limits import promoting
+from django_pgbus.limits import parking, promoting
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.concurrency.slots import delete_unused_semaphores, reap_slots
@@ -65,7 +65,8 @@ class PromotionSweep:
         for _ in range(MAX_PAGES):
             keys = parked.awaited_keys(waits_for, self._after.get(waits_for, ""), KEYS_PER_PAGE)
             self._after[waits_for] = keys[-1] if len(keys) == KEYS_PER_PAGE else ""
-            if waits_for == BoundRate.waits_for:
+            if waits_for == BoundRate.waits_for and keys:
+                parking.free_slots_of_paused(keys)
                 keys = tokens.unplanned(keys)  # The workers claim these jobs where they are.
             count += sum(hooks.promote([(waits_for, key) for key in keys]))
             if not self._after[waits_for]:

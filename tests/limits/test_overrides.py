@@ -70,6 +70,24 @@ def in_order(key, fails=False):
         raise OSError
 
 
+@limits_rate(to=1000, per=1, burst=10, key=lambda key: key)
+@limits_concurrency(to=1, key=lambda key: "shared")
+@task
+def shared(key): ...
+
+
+@limits_rate(to=1000, per=1, burst=10, key=lambda key: key)
+@limits_concurrency(to=1, key=lambda key: "shared", on_conflict="raise")
+@task
+def shared_or_error(key): ...
+
+
+@limits_rate(to=1000, per=1, burst=10, key=lambda key: key)
+@limits_concurrency(to=1, key=lambda key: "shared", ordered=True)
+@task
+def shared_in_order(key): ...
+
+
 release = threading.Event()
 started = []
 
@@ -136,6 +154,27 @@ def test_a_pause_holds_back_queued_jobs_in_their_order_and_without_an_attempt(li
     assert {job.attempts for job in BlockedExecution.objects.all()} == {0}
     set_limit("k", None)
     assert ran() == ids
+
+
+@pytest.mark.parametrize("what", [shared, shared_or_error, shared_in_order])
+def test_a_job_of_a_paused_rate_key_holds_no_slot_unless_it_is_ordered(what):
+    set_rate_limit("a", 0)
+    first, second = enqueue(what, "a"), enqueue(what, "b")
+    before = ran()
+    set_rate_limit("a", None)
+    assert (before, ran()) == (([], [first, second]) if what is shared_in_order else ([second], [first]))
+
+
+@pytest.mark.parametrize("is_missed", [False, True])
+def test_a_pause_frees_the_slot_of_a_job_that_already_waits_for_its_rate(is_missed):
+    first, second = enqueue(shared_or_error, "a"), enqueue(shared, "b")
+    assert list(slots()) == [first]
+    if is_missed:
+        LimitOverride.objects.create(kind="rate", key="a", value=0)
+        PromotionSweep().sweep()
+    else:
+        set_rate_limit("a", 0)
+    assert list(slots()) == [second]
 
 
 def test_a_pause_holds_back_a_retry():

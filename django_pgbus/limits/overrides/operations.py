@@ -9,9 +9,11 @@ from asgiref.sync import sync_to_async
 from django_pgbus.exceptions import InvalidKey
 from django_pgbus.jobs import parked
 from django_pgbus.jobs.constraints import Bound, readable
+from django_pgbus.limits import parking
 from django_pgbus.limits.concurrency.policy import MAX_LIMIT, BoundLimit
 from django_pgbus.limits.overrides import sql
 from django_pgbus.limits.rate.policy import MAX_TO, BoundRate, Rate
+from django_pgbus.postgres.after_commit import collect
 from django_pgbus.postgres.keys import key_problem, shown, stored
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import default_keys
@@ -87,3 +89,5 @@ def _store(kind: type[Bound], key: str, to: int | None, period: float | None) ->
         sql.SET.tuples(**row, name=name, value=to, period=period)
     if to != 0:
         parked.promote_after_commit([(kind.waits_for, row["key"])])
+    elif kind is BoundRate:
+        collect(parking.free_slots_of_paused, [row["key"]])

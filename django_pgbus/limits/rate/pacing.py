@@ -14,10 +14,8 @@ from django_pgbus import signals
 from django_pgbus.conf import database
 from django_pgbus.jobs import constraints, parked
 from django_pgbus.jobs.claim import lock_leased
-from django_pgbus.jobs.document import options_in
-from django_pgbus.jobs.end import end
-from django_pgbus.jobs.outcomes import EndedJob
-from django_pgbus.limits.concurrency.policy import BoundLimit
+from django_pgbus.limits import parking
+from django_pgbus.limits.parking import deadline_of as deadline_of
 from django_pgbus.limits.rate import policy, sql, tokens
 from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.rate.tokens import KeyState, Token, clock
@@ -193,6 +191,10 @@ class TokenRequests:
         }
         self._states = tokens.lock(one.key for one, _ in self._wanted.values())
 
+    def is_paused(self, rate: BoundRate) -> bool:
+        """Return whether the key of a job that `take()` has refused is paused."""
+        return policy.is_paused(self._states[rate.key].override)
+
     def take(self, deliveries: Iterable[Delivery]) -> dict[Delivery, BoundRate]:
         """
         Set each job's `rate_token` at the commit, if its limit allows. Return the jobs that must wait.
@@ -228,11 +230,6 @@ class TokenRequests:
         if refused:
             _notify_after_commit()
         return refused
-
-
-def deadline_of(delivery: Delivery) -> float | None:
-    """Return when the job expires, in seconds since 1970, or None if it never does."""
-    return options_in(delivery.payload).deadline(delivery.enqueued_at)
 
 
 def expired_before_claim(delivery: Delivery) -> bool:
@@ -298,15 +295,8 @@ def park_again(deliveries: Sequence[Delivery]) -> list[Delivery]:
 
     def transition(some: Sequence[Delivery], lock_timeout: str | None) -> list[Delivery]:
         leased = lock_leased(some, lock_timeout)
-        gone = parked.park(
-            parked.ParkRequest(one, rate, bound.get(BoundLimit), deadline=deadline_of(one))
-            for one in leased
-            if (rate := (bound := constraints.readable(one.constraints)).get(BoundRate))
-        )
-        end(
-            EndedJob(id, "discarded" if one.discarded else "waiting", one.batch, constrained=True)
-            for id, one in gone.items()
-        )
+        rates = {one: rate for one in leased if (rate := constraints.readable(one.constraints).get(BoundRate))}
+        gone = parking.set_aside(rates, keep_slots=True)  # If the key is paused, the promotion sweep frees them.
         _notify_after_commit()
         return [one for one in leased if one.id in gone]
 

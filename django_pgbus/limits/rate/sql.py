@@ -214,6 +214,27 @@ LOCK_EXPIRED = Statement(
     locks=("blocked_executions",),
 )
 
+# Find the unordered jobs that hold a slot while they wait for one of these keys that is paused. The slots are read only
+# if there is such a key.
+SLOTS_OF_PAUSED = Statement(
+    sql="""
+    WITH paused AS MATERIALIZED (
+        SELECT key FROM pgbus_limit_overrides WHERE kind = 'rate' AND key = ANY (%(keys)s::text[]) AND value = 0
+    )
+    SELECT slot.message_id
+    FROM pgbus_semaphore_slots AS slot
+    WHERE EXISTS (SELECT FROM paused)
+      AND slot.leased_until IS NULL
+      AND NOT slot.ordered
+      AND (
+          SELECT blocked.key FROM pgbus_blocked_executions AS blocked
+          WHERE blocked.id = slot.message_id AND blocked.waits_for || '' = 'rate' -- The planner must use the id.
+      ) IN (SELECT key FROM paused)
+    ORDER BY slot.message_id
+    LIMIT %(limit)s::int
+    """
+)
+
 # Of these rate limit keys, find those whose rows do not record that jobs wait.
 UNPLANNED = Statement(
     sql="""

@@ -1,0 +1,80 @@
+"""
+Park claimed jobs and free their concurrency slots, for limits, paused keys and circuit breakers alike.
+
+Jobs of other keys may share a concurrency limit, so a job that waits for an unknown time must not hold a slot. The one
+wait that keeps its slot is for the next token of a rate limit that is not paused. An ordered job keeps its slot, and so
+its place, in every wait: a trigger only clears the slot's lease.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Container, Mapping, Sequence
+from typing import Final
+
+from django_pgbus.jobs import constraints, parked
+from django_pgbus.jobs.constraints import Bound
+from django_pgbus.jobs.document import options_in
+from django_pgbus.jobs.end import end
+from django_pgbus.jobs.outcomes import EndedJob
+from django_pgbus.jobs.parked import ParkRequest, ParkResult
+from django_pgbus.limits.concurrency import slots
+from django_pgbus.limits.concurrency.policy import BoundLimit
+from django_pgbus.limits.rate import sql
+from django_pgbus.postgres import retrying
+from django_pgbus.queues.message import Delivery
+
+MAX_FREED_SLOTS: Final = 10_000  # for one call of `free_slots_of_paused()`; a sweep frees the rest
+
+
+def deadline_of(delivery: Delivery) -> float | None:
+    """Return when the job expires, in seconds since 1970, or None if it never does."""
+    return options_in(delivery.payload).deadline(delivery.enqueued_at)
+
+
+def request(delivery: Delivery, rule: Bound) -> ParkRequest:
+    """Return the request to park a job until `rule` lets it run, or until it expires."""
+    limit = constraints.readable(delivery.constraints).get(BoundLimit)
+    return ParkRequest(delivery, rule, limit, deadline=deadline_of(delivery))
+
+
+def park(requests: Sequence[ParkRequest], keep: Container[int] = ()) -> dict[int, ParkResult]:
+    """
+    Park jobs as `parked.park()` does, and give their slots to other jobs after the commit.
+
+    The slots of the jobs in `keep` are left alone, unless the job is discarded. Locks: messages, semaphore_slots.
+    """
+    gone = parked.park(requests)
+    limited = gone.keys() & {one.delivery.id for one in requests if one.limit}
+    _promote_after_commit(slots.free(sorted(id for id in limited if id not in keep or gone[id].discarded)))
+    return gone
+
+
+def set_aside(rules: Mapping[Delivery, Bound], *, keep_slots: bool = False) -> dict[int, ParkResult]:
+    """
+    Park each job for its rule, and release whatever else its run had acquired. Call this inside a transaction.
+
+    Locks: messages, semaphore_slots, uniqueness_keys.
+    """
+    gone = park([request(one, rule) for one, rule in rules.items()], {one.id for one in rules if keep_slots})
+    end(
+        EndedJob(id, "discarded" if one.discarded else "waiting", one.batch, constrained=True)
+        for id, one in gone.items()
+    )
+    return gone
+
+
+def free_slots_of_paused(keys: Collection[str]) -> None:
+    """
+    Free the slots of the jobs that wait for those of these rate keys that are paused.
+
+    Such a job was parked before the pause, or got its slot when it was enqueued. Locks: semaphore_slots.
+    """
+    # A job that a worker has started meanwhile has a lease on its slot, and keeps it.
+    held = [
+        slots.SlotSnapshot(id, None) for (id,) in sql.SLOTS_OF_PAUSED.tuples(keys=list(keys), limit=MAX_FREED_SLOTS)
+    ]
+    _promote_after_commit([key for _, key in retrying(lambda: slots.free_if_unchanged(held))])
+
+
+def _promote_after_commit(semaphores: Collection[str]) -> None:
+    parked.promote_after_commit((BoundLimit.waits_for, key) for key in semaphores)
