@@ -5,11 +5,16 @@ A healthy key has no row in `pgbus_breakers`, so its jobs only read that table. 
 success deletes it. Once the count reaches the limit, the breaker is *open*:
 
 1. A worker that claims a job of the key parks it, with `waits_for = 'breaker'`.
-2. The job that has waited longest becomes the *timer*: it is due when the wait ends. A worker of its queue then *offers* it,
-   by moving it to its queue. If no probe follows, because no worker serves that queue, one job of every queue is offered.
+2. One parked job becomes the *timer*: it is due when the wait ends. A worker of its queue then *offers* the job that has
+   failed least, by moving it to its queue. If no probe follows, because no worker serves that queue, one job of every
+   queue is offered.
 3. The first job that is claimed after the wait is the *probe*. It holds that role only while its claim holds its lease
-   or it waits for a rate limit, so nothing has to be released if it is killed or cancelled.
-4. If the probe fails, the wait doubles. If it succeeds, the row is deleted and the parked jobs return to their queues.
+   or it waits for a rate limit, so nothing has to be released if it is killed or cancelled. If it runs for longer than
+   `at_most`, the next probe starts beside it.
+4. If the probe fails, the wait doubles. If any probe succeeds, the row is deleted and the parked jobs are released.
+
+A breaker cannot tell an outage from a job that always fails, so it excuses each job only for a limited time. The job's
+stored errors carry its `record`: what has failed, what was excused and what was counted since its last success.
 
 `hooks.py` has what happens to a job, and `state.py` the changes of a key's row. The promotion sweep calls `promote` for
 every key with parked jobs, which repairs any step that a crash has left out.

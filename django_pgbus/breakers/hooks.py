@@ -2,26 +2,23 @@
 
 from __future__ import annotations
 
-import json
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
-from typing import Final, TypeVar, cast
+from typing import Any, Final, TypeVar, cast
 
 from django.db import Error
 
 from django_pgbus import signals
 from django_pgbus.breakers import sql, state
-from django_pgbus.breakers.policy import BoundBreaker, CircuitBreaker
+from django_pgbus.breakers.policy import EXCUSED_WAITS, BoundBreaker, CircuitBreaker
 from django_pgbus.conf import database
 from django_pgbus.jobs import constraints, parked
 from django_pgbus.jobs.claim import lock_leased
-from django_pgbus.jobs.end import end
 from django_pgbus.jobs.outcomes import EndedJob, PickedUp
-from django_pgbus.limits.concurrency import slots
-from django_pgbus.limits.concurrency.policy import BoundLimit
-from django_pgbus.limits.promoting import promote_parked_after_commit
-from django_pgbus.limits.rate.pacing import deadline_of, expired_before_claim, release_expired
+from django_pgbus.limits import parking
+from django_pgbus.limits.rate.pacing import expired_before_claim, release_expired
 from django_pgbus.postgres import atomically
 from django_pgbus.postgres.cleanup import restore_connections
 from django_pgbus.postgres.timeouts import all_or_each
@@ -30,6 +27,7 @@ from django_pgbus.tasks.execution import backoff
 from django_pgbus.tasks.execution.failures import path_of
 from django_pgbus.tasks.execution.reporting import report_error, send_safely
 from django_pgbus.tasks.lookup import task_at
+from django_pgbus.tasks.results import history
 
 T = TypeVar("T")
 
@@ -70,17 +68,7 @@ def _park(bound: Mapping[Delivery, BoundBreaker], some: Sequence[Delivery], lock
     ]
     for found in states.values():
         found.save()
-    limits = {one.id: constraints.readable(one.constraints).get(BoundLimit) for one in waiting}
-    gone = parked.park(
-        parked.ParkRequest(one, bound[one], limits[one.id], deadline=deadline_of(one)) for one in waiting
-    )
-    # Jobs of healthy keys may share the concurrency limit, so they must get these slots. An ordered job keeps its slot.
-    if limited := sorted(id for id, limit in limits.items() if limit):
-        promote_parked_after_commit(slots.free(limited))
-    end(
-        EndedJob(id, "discarded" if one.discarded else "waiting", one.batch, constrained=True)
-        for id, one in gone.items()
-    )
+    parking.set_aside({one: bound[one] for one in waiting})
     parked.promote_after_commit((state.WAITS_FOR, key) for key in states)
     return PickedUp(parked=waiting, lost=[one for one in some if one not in leased])
 
@@ -93,7 +81,7 @@ def may_start(delivery: Delivery) -> bool:
     if not was_open and time.monotonic() - seen_at < FRESH_SECONDS:
         return True
     found = (_in_job_thread(lambda: _look([rule.key])) or {}).get(rule.key)
-    return found is None or found.is_probe(delivery) or not _is_subject(delivery)
+    return found is None or found.was_probe(delivery) or not _is_subject(delivery)
 
 
 def on_returned(delivery: Delivery) -> None:
@@ -104,9 +92,9 @@ def on_returned(delivery: Delivery) -> None:
 
 def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool) -> bool:
     """
-    Count a failure that shows that the service is down, and excuse it if the breaker is open afterwards.
+    Count a failure that shows that the service is down, and excuse it if it may be the service's fault.
 
-    Locks: breakers.
+    Locks: breakers, blocked_executions (skipping).
     """
     bound, later = _breaker_of(delivery), backoff.try_later_in(error)
     if bound is None or delivery.superseded or (rule := _rule_for(delivery, bound)) is None:
@@ -116,38 +104,54 @@ def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool) -> boo
     if follows_success := _unstored.get(bound.key, False):
         _unstored[bound.key] = False
 
-    def transition() -> tuple[bool, state.State]:
+    reason, delay = path_of(later or error), backoff.delay_of(later) if later else None
+
+    def transition() -> tuple[state.State, state.State]:
         sql.LOCK_OR_CREATE.count(key=bound.key, name=bound.name)
-        found = state.read([bound.key])[bound.key]
-        if not (was_open := found.is_open) and follows_success:
+        found = replace(before := state.read([bound.key])[bound.key])
+        if not found.is_open and follows_success:
             found.failures = 0
-        found.count_failure(delivery, rule, opens=later is not None, delay=backoff.delay_of(later) if later else None)
-        found.save()
-        return was_open, found
+        found.count_failure(delivery, rule, reason, opens=later is not None, delay=delay)
+        found.save(rule.longest_wait)
+        return before, found
 
     if (counted := _in_job_thread(lambda: atomically(transition))) is None:
         return False
-    was_open, found = counted
+    before, found = counted
     if found.is_open:
         _remember(_seen, bound.key, (time.monotonic(), True))
-    if found.is_open and not was_open:
-        about = {"key": bound.label, "task": delivery.task, "reason": path_of(later or error), "delay": found.next_in}
+    if found.is_open and not before.is_open:
+        about = {"key": bound.label, "task": delivery.task, "reason": reason, "delay": found.next_in}
         send_safely(signals.breaker_opened.send_robust, sender=None, **about)
-    # If the breaker has closed since the job was last excused, the service works for other jobs. Excusing the job again
-    # would let it fail forever.
-    return found.is_open and may_retry and (was_open or later is not None or not _was_excused(delivery))
+    if later is not None:  # The job has asked to wait, which uses no attempt even without a breaker.
+        return may_retry
+    record, is_probe = _record_of(delivery), before.was_probe(delivery)
+    # A job that was excused before and is no probe has seen the breaker close, so the service has worked for other jobs.
+    has_excuse = record["excused_for"] < EXCUSED_WAITS * rule.longest_wait if is_probe else not record["excused_for"]
+    if is_excused := found.is_open and may_retry and has_excuse:
+        is_overtaken = is_probe and not before.is_probe(delivery)
+        record["excused_for"] += rule.longest_wait if is_overtaken else found.wait
+    counts = {"failures": record["failures"] + 1, "attempts": record["attempts"] + (not is_excused)}
+    delivery.error_details = {"breaker": record | counts}
+    return is_excused
 
 
 def on_end(jobs: Sequence[EndedJob]) -> None:
-    """Close the breakers whose probes have succeeded, and restart the counts of other keys with a success."""
-    bound = [(job, rule.key) for job in jobs if job.outcome and (rule := _breaker_of(job.outcome.delivery))]
-    if succeeded := {job.id: key for job, key in bound if _is_success(job)}:
-        keys = sorted(set(succeeded.values()))
-        reset = [key for key in keys if _unstored.pop(key, True)]
-        state.announce_closed(sql.SUCCEEDED.rows(keys=keys, reset=reset, ids=list(succeeded)), "recovered")
+    """Close the breakers whose probes have succeeded, restart other counts, and return the attempts that outages cost."""
+    bound = [(job, run, rule.key) for job in jobs if job.outcome and (rule := _breaker_of(run := job.outcome.delivery))]
+    succeeded = sorted(
+        ((job, run, key) for job, run, key in bound if _is_success(job)), key=lambda one: one[1].claimed_at
+    )
+    if latest := {key: run.claimed_at for _, run, key in succeeded}:
+        reset, ids = [key for key in latest if _unstored.pop(key, True)], [job.id for job, _, _ in succeeded]
+        closed = sql.SUCCEEDED.rows(keys=list(latest), claimed_at=list(latest.values()), reset=reset, ids=ids)
+        state.announce_closed(closed, "recovered")
+    waiting = [run for job, run, _ in succeeded if job.state == "waiting" and '"breaker":' in (run.errors or "")]
+    if waiting:
+        sql.FORGIVE.count(ids=[run.id for run in waiting], attempts=[_record_of(run)["attempts"] for run in waiting])
     # After a run that has opened a breaker, or a probe that has not closed it, the key needs a timer or another probe.
     parked.promote_after_commit(
-        (state.WAITS_FOR, key) for job, key in bound if not _is_success(job) and _seen.get(key, (0.0, False))[1]
+        (state.WAITS_FOR, key) for job, _, key in bound if not _is_success(job) and _seen.get(key, (0.0, False))[1]
     )
 
 
@@ -186,11 +190,21 @@ def _is_subject(delivery: Delivery) -> bool:
     )
 
 
-def _was_excused(delivery: Delivery) -> bool:
-    match json.loads(delivery.errors or "[]"):
-        case [*_, {"excused": True}]:
-            return True
-    return False
+def _record_of(delivery: Delivery) -> dict[str, Any]:
+    """
+    Return the job's matching `failures` since it last made progress, the `attempts` that they used, and `excused_for`.
+
+    The latter adds up the seconds of the waits that followed the excused failures.
+    """
+    attempts = 0 if delivery.workflow and delivery.workflow.has_finished_step else delivery.attempts
+    for entry in reversed(history(delivery.errors).entries):
+        # A lower count than this run left behind means that a redrive or a finished step has restarted it.
+        if attempts < (number := entry.get("attempt", 0)) + (not (entry.get("excused") or entry.get("shortages"))):
+            break
+        if "breaker" in entry:
+            return dict(entry["breaker"])
+        attempts = number
+    return {"failures": 0, "attempts": 0, "excused_for": 0.0}
 
 
 def _look(keys: Collection[str]) -> dict[str, state.State]:

@@ -25,8 +25,9 @@ def circuit_breaker(
     """
     Park the jobs of a key after `after` consecutive failures that match `on`, or after one TryLater, across all workers.
 
-    One job at a time then runs as a probe, after waits that double from one second to `at_most`. A probe that fails uses
-    no attempt, and one that succeeds releases the other jobs.
+    One job at a time then runs as a probe, after waits that double from one second to `at_most`. A probe that succeeds
+    releases the other jobs. One that fails uses no attempt, until the waits after that job's failures add up to 12 times
+    `at_most`.
 
     `on` is required. `key` is a function that takes the task's arguments and returns a string. Without it, all jobs of the
     task share one breaker. Invalid options raise InvalidTask when the task is declared.

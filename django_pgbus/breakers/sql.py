@@ -5,24 +5,31 @@ from django_pgbus.queues.fragments import queue_paused
 
 # A probe keeps its turn while it waits for a rate limit, because an older job would take its token. It loses the turn once
 # a token has gone unused for some time, as when the rate limit key is paused or no worker serves the queue.
-_IS_PROBING = f"""(EXISTS (
-    SELECT FROM pgbus_messages AS message
-    WHERE message.id = breaker.probe_id AND message.delivery = breaker.probe_delivery AND message.leased_until IS NOT NULL
-    OFFSET 0
-) OR EXISTS (
+_PROBE_IS_PACED = f"""EXISTS (
     SELECT FROM pgbus_blocked_executions AS probe
     WHERE probe.id = breaker.probe_id AND probe.waits_for || '' = 'rate' AND NOT {queue_paused("probe.queue")}
       AND (SELECT next_at FROM pgbus_rate_limits WHERE key = probe.key) > statement_timestamp() - interval '15 seconds'
     OFFSET 0
-))"""
+)"""
+# If only workers of 0.3.0 have counted failures, the current wait is the best known bound.
+_AT_MOST = "coalesce(breaker.at_most, greatest(breaker.wait, 1))"
+_NEXT_IN = "extract(epoch FROM breaker.next_at - statement_timestamp())::float8"
+# The seconds for which the probe keeps its turn. The value is not positive if there is no probe, or if it is overdue.
+_PROBE_LEFT = f"""CASE WHEN EXISTS (
+    SELECT FROM pgbus_messages AS message
+    WHERE message.id = breaker.probe_id AND message.delivery = breaker.probe_delivery AND message.leased_until IS NOT NULL
+    OFFSET 0
+) THEN {_AT_MOST} + least({_NEXT_IN}, 0) WHEN {_PROBE_IS_PACED} THEN {_AT_MOST} ELSE 0 END"""
+_OPENED_AT = "(extract(epoch FROM breaker.opened_at) * 1000000)::bigint"  # comparable with `Delivery.claimed_at`
 _SECONDS_OPEN = "extract(epoch FROM statement_timestamp() - breaker.opened_at)::float8"
 
 # The columns are the fields of `state.State`. `timer_is_due` is NULL if the timer is not parked for this breaker.
 READ = Statement(
     sql=f"""
     SELECT breaker.key, breaker.name, breaker.failures, breaker.opened_at IS NOT NULL AS is_open, breaker.wait,
-           extract(epoch FROM breaker.next_at - statement_timestamp())::float8 AS next_in, breaker.is_offered,
-           breaker.timer_id, breaker.probe_id, breaker.probe_delivery, breaker.failed_id, {_IS_PROBING} AS is_probing,
+           {_NEXT_IN} AS next_in, breaker.is_offered,
+           breaker.timer_id, breaker.probe_id, breaker.probe_delivery, breaker.failed_id, {_PROBE_LEFT} AS probe_left,
+           {_AT_MOST} AS at_most, {_OPENED_AT} AS opened_at, breaker.cause::text AS cause,
            (
                SELECT timer.due_at IS NULL
                FROM pgbus_blocked_executions AS timer
@@ -58,11 +65,81 @@ SAVE = Statement(
         timer_id = %(timer_id)s::bigint,
         probe_id = %(probe_id)s::bigint,
         probe_delivery = %(probe_delivery)s::int,
-        failed_id = %(failed_id)s::bigint
+        failed_id = %(failed_id)s::bigint,
+        at_most = coalesce(%(declared)s::float8, at_most),
+        cause = %(cause)s::text::jsonb
     WHERE key = %(key)s::text
     """,
     locks=("breakers",),
     again=("breakers",),
+)
+
+# The last condition selects the index `pgbus_blocked_turns`.
+_IN_TURN = """blocked.waits_for = 'breaker' AND blocked.key = %(key)s::text
+              AND blocked.waits_for NOT IN ('semaphore', 'key', 'rate', 'feature')"""
+# Jobs that always fail tend to be enqueued together, so ties go to the longest wait and to the `newest` job by turns. A
+# TryLater stores no error, but raises the delivery number.
+_BEST_FIRST = """failures, CASE WHEN %(newest)s::boolean THEN delivery END, CASE WHEN %(newest)s::boolean THEN id END DESC,
+                 id IS DISTINCT FROM %(timer)s::bigint, parked_at, id"""
+
+# Lock the parked job of each unpaused queue that has failed least, the best first. Only the first and the last `reach` jobs
+# of a queue are compared. A job that fails goes to the end, so the others reach the front.
+LEAST_FAILED = Statement(
+    sql=f"""
+    WITH RECURSIVE line AS (
+        SELECT ''::text AS queue
+        UNION ALL
+        SELECT following.queue
+        FROM line
+        CROSS JOIN LATERAL (
+            SELECT blocked.queue::text
+            FROM pgbus_blocked_executions AS blocked
+            WHERE {_IN_TURN} AND blocked.queue > line.queue
+            ORDER BY blocked.queue
+            LIMIT 1
+        ) AS following
+    )
+    SELECT head.id, head.task, head.constraints::text AS constraints, head.enqueued_at
+    FROM line
+    CROSS JOIN LATERAL (
+        SELECT job.id, job.task, job.constraints, job.parked_at, job.enqueued_at, job.delivery,
+               coalesce(job.errors #> '{{-1,breaker,failures}}', '0') AS failures
+        FROM pgbus_blocked_executions AS job
+        WHERE job.waits_for || '' = 'breaker' AND job.id = ANY (ARRAY(
+            SELECT blocked.id FROM pgbus_blocked_executions AS blocked
+            WHERE {_IN_TURN} AND blocked.queue = line.queue
+            ORDER BY blocked.parked_at, blocked.id
+            LIMIT %(reach)s::int
+        ) || ARRAY(
+            SELECT blocked.id FROM pgbus_blocked_executions AS blocked
+            WHERE {_IN_TURN} AND blocked.queue = line.queue
+            ORDER BY blocked.parked_at DESC, blocked.id DESC
+            LIMIT %(reach)s::int
+        ))
+        ORDER BY {_BEST_FIRST}
+        LIMIT 1
+        FOR UPDATE OF job SKIP LOCKED
+    ) AS head
+    WHERE NOT {queue_paused("line.queue")}
+    ORDER BY {_BEST_FIRST}
+    LIMIT 1000
+    """,
+    locks=("blocked_executions",),
+)
+
+_FORGIVEN = """attempts = greatest(attempts - (%(attempts)s::int[])[array_position(%(ids)s::bigint[], id)], 0),
+        errors = (
+            SELECT jsonb_agg(entry - 'breaker' ORDER BY n) FROM jsonb_array_elements(errors) WITH ORDINALITY AS e (entry, n)
+        )
+    WHERE id = ANY (%(ids)s::bigint[])"""
+
+# Give jobs back their `attempts`, and clear their records. The lock order does not apply, because this transaction has
+# inserted the rows.
+FORGIVE = Statement(
+    sql=f"""
+    WITH delayed AS (UPDATE pgbus_delayed SET {_FORGIVEN})
+    UPDATE pgbus_blocked_executions SET {_FORGIVEN}
+    """
 )
 
 # Lock the next jobs that wait for a rate limit key.
@@ -85,8 +162,8 @@ _DELETE = f"""
     RETURNING breaker.key, breaker.name, {_SECONDS_OPEN} AS seconds
 """
 
-# After successes, close the breakers whose probe is among the jobs `ids`, and forget the failures of the keys `reset`. Any
-# other job began before its breaker opened, so its success says nothing about the service now.
+# After the successes of the jobs `ids`, close the breakers that one of them has probed, and forget the failures of the keys
+# `reset`. A job that was claimed before its breaker opened says nothing about the service now.
 SUCCEEDED = Statement(
     sql=f"""
     WITH mine AS (
@@ -94,7 +171,8 @@ SUCCEEDED = Statement(
         FROM pgbus_breakers AS breaker
         WHERE breaker.key = ANY (%(keys)s::text[])
           AND CASE WHEN breaker.opened_at IS NULL THEN breaker.key = ANY (%(reset)s::text[])
-                   ELSE breaker.probe_id = ANY (%(ids)s::bigint[]) END
+                   ELSE breaker.probe_id = ANY (%(ids)s::bigint[])
+                        OR {_OPENED_AT} < (%(claimed_at)s::bigint[])[array_position(%(keys)s::text[], breaker.key)] END
         ORDER BY breaker.key
         FOR UPDATE
     ) {_DELETE}
@@ -117,7 +195,7 @@ DELETE_IDLE = Statement(
         SELECT breaker.key
         FROM pgbus_breakers AS breaker
         WHERE breaker.next_at < statement_timestamp() - make_interval(secs => %(seconds)s::float8)
-          AND NOT {_IS_PROBING}
+          AND {_PROBE_LEFT} <= 0
           AND NOT EXISTS (
               SELECT FROM pgbus_blocked_executions AS blocked
               WHERE blocked.waits_for = 'breaker' AND blocked.key = breaker.key
@@ -133,9 +211,10 @@ DELETE_IDLE = Statement(
 
 # The open breakers among `keys`, or all if that is NULL. `probe_at` has passed if the wait has ended.
 OPEN = Statement(
-    sql="""
-    SELECT key, name, CASE WHEN is_offered THEN statement_timestamp() ELSE next_at END AS probe_at
-    FROM pgbus_breakers
+    sql=f"""
+    SELECT key, name, CASE WHEN is_offered THEN statement_timestamp() ELSE next_at END AS probe_at,
+           opened_at, {_SECONDS_OPEN} AS seconds, at_most, cause::text AS cause
+    FROM pgbus_breakers AS breaker
     WHERE opened_at IS NOT NULL
       AND (%(keys)s::text[] IS NULL OR key = ANY (%(keys)s::text[]))
     ORDER BY key

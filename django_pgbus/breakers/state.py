@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Collection, Sequence
 from dataclasses import asdict, dataclass
 from datetime import datetime
@@ -23,11 +24,17 @@ from django_pgbus.tasks.rules import as_declared_now
 WAITS_FOR: Final = BoundBreaker.waits_for
 OFFER_SECONDS: Final = 3.0  # if no worker has claimed a probe by then, more jobs are offered
 JOBS_PER_RELEASE: Final = 1000
+CANDIDATES: Final = 100  # the probe is chosen among this many jobs at each end of a queue's parked jobs
 
 
 @dataclass(slots=True)
 class State:
-    """A key's row, which `models.Breaker` describes. `next_in` is the seconds until its `next_at`."""
+    """
+    A key's row, which `models.Breaker` describes.
+
+    `next_in` is the seconds until its `next_at`, and `probe_left` those for which a probe keeps its turn, if positive.
+    `opened_at` is in microseconds since 1970.
+    """
 
     key: str
     name: str
@@ -40,52 +47,70 @@ class State:
     probe_id: int | None
     probe_delivery: int | None
     failed_id: int | None
-    is_probing: bool
+    probe_left: float
+    at_most: float
+    opened_at: int | None
+    cause: str | None
     timer_is_due: bool | None
 
     def is_probe(self, job: Delivery) -> bool:
-        """Return whether this claim is the key's probe."""
+        """Return whether this claim is the key's latest probe."""
         return (self.probe_id, self.probe_delivery) == (job.id, job.delivery)
+
+    def was_probe(self, job: Delivery) -> bool:
+        """Return whether a claim that was not parked is a probe, even if it has taken so long that another has followed."""
+        return self.is_probe(job) or (self.opened_at is not None and job.claimed_at > self.opened_at)
 
     def take_probe(self, job: Delivery) -> bool:
         """Make a claimed job the probe if it may be, and return whether it is. Otherwise the caller must park it."""
         if self.failed_id == job.id:  # It has come straight back through its queue, and the others go first.
             self.failed_id = None
-        elif not self.is_probing and (self.is_offered or self.next_in <= 0):
-            self.probe_id, self.probe_delivery, self.is_probing = job.id, job.delivery, True
+        elif self.probe_left <= 0 and (self.is_offered or self.next_in <= 0):
+            self.probe_id, self.probe_delivery, self.probe_left = job.id, job.delivery, self.at_most
             self.next_in, self.is_offered = 0.0, False
         return self.is_probe(job)
 
-    def count_failure(self, job: Delivery, rule: CircuitBreaker, *, opens: bool, delay: float | None) -> None:
-        """Count a failure. With `opens`, one is enough. `delay` is the wait that the service has asked for."""
+    def count_failure(
+        self, job: Delivery, rule: CircuitBreaker, error: str, *, opens: bool, delay: float | None
+    ) -> None:
+        """
+        Count a failure with the exception class `error`. With `opens`, one is enough.
+
+        `delay` is the wait that the service has asked for. Locks: blocked_executions (skipping).
+        """
         if not self.is_open:
-            self.failures, self.next_in = self.failures + 1, 0.0
-            self.is_open = opens or self.failures >= rule.after
-            if not self.is_open:
-                return
-        elif not self.is_probe(job):  # It began before the breaker opened, so it belongs to the current wait.
+            self.next_in, self.is_open = 0.0, opens or self.failures + 1 >= rule.after
+            self.cause = json.dumps({"job": job.id, "task": job.task, "queue": job.queue, "exception": error})
+        elif not self.is_probe(job):  # It began before the current wait or probe, and belongs to that.
             if delay is not None and delay > self.next_in:
                 self.next_in, self.is_offered, self.timer_id = delay, False, None
             return
-        self.wait = min(max(2 * self.wait, FIRST_WAIT_SECONDS), rule.longest_wait)
-        self.next_in, self.is_offered, self.failed_id = delay or self.wait, False, job.id
-        self.timer_id = self.probe_id = self.probe_delivery = None
+        self.failures += 1
+        if self.is_open:
+            self.wait = min(max(2 * self.wait, FIRST_WAIT_SECONDS), rule.longest_wait)
+            # The probe's own time counts towards `at_most`, because the service may have returned just after its start.
+            self.next_in = delay or max(min(self.wait, rule.longest_wait + self.next_in), 0.0)
+            self.is_offered, self.failed_id, self.probe_id, self.probe_delivery = False, job.id, None, None
+            self.stop_timer()
+
+    @property
+    def due_in(self) -> float:
+        """Return the seconds until another probe may start."""
+        return max(self.next_in, self.probe_left)
 
     @property
     def needs_nothing(self) -> bool:
-        """Return whether the breaker is open and waits for its probe to end, or for a timer that is set."""
-        if self.is_probing:
-            return self.timer_id is None
-        return self.is_open and self.timer_is_due is False and self.next_in > 0
+        """Return whether the breaker is open and waits for a timer that is set."""
+        return self.is_open and self.timer_is_due is False and self.due_in > 0
 
     def stop_timer(self) -> list[int]:
         """Remove the timer's due time, and return its id if it is still parked. Locks: blocked_executions (skipping)."""
         ids, self.timer_id = [self.timer_id] if self.timer_id else [], None
         return parked.set_due(WAITS_FOR, ids, None)
 
-    def save(self) -> None:
-        """Write the state to its locked row."""
-        sql.SAVE.count(**asdict(self))
+    def save(self, at_most: float | None = None) -> None:
+        """Write the state to its locked row, with the `at_most` that a failed job declares."""
+        sql.SAVE.count(**asdict(self), declared=at_most)
 
 
 def read(keys: Collection[str]) -> dict[str, State]:
@@ -120,28 +145,32 @@ def advance(keys: Collection[str]) -> int:
 def _advance(key: str) -> list[ReadyRow]:
     if (state := lock_open([key]).get(key)) is None:
         return _release(key)
-    if state.is_probing:
-        state.stop_timer()  # It would lose its turn by becoming due during the probe.
-        state.save()
-    if state.needs_nothing or not (heads := parked.longest_waiting(WAITS_FOR, key)):
+    if state.needs_nothing or not (heads := _least_failed(key, state)):
         return []
     if not all(is_declared(head.task, head.constraints, head.enqueued_at) for head in heads):
         announce_closed(sql.CLOSE.rows(key=key), "removed")
         return _release(key)
     offered: list[ReadyRow] = []
     # The timer is due early if an operator or a test has asked to run that job now.
-    if state.next_in <= 0 or state.timer_is_due:
-        ids = [head.id for head in heads]
-        # Becoming due has moved the timer to the end of the line, so it is not among the heads.
-        timer = state.stop_timer()
-        offered = parked.promote(list(dict.fromkeys(timer + ids)) if state.is_offered else timer or ids[:1])
-        state.next_in, state.is_offered = OFFER_SECONDS, True
-        heads = parked.longest_waiting(WAITS_FOR, key)
-    elif not state.is_offered:
+    is_early = state.timer_is_due and state.next_in > 0
+    timer = state.stop_timer()
+    if state.probe_left <= 0 and (is_early or state.next_in <= 0):
+        ids = (timer if is_early else []) + [head.id for head in heads]
+        offered = parked.promote(list(dict.fromkeys(timer + ids)) if state.is_offered else ids[:1])
+        state.next_in, state.is_offered = min(OFFER_SECONDS, state.at_most), True
+        state.probe_id = state.probe_delivery = None  # An overdue probe may still be running.
+        heads = _least_failed(key, state)
+    elif state.probe_left <= 0 and not state.is_offered:
         offered = _recall_paced(key, heads[0].constraints)
-    state.timer_id = next(iter(parked.set_due(WAITS_FOR, [head.id for head in heads[:1]], state.next_in)), None)
+    state.timer_id = next(iter(parked.set_due(WAITS_FOR, [head.id for head in heads[:1]], state.due_in)), None)
     state.save()
     return offered
+
+
+def _least_failed(key: str, state: State | None = None) -> list[Any]:
+    """Lock the next probe of each unpaused queue, and return their rows, the best first."""
+    newest, timer = (state.failures % 2 == 0, state.timer_id) if state else (False, None)
+    return sql.LEAST_FAILED.rows(key=key, newest=newest, timer=timer, reach=CANDIDATES)
 
 
 def _recall_paced(key: str, stored_constraints: str | None) -> list[ReadyRow]:
@@ -161,7 +190,7 @@ def _release(key: str) -> list[ReadyRow]:
     """Promote the next jobs of a closed breaker. If more are left, make some due, so that a worker continues at once."""
     rows = parked.promote(parked.of_key(WAITS_FOR, key, JOBS_PER_RELEASE))
     if len(rows) == JOBS_PER_RELEASE:
-        parked.set_due(WAITS_FOR, [head.id for head in parked.longest_waiting(WAITS_FOR, key)], 0.0)
+        parked.set_due(WAITS_FOR, [head.id for head in _least_failed(key)], 0.0)
     return rows
 
 

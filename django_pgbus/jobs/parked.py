@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from django_pgbus import signals
 from django_pgbus.jobs import hooks, sql
@@ -123,15 +123,6 @@ def of_key(waits_for: str, key: str, limit: int) -> list[int]:
     Locks: blocked_executions (SKIP LOCKED).
     """
     return [id for (id,) in sql.NEXT_OF_KEY.tuples(waits_for=waits_for, key=key, limit=limit)]
-
-
-def longest_waiting(waits_for: str, key: str) -> list[Any]:
-    """
-    Lock the job of each unpaused queue that has waited longest for a key. Return their rows, the longest wait first.
-
-    This finds no job that waits for a slot, a uniqueness key or a rate limit. Locks: blocked_executions (skipping).
-    """
-    return sql.LONGEST_WAITING.rows(waits_for=waits_for, key=key, limit=MAX_ROWS)
 
 
 def set_due(waits_for: str, ids: Sequence[int], seconds: float | None) -> list[int]:

@@ -129,6 +129,7 @@ class Delivery:
     is_workflow: bool = False  # the same fact for the worker process, which lacks `workflow` if a child runs the job
     halt: BaseException | None = field(default=None, repr=False)  # why a workflow function has ended this run
     waits_after_work: bool = False  # the job has constraints, and this run did its work and then asked to wait
+    error_details: dict[str, Any] | None = None  # what a feature adds to the stored error of this run
     has_compensations: bool = False  # this run has reached a call of on_cancel()
     next_link: Any = field(
         default=None, repr=False

@@ -39,6 +39,7 @@ from django_pgbus.queues import stats as queue_stats
 from django_pgbus.queues.stats import Count, QueueStats, QueueTotals
 from django_pgbus.reporting import formatting, job_status
 from django_pgbus.reporting.awaited_code import awaited_code, without_awaited
+from django_pgbus.reporting.breakers import OpenBreakers, open_breakers
 from django_pgbus.reporting.keys import names_of
 from django_pgbus.reporting.queues import QueueView, queue_views
 from django_pgbus.reporting.sql import STUCK_KEYS
@@ -60,6 +61,7 @@ SERIOUS: Final = STALLING | {
     "failing_schedules",
     "late_schedules",
     "halted_keys",
+    "open_breaker",
     "halted_groups",
     "unserved_inbox",
     "failing_inbox",
@@ -187,6 +189,7 @@ PARTS: Final[dict[str, Part]] = {
     "parked": Part(_("parked jobs"), concurrency_stats.parked, ("blockedexecution",)),
     "code": Part(_("jobs that wait for new code"), awaited_code, ("blockedexecution",)),
     "stopped": Part(_("halted keys"), stopped_counts, ("semaphore",)),
+    "breakers": Part(_("circuit breakers"), open_breakers, ("semaphore",)),
     "stuck": Part(_("stuck locks"), lambda: stuck_keys(), ("semaphore", "uniquenesskey")),
     "died": Part(
         _("dead letters in the last hour"), lambda: queue_stats.recent_dead_letters(formatting.HOUR), ("deadletter",)
@@ -244,6 +247,7 @@ def find_problems(found: Mapping[str, Any], *, name_workers: bool = True) -> lis
         *(_worker_problems(found, name_workers=name_workers) if "workers" in found else ()),
         *_job_problems(found),
         *_lock_problems(found),
+        *(_breaker_problems(found["breakers"]) if "breakers" in found else ()),
         *_schedule_problems(found.get("schedules") or {}),
         *(_stream_problems(found["alarms"]) if found.get("alarms") else ()),
         *(problem for inbox in found.get("inboxes") or () for problem in _inbox_problems(inbox)),
@@ -375,6 +379,26 @@ def _lock_problems(found: Mapping[str, Any]) -> Iterator[Problem]:
         text = gettext("Jobs have been parked behind the lock %(key)s for %(age)s, and it has not been released.")
         text %= {"key": key.label[:MAX_NAME_CHARACTERS], "age": age(key.seconds)}
         yield Problem("stuck_lock", text, "uniquenesskey" if key.unique else "semaphore", _search(key.reference))
+
+
+def _breaker_problems(breakers: OpenBreakers) -> Iterator[Problem]:
+    """Name the exception's class only. Its message is for those who may view the job, and is among the errors."""
+    for one in breakers.listed[:MAX_LISTED_NAMES]:
+        text = ngettext(
+            "The circuit breaker of the key %(key)s has been open for %(age)s, with %(number)s parked job.",
+            "The circuit breaker of the key %(key)s has been open for %(age)s, with %(number)s parked jobs.",
+            one.parked.number,
+        ) % {"key": one.label[:MAX_NAME_CHARACTERS], "age": age(one.seconds), **_counted(one.parked)}
+        if one.exception:
+            cause = {"error": one.exception.rpartition(".")[2], "task": one.task[:MAX_NAME_CHARACTERS]}
+            text += " " + gettext("It was opened by %(error)s in %(task)s.") % cause
+        if one.excused_for:
+            bound = gettext("A job uses attempts again once its own failures have kept the breaker open for %(age)s.")
+            text += " " + bound % {"age": age(one.excused_for)}
+        yield Problem("open_breaker", text, "semaphore", "#stopped")
+    if (total := breakers.total).number > MAX_LISTED_NAMES:
+        text = ngettext("%(number)s circuit breaker is open.", "%(number)s circuit breakers are open.", total.number)
+        yield Problem("open_breaker", text % _counted(total), "semaphore", "#stopped")
 
 
 def _schedule_problems(troubled: Mapping[str, tuple[int, list[str]]]) -> Iterator[Problem]:

@@ -16,7 +16,7 @@ from django.db import connection, transaction
 from django.db.models.expressions import RawSQL
 from django.utils import timezone
 
-from django_pgbus import Batch, circuit_breaker, limits_concurrency, limits_rate, task
+from django_pgbus import Batch, TryLater, circuit_breaker, limits_concurrency, limits_rate, task
 from django_pgbus.batches import finish
 from django_pgbus.breakers import hooks as breaker_hooks
 from django_pgbus.breakers import state as breaker_state
@@ -25,7 +25,7 @@ from django_pgbus.jobs import constraints, create, end, operations, parked, reco
 from django_pgbus.jobs.claim import lock_leased, pick_up, promote_supported
 from django_pgbus.jobs.outcomes import Cancelled, EndedJob, HeldMessage, NewJob
 from django_pgbus.jobs.parked import promote
-from django_pgbus.limits import acquiring, promoting
+from django_pgbus.limits import acquiring, parking, promoting
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.rate import pacing
@@ -288,6 +288,17 @@ def parked_by_a_breaker() -> list[int]:
     return ids
 
 
+def probe_beside_a_timer() -> Any:
+    (job,) = stopped_by_a_breaker()
+    execute("UPDATE pgbus_breakers SET probe_id = %s, probe_delivery = %s, timer_id = 1", [job.id, job.delivery])
+    return job
+
+
+def limited_runs(world: World) -> dict[Any, Any]:
+    """Return a running job that holds a slot and a key, with its concurrency limit."""
+    return {world.limited_running: constraints.read(world.limited_running.constraints).get(BoundLimit)}
+
+
 def waiting_for_a_rate() -> str:
     """Park a job whose token and release are due, and return its rate key."""
     RateLimit.objects.create(key="paced", wake_at=timezone.now() - timedelta(hours=1))
@@ -449,9 +460,15 @@ CASES: dict[str, list[Case]] = {
     "limits.rate.pacing.park_again": [lambda w: partial(pacing.park_again, claim_a_waiting_job(waiting_for_a_rate()))],
     "limits.rate.pacing.release_expired": [lambda w: expired_while_waiting() or pacing.release_expired],
     "limits.rate.pacing.announce_keys": [lambda w: partial(pacing.announce_keys, ["paced"])],
-    "jobs.parked.longest_waiting": [lambda w: partial(parked.longest_waiting, "breaker", "down")],
     "jobs.parked.set_due": [lambda w: partial(parked.set_due, "breaker", parked_by_a_breaker(), 1.0)],
     "breakers.hooks.acquire": [lambda w: partial(breaker_hooks.acquire, stopped_by_a_breaker())],
+    "breakers.hooks.excuses": [
+        lambda w: partial(breaker_hooks.excuses, probe_beside_a_timer(), TryLater(), may_retry=True)
+    ],
+    "limits.parking.park": [
+        lambda w: partial(parking.park, [parking.request(*one) for one in limited_runs(w).items()])
+    ],
+    "limits.parking.set_aside": [lambda w: partial(parking.set_aside, limited_runs(w))],
     "breakers.state.advance": [lambda w: parked_by_a_breaker() and partial(breaker_state.advance, ["down"])],
     "workflows.hooks.cancel_children": [
         lambda w: partial(hooks.cancel_children, [w.parent_of(*w.all, w.handed_back, w.event_back)])

@@ -36,10 +36,15 @@ from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot
 from django_pgbus.models import Batch as BatchRow
 from django_pgbus.queues import requirements
+from django_pgbus.reporting import breakers
+from django_pgbus.reporting.filters import JobFilter
+from django_pgbus.reporting.health import health_report
 from django_pgbus.tasks.compat import InvalidTask
+from django_pgbus.tasks.scrubbing import MASK
 from django_pgbus.tasks.task import changed
 from django_pgbus.testing import inline, run_enqueued, run_workflow
 from tests import queueing
+from tests.cli.terminal import document
 from tests.limits.constrained import as_first_worker_without, enqueue
 from tests.observability.reading import Scraped
 from tests.queueing import long_server_uptime  # noqa: F401
@@ -166,6 +171,25 @@ def late_caller(key="a", name=""):
 @task
 def hourly(key="a", name=""):
     service(key, name)
+
+
+@breaker(at_most=SECOND)
+@task(max_attempts=1)
+def brief(key="a", name=""):
+    service(key, name)
+
+
+@breaker(after=2)
+@task(max_attempts=3, backoff=lambda error, result: 0)
+def watcher(key="a", name=""):
+    service(key, name)
+    raise Snooze(86400)
+
+
+@breaker(key=lambda token: f"hook-{token}")
+@task(sensitive=["token"])
+def secretive(token):
+    raise ConnectionError(f"no answer for {token}")
 
 
 @pytest.fixture(autouse=True)
@@ -467,7 +491,7 @@ def test_a_probe_keeps_its_turn_while_it_can_get_a_token():
     work()
     assert calls == []
     pause_queue("default")
-    assert not state.read(["a"])["a"].is_probing
+    assert not state.read(["a"])["a"].probe_left
 
 
 def test_a_job_that_always_fails_uses_its_attempts_while_others_succeed():
@@ -480,6 +504,99 @@ def test_a_job_that_always_fails_uses_its_attempts_while_others_succeed():
         let_pass(4)
         let_pass(4)
     assert (DeadLetter.objects.get().id, succeeded()) == (poison, 6)
+
+
+def test_a_job_that_fails_alone_is_excused_for_a_limited_time_and_again_after_a_redrive(monkeypatch):
+    monkeypatch.setattr(hooks, "EXCUSED_WAITS", 3)
+    [id] = outage(brief, "x")
+    for _ in range(3):
+        assert not DeadLetter.objects.exists()
+        let_pass(1)
+    create.redrive([DeadLetter.objects.get().id])
+    let_pass(1)
+    assert (len(calls), BlockedExecution.objects.get().id) == (4, id)
+
+
+def test_a_job_that_fails_beside_another_is_not_excused_after_a_recovery():
+    errors["x"] = errors["y"] = ConnectionError()
+    outage(brief, "xy")
+    let_pass(1)
+    execute("DELETE FROM pgbus_breakers")
+    state.advance(["a"])
+    for one in [inline._InlineExecutor().prepare(job) for job in pick_up(claim()).taken]:
+        assert one.sync().reason == "exhausted"
+    assert sorted(calls) == list("xyy")
+
+
+@pytest.mark.parametrize("error", [ConnectionError(), TryLater()])
+def test_a_new_job_is_probed_before_a_row_of_jobs_that_always_fail(error):
+    errors["bad"] = error
+    outage(brief, ["bad"] * 6)
+    del errors["a"]
+    enqueue(brief, "a", "good")
+    work()
+    for _ in range(2):
+        let_pass(10)
+    assert succeeded() == 1
+
+
+def test_the_probe_is_the_job_that_has_failed_least():
+    outage(call, "xy")
+    let_pass(1)
+    enqueue(call, "a", "z")
+    work()
+    let_pass(2)
+    assert calls == list("yz")
+
+
+@pytest.mark.parametrize("ending", ["never", "success", "failure"])
+def test_a_slow_probe_is_overtaken_after_the_longest_wait_and_still_counts(ending):
+    outage(brief)
+    offer()
+    [slow] = pick_up(claim()).taken
+    let_pass(0.5)
+    assert calls == []
+    if ending == "never":
+        errors.clear()
+    let_pass(0.5)
+    if ending == "never":
+        assert (succeeded(), is_open()) == (2, False)
+        return
+    assert len(calls) == 1
+    if ending == "success":
+        errors.clear()
+    run(slow)
+    assert (is_open(), DeadLetter.objects.count()) == (ending == "failure", 0)
+
+
+def test_the_time_of_a_failed_probe_counts_towards_the_longest_wait():
+    outage(brief)
+    offer()
+    [slow] = pick_up(claim()).taken
+    let_pass(0.7)
+    run(slow)
+    work()
+    errors.clear()
+    let_pass(0.3)
+    assert succeeded() == 3
+
+
+@pytest.mark.parametrize("what", [watcher, poller])
+def test_a_success_returns_only_the_attempts_that_the_outage_cost(what):
+    def run_again(error):
+        errors["a"] = error
+        execute("UPDATE pgbus_delayed SET due_at = now()")
+        execute("UPDATE pgbus_breakers SET next_at = now()")
+        execute("UPDATE pgbus_blocked_executions SET due_at = now()")
+        recover.move_due(["default"])
+        [job] = pick_up(claim()).taken or pick_up(claim()).taken
+        run(job)
+
+    enqueue(what)
+    for error in [ConnectionError(), ValueError(), None, *[ConnectionError(), None] * 2]:
+        run_again(error)
+    (job,) = [*Delayed.objects.all(), *BlockedExecution.objects.all()]
+    assert (job.attempts, len(job.errors)) == (1, 4)
 
 
 @pytest.mark.parametrize("what", [sleeper, poller])
@@ -665,6 +782,20 @@ def test_a_deploy_that_removes_the_breaker_releases_its_jobs(monkeypatch, sent):
     with as_first_worker_without("breaker", call):
         let_pass(1)
     assert (succeeded(), sent[-1]) == (3, ("closed", "a", "removed"))
+
+
+def test_an_outage_is_reported_with_its_masked_error(admin_client):
+    id = int(secretive.enqueue("hunter22").id)
+    work()
+    execute("INSERT INTO pgbus_breakers (key, opened_at) VALUES ('opened by 0.3.0', now())")
+    ours, theirs = [problem.text for problem in health_report().problems if problem.code == "open_breaker"]
+    assert ("ConnectionError" in ours, "no answer" in ours, "opened by 0.3.0" in theirs) == (True, False, True)
+    (listed,) = document("errors", "--task", secretive.module_path)["breakers"]
+    assert (listed["key"], listed["message"], listed["job"]) == (f"hook-{MASK}", f"no answer for {MASK}", id)
+    assert not breakers.failing(JobFilter(states=("dead",))).listed
+    for url, text in [("/admin/pgbus/", "ConnectionError"), ("/admin/pgbus/error/", "no answer for")]:
+        page = admin_client.get(url).content.decode()
+        assert (text in page, "hunter22" in page) == (True, False)
 
 
 def test_the_gauge_counts_open_breakers():

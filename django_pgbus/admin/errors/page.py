@@ -27,9 +27,12 @@ from django_pgbus.admin.errors.actions import (
 from django_pgbus.admin.jobs.actions import jobs_page
 from django_pgbus.admin.jobs.search_form import JobSearch, task_hint
 from django_pgbus.admin.jobs.tabs import tabs
-from django_pgbus.queues.models import Message
-from django_pgbus.reporting import errors
+from django_pgbus.limits.concurrency.models import Semaphore
+from django_pgbus.queues.models import BlockedExecution, Message
+from django_pgbus.reporting import breakers, errors
 from django_pgbus.reporting.errors import ErrorGroup, ErrorGroups, GroupState
+from django_pgbus.reporting.filters import JobFilter
+from django_pgbus.reporting.formatting import path_html
 from django_pgbus.reporting.inputs import corrected
 from django_pgbus.reporting.job_status import Text
 from django_pgbus.tasks.results import parsed_id
@@ -99,6 +102,7 @@ class ErrorsAdmin(GroupActionAdmin):
             context |= {
                 "task_hint": "" if found.groups else corrected(filter)[1] or task_hint(filter.task),
                 "rows": [self._row(request, group, chosen, cursor) for group in found.groups],
+                **({} if cursor or offset else self._breakers(request, filter)),
                 "tasks": sorted({formatting.printable(group.task) for group in found.groups}),
                 "totals": list(_totals(found, states)),
                 "retry_all": self._retry_all(request, found, chosen, partial=bool(cursor or found.cursor)),
@@ -109,6 +113,30 @@ class ErrorsAdmin(GroupActionAdmin):
                 else "",
             }
         return context
+
+    def _breakers(self, request: HttpRequest, filter: JobFilter) -> dict[str, Any]:
+        """Return the open circuit breakers. Their keys and errors are those of parked jobs, and need that permission."""
+        if not self.link(request, BlockedExecution):
+            return {}
+        found, locks = breakers.failing(filter), self.link(request, Semaphore)
+        rows = [
+            {
+                "key": formatting.printable(one.label),
+                "key_url": locks and f"{locks}#stopped",
+                "exception": formatting.printable(one.exception),
+                "name": formatting.printable(one.exception.rpartition(".")[2]) or gettext("No error recorded"),
+                "message": formatting.printable(one.message),
+                "task": path_html(one.task),
+                "count": formatting.count(one.parked),
+                "first": formatting.clock(one.opened_at),
+                "sample": str(one.job or ""),
+                "sample_url": one.job and self.link(request, BlockedExecution, "change", one.job),
+            }
+            for one in found.listed
+        ]
+        number = found.total.number
+        text = ngettext("%(number)s circuit breaker is open.", "%(number)s circuit breakers are open.", number)
+        return {"breakers": rows, "breakers_total": text % {"number": formatting.count(found.total)}}
 
     def _retry_all(
         self, request: HttpRequest, found: ErrorGroups, chosen: Mapping[str, str], *, partial: bool

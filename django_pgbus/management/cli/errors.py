@@ -10,6 +10,7 @@ from django_pgbus.management.cli import console
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
+from django_pgbus.reporting import breakers
 from django_pgbus.reporting.errors import error_groups
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.health import count_with_noun
@@ -33,7 +34,21 @@ def _run(terminal: Terminal, options: Options) -> None:
     while not found.complete and time.monotonic() < deadline:
         terminal.progress(f"Read {count_with_noun(found.scanned, 'job')}.")
         found = found.merged(error_groups(filter, cursor=found.cursor))
+    opened = breakers.failing(filter)
     document = {
+        "breakers": [
+            {
+                "key": one.label,
+                "reference": one.reference,
+                "parked": one.parked,
+                "task": one.task or None,
+                "exception": one.exception or None,
+                "message": one.message,
+                "opened_at": one.opened_at,
+                "job": one.job,
+            }
+            for one in opened.listed
+        ],
         "groups": [
             {
                 "id": group.id,
@@ -56,17 +71,26 @@ def _run(terminal: Terminal, options: Options) -> None:
     terminal.result(document, _render)
     if terminal.as_json:
         return
+    if opened.total.number > len(opened.listed):
+        terminal.note(f"{opened.total} circuit breakers are open. `pgbus locks` lists more of them.")
     if not found.complete:
         terminal.note(
             f"The counts cover only the newest {count_with_noun(found.scanned, 'job')}. Raise --timeout, or count the "
             f"older ones with --cursor={found.cursor}"
         )
-    elif not found.groups:
+    elif not (found.groups or opened.listed):
         shared.explain_no_match(terminal, filter)
 
 
 def _render(terminal: Terminal, document: Document) -> None:
-    for index, group in enumerate(document["groups"]):
+    for index, one in enumerate(document["breakers"]):
+        if index:
+            terminal.line()
+        terminal.line(f"{one['parked']} behind the open breaker of the key {one['key']}")
+        if one["job"]:
+            terminal.line(f"  {console.error_line(one['exception'], one['message'])}")
+            terminal.line(f"  opened {timestamp(one['opened_at'])} by job {one['job']} of {one['task']}")
+    for index, group in enumerate(document["groups"], len(document["breakers"])):
         if index:
             terminal.line()
         terminal.line(f"{group['count']:,} {group['state']}: {group['task']}")

@@ -87,7 +87,7 @@ def outcome_if_cancelled(call: Call) -> Superseded | Cancelled | Requeued | None
 def error_entry(delivery: Delivery, error: BaseException, traceback: str, worker: str) -> dict[str, Any]:
     """Return the entry for a failed attempt in its job's error history."""
     entry = {"exception": path_of(error), "traceback": traceback, "worker": worker, "attempt": delivery.attempts}
-    return entry | for_error_entry(delivery.payload)
+    return entry | for_error_entry(delivery.payload) | (delivery.error_details or {})
 
 
 def outcome_of_failure(

@@ -10,7 +10,7 @@ from pydantic import Field
 
 from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
-from django_pgbus.reporting import errors
+from django_pgbus.reporting import breakers, errors
 from django_pgbus.reporting.search import JobFilter, parse_time
 
 Exact = Annotated[inputs.Text, Field(description="Only jobs with exactly this value.")]
@@ -34,6 +34,18 @@ class ErrorGroupInfo(errors.ErrorGroup):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class OpenBreakerInfo:
+    """An open circuit breaker, with the error of the job `job` that opened it. Its parked jobs belong to no group."""
+
+    key: str
+    task: str
+    exception: str
+    message: str
+    opened_at: datetime
+    job: int | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ErrorGroupList:
     """
     The largest of `total` error groups. `dead` and `retrying` count the jobs in all of them.
@@ -43,6 +55,7 @@ class ErrorGroupList:
     """
 
     groups: list[ErrorGroupInfo]
+    breakers: list[OpenBreakerInfo]
     total: int
     dead: int
     retrying: int
@@ -89,6 +102,17 @@ def pgbus_errors(
     found = errors.error_groups(filter, cursor=cursor, limit=limit)
     return ErrorGroupList(
         groups=[_info(group, show_message=payloads.may_show(include_payload)) for group in found.groups],
+        breakers=[
+            OpenBreakerInfo(
+                key=formatting.name(one.label),
+                task=formatting.name(one.task),
+                exception=formatting.name(one.exception),
+                message=formatting.safe_text(one.message) if payloads.may_show(include_payload) else payloads.REDACTED,
+                opened_at=formatting.known_utc(one.opened_at),
+                job=one.job,
+            )
+            for one in (() if cursor else breakers.failing(filter).listed)
+        ],
         total=found.total,
         dead=found.dead,
         retrying=found.retrying,

@@ -1,0 +1,111 @@
+"""The open circuit breakers, with the failures that opened them."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from typing import Final
+
+from django_pgbus.breakers import sql as breakers_sql
+from django_pgbus.breakers.policy import EXCUSED_WAITS, BoundBreaker
+from django_pgbus.jobs.sql import FIND
+from django_pgbus.limits.concurrency.stats import waiters
+from django_pgbus.limits.secret_keys import ListedKey
+from django_pgbus.queues.stats import Count
+from django_pgbus.reporting.errors import message_in
+from django_pgbus.reporting.filters import JobFilter
+from django_pgbus.reporting.keys import names_of
+from django_pgbus.reporting.masking import Codes, Contents, exception_class, stored_attempts
+
+MAX_READ: Final = 1000
+MAX_LISTED: Final = 10
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OpenBreaker(ListedKey):
+    """
+    A circuit breaker that has been open for `seconds`.
+
+    job, task, queue, exception: the failure that opened it. They are None or empty if a worker of 0.3.0 did.
+    message: that job's masked error message. Only `failing()` reads it, and TryLater stores none.
+    excused_for: the seconds of waits after which a job that keeps failing uses attempts, if known.
+    """
+
+    opened_at: datetime
+    seconds: float
+    job: int | None
+    task: str
+    queue: str
+    exception: str
+    excused_for: float | None
+    parked: Count = field(default_factory=lambda: Count(0))
+    message: str = field(default="", repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class OpenBreakers:
+    """The `MAX_LISTED` breakers that have been open longest, and the number of all."""
+
+    listed: Sequence[OpenBreaker]
+    total: Count
+
+
+def open_breakers(filter: JobFilter | None = None) -> OpenBreakers:
+    """Return the open breakers whose failures match the filter, with masked keys. If none is open, this is one query."""
+    found = []
+    for row in (rows := breakers_sql.OPEN.rows(keys=None, limit=MAX_READ)):
+        cause = json.loads(row.cause or "{}")
+        one = OpenBreaker(
+            key=row.key,
+            name=row.name,
+            opened_at=row.opened_at,
+            seconds=row.seconds,
+            job=cause.get("job"),
+            task=cause.get("task", ""),
+            queue=cause.get("queue", ""),
+            exception=exception_class(cause.get("exception")),
+            excused_for=row.at_most and EXCUSED_WAITS * row.at_most,
+        )
+        if filter is None or _matches(one, filter):
+            found.append(one)
+    listed = sorted(found, key=lambda one: one.opened_at)[:MAX_LISTED]
+    waiting = waiters([(BoundBreaker.waits_for, one.key) for one in listed]) if listed else {}
+    counts = {key: count for (_, key), (count, _) in waiting.items()}
+    names = names_of([*(one.job for one in listed if one.job), *(sample for _, sample in waiting.values())])
+    return OpenBreakers(
+        [replace(one, name=names.get(one.key, one.name), parked=counts.get(one.key, Count(0))) for one in listed],
+        Count(len(found), len(rows) == MAX_READ),
+    )
+
+
+def failing(filter: JobFilter) -> OpenBreakers:
+    """
+    Return the open breakers to show beside the error groups of a filter, with their messages.
+
+    Their jobs wait for a retry, but are parked and so belong to no group.
+    """
+    if filter.error_group or filter.worker or (filter.states and "delayed" not in filter.states):
+        return OpenBreakers([], Count(0))
+    found, codes = open_breakers(filter), Codes()
+    return replace(found, listed=[replace(one, message=_message(one, codes)) for one in found.listed])
+
+
+def _matches(one: OpenBreaker, filter: JobFilter) -> bool:
+    """Return whether a breaker matches. It is failing now, so it matches any `since`."""
+    return (
+        filter.task in {"", one.task}
+        and filter.queue in {"", one.queue}
+        and filter.exception in {"", one.exception, one.exception.rpartition(".")[2]}
+        and (filter.until is None or one.opened_at.timestamp() < filter.until.timestamp())
+    )
+
+
+def _message(one: OpenBreaker, codes: Codes) -> str:
+    """Return the message of the opening job's latest error of that class, masked as in an error group."""
+    if one.job is None or (job := FIND.row(id=one.job)) is None:
+        return ""
+    texts = [entry.get("traceback") for entry in stored_attempts(job.errors) if entry.get("exception") == one.exception]
+    contents = Contents(codes.of(job.task, job.topic, job.event_id), job.payload)
+    return message_in(contents.text(str(texts[-1] or "")), one.exception) if texts else ""
