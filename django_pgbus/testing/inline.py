@@ -35,7 +35,7 @@ from django_pgbus.tasks.execution.executor import Executor, JobRun, Outcome, Req
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
 from django_pgbus.testing import sql
 from django_pgbus.worker.config import QueueGroupSpec
-from django_pgbus.workflows import children, compensations, hooks, waking
+from django_pgbus.workflows import children, compensations, hooks, patience, waking
 
 T = TypeVar("T")
 RATE_AHEAD_SECONDS: Final = 0.2  # a rate-limited job runs at once if a worker would claim it this soon
@@ -252,6 +252,7 @@ class _InlineExecutor(Executor):
         return self._raised
 
     def _call(self, run: JobRun) -> Any:
+        patience.in_test.set(True)  # Each job has a context of its own.
         function = partial(run.runnable.func, *run.runnable.positional(run.call), **run.call.kwargs)
         if run.runnable.is_async:
             # async_to_sync runs the task's ORM calls in this thread, so they use the test's connections.

@@ -2,6 +2,7 @@
 
 from django_pgbus.limits.overrides.sql import override
 from django_pgbus.postgres import Statement
+from django_pgbus.workflows.patience import UNFINISHED_STEP
 
 # All waiting jobs (ready, delayed, or waiting for a concurrency slot or uniqueness key), with the same columns as the
 # query that loads a task result.
@@ -81,10 +82,12 @@ AWAITED_KEYS = Statement(
 )
 
 # Whether a test may skip the wait of `step`. Time alone ends a sleep and the wait before a step's retry. It ends a receive
-# or a gather only if that has a timeout, and `time_out` lists its name or is NULL.
-_CAN_SKIP = """(
-    step.kind NOT IN ('receive', 'gather')
-    OR (step.due_at IS NOT NULL AND (step.name = ANY (%(time_out)s::text[]) OR %(time_out)s::text[] IS NULL))
+# or a gather only if that has a timeout, and `time_out` lists its name or is NULL. Skipping the wake-up for an unfinished
+# asyncio task would repeat the run for as long as the job waits.
+_CAN_SKIP = f"""(
+    (step.kind NOT IN ('receive', 'gather') AND step.name <> '{UNFINISHED_STEP}')
+    OR (step.kind <> 'sleep' AND step.due_at IS NOT NULL
+        AND (step.name = ANY (%(time_out)s::text[]) OR %(time_out)s::text[] IS NULL))
 )"""
 
 # The job that will be due next, and the step whose wait ends then, if any. A test cannot wait for it, so the helpers make

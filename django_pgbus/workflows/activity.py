@@ -1,8 +1,8 @@
 """
-Tell an asyncio task that is working from one that only waits for other tasks.
+Tell an asyncio task that only waits for other tasks of its workflow from one that may be working.
 
-asyncio has no public API for this. If one of the private names below is missing, the task counts as working where
-possible. That only delays a suspension, while the opposite mistake cancels work that a wait may depend on.
+asyncio has no public API for this. In doubt, and if one of the private names below is missing, a task is working. That
+only delays a suspension, while the opposite mistake cancels work that a wait may depend on.
 """
 
 from __future__ import annotations
@@ -10,43 +10,44 @@ from __future__ import annotations
 import asyncio
 import inspect
 from types import FrameType
-from typing import Any, Final
+from typing import Any
 
-_COORDINATING_MODULES: Final = ("asyncio.tasks", "asyncio.taskgroups", "asyncio.locks", "asyncio.queues")
+from django_pgbus.tasks.execution.awaiting import main_task_of
 
 
-def is_working(task: asyncio.Task[Any]) -> bool:
-    """Return whether a task can run, or awaits something other than tasks, such as a timer, a socket or a thread."""
+def is_working(task: asyncio.Task[Any], main: asyncio.Task[Any] | None) -> bool:
+    """Return whether a task can run, or awaits anything but tasks of the workflow whose main task is `main`."""
     waiter = getattr(task, "_fut_waiter", None)
     if waiter is None or waiter.done():
         return True
-    frames = _frames(task)
-    if not frames or _module(frames[-1]) not in _COORDINATING_MODULES or frames[-1].f_code.co_name == "sleep":
-        return _is_work(waiter)
-    return any(_is_work(future) for frame in frames for future in _watched_futures(frame))
-
-
-def _is_work(future: Any) -> bool:
-    """Return whether a future is pending, and is neither a task nor a wrapper around tasks."""
-    if future.done() or isinstance(future, asyncio.Task):
+    last = _frames(task)[-1:]
+    if last and last[0].f_code.co_qualname.startswith("TaskGroup."):  # that of asyncio or of anyio
         return False
+    # wait(), and wait_for() on Python 3.11, await a future of their own in place of those that they were given.
+    names = last[0].f_locals if last and _module(last[0]) == "asyncio.tasks" else {}
+    given = [one for one in (names.get("fut"), *names.get("fs", ())) if asyncio.isfuture(one)]
+    return any(_is_work(future, main) for future in given or [waiter])
+
+
+def blocked_in(task: asyncio.Task[Any]) -> str | None:
+    """Return the method of an asyncio lock, event or queue that a task awaits, such as "Event.wait", or None."""
+    frames = [frame for frame in _frames(task) if _module(frame) in {"asyncio.locks", "asyncio.queues"}]
+    return frames[0].f_code.co_qualname if frames else None
+
+
+def _is_work(future: Any, main: asyncio.Task[Any] | None) -> bool:
+    """Return whether a future is pending, and is neither a task of the workflow nor a wrapper around such tasks."""
+    if future.done():
+        return False
+    if isinstance(future, asyncio.Task):
+        return main_task_of(future) is not main
     if hasattr(future, "_children"):  # It comes from asyncio.gather().
-        return any(map(_is_work, future._children))
+        return any(_is_work(child, main) for child in future._children)
     for callback, _ in getattr(future, "_callbacks", None) or ():
         if getattr(callback, "__qualname__", "").startswith("shield."):  # sync_to_async() shields its thread's future.
             inner = inspect.getclosurevars(callback).nonlocals.get("inner")
-            return inner is None or _is_work(inner)
+            return inner is None or _is_work(inner, main)
     return True
-
-
-def _watched_futures(frame: FrameType) -> list[Any]:
-    """Return the futures that were passed to wait(), wait_for() or as_completed(), if this is a frame of one of them."""
-    if _module(frame) != "asyncio.tasks":
-        return []
-    names = frame.f_locals
-    # Before Python 3.13, the frames of as_completed() do not refer to its futures.
-    several = names.get("fs") or getattr(names.get("self"), "_todo", ())
-    return [one for one in (names.get("fut"), *several) if asyncio.isfuture(one)]
 
 
 def _frames(task: asyncio.Task[Any]) -> list[FrameType]:

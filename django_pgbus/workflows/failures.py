@@ -51,7 +51,10 @@ def seen_among(failures: Sequence[Failure]) -> list[Failure]:
     """
     seen = [one for one in failures if one.may_be_seen()]
     joined = {caller for one in seen for caller in _reached(one.pool_call)}
-    has_joined_tasks = any(getattr(one.task, "_exception", None) is not None for one in seen)
+    # The errors of these tasks have been read, so exception() changes nothing.
+    has_joined_tasks = any(
+        (task := one.task) and task.done() and not task.cancelled() and task.exception() is not None for one in seen
+    )
     return [
         one
         for one in failures

@@ -18,6 +18,7 @@ from __future__ import annotations
 import contextlib
 import json
 import math
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
@@ -29,8 +30,17 @@ from django.db import Error
 from django_pgbus.batches import counts, finish
 from django_pgbus.batches.batch import Batch
 from django_pgbus.conf import get_settings
-from django_pgbus.exceptions import ChildFailed, FailedChild, InvalidPayload, Snooze, WorkflowError
+from django_pgbus.exceptions import (
+    ChildFailed,
+    ConcurrencyLimitExceeded,
+    FailedChild,
+    InvalidPayload,
+    Snooze,
+    WorkflowError,
+)
 from django_pgbus.jobs import create
+from django_pgbus.jobs.constraints import Constraints, readable
+from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.postgres import retrying
 from django_pgbus.tasks import rules
 from django_pgbus.tasks.execution.backoff import try_later_in
@@ -148,8 +158,26 @@ def _start(run: WorkflowRun, name: str, calls: Iterable[CallLike], due: float | 
             return run.write(name, value="[]")
         jobs = [(one.path, rules.bind(one.task, one.payload.args, one.payload.kwargs)) for one in checked]
         children.refuse_keys_of_ancestors(run.delivery, jobs, including_job=True)
-        step = retrying(lambda: _enqueue(run, name, checked, due))
+        try:
+            step = retrying(lambda: _enqueue(run, name, checked, due))
+        except ConcurrencyLimitExceeded as error:
+            if _can_never_fit(run, [bound for _, bound in jobs]):
+                run.exhausted.add(name)
+                error.args = (
+                    f"{error} The children of gather({name!r}) can never fit, because they need their slots at once and "
+                    'while their parent holds its own. Use on_conflict="block" for them, or another key.',
+                )
+            raise
     _wait_for_batch(run, step)
+
+
+def _can_never_fit(run: WorkflowRun, jobs: Sequence[Constraints]) -> bool:
+    """Return whether a limit would reject one of these children even if no other job had its key."""
+    limits = [limit for job in jobs if (limit := job.get(BoundLimit)) and limit.on_conflict != "block"]
+    own = readable(run.delivery.constraints).get(BoundLimit)
+    needed = Counter(limit.key for limit in (own, *limits) if limit)
+    room = {limit.key: limit.to for limit in sorted(limits, key=lambda limit: limit.to)}
+    return any(needed[key] > to for key, to in room.items())
 
 
 def _wait_for_batch(run: WorkflowRun, step: Checkpoint) -> NoReturn:

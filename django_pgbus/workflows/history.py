@@ -2,25 +2,34 @@
 Keep the order in which the steps of a job began and ended, so that concurrent code takes the same path in every run.
 
 An outcome is handed back only after every step that ended before it was handed back, and every step that began before
-it ended has begun again. A new outcome comes after all stored ones. A deploy may have removed or moved a step, so a step
-that does not begin in time is skipped.
+it ended has begun again. A new outcome comes after all stored ones.
+
+A step that nothing can call any more is skipped. Otherwise, time cannot tell a slow step from a removed one, so each step
+stores a hash of the workflow's code. While that is unchanged, a late step fails the attempt and is never skipped.
 """
 
 from __future__ import annotations
 
+import hashlib
 import heapq
+import inspect
 import math
+import sys
 import threading
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection
+from functools import cache
+from pathlib import Path
+from types import FunctionType, ModuleType
 from typing import Final, NamedTuple
 
 from django_pgbus.tasks.payload import decode_result
+from django_pgbus.workflows import patience
 from django_pgbus.workflows.failures import Turn
 from django_pgbus.workflows.store import FAILED, WAITING, Checkpoint
 
 KINDS: Final = frozenset({"step", "sleep", "receive", "gather"})
-# How much later than in its first run a step may begin before it is skipped.
+# How much later than in its first run a step of other code may begin before it is skipped.
 GRACE_SECONDS: Final = 5.0
 # The most that one pause between two stored events adds to that. A longer one was probably spent outside a run.
 MAX_GAP_SECONDS: Final = 300.0
@@ -37,6 +46,21 @@ class _Event(NamedTuple):
     offset: float = 0.0  # for how long the job had been running
 
 
+@cache
+def hash_of_code(module_name: str) -> str | None:
+    """Return a hash of a task's module and of the modules with steps that it imports, or None if a file is missing."""
+    try:
+        own = sys.modules[module_name]
+        # isinstance() would evaluate lazy objects.
+        named = [one for one in list(vars(own).values()) if issubclass(type(one), (ModuleType, FunctionType, type))]
+        modules = {one for one in map(inspect.getmodule, named) if one and not one.__name__.startswith("django_pgbus")}
+        sources = [Path(file).read_bytes() for one in modules - {own} if (file := vars(one).get("__file__"))]
+        sources = [Path(inspect.getfile(own)).read_bytes(), *sorted(one for one in sources if b"workflows" in one)]
+    except (KeyError, OSError, TypeError):
+        return None
+    return hashlib.sha256(b"".join(sources)).hexdigest()[:16]
+
+
 def turn_of(step: Checkpoint) -> Turn | None:
     """Return the place of a step's outcome among the others, or None if that is unknown."""
     if step.state == FAILED:  # An error is stored some time after it is raised.
@@ -48,7 +72,10 @@ def turn_of(step: Checkpoint) -> Turn | None:
 class History:
     """The beginnings and ends of steps that this run's code has yet to reach. Threads may share it."""
 
-    def __init__(self) -> None:
+    def __init__(self, fail: Callable[[BaseException], object], attempts: int) -> None:
+        self.expected: set[str] = set()  # the stored steps that this run's code must reach, because it is unchanged
+        self._fail = fail
+        self._patience = patience.seconds(max(attempts - 1, 0))
         self.writing: set[str] = set()  # the steps whose outcome is being stored, and whose turn is not known yet
         self._changed = threading.Condition()
         self._events: list[_Event] = []  # a heap
@@ -59,8 +86,9 @@ class History:
         self._started_at = self._progress_at = self._ended_at = time.monotonic()
         self._ended_in: int | None = None  # the thread that got the last outcome
 
-    def load(self, steps: Iterable[Checkpoint]) -> None:
+    def load(self, steps: Collection[Checkpoint], code_hash: str | None) -> None:
         """Add the steps of earlier runs."""
+        self.expected = {step.name for step in steps if code_hash and step.code_hash == code_hash}
         found: list[tuple[Turn, bool, str, int]] = []
         for step in steps:
             # A waiting sleep with a value counts the attempts of another step.
@@ -82,7 +110,7 @@ class History:
         """Add an outcome that this run has stored."""
         if step.kind in KINDS and step.state != FAILED and (turn := turn_of(step)) is not None:
             with self._changed:
-                self._latest = max(self._latest, turn[0])
+                self._latest, self._progress_at = max(self._latest, turn[0]), time.monotonic()
                 heapq.heappush(self._events, _Event(turn, True, step.name))
 
     def begin(self, name: str) -> None:
@@ -107,21 +135,46 @@ class History:
         """Return a place after all known events, for an outcome that is not stored."""
         return self._latest, math.inf
 
-    def allows(self, name: str, turn: tuple[float, float], may_arrive: Callable[[], bool]) -> bool:
-        """Return whether an outcome is next. `may_arrive` tells whether other code of the job could still call a step."""
+    def allows(
+        self,
+        name: str,
+        turn: tuple[float, float],
+        may_arrive: Callable[[], bool] | None,
+        is_contended: Callable[[], bool] = bool,
+    ) -> bool:
+        """
+        Return whether an outcome is next.
+
+        may_arrive: tells whether other code of the job could still call a step. With None, no step is given up.
+        is_contended: tells whether that code only waits for a lock, which the caller of this step may be holding.
+        """
         with self._changed:
             while self._events:
                 event = self._events[0]
                 if event.name not in (self._ended if event.is_end else self._begun):
                     if event.turn >= turn or event.name == name:
                         break
-                    if event.name in self._begun:
+                    if event.name in self._begun or may_arrive is None:
                         return False
-                    overdue_at = max(self._started_at + event.offset, self._progress_at) + GRACE_SECONDS
-                    if time.monotonic() < overdue_at and may_arrive():
-                        return False
+                    if may_arrive():
+                        late_by = time.monotonic() - max(self._started_at + event.offset, self._progress_at)
+                        if late_by < GRACE_SECONDS or (not is_contended() and self.insists_on(event.name, late_by)):
+                            return False
                 heapq.heappop(self._events)
             return True
+
+    def insists_on(self, name: str, late_by: float) -> bool:
+        """Return whether the replay must keep waiting to repeat a step. Fail the attempt once it has waited too long."""
+        if name in self.expected and late_by >= self._patience:
+            self._fail(
+                TimeoutError(
+                    f"The replay did not repeat the step {name!r} within {self._patience:g} s, although the task's module "
+                    "is unchanged. Going on could take another branch, so the attempt fails. Move slow work, locks and "
+                    "whatever decides which steps are called into steps. If you removed this step on purpose, deploy "
+                    "any change to the task's module."
+                )
+            )
+        return name in self.expected
 
     def wait(self, name: str, turn: Turn | None, may_arrive: Callable[[], bool], is_over: Callable[[], bool]) -> None:
         """Block this thread until an outcome is next, or the run is over."""

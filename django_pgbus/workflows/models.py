@@ -22,6 +22,7 @@ class StoredStep(models.Model):
     delivery = models.IntegerField()  # identifies the run that last wrote this row
     started_at = models.DateTimeField()
     finished_at = models.DateTimeField(null=True)
+    code_hash = models.TextField(null=True)  # noqa: DJ001  (the code whose replays must reach this step, if any)
 
     class Meta:
         db_table = "pgbus_steps"

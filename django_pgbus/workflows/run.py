@@ -13,17 +13,19 @@ An async twin is `await in_thread(sync_function, name, ...)`. `failures.py` deci
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
+import sys
 import threading
 import time
 from collections.abc import Awaitable, Callable, Collection
 from contextvars import ContextVar
 from datetime import datetime
-from functools import wraps
+from functools import cached_property, wraps
 from typing import Any, Final, NoReturn, ParamSpec, TypeVar
 
 from asgiref.sync import sync_to_async
-from django.db import connections, transaction
+from django.db import Error, connections, transaction
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.exceptions import InvalidPayload, JobCancelled, TaskSuperseded, TaskTimeout, WorkflowError
@@ -36,12 +38,13 @@ from django_pgbus.tasks.execution import scope, threads
 from django_pgbus.tasks.execution.awaiting import main_task
 from django_pgbus.tasks.execution.backoff import snooze_seconds
 from django_pgbus.tasks.execution.outcomes import StepPending, Suspension, WorkerStopping
+from django_pgbus.tasks.execution.runnable import load
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS
 from django_pgbus.tasks.payload import decode_result
 from django_pgbus.tasks.policy import SensitiveSteps
-from django_pgbus.workflows import store
+from django_pgbus.workflows import patience, store
 from django_pgbus.workflows.failures import Failure, Turn, already_stored, seen_among
-from django_pgbus.workflows.history import History, turn_of
+from django_pgbus.workflows.history import History, hash_of_code, turn_of
 from django_pgbus.workflows.scheduling import AsyncCall, Scheduler, StepCancelled, current_call
 from django_pgbus.workflows.store import DONE, FAILED, WAITING, Checkpoint
 
@@ -66,9 +69,11 @@ class WorkflowRun:
         self.delivery = delivery
         self.in_flight: set[object] = set()  # one member for each call of step() that has not returned
         self.failures: list[Failure] = []  # the errors that are not stored yet, oldest first
-        self.history = History()
+        self.history = History(self.set_halt, delivery.attempts)
+        self.unfinished_runs = 0  # how many runs in a row were suspended with an unfinished asyncio task
+        self.is_unfinished = False  # whether this run is such a run
         self.retry_rows: dict[str, str] = {}  # step name: the name of the row that counts its attempts
-        self.exhausted: set[str] = set()  # the steps that have used their `max_attempts`, until their error is stored
+        self.exhausted: set[str] = set()  # the steps that a retry of the job cannot help, until their error is stored
         self.has_ended = self.gives_up = False
         self.has_finished_step = self.has_failed_step = False  # whether a step's function did so in this run
         self._schedulers: dict[asyncio.AbstractEventLoop, Scheduler] = {}
@@ -78,7 +83,7 @@ class WorkflowRun:
         self._storing = threading.Lock()
         self._lock = threading.Lock()
         self._stored: dict[str, Checkpoint] | None = None
-        self._begun: dict[str, tuple[str, int, float]] = {}  # name: kind, number, monotonic start time
+        self._begun: dict[str, tuple[str, int, float, str | None]] = {}  # name: kind, number, start time, code hash
         self._count = self._last_number = self._bytes = 0
         self._has_progressed = self._cancel_requested = False
 
@@ -94,9 +99,13 @@ class WorkflowRun:
                         self.delivery.has_compensations = True
                     self._last_number = max((step.number for step in loaded), default=0)
                     self._bytes = sum(_size(step.value) for step in loaded)
-                    self.history.load(loaded)
+                    self.history.load(loaded, self._code_hash)
                     self._stored = {step.name: step for step in loaded}
         return self._stored
+
+    @cached_property
+    def _code_hash(self) -> str | None:
+        return hash_of_code(getattr(load(self.delivery).func, "__module__", ""))
 
     @property
     def known_steps(self) -> dict[str, Checkpoint]:
@@ -123,6 +132,9 @@ class WorkflowRun:
                 f"{kind}({name!r}) was called inside a transaction, whose rollback would undo the stored step. Remove "
                 "atomic() or transactional=True, and use step(..., atomic=True) for database writes."
             )
+        if (unfinished := self.steps.pop(patience.UNFINISHED_STEP, None)) is not None:
+            self.unfinished_runs = decode(unfinished)
+            self.forget(unfinished.name)
         stored = self.steps.get(name)
         if stored is not None and stored.kind != kind:
             raise WorkflowError(
@@ -138,6 +150,9 @@ class WorkflowRun:
             # An async call has looked at the tasks in the event loop, before it came to this thread.
             known = seen_among([one for one in list(self.failures) if call is None or one.pool_call])
             self.store_failures(known if call is None else known + call.seen)
+        # A step that follows an error which is not stored may depend on it, so a replay need not reach it in its turn.
+        if sys.exception() is None and all(one.store is already_stored for one in list(self.failures)):
+            self._begun[name] = *self._begun[name][:3], self._code_hash
         # Each run stores at least one step, or workers that are recycled after every job would never finish a workflow.
         if self.delivery.draining and self._has_progressed and is_open:
             self.halt(WorkerStopping("The worker is stopping."))
@@ -160,7 +175,7 @@ class WorkflowRun:
                     )
                 self._count += 1
                 self._last_number += 1
-            self._begun[name] = kind, self._last_number if stored is None else stored.number, time.monotonic()
+            self._begun[name] = kind, self._last_number if stored is None else stored.number, time.monotonic(), None
 
     def allow_again(self, name: str) -> None:
         """Let a step that is still waiting begin once more in this run."""
@@ -335,7 +350,7 @@ class WorkflowRun:
         `value` comes from `encode()`, and `due` is a time or a number of seconds. Raises TaskSuperseded if the lease is
         lost, so that the caller's transaction is rolled back.
         """
-        kind, number, began = self._begun[name]
+        kind, number, began, code_hash = self._begun[name]
         self.history.writing.add(name)
         try:
             written = store.write(
@@ -350,6 +365,7 @@ class WorkflowRun:
                 due=due,
                 atomic=atomic,
                 ran_for=time.monotonic() - began,
+                code_hash=code_hash,
             )
             if written is not None and written.step is not None:
                 self.history.add(written.step)
@@ -459,6 +475,17 @@ class WorkflowRun:
             await asyncio.sleep(SIBLING_POLL_SECONDS)
         if (self.exhausted if error else self.failures) and not self.is_stopped:
             await sync_to_async(self.finish)(error)
+        if self.is_unfinished and not self.is_stopped:
+            with contextlib.suppress(Error):  # The job runs again without this row too.
+                await sync_to_async(store.write)(
+                    self.delivery,
+                    patience.UNFINISHED_STEP,
+                    kind="sleep",
+                    number=self._last_number + 1,
+                    state=WAITING,
+                    value=str(self.unfinished_runs + 1),
+                    due=patience.delay(self.unfinished_runs),
+                )
         if is_own and self.delivery.halt is not None:
             raise self.delivery.halt from None
 

@@ -4,6 +4,7 @@ Coordinate the async workflow calls of one run, so that concurrent code takes th
 - Outcomes are handed back one at a time, in the order that `history.py` gives. A race keeps its winner.
 - A wait is *parked*: it does not return. Once the run has nothing else to do, it is suspended at all parked waits, and
   the job's main task is cancelled. No `return_exceptions=True` can collect that. Until then, a wait can end in place.
+- Work outside steps delays that suspension only as long as `patience.py` allows. The job then runs again by itself.
 - Concurrent waits end one at a time, in the order in which they became ready, so a race's loser takes no message.
 - A cancellation is a step's outcome like an error. A replay of that step waits until it is cancelled again.
 - A thread cannot be cancelled. A step that finishes anyway returns its value, and the next `await` is cancelled instead.
@@ -28,8 +29,9 @@ from django.db import Error
 from django_pgbus.jobs.outcomes import AwaitedStep
 from django_pgbus.tasks.execution.awaiting import main_task, main_task_of
 from django_pgbus.tasks.execution.outcomes import StepPending
-from django_pgbus.workflows import mailbox
-from django_pgbus.workflows.activity import is_working
+from django_pgbus.tasks.execution.runnable import load
+from django_pgbus.workflows import mailbox, patience
+from django_pgbus.workflows.activity import blocked_in, is_working
 from django_pgbus.workflows.failures import Failure, already_stored, seen_among
 
 if TYPE_CHECKING:
@@ -44,7 +46,8 @@ SETTLE_ITERATIONS: Final = 12
 MAILBOX_POLL_SECONDS: Final = 0.5
 # Of two waits that became ready before the run began, the first gets its lead to work alone, up to this limit.
 MAX_LEAD_SECONDS: Final = 60.0
-# How much later than in the first run a replayed step may be cancelled. After that, it raises TimeoutError.
+# How much later than in the first run a replayed step may be cancelled. After that, it raises TimeoutError, unless
+# the code is unchanged and other work may yet lead to the cancellation.
 CANCEL_GRACE_SECONDS: Final = 5.0
 
 
@@ -111,7 +114,7 @@ class Scheduler:
         self._dealer: asyncio.Task[None] | None = None
         self._watcher: asyncio.Task[None] | None = None
         self._unparked: set[AsyncCall] = set()  # the calls that may be waits, and are neither parked nor finished
-        self._started_at = time.monotonic()
+        self._started_at = self._last_call_at = time.monotonic()
         self._last_choice = (-math.inf, -math.inf)  # when the last chosen wait became ready, and when it was chosen
         self._next_look = 0.0  # the monotonic time at which to look for messages
         self._is_dealing = False  # whether an outcome is on its way to the code
@@ -150,7 +153,7 @@ class Scheduler:
             current_call.reset(token)
             self._active.pop(call, None)
             self._unparked.discard(call)
-            self._next_look = 0.0
+            self._next_look, self._last_call_at = 0.0, time.monotonic()
             run.hand_back(name, is_new_error=call.failure is not None)
             if call.failure is not None:
                 run.failures.append(call.failure)
@@ -191,14 +194,17 @@ class Scheduler:
 
     async def _await_cancellation(self, call: AsyncCall, after: float) -> None:
         """Wait until the call is cancelled, which happened `after` seconds into an earlier run, or that is overdue."""
-        give_up_at = time.monotonic() + after + CANCEL_GRACE_SECONDS
+        expected_at = time.monotonic() + after
+        give_up_at = expected_at + CANCEL_GRACE_SECONDS
         del self._active[call]
         self._held.add(call)
         try:
             while call.cancelled is None and time.monotonic() < give_up_at:
                 await call.pause(asyncio.sleep(POLL_SECONDS))
-                if call.cancelled is None and not (self._active or self._is_dealing or self._has_working_task()):
+                if call.cancelled is None and not (self._active or self._is_dealing or self._working_tasks()):
                     self._expire_next_timeout(after)
+                elif not self._run.is_over and self._run.history.insists_on(call.name, time.monotonic() - expected_at):
+                    give_up_at = max(give_up_at, time.monotonic() + CANCEL_GRACE_SECONDS)
         finally:
             self._held.discard(call)
             self._active[call] = None
@@ -231,7 +237,7 @@ class Scheduler:
         """Wait for the call's turn. If its task was cancelled meanwhile, pass that on to the task's next `await`."""
         turn = self._run.turn_of(call.name) or self._run.history.last_turn()
         del self._active[call]
-        if self._active or self._dealer is not None or not self._run.history.allows(call.name, turn, lambda: True):
+        if self._active or self._dealer is not None or not self._run.history.allows(call.name, turn, None):
             self._ready.add(call)
             heapq.heappush(self._turns, (turn, next(self._arrivals), call))
             self._is_dealing = True
@@ -266,7 +272,7 @@ class Scheduler:
         try:
             while self._turns:
                 turn, _, call = self._turns[0]
-                self._is_dealing = run.is_over or run.history.allows(call.name, turn, self._may_call_a_step)
+                self._is_dealing = run.is_over or self._is_next(call, turn)
                 if not self._is_dealing:
                     await asyncio.sleep(0.001 if self._active else POLL_SECONDS)
                     continue
@@ -280,14 +286,22 @@ class Scheduler:
                 _open(self._ready.pop())
             self._turns.clear()
 
+    def _is_next(self, call: AsyncCall, turn: tuple[float, float]) -> bool:
+        return self._run.history.allows(call.name, turn, self._may_call_a_step, self._is_contended)
+
+    def _is_contended(self) -> bool:
+        """Return whether the job's tasks only wait for locks or queues, which a replay may reach in another order."""
+        places = set(map(blocked_in, self._working_tasks()))
+        return not self._active and None not in places and bool(places - {"Event.wait"})
+
     def _may_call_a_step(self) -> bool:
         """Return whether a task could reach another step while all outcomes are held back."""
         if self._active or self._held or self._run.in_flight or self._main is None:
             return True
-        if not (tasks := self._other_tasks()):
+        if not self._other_tasks():
             return False
         hides_timers = not hasattr(asyncio.get_running_loop(), "_scheduled")
-        return hides_timers or any(map(is_working, tasks)) or bool(self._timers())
+        return hides_timers or bool(self._working_tasks() or self._timers())
 
     # --- waiting together -----------------------------------------------------------------------------
 
@@ -296,6 +310,7 @@ class Scheduler:
         del self._active[call]
         self._unparked.discard(call)
         self._parked[call] = call.sent_at = None
+        self._last_call_at = time.monotonic()
         call.gate = asyncio.get_running_loop().create_future()
         self._watcher = self._watcher or asyncio.create_task(self._watch())
         try:
@@ -337,7 +352,7 @@ class Scheduler:
             has_lead = now - chosen_at < min(ready[first] - last_ready_at, MAX_LEAD_SECONDS)
             if has_lead and max(ready.values()) < self._started_at:
                 return True
-            if not history.allows(first.name, history.last_turn(), self._may_call_a_step):
+            if not self._is_next(first, history.last_turn()):
                 return True
         self._last_choice, first.has_rivals = (ready[first], now), False
         if first.may_wait:
@@ -387,11 +402,19 @@ class Scheduler:
         if any(call.gate is None or call.gate.done() for call in self._parked):
             return True
         if is_halted:  # Only the cleanup of the cancelled main task is left.
-            return any(task is self._main and is_working(task) for task in self._other_tasks())
-        return self._has_working_task()
+            return any(task is self._main and not blocked_in(task) for task in self._working_tasks())
+        return bool(tasks := self._working_tasks()) and self._has_patience(tasks)
 
-    def _has_working_task(self) -> bool:
-        return any(map(is_working, self._other_tasks()))
+    def _has_patience(self, tasks: list[asyncio.Task[Any]]) -> bool:
+        """Return whether the run still waits for these working tasks before it is suspended."""
+        run, now = self._run, time.monotonic()
+        if patience.in_test.get() and all(map(blocked_in, tasks)) and not self._timers():
+            return now < self._last_call_at + patience.BLOCKED_IN_TEST_SECONDS
+        timeout_at = run.delivery.started_at + (load(run.delivery).policy.timeout or math.inf) * patience.TIMEOUT_SHARE
+        return now < min(self._last_call_at + patience.seconds(run.unfinished_runs), timeout_at)
+
+    def _working_tasks(self) -> list[asyncio.Task[Any]]:
+        return [task for task in self._other_tasks() if is_working(task, self._main)]
 
     def _other_tasks(self) -> list[asyncio.Task[Any]]:
         """Return the job's tasks, without those that this scheduler keeps waiting."""
@@ -415,11 +438,15 @@ class Scheduler:
                 run.set_halt(error)
             return  # The job's code may have moved on meanwhile.
         if run.delivery.halt is None:
-            calls = sorted(self._parked, key=lambda call: call.due)
+            waits = [(call.due - time.monotonic(), call.awaited) for call in self._parked if call.awaited]
+            if self._working_tasks():
+                run.is_unfinished = True
+                waits.append((patience.delay(run.unfinished_runs), AwaitedStep(step=patience.UNFINISHED_STEP)))
+            waits.sort(key=lambda wait: wait[0])
             # A sleep comes first, because it must end before anything but a message can move the job.
-            first, *others = sorted((call.awaited for call in calls if call.awaited), key=lambda one: bool(one.key))
+            first, *others = sorted((wait for _, wait in waits), key=lambda one: bool(one.key))
             awaited = AwaitedStep(step=first.step, key=first.key, also=tuple((one.step, one.key) for one in others))
-            run.set_halt(StepPending(max(calls[0].due - time.monotonic(), 0.0), awaited))
+            run.set_halt(StepPending(max(waits[0][0], 0.0), awaited))
         assert run.delivery.halt is not None
         is_first, self._has_interrupted = not self._has_interrupted, True
         calls = [call for call in self._parked if call.task is main]

@@ -5,7 +5,7 @@ from django_pgbus.postgres import Statement
 LOAD = Statement(
     sql="""
     SELECT name, kind, number, state, value, key, batch_id, due_at, atomic, delivery, started_at, finished_at,
-           extract(epoch FROM due_at - statement_timestamp())::float8 AS due_in
+           extract(epoch FROM due_at - statement_timestamp())::float8 AS due_in, code_hash
     FROM pgbus_steps
     WHERE job_id = %(job)s::bigint
       AND (%(name)s::text IS NULL OR name = %(name)s::text)
@@ -28,11 +28,11 @@ STORE = Statement(
         FOR KEY SHARE
     ), stored AS (
         INSERT INTO pgbus_steps AS step (job_id, name, kind, number, state, value, key, batch_id, due_at, atomic,
-                                         delivery, started_at, finished_at)
+                                         delivery, code_hash, started_at, finished_at)
         SELECT job.id, %(name)s::text, %(kind)s::text, %(number)s::int, %(state)s::text, %(value)s::text, %(key)s::text,
                %(batch)s::bigint,
                coalesce(%(due_at)s::timestamptz, statement_timestamp() + make_interval(secs => %(due_in)s::float8)),
-               %(atomic)s::boolean, %(delivery)s::int,
+               %(atomic)s::boolean, %(delivery)s::int, %(code_hash)s::text,
                statement_timestamp() - make_interval(secs => %(ran_for)s::float8),
                CASE WHEN %(state)s::text <> 'waiting' THEN statement_timestamp() END
         FROM job
@@ -60,9 +60,10 @@ STORE = Statement(
 # it stores nothing and returns no row. PostgreSQL plans each call, and planning STORE takes longer than running it.
 STORE_NEW = Statement(
     sql="""
-    INSERT INTO pgbus_steps (job_id, name, kind, number, state, value, atomic, delivery, started_at, finished_at)
+    INSERT INTO pgbus_steps (job_id, name, kind, number, state, value, atomic, delivery, code_hash, started_at,
+                             finished_at)
     SELECT id, %(name)s::text, 'step', %(number)s::int, 'done', %(value)s::text, %(atomic)s::boolean, delivery,
-           statement_timestamp() - %(ran_for)s::interval, statement_timestamp()
+           %(code_hash)s::text, statement_timestamp() - %(ran_for)s::interval, statement_timestamp()
     FROM pgbus_messages
     WHERE id = %(job)s::bigint
       AND (delivery, claimed_at) = (%(delivery)s::int, to_timestamp(%(claimed_at)s::float8 / 1e6))

@@ -26,6 +26,7 @@ from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.tasks.compat import AnyTaskResult, TaskResult
 from django_pgbus.tasks.execution import scope, shortages, stop_signal
+from django_pgbus.tasks.execution.awaiting import main_task
 from django_pgbus.tasks.execution.backoff import try_later_in
 from django_pgbus.tasks.execution.executor import MAX_CONFLICT_TRIES
 from django_pgbus.tasks.execution.outcomes import is_refusal
@@ -182,10 +183,12 @@ def _require_attempts(max_attempts: object) -> None:
 
 @contextlib.contextmanager
 def _inside(name: str) -> Iterator[None]:
-    token = current_step.set(name)
+    # An asyncio task that the step starts, such as a client's keep-alive task, does not belong to the workflow.
+    token, main_token = current_step.set(name), main_task.set(None)
     try:
         yield
     finally:
+        main_task.reset(main_token)
         current_step.reset(token)
 
 

@@ -36,6 +36,7 @@ class Checkpoint:
     started_at: datetime
     finished_at: datetime | None
     due_in: float | None  # seconds from `read_at` to `due_at`, by the database's clock
+    code_hash: str | None = None  # Only `load()` sets it.
     read_at: float = field(default_factory=time.monotonic)
 
     @property
@@ -85,11 +86,12 @@ def write(
     due: datetime | float | None = None,
     atomic: bool = False,
     ran_for: float = 0.0,
+    code_hash: str | None = None,
 ) -> StepWrite | None:
     """
     Store a step, or return None if the run has lost its lease.
 
-    `due` is a time or a number of seconds from now. A step keeps the first `due` that was stored.
+    `due` is a time or a number of seconds from now. A step keeps the first `due` and `code_hash` that were stored.
 
     Locks: messages, steps.
     """
@@ -103,6 +105,7 @@ def write(
             value=value,
             atomic=atomic,
             ran_for=f"{ran_for:.6f} seconds",
+            code_hash=code_hash,
         )
         if rows:
             started_at, finished_at = rows[0]
@@ -139,6 +142,7 @@ def write(
         due_in=None if isinstance(due, datetime) else due,
         atomic=atomic,
         ran_for=ran_for,
+        code_hash=code_hash,
     )
     if not rows:
         return None

@@ -13,7 +13,7 @@ from django_pgbus.patches import ON_OBJECTS, PATCHES
 from tests.architecture import foreign
 
 LISTED = [line for line in Path(__file__).with_name("foreign_names.txt").read_text().splitlines() if line[0] != "#"]
-MOST_LINES = 95  # Lower this when you remove a line.
+MOST_LINES = 93  # Lower this when you remove a line.
 
 
 def run(*arguments):

@@ -25,7 +25,7 @@ from django_pgbus.jobs.outcomes import StoredOutcome
 from django_pgbus.tasks.execution import awaiting, scope
 from django_pgbus.tasks.execution.executor import Executor
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
-from django_pgbus.workflows import store
+from django_pgbus.workflows import history, patience, store
 from tests.limits.constrained import claim_and_pick_up
 from tests.queueing import requeue
 from tests.sessions import execute
@@ -34,6 +34,8 @@ from tests.workflows import scripted
 CRASH, LOST_LEASE, STOP, FORCED_STOP, TIMEOUT = KINDS = ("crash", "lost lease", "stop", "forced stop", "timeout")
 HANG_SECONDS = 20.5  # An async run that takes this long is stuck.
 MAX_RUNS = 400
+SLOW_SECONDS = 0.06  # Code outside steps that takes this long outlasts the first patience and the grace of a replay.
+SLOW_RUNS = 3
 
 
 @task(max_attempts=MAX_RUNS, backoff=lambda exception, result: 0)
@@ -148,6 +150,11 @@ def as_async(func):
     return call
 
 
+def keep_alive():
+    """Start a task that never ends, as a client does when it connects."""
+    keep_alive.task = asyncio.create_task(asyncio.sleep(3600))
+
+
 def load(program, **names):
     """Return the program's function, which sees `names` and the helpers above."""
     names |= {one.__name__: one for one in (asyncio, describe, in_task_group, then, in_pool, in_threads, as_async)}
@@ -174,7 +181,7 @@ def expected_outcome(program):
         return step(name, func, **options)
 
     def receive(name, key, timeout=None, default=None):
-        if name in program.early_messages + program.late_messages:
+        if name in [*program.early_messages, *program.late_messages, "answer"]:
             return f"message for {name}"
         if default is None:
             raise workflows.ReceiveTimeout
@@ -194,6 +201,14 @@ def expected_outcome(program):
     def works(name, *_):
         return lambda: name
 
+    def loses(name, until):
+        async def func():
+            while until not in committed:  # noqa: ASYNC110
+                await asyncio.sleep(0)
+            return name
+
+        return func
+
     waits = {"sleep": lambda name, seconds: None, "receive": receive, "gather": gather}
     workflow = load(
         program,
@@ -203,6 +218,11 @@ def expected_outcome(program):
         ),
         fails=lambda name, until: mock.Mock(side_effect=Declined(name)),
         hangs=lambda name, until: asyncio.Event().wait,
+        **dict.fromkeys(("asks", "connects"), works),
+        **dict.fromkeys(("aslow", "request"), lambda *_: asyncio.sleep(0)),
+        slow=str,
+        keep_alive=str,
+        loses=loses,
         children=children,
         rejected=lambda name, until: None,
         key=str,
@@ -233,6 +253,7 @@ class Job:
         self.history = []
         self.reached = set()  # the steps that have been called or stored
         self.failed_once = set()
+        self.slow_runs = Counter()
         self.completed = Counter()  # how often the function of each ordinary step has done its work
         self.prefix = uuid.uuid4().hex
         self.lock = threading.Lock()
@@ -243,6 +264,7 @@ class Job:
         helpers = (
             *(self.works, self.fails, self.fails_once, self.snoozes_once, self.tries_later_once, self.hangs),
             *(self.outlasts, self.fails_once_during, self.rejected, self.key, children),
+            *(self.slow, self.aslow, self.request, self.loses, self.asks, self.connects, keep_alive),
         )
         workflow = load(self.program, workflows=workflows, **{one.__name__: one for one in helpers})
         execute("DELETE FROM pgbus_event_counts")
@@ -250,7 +272,7 @@ class Job:
             self.send(name)
         result = (agenerated if self.program.is_async else generated).enqueue()
         self.id, self.unsent = int(result.id), set(self.program.late_messages)
-        with scripted.running(workflow), self.watching():
+        with scripted.running(workflow), self.watching(), impatient():
             problem = self.run_to_end()
         result.refresh()
         if problem or result.status != "SUCCESSFUL":
@@ -329,6 +351,44 @@ class Job:
             return self.fails_once(name)()
 
         return func
+
+    def loses(self, name, until):
+        async def func():
+            await self.until(lambda: until in self.reached)
+            if until not in self.reached:
+                raise Snooze(0)  # The run is ending, and waits for this step.
+            return self.works(name)()
+
+        return func
+
+    def asks(self, name, answer):
+        return self.works(name, lambda: self.send(answer))
+
+    def connects(self, name):
+        async def func():
+            keep_alive()
+            return self.works(name)()
+
+        return func
+
+    # --- code outside steps -------------------------------------------------------------------------
+
+    def delay(self, after):
+        """Return SLOW_SECONDS for the first calls once the step `after` has been reached, and otherwise 0."""
+        self.slow_runs[after] += after in self.reached
+        return SLOW_SECONDS if 0 < self.slow_runs[after] <= SLOW_RUNS else 0
+
+    def slow(self, after):
+        time.sleep(self.delay(after))
+
+    async def aslow(self, after):
+        await asyncio.sleep(self.delay(after))
+
+    async def request(self):
+        """Wait for an event that no task of the job sets, as an HTTP client does."""
+        if "ask" not in self.reached:
+            asyncio.get_running_loop().call_later(SLOW_SECONDS, (answered := asyncio.Event()).set)
+            await answered.wait()
 
     async def until(self, condition):
         """Wait until `condition()` is true, or the run is ending, in which case it may never become true."""
@@ -487,6 +547,14 @@ class Job:
                 other.cancel()
             await asyncio.gather(*others, return_exceptions=True)
         return run.outcome
+
+
+@contextlib.contextmanager
+def impatient():
+    """Shorten the times for which a run waits, and lengthen those between runs, which the test skips."""
+    limits = {"FIRST_SECONDS": SLOW_SECONDS / 2, "MAX_SECONDS": SLOW_SECONDS * 2, "FIRST_DELAY_SECONDS": 20000}
+    with mock.patch.multiple(patience, **limits), mock.patch.object(history, "GRACE_SECONDS", SLOW_SECONDS / 6):
+        yield
 
 
 def requeue_unless_locked(delivery):

@@ -9,6 +9,7 @@ These rules keep the outcome unique:
 - A step that `fails_once` has `max_attempts`, or no handler and no `finally` block around it. It must be called again.
 - Where the first error ends the wait for concurrent branches, only one branch fails, and each of the others has ended by
   then, is a single step, or never ends.
+- The loser of a race ends only after the step that follows the race, and the winner is `slow` in some later runs.
 - Each receive() has its own key, whose message is sent before its timeout or never.
 
 `tests/workflows/interrupting.py` defines the names that the source uses.
@@ -60,14 +61,44 @@ class Generator:
         self.program = Program(seed, is_async=bool(seed % 2))
         self.size = self.random.randint(3, 9)  # After this many names, only simple statements follow.
         self.names = 0
+        self.noise = random.Random(f"noise {seed}")  # A generator of its own, so that noise leaves the rest unchanged.
 
     def generate(self):
-        lines = []
+        lines = self.prelude() if self.program.is_async else []
         while self.names < self.size:
             lines += self.statement(Place())
         lines += self.see(self.step(self.name(), atomic=True))
         self.program.source = "\n".join(self.function("workflow", lines))
         return self.program
+
+    def prelude(self):
+        """Return a race, work beside a wait and background tasks, or some of them."""
+        parts = [
+            [
+                "async def winner():",
+                "    await aslow('won')",
+                "    return await workflows.astep('fast', works('fast'))",
+                "arms = [asyncio.create_task(winner()), asyncio.create_task(workflows.astep('late', loses('late', 'won')))]",
+                "done, _ = await asyncio.wait(arms, return_when=asyncio.FIRST_COMPLETED)",
+                "seen.append([arm.result() for arm in done])",
+                "await workflows.astep('won', works('won'), atomic=True)",
+                "await asyncio.gather(*arms)",
+            ],
+            [
+                "async def ask():",
+                "    await request()",
+                "    return await workflows.astep('ask', asks('ask', 'answer'), atomic=True)",
+                "seen.append(await asyncio.gather(ask(), workflows.areceive('answer', key=key('answer'))))",
+            ],
+            ["await workflows.astep('connect', connects('connect'))"],
+            ["keep_alive()"],
+        ]
+        return [line for part in parts if self.noise.random() < 0.4 for line in part]
+
+    def slow_code(self, name):
+        if self.noise.random() < 0.7:
+            return []
+        return [f"await aslow({name!r})" if self.program.is_async else f"slow({name!r})"]
 
     # --- expressions --------------------------------------------------------------------------------
 
@@ -165,7 +196,9 @@ class Generator:
         """Return the names and the definitions of two or three functions."""
         names = [self.name("branch") for _ in range(self.random.choice([2, 2, 3]))]
         self.size += len(names)
-        return names, [line for name in names for line in self.function(name, self.block(place))]
+        bodies = {name: self.block(place) for name in names}
+        last = f"s{self.names}"  # The branches are slow in the runs after this step.
+        return names, [line for name in names for line in self.function(name, self.slow_code(last) + bodies[name])]
 
     def threads(self, place):
         names, lines = self.branches(place.inside())

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
+import itertools
 import sys
 import threading
 import time
@@ -18,9 +19,19 @@ from django.db import connections
 from django_pgbus import Snooze, TryLater, workflows
 from django_pgbus.queues.message import current_job
 from django_pgbus.testing import run_enqueued, run_workflow
-from django_pgbus.workflows import history, mailbox, scheduling, store
+from django_pgbus.workflows import history, mailbox, patience, scheduling, store
+from tests.queueing import make_due
 from tests.sessions import TIMEOUT_SECONDS, execute
-from tests.workflows.scripted import ascripted, effects, run_to_end, running, scripted, stored, write_effect
+from tests.workflows.scripted import (
+    ascripted,
+    effects,
+    error_classes,
+    run_to_end,
+    running,
+    scripted,
+    stored,
+    write_effect,
+)
 
 pytestmark = pytest.mark.django_db
 in_threads = pytest.mark.django_db(transaction=True)
@@ -409,6 +420,8 @@ def test_a_replay_skips_a_step_that_was_removed(beside, monkeypatch):
     # Only other work can make the replay wait for the missing step.
     monkeypatch.setattr(history, "GRACE_SECONDS", 0.05 if beside == "work" else 3600)
     names = ["removed"]
+    if beside == "work":
+        monkeypatch.setattr("django_pgbus.workflows.run.hash_of_code", mock.Mock(side_effect=["old", "new"]))
 
     async def workflow():
         work = asyncio.create_task(until(lambda: beside != "work"))
@@ -420,6 +433,96 @@ def test_a_replay_skips_a_step_that_was_removed(beside, monkeypatch):
         await workflows.asleep("nap", 60)
 
     assert (run_to_end(workflow, ascripted).status, effects()) == ("SUCCESSFUL", ["effect"])
+
+
+def test_a_slow_replay_fails_its_attempt_instead_of_changing_the_winner(monkeypatch):
+    monkeypatch.setattr(history, "GRACE_SECONDS", 0)
+    delays = [0, 3600, 0]
+
+    async def north():
+        await asyncio.sleep(delays.pop(0))
+        return await workflows.astep("north", lambda: "north")
+
+    async def workflow():
+        monkeypatch.setattr(patience, "FIRST_SECONDS", 0.05 if delays[0] else 3600)
+        south = workflows.astep("south", lambda: until(lambda: len(current_job.get().workflow.known_steps) > 1))
+        arms = [asyncio.create_task(one) for one in (north(), south)]
+        done, _ = await asyncio.wait(arms, return_when=asyncio.FIRST_COMPLETED)
+        await workflows.astep(f"book {(winner := done.pop().result())}", lambda: write_effect(str(winner)))
+        await asyncio.gather(*arms)
+        await workflows.asleep("nap", 60)
+
+    result = run_to_end(workflow, ascripted)
+
+    assert (result.status, error_classes(result), effects()) == ("SUCCESSFUL", [TimeoutError], ["north"])
+
+
+@in_threads
+def test_a_slow_replay_of_threads_keeps_its_winner(monkeypatch):
+    monkeypatch.setattr(history, "GRACE_SECONDS", 0)
+    booked, winners = threading.Event(), []
+
+    def workflow():
+        with ThreadPoolExecutor() as pool:
+            loser = submit(pool, workflows.step, "a", lambda: booked.wait(TIMEOUT_SECONDS) and "a")
+            winner = submit(pool, lambda: time.sleep(0.3 * len(winners)) or workflows.step("b", lambda: "b"))
+            winners.append(next(as_completed([loser, winner])).result())
+            workflows.step(f"book {winners[-1]}", booked.set)
+        workflows.sleep("nap", 60)
+
+    run_to_end(workflow)
+
+    assert winners == ["b", "b"]
+
+
+def test_a_slow_replay_waits_for_the_cancellation_of_a_step(monkeypatch):
+    monkeypatch.setattr(scheduling, "CANCEL_GRACE_SECONDS", 0.1)
+    started, cancelled = [], []
+
+    async def workflow():
+        step = asyncio.create_task(workflows.astep("slow", lambda: started.append(1) or asyncio.sleep(3600)))
+        await (asyncio.sleep(0.5) if cancelled else until(lambda: started))
+        step.cancel()
+        await asyncio.wait([step])
+        cancelled.append(step.cancelled())
+        await workflows.asleep("nap", 60)
+
+    run_to_end(workflow, ascripted)
+
+    assert cancelled == [True, True]
+
+
+def test_a_replay_may_take_a_lock_in_another_order(monkeypatch):
+    monkeypatch.setattr(history, "GRACE_SECONDS", 0)
+    names = ["a", "b"]
+
+    async def workflow():
+        lock = asyncio.Lock()
+
+        async def locked(name):
+            async with lock:
+                await workflows.astep(name, lambda: write_effect(name))
+
+        await asyncio.gather(*map(locked, names))
+        names.reverse()
+        await workflows.asleep("nap", 60)
+
+    assert (error_classes(run_to_end(workflow, ascripted)), effects()) == ([], ["a", "b"])
+
+
+def test_the_hash_of_a_workflow_covers_the_modules_with_steps_that_it_imports(tmp_path, monkeypatch):
+    files = {"hashed_task": "import hashed_steps, hashed_other", "hashed_steps": "# workflows", "hashed_other": ""}
+    for name, source in files.items():
+        (tmp_path / f"{name}.py").write_text(source)
+    monkeypatch.syspath_prepend(tmp_path)
+    with mock.patch.dict(sys.modules):
+        __import__("hashed_task")
+        hashes = [history.hash_of_code.__wrapped__("hashed_task")]
+        for name, source in files.items():
+            (tmp_path / f"{name}.py").write_text(f"{source}  # changed")
+            hashes.append(history.hash_of_code.__wrapped__("hashed_task"))
+
+    assert [before != after for before, after in itertools.pairwise(hashes)] == [True, True, False]
 
 
 def test_a_sync_replay_does_not_wait_for_a_step_that_was_removed(monkeypatch):
@@ -440,7 +543,7 @@ def test_long_work_beside_a_wait_is_not_cancelled(monkeypatch):
 
     async def ask():
         await asyncio.sleep(0.1)
-        clock.monotonic = lambda: time.monotonic() + 3600
+        clock.monotonic = lambda: time.monotonic() + patience.FIRST_SECONDS / 2
         await asyncio.sleep(0.05)
         await workflows.astep("ask", lambda: workflows.send("answer", 42), atomic=True)
 
@@ -463,9 +566,8 @@ WAYS_TO_AWAIT_A_THREAD = {
     "nested": lambda function: asyncio.shield(asyncio.gather(asyncio.shield(in_executor(function)))),
     "wait": lambda function: asyncio.wait([in_executor(function)]),
     "wait_for": lambda function: asyncio.wait_for(in_executor(function), TIMEOUT_SECONDS),
+    "as_completed": lambda function: next(asyncio.as_completed([in_executor(function)])),
 }
-if sys.version_info >= (3, 13):
-    WAYS_TO_AWAIT_A_THREAD["as_completed"] = lambda function: next(asyncio.as_completed([in_executor(function)]))
 
 
 def answer_after(work):
@@ -484,7 +586,8 @@ def answer_after(work):
 
 
 @pytest.mark.parametrize("way", WAYS_TO_AWAIT_A_THREAD)
-def test_a_task_that_awaits_a_thread_beside_a_wait_is_not_cancelled(way):
+def test_a_task_that_awaits_a_thread_beside_a_wait_is_not_cancelled(way, monkeypatch):
+    monkeypatch.setattr(patience, "BLOCKED_IN_TEST_SECONDS", TIMEOUT_SECONDS)
     result = answer_after(lambda: WAYS_TO_AWAIT_A_THREAD[way](lambda: time.sleep(10 * scheduling.POLL_SECONDS)))
 
     assert result.status == "SUCCESSFUL"
@@ -499,6 +602,50 @@ def test_a_task_whose_subtask_has_just_ended_beside_a_wait_is_not_cancelled(toge
             await together(asyncio.sleep(0))
 
     assert answer_after(work).status == "SUCCESSFUL"
+
+
+def test_a_job_that_is_suspended_with_an_unfinished_task_runs_again_with_backoff(monkeypatch):
+    monkeypatch.setattr(patience, "BLOCKED_IN_TEST_SECONDS", 0)
+    is_free, delays = [], []
+
+    async def ask():
+        async with asyncio.Semaphore(len(is_free)):  # Another job holds it.
+            await workflows.astep("ask", lambda: workflows.send("answer", 42), atomic=True)
+
+    async def workflow():
+        return (await asyncio.gather(workflows.areceive("answer", key="answer"), ask()))[0]
+
+    job = ascripted.enqueue()
+    with running(workflow):
+        for _ in range(2):
+            run_workflow(job)
+            assert set(stored(job)) == {"answer", patience.UNFINISHED_STEP}
+            delays += execute("SELECT extract(epoch FROM due_at - now())::float8 FROM pgbus_delayed")[0]
+            make_due(int(job.id))
+        is_free.append(True)
+        monkeypatch.setattr(patience, "BLOCKED_IN_TEST_SECONDS", TIMEOUT_SECONDS)
+        run_workflow(job)
+
+    assert 0 < delays[0] < delays[1] < 3600
+    assert (job.return_value, job.attempts, set(stored(job))) == (42, 1, {"answer", "ask"})
+
+
+def test_a_task_that_a_step_started_is_work_only_while_the_workflow_awaits_it():
+    tasks = []
+
+    async def connect():
+        tasks.extend(asyncio.create_task(asyncio.sleep(seconds)) for seconds in (3600, 0.2))
+
+    async def ask():
+        await workflows.astep("connect", connect)
+        await tasks[1]
+        await workflows.astep("ask", int)
+
+    async def workflow():
+        await asyncio.gather(workflows.areceive("answer", key="answer"), ask())
+
+    with running(workflow):
+        assert set(stored(run_workflow(ascripted.enqueue()))) == {"answer", "connect", "ask"}
 
 
 def test_a_shielded_wait_suspends_the_job():

@@ -560,7 +560,8 @@ def test_the_parent_waits_for_jobs_that_children_add_to_the_batch():
 )
 def test_a_rejected_child_enqueues_nothing(child, error):
     job = start([echo, (child, ["key"]), (child, ["key"])])
-    assert (state_of(job), error_of(job)) == ({"delayed"}, error)
+    # Two children can never have one slot, so a retry would not help.
+    assert (state_of(job), error_of(job)) == ({"dead" if error is ConcurrencyLimitExceeded else "delayed"}, error)
     assert (Message.objects.count(), Archived.objects.count(), BatchRow.objects.count()) == (0, 0, 0)
 
 
@@ -571,6 +572,14 @@ def unique_parent(key):
 
 def test_a_parent_can_share_its_concurrency_key():
     assert finished(start([(constrained.one, ["key"])] * 2, limited_parent, "key")) == [None, None]
+
+
+@pytest.mark.parametrize(("key", "state"), [("key", "dead"), ("other", "delayed")])
+def test_a_rejected_child_is_retried_unless_its_parent_holds_the_slot(key, state):
+    constrained.one_or_none.using(queue_name="children").enqueue("other")
+    job = start([(constrained.one_or_none, [key])], limited_parent, "key")
+    assert error_of(job) is ConcurrencyLimitExceeded
+    assert (state_of(job) == {"dead"}) is (state == "dead")
 
 
 def test_a_child_cannot_wait_for_its_parents_uniqueness_key():

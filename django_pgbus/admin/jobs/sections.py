@@ -34,6 +34,7 @@ from django_pgbus.limits.uniqueness.models import UniquenessKey
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.reporting.job import PAGE_SIZE, JobSteps, ShownStep
 from django_pgbus.reporting.job_status import StatusKind, Text
+from django_pgbus.workflows.patience import UNFINISHED_STEP
 
 # --- The concurrency slots and uniqueness keys that the job holds or waits for ------------------------------
 
@@ -345,6 +346,12 @@ def _step_row(page: PgbusAdmin, request: HttpRequest, job: Any, step: ShownStep)
 def _step_detail(page: PgbusAdmin, request: HttpRequest, step: ShownStep) -> SafeString | str:
     """Return the end of a sleep, the key and timeout of a receive, or the progress of a gather."""
     time = {"time": formatting.timestamp(step.due_at)}
+    if step.name == UNFINISHED_STEP:
+        text = gettext(
+            "The job was suspended while an asyncio task outside its steps was unfinished, so it runs again by "
+            "%(time)s. Move that work into a step, or end the task before the wait."
+        )
+        return text % time
     if step.kind == "sleep" and step.due_at:
         return gettext("until %(time)s") % time
     if step.kind == "receive":
