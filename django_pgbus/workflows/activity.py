@@ -20,8 +20,9 @@ def is_working(task: asyncio.Task[Any], main: asyncio.Task[Any] | None) -> bool:
     waiter = getattr(task, "_fut_waiter", None)
     if waiter is None or waiter.done():
         return True
-    last = _frames(task)[-1:]
-    if last and last[0].f_code.co_qualname.startswith("TaskGroup."):  # that of asyncio or of anyio
+    if (last := _frames(task)[-1:]) and last[0].f_code.co_qualname.startswith(
+        "TaskGroup."
+    ):  # that of asyncio or of anyio
         return False
     # wait(), and wait_for() on Python 3.11, await a future of their own in place of those that they were given.
     names = last[0].f_locals if last and _module(last[0]) == "asyncio.tasks" else {}
@@ -31,8 +32,9 @@ def is_working(task: asyncio.Task[Any], main: asyncio.Task[Any] | None) -> bool:
 
 def blocked_in(task: asyncio.Task[Any]) -> str | None:
     """Return the method of an asyncio lock, event or queue that a task awaits, such as "Event.wait", or None."""
-    frames = [frame for frame in _frames(task) if _module(frame) in {"asyncio.locks", "asyncio.queues"}]
-    return frames[0].f_code.co_qualname if frames else None
+    return next(
+        (one.f_code.co_qualname for one in _frames(task) if _module(one) in {"asyncio.locks", "asyncio.queues"}), None
+    )
 
 
 def _is_work(future: Any, main: asyncio.Task[Any] | None) -> bool:

@@ -158,24 +158,14 @@ def _start(run: WorkflowRun, name: str, calls: Iterable[CallLike], due: float | 
             return run.write(name, value="[]")
         jobs = [(one.path, rules.bind(one.task, one.payload.args, one.payload.kwargs)) for one in checked]
         children.refuse_keys_of_ancestors(run.delivery, jobs, including_job=True)
-        try:
-            step = retrying(lambda: _enqueue(run, name, checked, due))
-        except ConcurrencyLimitExceeded as error:
-            if _can_never_fit(run, [bound for _, bound in jobs]):
-                run.exhausted.add(name)
-                error.args = (
-                    f"{error} The children of gather({name!r}) can never fit, because they need their slots at once and "
-                    'while their parent holds its own. Use on_conflict="block" for them, or another key.',
-                )
-            raise
+        step = retrying(lambda: _enqueue(run, name, checked, [bound for _, bound in jobs], due))
     _wait_for_batch(run, step)
 
 
 def _can_never_fit(run: WorkflowRun, jobs: Sequence[Constraints]) -> bool:
     """Return whether a limit would reject one of these children even if no other job had its key."""
     limits = [limit for job in jobs if (limit := job.get(BoundLimit)) and limit.on_conflict != "block"]
-    own = readable(run.delivery.constraints).get(BoundLimit)
-    needed = Counter(limit.key for limit in (own, *limits) if limit)
+    needed = Counter(limit.key for limit in (readable(run.delivery.constraints).get(BoundLimit), *limits) if limit)
     room = {limit.key: limit.to for limit in sorted(limits, key=lambda limit: limit.to)}
     return any(needed[key] > to for key, to in room.items())
 
@@ -212,7 +202,9 @@ def _checked_calls(name: str, calls: Any) -> list[Call]:
     return [checked_call(one, f"calls[{index}]") for index, one in enumerate(given)]
 
 
-def _enqueue(run: WorkflowRun, name: str, calls: Sequence[Call], due: float | datetime | None) -> Checkpoint:
+def _enqueue(
+    run: WorkflowRun, name: str, calls: Sequence[Call], bound: Sequence[Constraints], due: float | datetime | None
+) -> Checkpoint:
     """Store the children, their batch and the step in one transaction, and return the step."""
     by_task: dict[tuple[Any, ...], list[int]] = {}  # Jobs with the same task and options share their statements.
     scrub = scrubber_of(run.delivery)
@@ -237,6 +229,12 @@ def _enqueue(run: WorkflowRun, name: str, calls: Sequence[Call], due: float | da
                 payloads = [calls[index].payload for index in indexes]
                 stored = first.backend._create_jobs(first.task, payloads, create.CHILD, sensitive=sensitive)
                 for index, result in zip(indexes, stored, strict=True):
+                    if isinstance(result, ConcurrencyLimitExceeded) and _can_never_fit(run, bound):
+                        run.exhausted.add(name)
+                        result.args = (
+                            f"{result} The children of gather({name!r}) can never fit, because they need their slots at "
+                            'once and while their parent holds its own. Use on_conflict="block" for them, or another key.',
+                        )
                     if isinstance(result, Exception):
                         raise result
                     ids[index] = int(result.id)

@@ -54,8 +54,8 @@ def hash_of_code(module_name: str) -> str | None:
         # isinstance() would evaluate lazy objects.
         named = [one for one in list(vars(own).values()) if issubclass(type(one), (ModuleType, FunctionType, type))]
         modules = {one for one in map(inspect.getmodule, named) if one and not one.__name__.startswith("django_pgbus")}
-        sources = [Path(file).read_bytes() for one in modules - {own} if (file := vars(one).get("__file__"))]
-        sources = [Path(inspect.getfile(own)).read_bytes(), *sorted(one for one in sources if b"workflows" in one)]
+        others = sorted(Path(file).read_bytes() for one in modules - {own} if (file := vars(one).get("__file__")))
+        sources = [Path(inspect.getfile(own)).read_bytes(), *(one for one in others if b"workflows" in one)]
     except (KeyError, OSError, TypeError):
         return None
     return hashlib.sha256(b"".join(sources)).hexdigest()[:16]
@@ -74,8 +74,7 @@ class History:
 
     def __init__(self, fail: Callable[[BaseException], object], attempts: int) -> None:
         self.expected: set[str] = set()  # the stored steps that this run's code must reach, because it is unchanged
-        self._fail = fail
-        self._patience = patience.seconds(max(attempts - 1, 0))
+        self._fail, self._patience = fail, patience.after(max(attempts - 1, 0), patience.SECONDS)
         self.writing: set[str] = set()  # the steps whose outcome is being stored, and whose turn is not known yet
         self._changed = threading.Condition()
         self._events: list[_Event] = []  # a heap
@@ -156,10 +155,11 @@ class History:
                         break
                     if event.name in self._begun or may_arrive is None:
                         return False
-                    if may_arrive():
-                        late_by = time.monotonic() - max(self._started_at + event.offset, self._progress_at)
-                        if late_by < GRACE_SECONDS or (not is_contended() and self.insists_on(event.name, late_by)):
-                            return False
+                    late_by = time.monotonic() - max(self._started_at + event.offset, self._progress_at)
+                    if may_arrive() and (
+                        late_by < GRACE_SECONDS or (not is_contended() and self.insists_on(event.name, late_by))
+                    ):
+                        return False
                 heapq.heappop(self._events)
             return True
 

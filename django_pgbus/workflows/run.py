@@ -71,10 +71,9 @@ class WorkflowRun:
         self.failures: list[Failure] = []  # the errors that are not stored yet, oldest first
         self.history = History(self.set_halt, delivery.attempts)
         self.unfinished_runs = 0  # how many runs in a row were suspended with an unfinished asyncio task
-        self.is_unfinished = False  # whether this run is such a run
         self.retry_rows: dict[str, str] = {}  # step name: the name of the row that counts its attempts
         self.exhausted: set[str] = set()  # the steps that a retry of the job cannot help, until their error is stored
-        self.has_ended = self.gives_up = False
+        self.has_ended = self.gives_up = self.has_unfinished_task = False
         self.has_finished_step = self.has_failed_step = False  # whether a step's function did so in this run
         self._schedulers: dict[asyncio.AbstractEventLoop, Scheduler] = {}
         self.postponed: BaseException | None = None  # an error that is not stored, and ends the run
@@ -475,7 +474,7 @@ class WorkflowRun:
             await asyncio.sleep(SIBLING_POLL_SECONDS)
         if (self.exhausted if error else self.failures) and not self.is_stopped:
             await sync_to_async(self.finish)(error)
-        if self.is_unfinished and not self.is_stopped:
+        if self.has_unfinished_task and not self.is_stopped:
             with contextlib.suppress(Error):  # The job runs again without this row too.
                 await sync_to_async(store.write)(
                     self.delivery,
@@ -484,7 +483,7 @@ class WorkflowRun:
                     number=self._last_number + 1,
                     state=WAITING,
                     value=str(self.unfinished_runs + 1),
-                    due=patience.delay(self.unfinished_runs),
+                    due=patience.after(self.unfinished_runs, patience.DELAYS),
                 )
         if is_own and self.delivery.halt is not None:
             raise self.delivery.halt from None

@@ -194,17 +194,16 @@ class Scheduler:
 
     async def _await_cancellation(self, call: AsyncCall, after: float) -> None:
         """Wait until the call is cancelled, which happened `after` seconds into an earlier run, or that is overdue."""
-        expected_at = time.monotonic() + after
-        give_up_at = expected_at + CANCEL_GRACE_SECONDS
+        expected_at = busy_at = time.monotonic() + after
         del self._active[call]
         self._held.add(call)
         try:
-            while call.cancelled is None and time.monotonic() < give_up_at:
+            while call.cancelled is None and time.monotonic() < max(expected_at, busy_at) + CANCEL_GRACE_SECONDS:
                 await call.pause(asyncio.sleep(POLL_SECONDS))
                 if call.cancelled is None and not (self._active or self._is_dealing or self._working_tasks()):
                     self._expire_next_timeout(after)
                 elif not self._run.is_over and self._run.history.insists_on(call.name, time.monotonic() - expected_at):
-                    give_up_at = max(give_up_at, time.monotonic() + CANCEL_GRACE_SECONDS)
+                    busy_at = time.monotonic()
         finally:
             self._held.discard(call)
             self._active[call] = None
@@ -298,10 +297,8 @@ class Scheduler:
         """Return whether a task could reach another step while all outcomes are held back."""
         if self._active or self._held or self._run.in_flight or self._main is None:
             return True
-        if not self._other_tasks():
-            return False
         hides_timers = not hasattr(asyncio.get_running_loop(), "_scheduled")
-        return hides_timers or bool(self._working_tasks() or self._timers())
+        return bool(self._other_tasks() and (hides_timers or self._working_tasks() or self._timers()))
 
     # --- waiting together -----------------------------------------------------------------------------
 
@@ -411,7 +408,7 @@ class Scheduler:
         if patience.in_test.get() and all(map(blocked_in, tasks)) and not self._timers():
             return now < self._last_call_at + patience.BLOCKED_IN_TEST_SECONDS
         timeout_at = run.delivery.started_at + (load(run.delivery).policy.timeout or math.inf) * patience.TIMEOUT_SHARE
-        return now < min(self._last_call_at + patience.seconds(run.unfinished_runs), timeout_at)
+        return now < min(self._last_call_at + patience.after(run.unfinished_runs, patience.SECONDS), timeout_at)
 
     def _working_tasks(self) -> list[asyncio.Task[Any]]:
         return [task for task in self._other_tasks() if is_working(task, self._main)]
@@ -440,8 +437,10 @@ class Scheduler:
         if run.delivery.halt is None:
             waits = [(call.due - time.monotonic(), call.awaited) for call in self._parked if call.awaited]
             if self._working_tasks():
-                run.is_unfinished = True
-                waits.append((patience.delay(run.unfinished_runs), AwaitedStep(step=patience.UNFINISHED_STEP)))
+                run.has_unfinished_task = True
+                waits.append(
+                    (patience.after(run.unfinished_runs, patience.DELAYS), AwaitedStep(step=patience.UNFINISHED_STEP))
+                )
             waits.sort(key=lambda wait: wait[0])
             # A sleep comes first, because it must end before anything but a message can move the job.
             first, *others = sorted((wait for _, wait in waits), key=lambda one: bool(one.key))

@@ -552,7 +552,7 @@ class Job:
 @contextlib.contextmanager
 def impatient():
     """Shorten the times for which a run waits, and lengthen those between runs, which the test skips."""
-    limits = {"FIRST_SECONDS": SLOW_SECONDS / 2, "MAX_SECONDS": SLOW_SECONDS * 2, "FIRST_DELAY_SECONDS": 20000}
+    limits = {"SECONDS": (SLOW_SECONDS / 2, SLOW_SECONDS, SLOW_SECONDS * 2), "DELAYS": (20000,)}
     with mock.patch.multiple(patience, **limits), mock.patch.object(history, "GRACE_SECONDS", SLOW_SECONDS / 6):
         yield
 

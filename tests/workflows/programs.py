@@ -79,6 +79,7 @@ class Generator:
                 "    await aslow('won')",
                 "    return await workflows.astep('fast', works('fast'))",
                 "arms = [asyncio.create_task(winner()), asyncio.create_task(workflows.astep('late', loses('late', 'won')))]",
+                "ended = asyncio.gather(*arms, return_exceptions=True)  # It reads the errors of a run that ends early.",
                 "done, _ = await asyncio.wait(arms, return_when=asyncio.FIRST_COMPLETED)",
                 "seen.append([arm.result() for arm in done])",
                 "await workflows.astep('won', works('won'), atomic=True)",

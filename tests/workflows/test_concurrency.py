@@ -444,7 +444,7 @@ def test_a_slow_replay_fails_its_attempt_instead_of_changing_the_winner(monkeypa
         return await workflows.astep("north", lambda: "north")
 
     async def workflow():
-        monkeypatch.setattr(patience, "FIRST_SECONDS", 0.05 if delays[0] else 3600)
+        monkeypatch.setattr(patience, "SECONDS", (0.05 if delays[0] else 3600,))
         south = workflows.astep("south", lambda: until(lambda: len(current_job.get().workflow.known_steps) > 1))
         arms = [asyncio.create_task(one) for one in (north(), south)]
         done, _ = await asyncio.wait(arms, return_when=asyncio.FIRST_COMPLETED)
@@ -543,7 +543,7 @@ def test_long_work_beside_a_wait_is_not_cancelled(monkeypatch):
 
     async def ask():
         await asyncio.sleep(0.1)
-        clock.monotonic = lambda: time.monotonic() + patience.FIRST_SECONDS / 2
+        clock.monotonic = lambda: time.monotonic() + patience.SECONDS[0] / 2
         await asyncio.sleep(0.05)
         await workflows.astep("ask", lambda: workflows.send("answer", 42), atomic=True)
 
