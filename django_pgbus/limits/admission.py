@@ -138,12 +138,8 @@ class Admission:
             return True
         holders = keys.holders([self._keys[candidate].key for candidate in refused])
         # A redrive has locked its dead letters, so it must not lock a running job. Its caller is told of the conflict.
-        cancelled = {
-            key: holder
-            for one in refused
-            if one.job.enqueued_at is None
-            and isinstance(holder := holders.get(key := self._keys[one].key), CancelledHolder)
-        }
+        wanted = {self._keys[one].key for one in refused if one.job.enqueued_at is None}
+        cancelled = {key: id for key, id in holders.items() if key in wanted and isinstance(id, CancelledHolder)}
         if not cancelled.items() <= self._cancelled.items():
             self._cancelled |= cancelled
             return False

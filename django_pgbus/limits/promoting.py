@@ -171,8 +171,9 @@ def _free_slots(
         return 0
 
     def transition() -> int:
-        locked_here, states = lock_lease_states(sorted(slot.message for slot in seen))
-        delayed = limits_sql.LOCK_DELAYED.rows(ids=[slot.message for slot in seen]) if released_key else []
+        ids = sorted(slot.message for slot in seen)
+        locked_here, states = lock_lease_states(ids)
+        delayed = limits_sql.LOCK_DELAYED_HOLDERS.rows(ids=ids, key=released_key) if released_key else []
         to_requeue = [
             RequeueRequest(row.id, row.delivery, counted=row.started, suspect=True)
             for row in states

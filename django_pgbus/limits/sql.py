@@ -584,8 +584,20 @@ OF_KEY = Statement(
     """
 )
 
-LOCK_DELAYED = Statement(
-    sql="SELECT id FROM pgbus_delayed WHERE id = ANY (%(ids)s::bigint[]) ORDER BY id FOR UPDATE SKIP LOCKED",
+_HAS_DUE_JOBS = """EXISTS (
+    SELECT FROM pgbus_blocked_executions WHERE waits_for = 'semaphore' AND key = %(key)s::text AND due_at IS NULL
+)"""
+
+# Lock the delayed jobs that PARK_RELEASED may move. They come before their slots in the lock order.
+LOCK_DELAYED_HOLDERS = Statement(
+    sql=f"""
+    SELECT delayed.id
+    FROM pgbus_delayed AS delayed
+    WHERE delayed.id = ANY (%(ids)s::bigint[])
+      AND {_HAS_DUE_JOBS}
+    ORDER BY delayed.id
+    FOR UPDATE OF delayed SKIP LOCKED
+    """,
     locks=("delayed",),
 )
 
@@ -597,9 +609,7 @@ PARK_RELEASED = Statement(
         SELECT one.id
         FROM unnest(%(ids)s::bigint[]) AS one (id)
         WHERE NOT EXISTS (SELECT FROM pgbus_semaphore_slots WHERE message_id = one.id OFFSET 0)
-          AND EXISTS (
-              SELECT FROM pgbus_blocked_executions WHERE waits_for = 'semaphore' AND key = %(key)s::text AND due_at IS NULL
-          )
+          AND {_HAS_DUE_JOBS}
     ), ready AS (
         DELETE FROM pgbus_messages AS message
         WHERE message.id = ANY (ARRAY(SELECT id FROM released))

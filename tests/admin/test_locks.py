@@ -230,7 +230,7 @@ def test_releasing_a_running_holder_needs_the_force_confirmation(admin_client: C
     assert asked.context["destroys"]
     assert dict(asked.context["hidden"])["running"] == f"{first}:{old.delivery}"
     assert told(answer(admin_client, url, asked)) == ["1 slot was released."]
-    assert (state(first), state(second), slots()) == ("ready", "ready", {second: 1})
+    assert (state(first), state(second), slots()) == ("parked", "ready", {second: 1})
     assert complete(old) == set()
 
 

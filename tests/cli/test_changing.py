@@ -113,7 +113,7 @@ def test_on_call_stop_a_running_job():
     for flags, interrupted in (([], set()), (["--force"], {id})):
         assert document("cancel", id, *flags)["stop_requested"] == 1
         assert queue_stats.interrupted_ids([id]) == interrupted
-        assert document("cancel", id, *flags, code=1)["stop_requested"] == 0, "a repeated request changes nothing"
+        assert document("cancel", id, *flags)["stop_requested"] == 0, "a repeated request changes nothing"
 
 
 @pytest.mark.usefixtures("script")

@@ -259,7 +259,7 @@ def test_release_keeps_the_slot_of_a_running_holder_unless_forced():
     assert concurrency.release("a") == 0
     assert concurrency.release("a", even_running=True) == 1
     assert slots("a") == {second: 1}
-    assert state(first) == "ready"
+    assert state(first) == "parked"
     assert complete(delivery) == set()
 
 

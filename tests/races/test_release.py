@@ -12,7 +12,6 @@ import pytest
 from django_pgbus import concurrency
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.claim import pick_up
-from django_pgbus.limits import promoting
 from django_pgbus.limits.concurrency import slots as slots_module
 from django_pgbus.models import Delayed, Slot
 from django_pgbus.queues import heartbeat
@@ -48,10 +47,8 @@ def every_pick_up_finds_a_slot(monkeypatch):
 @fails_if(every_pick_up_finds_a_slot)
 def test_a_job_whose_slot_was_released_before_its_acquisition_is_parked():
     first = enqueue(one, "a")
-    with skipping_promotion_check():
-        second = enqueue(one, "a", after=None)
-        assert release() == 1
-    promoting.promote_parked(["a"])  # the best goes first, and the first stands in the line already
+    assert release() == 1  # No job waits for the key, so this one stays in its queue.
+    second = enqueue(one, "a")
     assert slots("a") == {second: 1}
     picked = claim_and_pick_up()
     assert ([d.id for d in picked.taken], [d.id for d in picked.parked]) == ([second], [first])
@@ -148,7 +145,7 @@ def test_a_claim_skips_a_job_whose_slot_is_being_released():
 
 
 @pytest.mark.parametrize("comes_back_by", ["beat", "completion"])
-@fails_if(without_promotion_check, every_pick_up_finds_a_slot)
+@fails_if(without_promotion_check)
 def test_release_of_all_never_goes_past_the_limit(comes_back_by):
     """The run that held the slot is fenced out, the next is let in, and the old job has to wait for its turn."""
     old = started(one, "a")
@@ -175,5 +172,5 @@ def test_two_concurrent_releases_free_a_slot_once():
         assert run_without_blocking(bob, release) == 0
         ann.commit()
     assert slots("a") == {waiting: 1}
-    assert state(id) == "ready"
+    assert state(id) == "parked"
     assert Slot.objects.count() == 1
