@@ -46,7 +46,8 @@ async def connect_in_a_step(url):
         group.start_soon(lambda: workflows.areceive("go", key="in a step"))
 
 
-@task(max_attempts=1, timeout=5)
+# The timeout shortens the wait for the client's tasks. On a busy machine, an attempt may really time out.
+@task(max_attempts=20, timeout=2, backoff=lambda exception, result: 0)
 async def connect_outside_steps(url):
     await connect(url)
     await workflows.areceive("go", key="outside steps")

@@ -46,7 +46,7 @@ def quotes():
 
 
 def is_suspended(job):
-    return bool(execute("SELECT 1 FROM pgbus_delayed WHERE id = %s", int(job.id)))
+    return bool(execute("SELECT 1 FROM pgbus_delayed WHERE id = %s AND reason = 'snoozed'", int(job.id)))
 
 
 def steps(job):
@@ -61,8 +61,8 @@ def test_workflows_with_httpx_aiohttp_and_nats(runworker, nats_url, quotes):
 
     inside = client_tasks.connect_in_a_step.enqueue(nats_url)
     outside = client_tasks.connect_outside_steps.enqueue(nats_url)
-    until(lambda: is_suspended(inside) and is_suspended(outside))
-    assert (steps(inside), steps(outside)) == (["connect", "go"], ["go", UNFINISHED_STEP])
+    until(lambda: is_suspended(inside) and is_suspended(outside) and steps(outside) == ["go", UNFINISHED_STEP])
+    assert steps(inside) == ["connect", "go"]
     assert not any(map(is_suspended, requests))
 
     may_answer.set()
