@@ -30,6 +30,7 @@ from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.limits.rate import pacing
 from django_pgbus.limits.rate.policy import Rate
+from django_pgbus.limits.uniqueness.keys import mark_stopping
 from django_pgbus.models import (
     ConsumerGroup,
     Cursor,
@@ -453,6 +454,7 @@ CASES: dict[str, list[Case]] = {
     "limits.promoting.free_expired_keys": [lambda w: partial(promoting.free_expired_keys, [key_of_a_silent_run()])],
     "limits.promoting.presume_dead": [lambda w: partial(promoting.presume_dead, 10)],
     "limits.promoting.release": [lambda w: partial(promoting.release, "limit-runs", even_running=True)],
+    "limits.uniqueness.keys.mark_stopping": [lambda w: partial(mark_stopping, {"key": w.marked.id})],
     "limits.promoting.discard_parked": [lambda w: partial(promoting.discard_parked, "limit-runs")],
     "limits.rate.pacing.claim_waiting": [lambda w: partial(claim_a_waiting_job, waiting_for_a_rate())],
     "limits.rate.pacing.exchange": [lambda w: partial(pacing.exchange, a_token(), [], 1)],
