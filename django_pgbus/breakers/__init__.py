@@ -9,7 +9,7 @@ success deletes it. Once the count reaches the limit, the breaker is *open*:
    failed least, by moving it to its queue. If no probe follows, because no worker serves that queue, one job of every
    queue is offered.
 3. The first job that is claimed after the wait is the *probe*. It holds that role only while its claim holds its lease
-   or it waits for a rate limit, so nothing has to be released if it is killed or cancelled. If it runs for longer than
+   or it waits for a rate limit, so nothing has to be released if it is killed or cancelled. If it takes longer than
    `at_most`, the next probe starts beside it.
 4. If the probe fails, the wait doubles. If any probe succeeds, the row is deleted and the parked jobs are released.
 

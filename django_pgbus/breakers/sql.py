@@ -3,13 +3,12 @@
 from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import queue_paused
 
-# A probe keeps its turn while it waits for a rate limit, because an older job would take its token. It loses the turn once
-# a token has gone unused for some time, as when the rate limit key is paused or no worker serves the queue.
-_PROBE_IS_PACED = f"""EXISTS (
-    SELECT FROM pgbus_blocked_executions AS probe
+# The rate key that the probe waits for, or NULL. Other jobs of that rate key must not take its turn, because an older one
+# would take its token. They may once a token has gone unused for some time, as when no worker serves the probe's queue.
+_PACED_BY = f"""(
+    SELECT probe.key FROM pgbus_blocked_executions AS probe
     WHERE probe.id = breaker.probe_id AND probe.waits_for || '' = 'rate' AND NOT {queue_paused("probe.queue")}
       AND (SELECT next_at FROM pgbus_rate_limits WHERE key = probe.key) > statement_timestamp() - interval '15 seconds'
-    OFFSET 0
 )"""
 # If only workers of 0.3.0 have counted failures, the current wait is the best known bound.
 _AT_MOST = "coalesce(breaker.at_most, greatest(breaker.wait, 1))"
@@ -19,7 +18,7 @@ _PROBE_LEFT = f"""CASE WHEN EXISTS (
     SELECT FROM pgbus_messages AS message
     WHERE message.id = breaker.probe_id AND message.delivery = breaker.probe_delivery AND message.leased_until IS NOT NULL
     OFFSET 0
-) THEN {_AT_MOST} + least({_NEXT_IN}, 0) WHEN {_PROBE_IS_PACED} THEN {_AT_MOST} ELSE 0 END"""
+) OR {_PACED_BY} IS NOT NULL THEN {_AT_MOST} + least({_NEXT_IN}, 0) ELSE 0 END"""
 _OPENED_AT = "(extract(epoch FROM breaker.opened_at) * 1000000)::bigint"  # comparable with `Delivery.claimed_at`
 _SECONDS_OPEN = "extract(epoch FROM statement_timestamp() - breaker.opened_at)::float8"
 
@@ -29,6 +28,7 @@ READ = Statement(
     SELECT breaker.key, breaker.name, breaker.failures, breaker.opened_at IS NOT NULL AS is_open, breaker.wait,
            {_NEXT_IN} AS next_in, breaker.is_offered,
            breaker.timer_id, breaker.probe_id, breaker.probe_delivery, breaker.failed_id, {_PROBE_LEFT} AS probe_left,
+           {_PACED_BY} AS paced_by,
            {_AT_MOST} AS at_most, {_OPENED_AT} AS opened_at, breaker.cause::text AS cause,
            (
                SELECT timer.due_at IS NULL
@@ -78,12 +78,13 @@ SAVE = Statement(
 _IN_TURN = """blocked.waits_for = 'breaker' AND blocked.key = %(key)s::text
               AND blocked.waits_for NOT IN ('semaphore', 'key', 'rate', 'feature')"""
 # Jobs that always fail tend to be enqueued together, so ties go to the longest wait and to the `newest` job by turns. A
-# TryLater stores no error, but raises the delivery number.
-_BEST_FIRST = """failures, CASE WHEN %(newest)s::boolean THEN delivery END, CASE WHEN %(newest)s::boolean THEN id END DESC,
+# TryLater stores no error, but raises the delivery number. A job with a concurrency limit may find no slot to run in.
+_BEST_FIRST = """failures, CASE WHEN %(newest)s::boolean THEN ARRAY[delivery, num_nonnulls(semaphore), -id] END,
                  id IS DISTINCT FROM %(timer)s::bigint, parked_at, id"""
 
 # Lock the parked job of each unpaused queue that has failed least, the best first. Only the first and the last `reach` jobs
-# of a queue are compared. A job that fails goes to the end, so the others reach the front.
+# of a queue are compared. A job that fails goes to the end, so the others reach the front. Jobs of the rate key
+# `paced_by` are left out, and so are expired jobs.
 LEAST_FAILED = Statement(
     sql=f"""
     WITH RECURSIVE line AS (
@@ -102,7 +103,7 @@ LEAST_FAILED = Statement(
     SELECT head.id, head.task, head.constraints::text AS constraints, head.enqueued_at
     FROM line
     CROSS JOIN LATERAL (
-        SELECT job.id, job.task, job.constraints, job.parked_at, job.enqueued_at, job.delivery,
+        SELECT job.id, job.task, job.constraints, job.parked_at, job.enqueued_at, job.delivery, job.semaphore,
                coalesce(job.errors #> '{{-1,breaker,failures}}', '0') AS failures
         FROM pgbus_blocked_executions AS job
         WHERE job.waits_for || '' = 'breaker' AND job.id = ANY (ARRAY(
@@ -115,7 +116,8 @@ LEAST_FAILED = Statement(
             WHERE {_IN_TURN} AND blocked.queue = line.queue
             ORDER BY blocked.parked_at DESC, blocked.id DESC
             LIMIT %(reach)s::int
-        ))
+        )) AND (%(paced_by)s::text IS NULL OR job.constraints #>> '{{1,rate,key}}' IS DISTINCT FROM %(paced_by)s::text)
+          AND (job.deadline <= extract(epoch FROM statement_timestamp())::float8) IS NOT TRUE
         ORDER BY {_BEST_FIRST}
         LIMIT 1
         FOR UPDATE OF job SKIP LOCKED
@@ -196,6 +198,7 @@ DELETE_IDLE = Statement(
         FROM pgbus_breakers AS breaker
         WHERE breaker.next_at < statement_timestamp() - make_interval(secs => %(seconds)s::float8)
           AND {_PROBE_LEFT} <= 0
+          AND {_PACED_BY} IS NULL
           AND NOT EXISTS (
               SELECT FROM pgbus_blocked_executions AS blocked
               WHERE blocked.waits_for = 'breaker' AND blocked.key = breaker.key

@@ -33,7 +33,7 @@ class State:
     A key's row, which `models.Breaker` describes.
 
     `next_in` is the seconds until its `next_at`, and `probe_left` those for which a probe keeps its turn, if positive.
-    `opened_at` is in microseconds since 1970.
+    `paced_by` is the rate key that the probe waits for. `opened_at` is in microseconds since 1970.
     """
 
     key: str
@@ -48,6 +48,7 @@ class State:
     probe_delivery: int | None
     failed_id: int | None
     probe_left: float
+    paced_by: str | None
     at_most: float
     opened_at: int | None
     cause: str | None
@@ -63,9 +64,12 @@ class State:
 
     def take_probe(self, job: Delivery) -> bool:
         """Make a claimed job the probe if it may be, and return whether it is. Otherwise the caller must park it."""
+        rate = constraints.readable(job.constraints).get(BoundRate)
         if self.failed_id == job.id:  # It has come straight back through its queue, and the others go first.
             self.failed_id = None
-        elif self.probe_left <= 0 and (self.is_offered or self.next_in <= 0):
+        elif (
+            self.probe_left <= 0 and (self.is_offered or self.next_in <= 0) and not (rate and rate.key == self.paced_by)
+        ):
             self.probe_id, self.probe_delivery, self.probe_left = job.id, job.delivery, self.at_most
             self.next_in, self.is_offered = 0.0, False
         return self.is_probe(job)
@@ -169,8 +173,10 @@ def _advance(key: str) -> list[ReadyRow]:
 
 def _least_failed(key: str, state: State | None = None) -> list[Any]:
     """Lock the next probe of each unpaused queue, and return their rows, the best first."""
-    newest, timer = (state.failures % 2 == 0, state.timer_id) if state else (False, None)
-    return sql.LEAST_FAILED.rows(key=key, newest=newest, timer=timer, reach=CANDIDATES)
+    timer, paced_by = (state.timer_id, state.paced_by) if state else (None, None)
+    # The turn also changes after a job that gave no answer, for example because it found no slot.
+    newest = state is not None and (state.failures % 2 == 0 or state.is_offered or state.probe_id is not None)
+    return sql.LEAST_FAILED.rows(key=key, newest=newest, timer=timer, paced_by=paced_by, reach=CANDIDATES)
 
 
 def _recall_paced(key: str, stored_constraints: str | None) -> list[ReadyRow]:

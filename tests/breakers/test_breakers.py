@@ -30,7 +30,7 @@ from django_pgbus import (
 )
 from django_pgbus.breakers import hooks, state, stats, sweeps
 from django_pgbus.breakers.models import Breaker
-from django_pgbus.jobs import create, end, recover
+from django_pgbus.jobs import create, end, parked, recover
 from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
 from django_pgbus.models import Archived, BlockedExecution, DeadLetter, Delayed, Message, Slot
@@ -492,6 +492,17 @@ def test_a_probe_keeps_its_turn_while_it_can_get_a_token():
     assert calls == []
     pause_queue("default")
     assert not state.read(["a"])["a"].probe_left
+
+
+def test_a_probe_that_waits_for_a_token_does_not_hold_up_jobs_that_need_none():
+    outage(hourly, "xy")
+    let_pass(1)
+    errors.clear()
+    enqueue(call, "a", "free")
+    parked.promote([enqueue(hourly, "a", "z")])  # The newest job is the first choice, if it needs no token.
+    work()
+    let_pass(1)
+    assert (calls, is_open()) == (["free"], False)
 
 
 def test_a_job_that_always_fails_uses_its_attempts_while_others_succeed():
