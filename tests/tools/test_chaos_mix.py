@@ -143,3 +143,17 @@ def test_probes_run_alone_and_use_no_attempt(opened, start, attempts, wrong):
     records, mixed = one_key((1, 1, "refused", 0), (2, start, "refused", attempts), limit="", breaker="breaker")
     mixed.open_breakers = [("service-0", at(opened), at(10))]
     assert {name for name, lines in key_checks.check(records, mixed).items() if lines} == {*wrong, "untested-keys"}
+
+
+@pytest.mark.parametrize(("outages", "violations"), [([(0, 15)], 0), ([(0, 5)], 1), ([(0, 5), (8, 15)], 0), ([], 1)])
+def test_a_healthy_job_ends_soon_after_its_service_has_returned(outages, violations):
+    records, mixed = one_key((1, 1, "refused", 0), (1, 17, "succeeded", 1), limit="", breaker="breaker")
+    mixed.outages = [("service-0", at(since), at(until)) for since, until in outages]
+    assert len(list(key_checks.slow_recovery(records, mixed))) == violations
+
+
+@pytest.mark.parametrize(("runs", "violations"), [(15, 0), (16, 1)])
+def test_a_job_that_always_fails_is_not_excused_forever(runs, violations):
+    records, mixed = one_key(*[(1, 2 * n, "refused", 0) for n in range(runs)], limit="", breaker="breaker")
+    mixed.plans[1]["behaviour"] = "rejected"
+    assert len(list(key_checks.excused_forever(records, mixed))) == violations

@@ -60,6 +60,7 @@ class Mixed:
     overrides: list[Override] = field(default_factory=list)  # oldest first
     grants: list[Grant] = field(default_factory=list)
     open_breakers: list[tuple[str, datetime, datetime]] = field(default_factory=list)  # key, from, until
+    outages: list[tuple[str, datetime, datetime]] = field(default_factory=list)  # service, from, until
 
 
 def _how(records: Records, id: int) -> str | None:

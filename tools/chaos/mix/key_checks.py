@@ -8,15 +8,20 @@ from datetime import UTC, datetime, timedelta
 from itertools import pairwise
 from typing import Final
 
+from django_pgbus.breakers.policy import EXCUSED_WAITS
 from tools.chaos.causes import FREEZES, KILLS, Causes
 from tools.chaos.control_checks import PER, RATES
 from tools.chaos.mix.checks import Mixed, Override
-from tools.chaos.mix.plans import LIMIT, VARIANTS, declared_limit, limit_key, service
+from tools.chaos.mix.plans import LIMIT, LONGEST_WAIT, VARIANTS, Variant, declared_limit, limit_key, service
 from tools.chaos.records import Move, Records, Run
+from tools.chaos.tasks import FEW
 
 NEVER: Final = datetime.max.replace(tzinfo=UTC)
 PLANNED_STARTS: Final = timedelta(seconds=1)  # Starts that were planned before a rate was changed still happen.
 OPENING: Final = timedelta(seconds=0.5)  # The opening of a breaker is recorded before it commits.
+AT_MOST: Final = timedelta(seconds=LONGEST_WAIT)
+# Beyond `at_most`: for probes that fail for other reasons, for a killed worker to return, and to run the backlog.
+RECOVERY_MARGIN: Final = timedelta(seconds=6)
 
 
 def _runs(records: Records, mixed: Mixed) -> list[Run]:
@@ -123,23 +128,76 @@ def _probes(records: Records, mixed: Mixed) -> Iterator[list[Run]]:
 
 
 def probes_overlap(records: Records, mixed: Mixed) -> Iterator[str]:
-    """Yield each probe that began while another of its breaker was running."""
+    """Yield each probe that began while another of its breaker was running, and was not overdue."""
     for probes in _probes(records, mixed):
         for first, second in pairwise(probes):
-            if second.began < min(first.ended or NEVER, _claim(records, first)[1].at):
+            claim, after = _claim(records, first)
+            if second.began < min(first.ended or NEVER, after.at, claim.at + AT_MOST):
                 yield f"#{second.id} began at {second.began}, while the probe #{first.id} was running"
 
 
 def probe_attempts(records: Records, mixed: Mixed) -> Iterator[str]:
-    """Yield each failed probe that used an attempt, unless its process was lost before it could store the failure."""
+    """Yield each failed probe that used an attempt, unless its excuse had run out or its process was lost."""
     causes = Causes(records.faults, records.runs)
     for probes in _probes(records, mixed):
         for run in probes:
             claim, after = _claim(records, run)
             if run.outcome != "refused" or after.attempts < claim.attempts or after.reason == "discarded":
                 continue
+            if sum(other.began < run.began for other in _refusals(records, run.id)) >= EXCUSED_WAITS:
+                continue
             if not after.lapsed and not causes.any(KILLS, run.pid, run.began, after.at):
                 yield f"#{run.id} failed as a probe at {run.began}, which counted as attempt {after.attempts}"
+
+
+def _refusals(records: Records, id: int) -> list[Run]:
+    return [run for run in records.runs if run.id == id and run.outcome == "refused"]
+
+
+def _recoveries(records: Records, mixed: Mixed) -> Iterator[tuple[int, datetime, datetime]]:
+    """
+    Yield each healthy job that only its breaker can hold up, with a time from which its service worked, and its end.
+
+    A job is left out if it was cancelled or lost its process, and a time if the next outage followed too soon.
+    """
+    plain = {Variant(mode, "", "", "", "breaker").name for mode in ("sync", "async", "transactional")}
+    cancelled = records.cancelled()
+    for id, plan in mixed.plans.items():
+        moves = records.moves[id]
+        if plan["variant"] not in plain or plan["behaviour"] != "succeed" or plan["children"] or plan["using"]:
+            continue
+        if id in cancelled or moves[0].place == "delayed" or any(move.lapsed or move.suspect for move in moves):
+            continue
+        outages = [(since, until) for key, since, until in mixed.outages if key == service(plan)]
+        for start in [moves[0].at, *(until for _, until in outages if moves[0].at < until < moves[-1].at)]:
+            if not any(since < start + AT_MOST + RECOVERY_MARGIN and start < until for since, until in outages):
+                yield id, start, moves[-1].at
+
+
+def slow_recovery(records: Records, mixed: Mixed) -> Iterator[str]:
+    """
+    Yield each healthy job that had not ended `at_most` and a margin after its enqueue or its service's return.
+
+    A rejected job looks healthy until it has failed, so the first failure of each adds one wait.
+    """
+    rejected = {id: plan for id, plan in mixed.plans.items() if plan["behaviour"] == "rejected"}
+    firsts = [
+        (service(plan), min((run.began for run in _refusals(records, id)), default=NEVER))
+        for id, plan in rejected.items()
+    ]
+    for id, start, ended in _recoveries(records, mixed):
+        waits = 1 + sum(key == service(mixed.plans[id]) and start < at < ended for key, at in firsts)
+        if ended > start + waits * AT_MOST + RECOVERY_MARGIN:
+            yield f"#{id} ended {(ended - start).total_seconds():.1f} s after {start}, although its service worked"
+
+
+def excused_forever(records: Records, mixed: Mixed) -> Iterator[str]:
+    """Yield each job that always fails and has stored more failures than its excuse and its attempts allow."""
+    for id, plan in mixed.plans.items():
+        if plan["behaviour"] == "rejected" and (id, "retry") not in mixed.actions:
+            stored = sum(_claim(records, run)[1].place != "line" for run in _refusals(records, id))
+            if stored > EXCUSED_WAITS + FEW:
+                yield f"#{id} failed {stored} times, allowed {EXCUSED_WAITS + FEW}"
 
 
 def situations(records: Records, mixed: Mixed) -> dict[str, int]:
@@ -155,6 +213,13 @@ def situations(records: Records, mixed: Mixed) -> dict[str, int]:
         "paused rates": sum(key in RATES for key in paused),
         "slots above the declared limit": sum(grant.held > LIMIT for grant in mixed.grants),
         "failed probes": sum(run.outcome == "refused" for run in probes),
+        "jobs that outlasted an outage": sum(
+            start > records.moves[id][0].at for id, start, _ in _recoveries(records, mixed)
+        ),
+        "rejected dead letters": sum(
+            plan["behaviour"] == "rejected" and any(move.place == "dead" for move in records.moves[id])
+            for id, plan in mixed.plans.items()
+        ),
     }
 
 
@@ -172,6 +237,8 @@ CHECKS: Final[dict[str, Callable[[Records, Mixed], Iterator[str]]]] = {
     "over-the-rate-override": over_the_rate_override,
     "probes-overlap": probes_overlap,
     "probe-attempts": probe_attempts,
+    "slow-recovery": slow_recovery,
+    "excused-forever": excused_forever,
     "untested-keys": untested,
 }
 

@@ -1,4 +1,4 @@
-"""Override limits, take services down and end halts, at random and in a fixed sequence."""
+"""Override limits, take services down, send jobs that they reject and end halts, at random and in a fixed sequence."""
 
 from __future__ import annotations
 
@@ -16,8 +16,12 @@ from tools.chaos.mix.producer import KEYS, act_on_dead_letter
 from tools.chaos.mix.tasks import task_of
 from tools.chaos.sender import Sender
 from tools.chaos.tables import SENT
+from tools.chaos.tasks import FEW
 
 SECONDS_BETWEEN_ACTIONS: Final = 0.3
+# Once no healthy job follows, a rejected job looks like an outage. That takes this long, and would prolong the run.
+LAST_SECONDS_WITHOUT_REJECTED: Final = 15.0
+GUARDED: Final = Variant("sync", "", "", "", "breaker")
 OLD_HALTS: Final = """
     SELECT id FROM pgbus_dead_letters WHERE strpos(task, '__halt__') > 0 AND died_at < now() - interval '2 seconds'
 """
@@ -39,7 +43,7 @@ _turns = itertools.count()
 class Operator(Sender):
     """The only thread that changes limits and starts outages, so their records are in the order of their effects."""
 
-    def __init__(self, seed: int, settings: dict[str, Any]) -> None:
+    def __init__(self, seed: int, settings: dict[str, Any], seconds: float) -> None:
         weights = {
             self.change_limit: 6,
             self.pause_ordered_key: 1,
@@ -47,9 +51,15 @@ class Operator(Sender):
             self.restore_limit: 5,
             self.begin_outage: 1,
             self.end_outage: 2,
+            self.send_rejected: 1,
         }
         super().__init__(0, seed, settings, weights, lambda: SECONDS_BETWEEN_ACTIONS)
         self.undone: list[int] = []
+        self._seconds, self._rejected_until = seconds, 0.0
+
+    def run(self) -> None:
+        self._rejected_until = time.monotonic() + self._seconds - LAST_SECONDS_WITHOUT_REJECTED
+        super().run()
 
     def change_limit(self) -> None:
         override(f"limit-overridden-0-{self.random.randrange(KEYS)}", self.random.choice((0, 1, HIGHEST_OVERRIDE)))
@@ -65,10 +75,17 @@ class Operator(Sender):
             override(self.random.choice(keys)[0], None)
 
     def begin_outage(self) -> None:
-        _take_down(f"service-{self.random.randrange(SERVICES)}")
+        number = self.random.randrange(SERVICES)
+        _take_down(f"service-{number}")
+        _send(GUARDED, *["succeed"] * 3, key=f"0-{number}")
 
     def end_outage(self) -> None:
         execute("DELETE FROM chaos_outages WHERE service = %s", f"service-{self.random.randrange(SERVICES)}")
+
+    def send_rejected(self) -> None:
+        """Send enough jobs that always fail to open a breaker, and healthy jobs behind them."""
+        if time.monotonic() < self._rejected_until:
+            _send(GUARDED, "rejected", "rejected", "succeed", "succeed", key=f"0-{self.random.randrange(SERVICES)}")
 
 
 def override(key: str, to: int | None) -> None:
@@ -105,7 +122,7 @@ def cause_each_situation() -> None:
     override("rate_even", 0)
     _send(Variant("sync", "", "", "rate_even"), "succeed")
     _take_down("service-0")
-    _send(Variant("sync", "", "", "", "breaker"), *["succeed"] * 6)
+    _send(GUARDED, "rejected", *["succeed"] * 6)
 
     until(lambda: execute(REFUSED_WHILE_OPEN))
     until(lambda: execute("SELECT 1 FROM pgbus_dead_letters WHERE id = %s", dying))
@@ -120,7 +137,7 @@ def _take_down(service: str) -> None:
     execute("INSERT INTO chaos_outages VALUES (%s) ON CONFLICT DO NOTHING", service)
 
 
-def _send(variant: Variant, *behaviours: str) -> list[int]:
+def _send(variant: Variant, *behaviours: str, key: str = "0-0") -> list[int]:
     """Enqueue one job for each behaviour, under one key and in one transaction."""
     ids = []
     with transaction.atomic():
@@ -128,10 +145,10 @@ def _send(variant: Variant, *behaviours: str) -> list[int]:
             plan = Plan(
                 variant=variant.name,
                 token=f"fixed-{turn}",
-                key="0-0",
+                key=key,
                 behaviour=behaviour,
                 seconds=0.1,
-                using={},
+                using={"max_attempts": FEW} if behaviour == "rejected" else {},
                 turn=("fixed", turn),
                 previous=None,
                 children=[],

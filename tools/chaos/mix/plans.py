@@ -9,7 +9,9 @@ LIMIT: Final = 2
 HIGHEST_OVERRIDE: Final = 3
 ORDERED: Final = frozenset({"continue", "halt"})  # the values of `Variant.limit` that keep the order
 SERVICES: Final = 2  # each has a circuit breaker
-FAILING: Final = frozenset({"fail", "give_up"})  # behaviours that end in a dead letter, unless the job is redriven
+LONGEST_WAIT: Final = 1.0  # the `at_most` of the breakers
+# The behaviours that end in a dead letter, unless the job is redriven. A "rejected" job fails as if its service were down.
+FAILING: Final = frozenset({"fail", "give_up", "rejected"})
 
 CREATE: Final = """
     CREATE TABLE chaos_links (id bigint NOT NULL, previous bigint NOT NULL);
@@ -17,6 +19,13 @@ CREATE: Final = """
     CREATE TABLE chaos_batches (id bigint NOT NULL);
     CREATE TABLE chaos_wrong_values (id bigint NOT NULL, detail text NOT NULL);
     CREATE TABLE chaos_outages (service text PRIMARY KEY);
+    CREATE TABLE chaos_services (service text NOT NULL, down boolean NOT NULL, at timestamptz DEFAULT clock_timestamp());
+    CREATE FUNCTION chaos_note_outage() RETURNS trigger LANGUAGE plpgsql AS $$
+    BEGIN
+        INSERT INTO chaos_services (service, down) VALUES (coalesce(NEW.service, OLD.service), TG_OP = 'INSERT');
+        RETURN NULL;
+    END $$;
+    CREATE TRIGGER chaos_outage AFTER INSERT OR DELETE ON chaos_outages FOR EACH ROW EXECUTE FUNCTION chaos_note_outage();
     -- An override takes effect at some time between `at` and `committed`.
     CREATE TABLE chaos_overrides (
         key text NOT NULL,

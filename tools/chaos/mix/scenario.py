@@ -61,7 +61,7 @@ class Mix(Chaos):
     def _producers(self) -> list[Any]:
         numbers = range(1, self.plan.producers + 1)
         producers = [Producer(number, self.plan.seed, self.server.settings, self._pace) for number in numbers]
-        return [*producers, keys.Operator(self.plan.seed, self.server.settings)]
+        return [*producers, keys.Operator(self.plan.seed, self.server.settings, self.plan.seconds)]
 
     def _send_one_of_each(self) -> None:
         keys.cause_each_situation()
@@ -89,6 +89,7 @@ class Mix(Chaos):
             overrides=[checks.Override(*row) for row in execute(OVERRIDES)],
             grants=[checks.Grant(*row) for row in execute("SELECT id, key, held, since, at FROM chaos_grants")],
             open_breakers=records.pauses(execute(BREAKERS)),
+            outages=records.pauses(execute("SELECT service, down, at FROM chaos_services ORDER BY at")),
         )
         found = self.found
         found.faults, found.workload = dict(self.faults.happened), seen.workload()

@@ -26,7 +26,17 @@ from django_pgbus import (
     workflows,
 )
 from tools.chaos.control_checks import AT_MOST, PER, RATES, WAIT
-from tools.chaos.mix.plans import FAILING, HIGHEST_OVERRIDE, VARIANTS, Plan, Variant, declared_limit, limit_key, service
+from tools.chaos.mix.plans import (
+    FAILING,
+    HIGHEST_OVERRIDE,
+    LONGEST_WAIT,
+    VARIANTS,
+    Plan,
+    Variant,
+    declared_limit,
+    limit_key,
+    service,
+)
 from tools.chaos.recording import note
 from tools.chaos.tables import LAG
 from tools.chaos.tasks import MOST, Expected, Run, soon
@@ -90,7 +100,7 @@ def _misbehave(run: Run, behaviour: str) -> None:
     if behaviour == "snooze" and not note(SNOOZED, run.id):
         raise Snooze(0.2)
     if behaviour in FAILING and not note(REDRIVEN, run.id):
-        raise GiveUp("As planned.") if behaviour == "give_up" else Expected
+        raise {"give_up": GiveUp("As planned."), "rejected": ServiceDown()}.get(behaviour, Expected())
 
 
 def _expect(run: Run, value: Any, allowed: list[Any]) -> None:
@@ -164,7 +174,9 @@ def _declare(variant: Variant) -> Any:
     if variant.extra == "debounce":
         declared = debounce(key=lambda previous, plan: "one", wait=WAIT, at_most=AT_MOST)(declared)
     if variant.breaker:
-        breaker = circuit_breaker(key=lambda previous, plan: service(plan), on=ServiceDown, after=2, at_most=1)
+        breaker = circuit_breaker(
+            key=lambda previous, plan: service(plan), on=ServiceDown, after=2, at_most=LONGEST_WAIT
+        )
         declared = breaker(declared)
     if variant.limit:
         limit: dict[str, Any] = {"to": declared_limit(variant.limit), "key": lambda previous, plan: limit_key(plan)}
