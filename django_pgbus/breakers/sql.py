@@ -141,7 +141,8 @@ FORGIVE = Statement(
     sql=f"""
     WITH delayed AS (UPDATE pgbus_delayed SET {_FORGIVEN})
     UPDATE pgbus_blocked_executions SET {_FORGIVEN}
-    """
+    """,
+    locks=("delayed", "blocked_executions"),
 )
 
 # Lock the next jobs that wait for a rate limit key.

@@ -11,6 +11,7 @@ from typing import Any
 from django.db import connections
 
 import django_pgbus
+from django_pgbus.breakers.sql import FORGIVE
 from django_pgbus.limits.rate.sql import CLAIM_PROMOTED
 from django_pgbus.postgres import LOCK_ORDER, Statement
 from django_pgbus.streams.logs_sql import ANY_LOG, LogStatement
@@ -101,8 +102,8 @@ class LockGuard:
         if current is None or current is not self._transaction:
             self._transaction, self.held = current, []
         statement = self._by_sql.get(sql) or self._by_sql.get(LOG.sub(rf"\g<1>{ANY_LOG}", str(sql)))
-        # CLAIM_PROMOTED locks only rows that its transaction has inserted, which are exempt from the order.
-        for table in statement.locks if statement and statement is not CLAIM_PROMOTED else ():
+        # These two lock only rows that their transaction has inserted, which are exempt from the order.
+        for table in statement.locks if statement and statement not in (CLAIM_PROMOTED, FORGIVE) else ():
             if table in statement.again and table in self.held:
                 continue
             later = [held for held in self.held if ORDER.index(held) > ORDER.index(table)]
