@@ -32,6 +32,7 @@ from django_pgbus.reporting.job_status import Text
 from django_pgbus.reporting.scan import Scan
 from django_pgbus.reporting.search import MAX_COUNTED
 from django_pgbus.reporting.workers import abandoned_ids
+from django_pgbus.tasks.lookup import task_at
 from django_pgbus.workflows import stats as workflow_stats
 
 MAX_KEY_CHARACTERS: Final = 200
@@ -132,12 +133,7 @@ class JobAction:
                 tally.unchanged[id] = gettext("its state is %(state)s") % {"state": job.state}
             elif job.state == "dead" and job.since and aware(job.since) > aware(terms.seen):
                 tally.unchanged[id] = gettext("it failed again after the confirmation was shown")
-            elif (
-                self.destroys
-                and terms.bulk
-                and job.reason == "debounced"
-                and aware(job.enqueued_at) > aware(terms.seen)
-            ):
+            elif self.destroys and terms.bulk and _has_later_call(job, terms.seen):
                 tally.unchanged[id] = gettext("it was enqueued again after the confirmation was shown")
             elif reason := self.objection(job):
                 tally.unchanged[id] = str(reason)
@@ -159,6 +155,14 @@ class JobAction:
         for dead in (True, False):  # One transaction for both would break the lock order.
             if jobs := [job for job in selected if (job.state == "dead") == dead]:
                 tally.add(retrying(partial(transition, jobs)))
+
+
+def _has_later_call(job: ListedJob, seen: datetime) -> bool:
+    """Return whether a debounced call was merged into a job after `seen`, even if the job has become due since."""
+    # The successor of a workflow that has restarted is newer too, but it stands for the job that was confirmed.
+    return aware(job.enqueued_at) > aware(seen) and (
+        job.reason == "debounced" or getattr(task_at(job.task), "debounce", None) is not None
+    )
 
 
 # --- What a confirmation says about the selected jobs -------------------------------------------------------

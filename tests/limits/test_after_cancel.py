@@ -29,7 +29,7 @@ from django_pgbus.testing import run_enqueued
 from tests.cli.terminal import Keyboard, pgbus
 from tests.limits import constrained
 from tests.limits.constrained import claim_and_pick_up, enqueue, keys, make_parked_due, one, run, slots, unique
-from tests.queueing import COMMITTED, complete, expire_leases, fail, release, state
+from tests.queueing import COMMITTED, complete, expire_leases, fail, make_due, release, state
 from tests.races.guards import outcome_of, waits
 from tests.sessions import sessions
 
@@ -154,12 +154,19 @@ def test_a_repeated_cancel_succeeds_and_changes_nothing():
     assert pgbus("cancel", running).code == 1
 
 
+@pytest.mark.parametrize("later", ["delayed", "ready"])
 @pytest.mark.parametrize("command", [("purge", "default"), ("cancel", "--all")])
-def test_a_debounced_call_during_the_question_is_kept(monkeypatch, command):
+def test_a_debounced_call_during_the_question_is_kept(monkeypatch, command, later):
+    def call_again():
+        enqueue(reindex, "after")
+        if later == "ready":
+            make_due(id)
+            recover.move_due(["default"])
+
     id = enqueue(reindex, "before")
-    monkeypatch.setattr("sys.stdin", Keyboard("y\n", lambda: enqueue(reindex, "after")))
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n", call_again))
     pgbus(*command)
-    assert state(id) == "delayed"
+    assert state(id) == later
     pgbus(*command, "--yes")
     assert Archived.objects.get().id == id
 
