@@ -528,14 +528,14 @@ def test_a_job_that_fails_alone_is_excused_for_a_limited_time_and_again_after_a_
     assert (len(calls), BlockedExecution.objects.get().id) == (4, id)
 
 
-def test_a_job_that_fails_beside_another_is_not_excused_after_a_recovery():
+def test_a_recovery_that_does_not_last_costs_only_the_job_that_reopens_the_breaker():
     errors["x"] = errors["y"] = ConnectionError()
     outage(brief, "xy")
     let_pass(1)
     execute("DELETE FROM pgbus_breakers")
     state.advance(["a"])
-    for one in [inline._InlineExecutor().prepare(job) for job in pick_up(claim()).taken]:
-        assert one.sync().reason == "exhausted"
+    runs = [inline._InlineExecutor().prepare(job) for job in pick_up(claim()).taken]
+    assert [one.sync().reason for one in runs] == ["exhausted", "snoozed"]
     assert sorted(calls) == list("xyy")
 
 
