@@ -128,8 +128,9 @@ def excuses(delivery: Delivery, error: BaseException, *, may_retry: bool) -> boo
     record, is_probe = _record_of(delivery), before.was_probe(delivery)
     # A job that was excused before and finds the breaker closed has seen others succeed. But if others have reopened it
     # meanwhile, the success may have been that of a job that never called the service.
-    spent = record["excused_for"]
-    has_excuse = spent < EXCUSED_WAITS * rule.longest_wait if before.is_open else not spent
+    has_excuse = (
+        record["excused_for"] < EXCUSED_WAITS * rule.longest_wait if before.is_open else not record["excused_for"]
+    )
     if is_excused := found.is_open and may_retry and has_excuse:
         is_overtaken = is_probe and not before.is_probe(delivery)
         record["excused_for"] += rule.longest_wait if is_overtaken else found.wait
