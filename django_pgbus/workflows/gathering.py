@@ -177,8 +177,7 @@ def _wait_for_batch(run: WorkflowRun, step: Checkpoint) -> NoReturn:
 
 def _seconds_left(step: Checkpoint) -> float:
     """Return the time until the timeout. It does not apply to children that are redriven after they had all ended."""
-    remaining = step.remaining
-    return math.inf if remaining is None or "failures" in decode(step) else remaining
+    return math.inf if (remaining := step.remaining) is None or "failures" in decode(step) else remaining
 
 
 def _checked_calls(name: str, calls: Any) -> list[Call]:
@@ -187,8 +186,7 @@ def _checked_calls(name: str, calls: Any) -> list[Call]:
             f"gather({name!r}) expects a list of calls, as in [(resize, [url]) for url in urls], got "
             f"{type(calls).__name__}."
         )
-    given = list(islice(calls, MAX_CHILDREN + 1))
-    if len(given) > MAX_CHILDREN:
+    if len(given := list(islice(calls, MAX_CHILDREN + 1))) > MAX_CHILDREN:
         raise WorkflowError(
             f"gather({name!r}) got more than the {MAX_CHILDREN:,} calls that it allows. Give each child several items, "
             "or call gather() several times."

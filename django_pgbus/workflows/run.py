@@ -40,7 +40,6 @@ from django_pgbus.tasks.execution.backoff import snooze_seconds
 from django_pgbus.tasks.execution.outcomes import StepPending, Suspension, WorkerStopping
 from django_pgbus.tasks.execution.runnable import load
 from django_pgbus.tasks.execution.timeouts import INTERRUPTS
-from django_pgbus.tasks.payload import decode_result
 from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.workflows import patience, store
 from django_pgbus.workflows.failures import Failure, Turn, already_stored, seen_among
@@ -56,6 +55,7 @@ MAX_NAME_LENGTH: Final = 255
 TOTAL_PAYLOADS: Final = 64
 MAX_DELAY_SECONDS: Final = 1e9  # about thirty years; the delay of a wait that has no timeout
 SIBLING_POLL_SECONDS: Final = 0.01
+UNSTORED_ERROR: Final = "unstored error"  # the cause of a cancellation that a replay may not repeat
 
 # The name of the step whose function is running.
 current_step: Final[ContextVar[str | None]] = ContextVar("pgbus_current_step", default=None)
@@ -78,6 +78,7 @@ class WorkflowRun:
         self._schedulers: dict[asyncio.AbstractEventLoop, Scheduler] = {}
         self.postponed: BaseException | None = None  # an error that is not stored, and ends the run
         self.turns: dict[str, Turn] = {}  # when the code got the error of each step
+        self.errors: dict[str, BaseException | None] = {}  # what each async call has raised
         self._sync_calls: dict[int, str] = {}  # thread: the step whose outcome it has yet to get
         self._storing = threading.Lock()
         self._lock = threading.Lock()
@@ -113,8 +114,7 @@ class WorkflowRun:
 
     def values_of(self, names: SensitiveSteps) -> list[Any]:
         """Return the values of the known, finished steps with these names. Other threads may add steps meanwhile."""
-        steps = list(self.known_steps.values())
-        return [decode_result(step.value) for step in steps if step.state == DONE and step.name in names]
+        return [decode(step) for step in list(self.known_steps.values()) if step.state == DONE and step.name in names]
 
     def begin(self, name: str, kind: str) -> Checkpoint | None:
         """Start a step, and return its row if an earlier run stored one. Raises if this run must not continue."""
@@ -134,8 +134,7 @@ class WorkflowRun:
         if (unfinished := self.steps.pop(patience.UNFINISHED_STEP, None)) is not None:
             self.unfinished_runs = decode(unfinished)
             self.forget(unfinished.name)
-        stored = self.steps.get(name)
-        if stored is not None and stored.kind != kind:
+        if (stored := self.steps.get(name)) is not None and stored.kind != kind:
             raise WorkflowError(
                 f"The step {name!r} was stored by {stored.kind}(), but is now used by {kind}(). Give it a new name."
             )
@@ -150,7 +149,7 @@ class WorkflowRun:
             known = seen_among([one for one in list(self.failures) if call is None or one.pool_call])
             self.store_failures(known if call is None else known + call.seen)
         # A step that follows an error which is not stored may depend on it, so a replay need not reach it in its turn.
-        if sys.exception() is None and all(one.store is already_stored for one in list(self.failures)):
+        if not self._handles_unstored_error() and all(one.store is already_stored for one in list(self.failures)):
             self._begun[name] = *self._begun[name][:3], self._code_hash
         # Each run stores at least one step, or workers that are recycled after every job would never finish a workflow.
         if self.delivery.draining and self._has_progressed and is_open:
@@ -204,9 +203,7 @@ class WorkflowRun:
     def cancellation(self, name: str) -> Failure | None:
         """Return the failure to remember for a cancelled step, or None if the step has an outcome or the run is over."""
         stored = self.known_steps.get(name)
-        if self.is_over:
-            return None
-        if name not in self._begun or (stored is not None and stored.state != WAITING):
+        if self.is_over or name not in self._begun or (stored is not None and stored.state != WAITING):
             return None
         after = round(time.monotonic() - self.delivery.started_at, 3)
         # What a replay in sync code raises.
@@ -215,7 +212,9 @@ class WorkflowRun:
             value = {**(decode(stored) if stored else {"children": []}), "error": json.dumps(value), "final": True}
 
         def store_failure() -> None:
-            text = json.dumps({**value, "cancelled_after": after, "turn": self.turns.get(name)})
+            # Forgetting a gather would repeat its children.
+            cause = UNSTORED_ERROR if "children" not in value and self._handles_unstored_error(TimeoutError) else None
+            text = json.dumps({**value, "cancelled_after": after, "cause": cause, "turn": self.turns.get(name)})
             self.write(name, state=FAILED, value=text)
 
         return Failure(store_failure, task=asyncio.current_task(), pool_call=None)
@@ -229,23 +228,43 @@ class WorkflowRun:
         def note() -> None:
             with transaction.atomic(using=database()):
                 self.fence()
-                store.note_cancellation(self.delivery.id, name, after)
+                store.note_cancellation(
+                    self.delivery.id,
+                    name,
+                    after,
+                    UNSTORED_ERROR if self._handles_unstored_error(TimeoutError) else None,
+                )
 
         self.failures.append(Failure(note, pool_call=None))
 
+    def _handles_unstored_error(self, *ignored: type[Exception]) -> bool:
+        """Return whether the calling code is handling an error that is not known to be a stored step's outcome."""
+        error = call.handling if (call := current_call.get()) else sys.exception()
+        if error is None or isinstance(error, ignored):
+            return False
+        stored = {id(one) for name, one in list(self.errors.items()) if one is not None and name in self.known_steps}
+        # The cause of an asyncio timeout is the step's cancellation.
+        return not BaseExceptionGroup("", [error]).subgroup(
+            lambda one: isinstance(one, Exception) and (id(one) in stored or id(one.__cause__) in stored)
+        )
+
+    def was_cancelled_by_unstored_error(self, name: str) -> bool:
+        """Return whether a step's stored cancellation followed an error that may not recur."""
+        return (stored := self.known_steps.get(name)) is not None and (
+            decode(stored).get("cause") if stored.state == FAILED else stored.key
+        ) == UNSTORED_ERROR
+
     def late_cancellation(self, name: str) -> float | None:
         """Return how many seconds into an earlier run this finished step was cancelled, or None if it was not."""
-        stored = self.known_steps.get(name)
-        if stored is None or stored.kind != "step" or stored.due_at is None:
+        if (stored := self.known_steps.get(name)) is None or stored.kind != "step" or stored.due_at is None:
             return None
         return (stored.due_at - stored.started_at).total_seconds()
 
     def store_failures(self, failures: Collection[Failure]) -> None:
         """Store those of these errors that are not stored yet. Either all are stored, or the run ends."""
         with self._storing:
-            pending = [one for one in list(self.failures) if one in failures]
             try:
-                for failure in pending:
+                for failure in [one for one in list(self.failures) if one in failures]:
                     failure.store()
                     self.failures.remove(failure)
             except Exception as error:
@@ -313,8 +332,7 @@ class WorkflowRun:
             raise delivery.halt
         if self.has_ended:
             raise Suspension("The run of the workflow has ended, so it cannot start another step.")
-        stop = delivery.stop
-        if stop is Stop.LEASE_LOST:
+        if (stop := delivery.stop) is Stop.LEASE_LOST:
             self._superseded()
         if stop is Stop.CANCELLED or self._cancel_requested:
             delivery.discard = delivery.cancel_seen = True
@@ -388,11 +406,11 @@ class WorkflowRun:
             self.has_finished_step = True
         return written.step
 
-    def forget(self, name: str) -> None:
-        """Delete a waiting step. Raises TaskSuperseded. Locks: messages, steps."""
+    def forget(self, *names: str) -> None:
+        """Delete waiting steps, or the cancellations of steps. Raises TaskSuperseded. Locks: messages, steps."""
         with transaction.atomic(using=database()):
             self.fence()
-            store.forget(self.delivery.id, name)
+            store.forget(self.delivery.id, *names)
 
     def reload(self, name: str) -> Checkpoint | None:
         """Read a step's row again, after a transaction whose outcome is unknown."""
@@ -582,9 +600,7 @@ def require_name(name: object, what: str) -> None:
 
 
 def _size(value: str | None) -> int:
-    if value is None:
-        return 0
-    return len(value) if value.isascii() else len(value.encode())
+    return len(value.encode() if value and not value.isascii() else value or "")
 
 
 def _in_event_loop() -> bool:

@@ -7,6 +7,7 @@ Coordinate the async workflow calls of one run, so that concurrent code takes th
 - Work outside steps delays that suspension only as long as `patience.py` allows. The job then runs again by itself.
 - Concurrent waits end one at a time, in the order in which they became ready, so a race's loser takes no message.
 - A cancellation is a step's outcome like an error. A replay of that step waits until it is cancelled again.
+  If an unstored error caused it, and that error does not recur, the cancellation is deleted and the job runs again.
 - A thread cannot be cancelled. A step that finishes anyway returns its value, and the next `await` is cancelled instead.
 """
 
@@ -17,6 +18,7 @@ import contextlib
 import heapq
 import itertools
 import math
+import sys
 import time
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
@@ -66,6 +68,8 @@ class AsyncCall:
     name: str
     task: asyncio.Task[Any]
     seen: list[Failure] = field(default_factory=list)  # the errors that its caller may know of
+    # The error that its caller is handling. The step begins in another task, which does not see it.
+    handling: BaseException | None = field(default_factory=sys.exception)
     has_begun: bool = False
     failure: Failure | None = None  # its own error, until the caller gets that
     cancelled: asyncio.CancelledError | None = None
@@ -151,6 +155,7 @@ class Scheduler:
             raise
         finally:
             current_call.reset(token)
+            run.errors[name] = None if sys.exception() is call.handling else sys.exception()
             self._active.pop(call, None)
             self._unparked.discard(call)
             self._next_look, self._last_call_at = 0.0, time.monotonic()
@@ -177,15 +182,12 @@ class Scheduler:
                     raise asyncio.CancelledError from None
                 elif run.delivery.halt is None or self._has_interrupted:
                     raise
-            if call.cancelled is not None:
-                raise call.cancelled
             await self._park(call)
             run.allow_again(call.name)
 
     def _has_company(self, call: AsyncCall) -> bool:
-        if len(self._active) > 1 or self._ready or self._parked or self._held:
-            return True
-        return any(task is not call.task for task in self._other_tasks())
+        has_other_calls = len(self._active) > 1 or self._ready or self._parked or self._held
+        return bool(has_other_calls) or any(task is not call.task for task in self._other_tasks())
 
     def _seen_failures(self) -> list[Failure]:
         return seen_among([one for one in list(self._run.failures) if one.pool_call is None])
@@ -195,18 +197,29 @@ class Scheduler:
     async def _await_cancellation(self, call: AsyncCall, after: float) -> None:
         """Wait until the call is cancelled, which happened `after` seconds into an earlier run, or that is overdue."""
         expected_at = busy_at = time.monotonic() + after
+        run, may_not_recur = self._run, self._run.was_cancelled_by_unstored_error(call.name)
         del self._active[call]
         self._held.add(call)
         try:
             while call.cancelled is None and time.monotonic() < max(expected_at, busy_at) + CANCEL_GRACE_SECONDS:
                 await call.pause(asyncio.sleep(POLL_SECONDS))
-                if call.cancelled is None and not (self._active or self._is_dealing or self._working_tasks()):
+                late_by, is_calm = time.monotonic() - expected_at, not (self._active or self._is_dealing)
+                if call.cancelled is None and is_calm and not self._working_tasks():
                     self._expire_next_timeout(after)
-                elif not self._run.is_over and self._run.history.insists_on(call.name, time.monotonic() - expected_at):
+                elif may_not_recur and is_calm and late_by > 0 and not self._has_patience(self._working_tasks()):
+                    break
+                elif not run.is_over and (may_not_recur or run.history.insists_on(call.name, late_by)):
                     busy_at = time.monotonic()
         finally:
             self._held.discard(call)
             self._active[call] = None
+        if may_not_recur and call.cancelled is None:
+            if not run.is_over:
+                names = [one.name for one in (call, *self._held) if run.was_cancelled_by_unstored_error(one.name)]
+                # Halt first, so that no step begins in between. The next run loads a history without them.
+                run.set_halt(StepPending(0.0, AwaitedStep(step=call.name)))
+                await call.shielded(sync_to_async(run.forget)(*names))
+            await self._park(call)  # Until the halt unwinds the job's code.
 
     def _expire_next_timeout(self, within: float) -> None:
         """
@@ -247,15 +260,13 @@ class Scheduler:
         if call.cancelled is not None:
             # As in sync code, a cancelled job gets the value of a stored step, so that it reaches the next aon_cancel().
             goes_on = self._run.is_cancelled and call.failure is None and self._has_outcome(call)
-            if (self._run.is_stopped and not goes_on) or self._run.has_ended:
-                raise call.cancelled
-            if call.failure is not None and not self._has_outcome(call):  # Of two outcomes, only one can be stored.
+            has_two_outcomes = call.failure is not None and not self._has_outcome(call)  # Only one can be stored.
+            if (self._run.is_stopped and not goes_on) or self._run.has_ended or has_two_outcomes:
                 raise call.cancelled
             asyncio.get_running_loop().call_soon(self._cancel_again, call, call.task.cancelling())
 
     def _has_outcome(self, call: AsyncCall) -> bool:
-        stored = self._run.known_steps.get(call.name)
-        return stored is not None and stored.finished_at is not None
+        return (stored := self._run.known_steps.get(call.name)) is not None and stored.finished_at is not None
 
     def _cancel_again(self, call: AsyncCall, requests: int) -> None:
         """Cancel the call's task, unless the request was withdrawn, as `asyncio.timeout()` does at the end of its block."""
@@ -289,9 +300,14 @@ class Scheduler:
         return self._run.history.allows(call.name, turn, self._may_call_a_step, self._is_contended)
 
     def _is_contended(self) -> bool:
-        """Return whether the job's tasks only wait for locks or queues, which a replay may reach in another order."""
-        places = set(map(blocked_in, self._working_tasks()))
-        return not self._active and None not in places and bool(places - {"Event.wait"})
+        """
+        Return whether the job's tasks only wait for locks or queues, which a replay may reach in another order.
+
+        Beside a task that waits for a lock, other work counts only for a time, since it may be an endless task.
+        """
+        places = set(map(blocked_in, tasks := self._working_tasks()))
+        is_locked_out = bool(places - {None, "Event.wait", "Queue.get"}) and not self._has_patience(tasks)
+        return not self._active and (is_locked_out or (None not in places and bool(places - {"Event.wait"})))
 
     def _may_call_a_step(self) -> bool:
         """Return whether a task could reach another step while all outcomes are held back."""
@@ -304,6 +320,8 @@ class Scheduler:
 
     async def _park(self, call: AsyncCall) -> None:
         """Return only if the wait's time passes, or its message arrives, while the run is still busy."""
+        if call.cancelled is not None:
+            raise call.cancelled
         del self._active[call]
         self._unparked.discard(call)
         self._parked[call] = call.sent_at = None
@@ -333,23 +351,19 @@ class Scheduler:
 
     async def _choose_wait(self) -> bool:
         """Let the parked wait that became ready first try to end. Return False if none is ready."""
-        if self._unparked:
-            return True
-        await _settle()  # The last winner's code may cancel the other waits.
-        await self._look_for_messages()
+        if not self._unparked:
+            await _settle()  # The last winner's code may cancel the other waits.
+            await self._look_for_messages()
         now, calls = time.monotonic(), [call for call in self._parked if call.gate and not call.gate.done()]
         if self._unparked or any(call.sent_at is None for call in calls):
             return True
-        ready = {call: at for call in calls if (at := self._ready_at(call)) <= now}
-        if not ready:
+        if not (ready := {call: at for call in calls if (at := self._ready_at(call)) <= now}):
             return False
         first, history = min(ready, key=ready.__getitem__), self._run.history
         if self._is_busy():
             last_ready_at, chosen_at = self._last_choice
             has_lead = now - chosen_at < min(ready[first] - last_ready_at, MAX_LEAD_SECONDS)
-            if has_lead and max(ready.values()) < self._started_at:
-                return True
-            if not self._is_next(first, history.last_turn()):
+            if (has_lead and max(ready.values()) < self._started_at) or not self._is_next(first, history.last_turn()):
                 return True
         self._last_choice, first.has_rivals = (ready[first], now), False
         if first.may_wait:
@@ -363,8 +377,7 @@ class Scheduler:
         if now < self._next_look and not any(call.sent_at is None or looked_at < call.due <= now for call in calls):
             return
         self._next_look, ages = now + MAILBOX_POLL_SECONDS, {}
-        keys = {call: call.awaited.key for call in calls if call.awaited and call.awaited.key}
-        if keys:
+        if keys := {call: call.awaited.key for call in calls if call.awaited and call.awaited.key}:
             with contextlib.suppress(Error):  # The next look, or the suspension, finds the message.
                 ages = await sync_to_async(mailbox.message_ages)(set(keys.values()))
         now = time.monotonic()
@@ -373,8 +386,7 @@ class Scheduler:
 
     def _ready_at(self, call: AsyncCall) -> float:
         """Return the monotonic time from which a parked wait could have ended."""
-        due = call.due
-        step = self._run.known_steps.get(call.name)
+        due, step = call.due, self._run.known_steps.get(call.name)
         if step is not None and step.kind != "gather" and step.due_in is not None:
             due = step.read_at + step.due_in  # `call.due` is never before the call was parked.
         return min(due, math.inf if call.sent_at is None else call.sent_at)

@@ -90,11 +90,11 @@ FENCE = Statement(
     locks=("messages",),
 )
 
-# A finished step has no other use for `due_at`.
+# A finished step has no other use for `due_at` and `key`.
 NOTE_CANCELLATION = Statement(
     sql="""
     UPDATE pgbus_steps
-    SET due_at = started_at + make_interval(secs => %(after)s::float8)
+    SET due_at = started_at + make_interval(secs => %(after)s::float8), key = %(cause)s::text
     WHERE job_id = %(job)s::bigint
       AND name = %(name)s::text
     """,
@@ -102,7 +102,19 @@ NOTE_CANCELLATION = Statement(
 )
 
 FORGET = Statement(
-    sql="DELETE FROM pgbus_steps WHERE job_id = %(job)s::bigint AND name = %(name)s::text AND state = 'waiting'",
+    sql="""
+    WITH finished AS (
+        UPDATE pgbus_steps
+        SET due_at = NULL, key = NULL
+        WHERE job_id = %(job)s::bigint
+          AND name = ANY (%(names)s::text[])
+          AND (kind, state) = ('step', 'done')
+    )
+    DELETE FROM pgbus_steps
+    WHERE job_id = %(job)s::bigint
+      AND name = ANY (%(names)s::text[])
+      AND state IN ('waiting', 'failed')
+    """,
     locks=("steps",),
 )
 

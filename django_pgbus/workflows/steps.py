@@ -228,8 +228,7 @@ def _outcome(stored: Checkpoint) -> Any:
 
 def _store(run: WorkflowRun, name: str, value: Any) -> Checkpoint:
     """Store the value of a step whose function has returned. Outlast a brief outage, or the function would run again."""
-    text = _encoded(run, name, value)
-    return _with_reconnects(partial(_write, run, name, text, atomic=False))
+    return _with_reconnects(partial(_write, run, name, _encoded(run, name, value), atomic=False))
 
 
 def _store_failure(run: WorkflowRun, name: str, error: Exception) -> None:

@@ -63,14 +63,14 @@ def fence(delivery: Delivery) -> bool:
     return bool(sql.FENCE.tuples(job=delivery.id, delivery=delivery.delivery, claimed_at=delivery.claimed_at))
 
 
-def note_cancellation(job: int, name: str, after: float) -> None:
+def note_cancellation(job: int, name: str, after: float, cause: str | None) -> None:
     """Record that a step finished although it was cancelled, in a transaction that has called `fence()`. Locks: steps."""
-    sql.NOTE_CANCELLATION.count(job=job, name=name, after=after)
+    sql.NOTE_CANCELLATION.count(job=job, name=name, after=after, cause=cause)
 
 
-def forget(job: int, name: str) -> None:
-    """Delete a waiting step, in a transaction that has called `fence()`. Locks: steps."""
-    sql.FORGET.count(job=job, name=name)
+def forget(job: int, *names: str) -> None:
+    """Delete waiting or cancelled steps, or undo `note_cancellation()`. Call `fence()` first. Locks: steps."""
+    sql.FORGET.count(job=job, names=list(names))
 
 
 def write(

@@ -141,13 +141,11 @@ def _require_room(run: WorkflowRun, name: str, value: str) -> None:
 
 def _has_rivals() -> bool:
     """Return whether this wait must be parked even if it could end, because another may have become ready earlier."""
-    call = current_call.get()
-    return call is not None and call.has_rivals
+    return (call := current_call.get()) is not None and call.has_rivals
 
 
 def _is_due(step: Checkpoint) -> bool:
-    remaining = step.remaining
-    return remaining is not None and remaining <= 0
+    return (remaining := step.remaining) is not None and remaining <= 0
 
 
 def require_key(key: str) -> None:

@@ -492,10 +492,95 @@ def test_a_slow_replay_waits_for_the_cancellation_of_a_step(monkeypatch):
     assert cancelled == [True, True]
 
 
-def test_a_replay_may_take_a_lock_in_another_order(monkeypatch):
+@contextlib.asynccontextmanager
+async def keep_alive(seconds=3600):
+    task = asyncio.create_task(asyncio.sleep(seconds))
+    try:
+        yield
+    finally:
+        task.cancel()
+
+
+@pytest.mark.parametrize("background", [0, 3600], ids=["alone", "keep-alive"])
+@pytest.mark.parametrize(
+    ("cancelled", "error"),
+    [("step", ConnectionError()), ("finished step", Snooze(1)), ("wait", ConnectionError())],
+    ids=["step", "finished step", "wait"],
+)
+def test_a_cancellation_is_dropped_if_the_error_that_caused_it_does_not_recur(
+    cancelled, error, background, monkeypatch
+):
+    monkeypatch.setattr(scheduling, "CANCEL_GRACE_SECONDS", 0)
+    monkeypatch.setattr(patience, "SECONDS", (0.05,))
+    errors, started, is_cancelled = [error], [], threading.Event()
+
+    def finishes():
+        started.append(True)
+        return is_cancelled.wait(TIMEOUT_SECONDS)
+
+    async def hangs():
+        started.append(True)
+        await until(lambda: len(started) > 1)
+
+    async def work():
+        if cancelled == "wait":
+            await workflows.asleep("first", 60)
+        else:
+            await workflows.astep("first", hangs if cancelled == "step" else finishes)
+        await workflows.astep("second", write_effect)
+
+    async def fail():
+        if errors:
+            await until(lambda: started or current_job.get().workflow.known_steps)
+            asyncio.get_running_loop().call_later(0.01, is_cancelled.set)
+            raise errors.pop()
+
+    @keep_alive(background)
+    async def workflow():
+        try:
+            await in_task_group(work(), fail())
+        finally:
+            await workflows.astep("close", int)
+
+    result = run_to_end(workflow, ascripted)
+
+    assert (result.status, effects()) == ("SUCCESSFUL", ["effect"])
+    assert TimeoutError not in error_classes(result)
+    assert len(started) == {"step": 2, "finished step": 1, "wait": 0}[cancelled]
+
+
+@pytest.mark.parametrize("source", ["step", "code"])
+def test_a_slow_replay_waits_for_the_error_that_cancelled_a_step(source, monkeypatch):
+    monkeypatch.setattr(scheduling, "CANCEL_GRACE_SECONDS", 0.02)
+    started, delays = [], [0, 0.4, 0]
+
+    async def fail():
+        await until(lambda: started)
+        try:
+            if source == "step":
+                await workflows.astep("check", mock.Mock(side_effect=ValueError))
+            raise ValueError
+        finally:
+            await asyncio.sleep(delays.pop(0))
+
+    async def workflow():
+        # However short the patience is, a stored error is certain to recur.
+        monkeypatch.setattr(patience, "SECONDS", (0.01 if source == "step" and delays[0] else 3600,))
+        try:
+            await in_task_group(workflows.astep("slow", lambda: started.append(1) or asyncio.sleep(3600)), fail())
+        except ExceptionGroup:
+            await workflows.asleep("nap", 60)
+
+    assert (run_to_end(workflow, ascripted).status, started) == ("SUCCESSFUL", [1])
+
+
+@pytest.mark.parametrize("background", [0, 3600], ids=["alone", "keep-alive"])
+def test_a_replay_may_take_a_lock_in_another_order(background, monkeypatch):
     monkeypatch.setattr(history, "GRACE_SECONDS", 0)
+    monkeypatch.setattr(patience, "SECONDS", (0.05 if background else 3600,))
     names = ["a", "b"]
 
+    @keep_alive(background)
     async def workflow():
         lock = asyncio.Lock()
 
