@@ -16,7 +16,7 @@ from uuid import UUID
 import pytest
 from asgiref.sync import async_to_sync
 from celery import Celery
-from django.db import DatabaseError, OperationalError, connection, connections, transaction
+from django.db import DatabaseError, connection, connections, transaction
 from django.test.utils import CaptureQueriesContext
 from django.utils import translation
 from kombu import Exchange, Queue
