@@ -132,7 +132,7 @@ class Admission:
             candidate.outcome = candidate.ordinal = None
         if self._cancelled:
             keys.mark_stopping(self._cancelled)
-        self._store(self._assign_slots(check_keys_first=tries > 1 and len(self._candidates) > 1))
+        self._store(self._assign_slots(check_keys_first=tries > 1 and len(self._candidates) > 1), tries)
         refused = [candidate for candidate in self._candidates if candidate.outcome is None]
         if not refused:
             return True
@@ -148,7 +148,7 @@ class Admission:
             key = self._keys[candidate]
             if key.key not in holders:
                 if tries < MAX_KEY_TRIES:
-                    return False  # The job that held the key has just ended, so try again.
+                    return False  # The job that held the key has just ended, or is stopping, so try again.
             elif candidate.ordinal is not None and candidate.limit and candidate.limit.key in full:
                 # Try again, so that the concurrency slot reserved for a rejected duplicate can go to a job that found
                 # none.
@@ -193,12 +193,12 @@ class Admission:
                 admitted.append(candidate)
         return admitted
 
-    def _store(self, candidates: Sequence[Candidate]) -> None:
+    def _store(self, candidates: Sequence[Candidate], tries: int) -> None:
         if not candidates:
             return
         due = candidates[0].job.due
         more = {"cancelled": list(self._cancelled.values())} if self._cancelled else {}
-        rows = (sql.ADMIT_AFTER_CANCEL if more else sql.ADMIT).rows(
+        rows = (sql.ADMIT_AFTER_CANCEL if more else sql.ADMIT if tries == 1 else sql.ADMIT_AGAIN).rows(
             **more,
             ids=[c.job.id for c in candidates],
             queues=[c.job.queue for c in candidates],

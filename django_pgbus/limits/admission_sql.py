@@ -11,20 +11,14 @@ from django_pgbus.queues.fragments import JOB, is_ordered, job, queue_paused, sa
 # ascending order, so two callers that take many keys cannot deadlock. A re-enqueued dead letter keeps its id, error
 # history, enqueue time and count of claims (`delivery`). A rate-limited job that would be ready is parked to wait for
 # its token (`paced`).
-#
-# While a cancelled job that had the uniqueness key is still running, the job is parked for its stopping key (`behind`). An
-# ordered job must keep its place among the jobs that wait for its slot, so it is accepted only if that job has the slot.
-_ADMIT = f"""
+_ADMIT = """
     WITH asked AS (
         SELECT one.nth,
                coalesce(one.id, nextval('pgbus_task_id')) AS id,
                one.queue, one.priority, one.task, one.backend, one.payload, one.constraints, one.delivery, one.errors,
                coalesce(one.enqueued_at, statement_timestamp()) AS enqueued_at,
                one.batch_id, one.unique_key, one.unique_name, one.semaphore, one.duration, one.rate, one.expires,
-               CASE WHEN stopping.key IS NULL THEN one.ordinal END AS ordinal,
-               CASE WHEN NOT stopping.is_ordered THEN stopping.key END AS behind,
-               stopping.is_ordered AND NOT stopping.has_slot AS loses_order,
-               stopping.key IS NOT NULL OR (one.semaphore IS NOT NULL AND one.ordinal IS NULL) AS parks,
+               {columns},
                coalesce(%(due_at)s::timestamptz, statement_timestamp() + %(due_in)s::interval) AS due_at
         FROM unnest(%(ids)s::bigint[], %(queues)s::text[], %(priorities)s::smallint[], %(tasks)s::text[],
                     %(backends)s::text[], %(payloads)s::text[], %(constraints)s::text[], %(deliveries)s::int[],
@@ -33,26 +27,16 @@ _ADMIT = f"""
                     %(durations)s::float8[], %(rates)s::text[], %(expires)s::float8[])
              WITH ORDINALITY AS one (id, queue, priority, task, backend, payload, constraints, delivery, errors,
                                      enqueued_at, batch_id, unique_key, unique_name, semaphore, ordinal, duration, rate,
-                                     expires, nth)
-        LEFT JOIN LATERAL (
-            SELECT held.key, {is_ordered("one.constraints")} IS TRUE AS is_ordered,
-                   (SELECT key = one.semaphore FROM pgbus_semaphore_slots WHERE message_id = held.message_id) IS TRUE
-                       AS has_slot
-            FROM pgbus_uniqueness_keys AS held
-            WHERE one.unique_key IS NOT NULL
-              AND held.key = {stopping_key("one.unique_key")}
-              AND held.strategy = 'until_executed' -- older workers leave a reservation after the wait
-            OFFSET 0
-        ) AS stopping ON true
+                                     expires, nth){join}
         ORDER BY one.nth
     ), taken AS (
         INSERT INTO pgbus_uniqueness_keys (key, name, message_id, strategy, queue)
         SELECT unique_key, unique_name, id, 'until_executed', queue
         FROM asked
         WHERE unique_key IS NOT NULL
-          AND loses_order IS NOT TRUE
+          AND {may_take}
         ORDER BY unique_key, nth
-        ON CONFLICT (key) DO NOTHING
+        ON CONFLICT (key) {on_conflict}
         RETURNING message_id
     ), entering AS (
         SELECT asked.*, asked.due_at > statement_timestamp() AS later,
@@ -73,10 +57,9 @@ _ADMIT = f"""
                                               constraints, batch_id, enqueued_at, waits_for, key, semaphore, due_at,
                                               deadline)
         SELECT id, queue, priority, task, backend, payload::json, delivery, errors::jsonb, constraints::json,
-               batch_id, enqueued_at, CASE WHEN paced THEN 'rate' WHEN behind IS NULL THEN 'semaphore' ELSE 'key' END,
-               CASE WHEN paced THEN rate ELSE coalesce(behind, semaphore) END, semaphore, CASE WHEN later THEN due_at END,
-               extract(epoch FROM greatest(enqueued_at, CASE WHEN later THEN due_at END))::float8
-                   + CASE WHEN behind IS NULL THEN expires END
+               batch_id, enqueued_at, CASE WHEN paced THEN 'rate' ELSE {waits_for} END,
+               CASE WHEN paced THEN rate ELSE {key} END, semaphore, CASE WHEN later THEN due_at END,
+               extract(epoch FROM greatest(enqueued_at, CASE WHEN later THEN due_at END))::float8 + {expires}
         FROM entering
         WHERE parks
            OR paced
@@ -120,13 +103,50 @@ _ADMIT = f"""
     LEFT JOIN ready ON ready.id = entering.id
     ORDER BY entering.nth
     """
-ADMIT = Statement(sql=_ADMIT)
+
+# The usual statement must fit into the driver's cache, so it only leaves out a job whose key has a stopping key. Older
+# workers leave a reservation of that key after the wait, which has another strategy.
+_STOPPING = f"held.key = {stopping_key('unique_key')} AND held.strategy = 'until_executed'"
+ADMIT = Statement(
+    sql=_ADMIT.format(
+        columns="one.ordinal, NULL AS behind, one.semaphore IS NOT NULL AND one.ordinal IS NULL AS parks",
+        join="",
+        may_take=f"NOT EXISTS (SELECT FROM pgbus_uniqueness_keys AS held WHERE {_STOPPING} OFFSET 0)",
+        on_conflict="DO NOTHING",
+        waits_for="'semaphore'",
+        key="semaphore",
+        expires="expires",
+    )
+)
+
+# While a cancelled job that had the uniqueness key is still running, the job is parked for its stopping key (`behind`). An
+# ordered job must keep its place among the jobs that wait for its slot, so it is accepted only if that job has the slot.
+_BEHIND = {
+    "columns": """CASE WHEN stopping.key IS NULL THEN one.ordinal END AS ordinal,
+               CASE WHEN NOT stopping.is_ordered THEN stopping.key END AS behind,
+               stopping.is_ordered AND NOT stopping.has_slot AS loses_order,
+               stopping.key IS NOT NULL OR (one.semaphore IS NOT NULL AND one.ordinal IS NULL) AS parks""",
+    "join": f"""
+        LEFT JOIN LATERAL (
+            SELECT held.key, {is_ordered("one.constraints")} IS TRUE AS is_ordered,
+                   (SELECT key = one.semaphore FROM pgbus_semaphore_slots WHERE message_id = held.message_id) IS TRUE
+                       AS has_slot
+            FROM pgbus_uniqueness_keys AS held
+            WHERE one.unique_key IS NOT NULL AND {_STOPPING}
+            OFFSET 0
+        ) AS stopping ON true""",
+    "may_take": "loses_order IS NOT TRUE",
+    "waits_for": "CASE WHEN behind IS NULL THEN 'semaphore' ELSE 'key' END",
+    "key": "coalesce(behind, semaphore)",
+    "expires": "CASE WHEN behind IS NULL THEN expires END",
+}
+ADMIT_AGAIN = Statement(sql=_ADMIT.format(**_BEHIND, on_conflict="DO NOTHING"))
 
 # Also takes the keys that the jobs `cancelled` hold. It locks every wanted key that is held, so it runs only if needed.
 ADMIT_AFTER_CANCEL = Statement(
-    sql=_ADMIT.replace(
-        "ON CONFLICT (key) DO NOTHING",
-        """ON CONFLICT (key) DO UPDATE
+    sql=_ADMIT.format(
+        **_BEHIND,
+        on_conflict="""DO UPDATE
         SET (name, message_id, delivery, strategy, queue, created_at) =
             (excluded.name, excluded.message_id, NULL, excluded.strategy, excluded.queue, excluded.created_at)
         WHERE pgbus_uniqueness_keys.message_id = ANY (%(cancelled)s::bigint[])""",

@@ -266,8 +266,8 @@ def test_a_bulk_names_every_holder_however_many_end_meanwhile(monkeypatch):
     real = admission.Admission._store
     with sessions() as worker:
 
-        def store_and_end_one(self, entrants):
-            real(self, entrants)
+        def store_and_end_one(self, *args):
+            real(self, *args)
             worker.do(lifecycle.discard, [holders.pop(0)])
 
         monkeypatch.setattr(admission.Admission, "_store", store_and_end_one)
