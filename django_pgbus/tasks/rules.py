@@ -24,7 +24,7 @@ from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import default_keys
 from django_pgbus.tasks.compat import AnyTask, InvalidTask
 from django_pgbus.tasks.lookup import find_task
-from django_pgbus.tasks.masking import scrubbed, secrets_of
+from django_pgbus.tasks.masking import Masked, scrubbed, secrets_of
 from django_pgbus.tasks.middleware import current_tenant
 from django_pgbus.tasks.scrubbing import masked_key
 
@@ -106,12 +106,13 @@ class Rule:
         try:
             key = self.key(*args, **kwargs)
         except Exception as error:
-            # The caller's traceback is logged without this task's masking, so leave out a cause that quotes a secret.
+            # The caller's traceback is logged without this task's masking, so replace a cause that quotes a secret.
             cause = "".join(traceback.format_exception(error))
+            masked = scrubbed(cause, task, args, kwargs)
             raise InvalidKey(
                 f"The key of {self.decorator} on {task.module_path} could not be computed ({type(error).__name__}). "
                 "The key function must accept the task's arguments, which it receives after a round trip through JSON."
-            ) from (error if scrubbed(cause, task, args, kwargs) == cause else None)
+            ) from (error if masked == cause else Masked(masked))
         if problem := key_problem(key):
             raise InvalidKey(
                 f"The key computed by {self.decorator} on {task.module_path} {problem}. "
