@@ -69,9 +69,9 @@ def test_a_job_claimed_after_it_was_found_is_not_asked_to_stop(monkeypatch):
     rows.a_message()
     discard = operations.cancel_queued
 
-    def claim_first(ids):
+    def claim_first(*args):
         Message.objects.update(leased_until=Now())
-        return discard(ids)
+        return discard(*args)
 
     monkeypatch.setattr(operations, "cancel_queued", claim_first)
     assert purged(queue_contents("default").seen_at) == []

@@ -511,6 +511,7 @@ def test_a_cancellation_is_dropped_if_the_error_that_caused_it_does_not_recur(
     cancelled, error, background, monkeypatch
 ):
     monkeypatch.setattr(scheduling, "CANCEL_GRACE_SECONDS", 0)
+    monkeypatch.setattr(history, "GRACE_SECONDS", 0.5)
     monkeypatch.setattr(patience, "SECONDS", (0.05,))
     errors, started, is_cancelled = [error], [], threading.Event()
 
