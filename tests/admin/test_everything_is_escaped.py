@@ -34,7 +34,7 @@ CONTROLS: Final = "\x1b\x9b\u202e"  # C0, C1 and a bidirectional override
 EVIL: Final = CONTROLS + """"'><script>alert(1)</script><img src=x onerror=alert(2)>&amp"""
 SENT_BACK: Final = re.compile(r'<(?:input|option|button)\b[^>]*? value="[^"]*"')  # A form must not change a key.
 HALF: Final = {"task", "handler"}  # the others can be imported, so that their arguments are shown
-WITHOUT_ID: Final = {"pgbus_processed_events", "pgbus_compensations"}
+WITHOUT_ID: Final = {"pgbus_unbindings", "pgbus_processed_events", "pgbus_compensations"}
 # Words of ours, which the code chooses and compares.
 OURS: Final = {
     "backend": "an alias of the settings",
@@ -62,6 +62,9 @@ TEXTS: Final = """
     ORDER BY 1, 2
 """
 DOCUMENTS: Final = {
+    "apps": [EVIL],
+    "cause": {"job": 1, "task": EVIL, "queue": EVIL, "exception": EVIL},
+    "declarations": {"task": {EVIL: [EVIL, {}, EVIL, [EVIL]]}},
     "payload": {"args": [EVIL], "kwargs": {EVIL: {EVIL: [EVIL]}}, "payload": {EVIL: EVIL}, "headers": {EVIL: EVIL}},
     "errors": [
         {"exception": EVIL, "traceback": f"Traceback\n{EVIL}\nshop.{EVIL}: {EVIL}", "worker": EVIL, "attempt": 1}

@@ -79,8 +79,8 @@ def test_concurrency_matches_the_stats(places: Places, monkeypatch: pytest.Monke
     for name in ("totals", "busiest"):
         real = getattr(concurrency_stats, name)
 
-        def noted(*args: Any, name: str = name, real: Any = real) -> Any:
-            seen[name] = real(*args)
+        def noted(*args: Any, name: str = name, real: Any = real, **options: Any) -> Any:
+            seen[name] = real(*args, **options)
             return seen[name]
 
         monkeypatch.setattr(concurrency_stats, name, noted)
