@@ -49,6 +49,7 @@ AREAS = {
     "doctor": Area(("tests/doctor/",), ("django_pgbus/doctor/",), marker="extended"),
     "example": Area(("tests/example/",), ("example_project/",), marker="extended"),
     "observability": Area(("tests/observability/",), ("django_pgbus/observability/",), marker="extended"),
+    "streams": Area(("tests/streams/test_consuming.py",), ("django_pgbus/streams/consuming/",), marker="extended"),
     "benchmarks": Area(("tests/tools/test_dev.py::test_bench",), ("tools/benchmarks/",)),
     "browser": Area(("tests/browser/",), ("django_pgbus/static/", "django_pgbus/templates/")),
     "chaos": Area(("tests/tools/test_dev.py::test_chaos",), ("tools/chaos/",)),
@@ -63,6 +64,7 @@ AREAS = {
     "nats": Area(("tests/brokers/test_current_nats.py",), ("django_pgbus/brokers/transports/", "tools/brokers/")),
     "outages": Area(("tests/processes/test_broker_outages.py",), ("django_pgbus/brokers/",)),
     "pooler": Area(("tests/pooler/test_pooler.py",), ("django_pgbus/postgres/", "tools/pooler/")),
+    "reloading": Area(("tests/developing/test_loop.py",), ("django_pgbus/worker/reloading.py",), marker="processes"),
     "routing": Area(
         ("tests/site/test_routing.py",),
         (
