@@ -75,6 +75,7 @@ class ShutdownRequests:
         with contextlib.suppress(OSError):
             while os.read(self._reader, 4096):
                 pass
+        StopSignal.wakeups += 1
         return self.level
 
     def wait(self, seconds: float) -> ShutdownStage:
@@ -97,7 +98,9 @@ class ShutdownRequests:
             self._previous_handlers[number] = signal.signal(
                 number, self._on_child_signal if supervised else self._on_supervisor_signal
             )
-        if not supervised:
+        if supervised:
+            StopSignal.waker = os.getpid(), self.poke
+        else:
             # Detect a worker process's exit by SIGCHLD. Waiting for its pipes to close is not enough, because
             # subprocesses that its jobs started may keep them open.
             self._previous_handlers[signal.SIGCHLD] = signal.signal(signal.SIGCHLD, self._on_child_exit)
@@ -105,6 +108,7 @@ class ShutdownRequests:
 
     def restore(self) -> None:
         """Restore the previous signal handlers."""
+        StopSignal.waker = None
         while self._previous_handlers:
             number, handler = self._previous_handlers.popitem()
             signal.signal(number, handler if handler is not None else signal.SIG_DFL)

@@ -7,8 +7,10 @@ is blamed on the stop. The job is requeued, and a failure of its own repeats on 
 
 from __future__ import annotations
 
+import os
 import signal
 import time
+from collections.abc import Callable
 from concurrent.futures import BrokenExecutor
 from subprocess import CalledProcessError
 from typing import Final
@@ -20,12 +22,16 @@ from django_pgbus.queues.message import Delivery
 ARRIVAL_SECONDS: Final = 0.5
 # The same for any other failure of a job with programs. A busy main thread may run the signal's handler after the job fails.
 HANDLER_SECONDS: Final = 0.1
+# How long such a job then waits for a main thread that is starved, or that sleeps because another thread got the signal.
+MAIN_THREAD_SECONDS: Final = 2.0
 
 
 class StopSignal:
     """Whether this worker process has received a stop signal. The signal handler sets it, and so cannot use a lock."""
 
     received = False
+    waker: tuple[int, Callable[[], None]] | None = None  # a process id, and what wakes the main thread of that process
+    wakeups = 0  # Python runs pending signal handlers before the main thread counts one.
 
 
 def is_to_blame(delivery: Delivery, error: BaseException) -> bool:
@@ -38,4 +44,14 @@ def is_to_blame(delivery: Delivery, error: BaseException) -> bool:
     deadline = time.monotonic() + (ARRIVAL_SECONDS if is_terminated else HANDLER_SECONDS * delivery.has_programs)
     while not StopSignal.received and time.monotonic() < deadline:
         time.sleep(0.01)
-    return StopSignal.received and (is_terminated or delivery.has_programs)
+    return (is_terminated or delivery.has_programs) and _has_received()
+
+
+def _has_received() -> bool:
+    """Return whether a stop signal has arrived, after letting the main thread run its handler."""
+    if not StopSignal.received and StopSignal.waker and StopSignal.waker[0] == os.getpid():
+        seen, deadline = StopSignal.wakeups, time.monotonic() + MAIN_THREAD_SECONDS
+        StopSignal.waker[1]()
+        while StopSignal.wakeups == seen and time.monotonic() < deadline:
+            time.sleep(0.002)
+    return StopSignal.received

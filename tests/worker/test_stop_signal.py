@@ -1,0 +1,40 @@
+"""A job whose program has ended learns of a stop signal that the main thread has not handled yet."""
+
+import signal
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
+
+import pytest
+
+from django_pgbus.tasks.execution import stop_signal
+from django_pgbus.worker.shutdown import ShutdownRequests
+
+
+@pytest.mark.parametrize("is_signalled", [True, False])
+def test_a_failed_job_wakes_the_main_thread_to_handle_a_signal(is_signalled, monkeypatch):
+    if threading.current_thread() is not threading.main_thread():
+        pytest.skip("Only the main thread can install signal handlers.")
+    monkeypatch.setattr(stop_signal.StopSignal, "received", False)
+    monkeypatch.setattr(stop_signal, "HANDLER_SECONDS", 0.2)
+    requests, is_done = ShutdownRequests(), threading.Event()
+    requests.install(supervised=True)
+
+    def fail():
+        try:
+            is_done.wait(0.1)  # The main thread goes to sleep.
+            if is_signalled:
+                signal.pthread_kill(threading.get_ident(), signal.SIGTERM)
+            return stop_signal.is_to_blame(SimpleNamespace(is_repeatable=True, has_programs=True), ValueError())
+        finally:
+            is_done.set()
+            requests.poke()
+
+    try:
+        with ThreadPoolExecutor(1) as thread:
+            blamed = thread.submit(fail)
+            while not is_done.is_set():
+                requests.wait(30)
+    finally:
+        requests.close()
+    assert blamed.result() is is_signalled
