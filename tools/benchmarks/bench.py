@@ -9,6 +9,7 @@ import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from functools import partial
+from pathlib import Path
 from typing import Any, Final, TypeVar
 
 import psycopg
@@ -39,6 +40,8 @@ class Bench:
     seconds: float | None
     peers: tuple[str, ...]
     parts: tuple[str, ...] = ()  # of `everyday`, `options` or `streams`; empty means the default
+    orders: Path | None = None  # the order file of `shop`
+    baseline: Path | None = None  # another checkout that `shop` measures too
     versions: dict[str, str] = field(default_factory=dict)
     redis: Redis = field(default_factory=Redis)
     failed: dict[str, str] = field(default_factory=dict)  # peers that could not be measured, and why

@@ -41,6 +41,7 @@ TAKES: Final = {
     "events": Takes(5, 40, runs=SOME),
     "relay": Takes(10, 15),
     "live": Takes(5, 35, runs=SOME),
+    "shop": Takes(10, 45, runs=SOME),
     "budget": Takes(5, 60, runs=1),
 }
 

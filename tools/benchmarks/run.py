@@ -5,7 +5,7 @@ Run a benchmark and print its results.
     python tools/benchmarks/run.py all --json record.json [--only NAMES | --resume]
 
 BENCH is everyday, pool, jobs, enqueue, latency, depth, snapshot, idle, commits, burst, hotkey, streams, schedules, rates,
-options, workflows, batch, events, relay, live, budget or all.
+options, workflows, batch, events, relay, live, shop, budget or all.
 
 `--json` prints a JSON object after the table. `--json FILE` saves the results after each benchmark, and `--only`,
 `--resume` or a single BENCH update an existing file. README.md explains the output.
@@ -76,6 +76,8 @@ def main(arguments: list[str] | None = None) -> int:
                     peers=peers,
                     parts=tuple(filter(None, asked.parts.split(","))),
                     calm=asked.calm,
+                    orders=asked.orders,
+                    baseline=asked.baseline,
                 )
                 began = time.monotonic()
                 try:
@@ -135,6 +137,8 @@ def parser() -> argparse.ArgumentParser:
         metavar="MINUTES",
         help="wait up to this long for an idle machine before each run, and discard disturbed runs",
     )
+    made.add_argument("--orders", type=Path, metavar="FILE", help="with `shop`: the order file (default: its sample)")
+    made.add_argument("--baseline", type=Path, metavar="FOLDER", help="with `shop`: also measure this checkout")
     known = ", ".join((*systems.PEERS, *systems.ALIASES))
     made.add_argument(
         "--peers", default="pgqueuer", help=f"systems to compare, in addition to {systems.YARDSTICK}: {known}"

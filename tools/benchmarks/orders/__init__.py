@@ -1,0 +1,1 @@
+"""The programs that the `shop` benchmark runs inside the example project."""
