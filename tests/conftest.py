@@ -171,3 +171,14 @@ def _cheap_flush():
         mock.patch.object(testcases, "emit_post_migrate_signal", reset_pgbus),
     ):
         yield
+
+
+@pytest.fixture(autouse=True, scope="session")
+def replaceable_notify():
+    """While a test has replaced `wake.notify`, send it also the notifications that would travel with a job's insert."""
+    from django_pgbus.queues import wake
+
+    notify, is_calm = wake.notify, wake.Coalescer.is_calm
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(wake.Coalescer, "is_calm", lambda *args: wake.notify is notify and is_calm(*args))
+        yield

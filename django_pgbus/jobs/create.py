@@ -163,11 +163,9 @@ def insert(jobs: Sequence[NewJob], allocation: Allocation | None = None) -> list
 
 
 def _insert_single(statement: Statement, job: NewJob, **more: Any) -> Enqueued:
-    [(id, position, at)] = statement.tuples(
-        queue=job.queue, priority=job.priority, task=job.task, backend=job.backend, payload=job.payload, **more
-    )
-    wake.after_commit({Level(job.queue, job.priority): position})
-    return Enqueued(id, from_microseconds(microseconds_of_binary(at)))
+    more.update(queue=job.queue, priority=job.priority, task=job.task, backend=job.backend, payload=job.payload)
+    row, _ = wake.insert_and_notify(statement, sql.NOTIFY_NEW, **more)
+    return Enqueued(row.id, from_microseconds(microseconds_of_binary(row.enqueued_at)))
 
 
 def _insert_plain(jobs: Sequence[NewJob]) -> list[Enqueued]:

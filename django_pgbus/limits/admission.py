@@ -6,17 +6,18 @@ Check the limits of new jobs: decide which unique and limited jobs may be enqueu
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
-from django.db import OperationalError, transaction
+from django.db import transaction
 
 from django_pgbus.conf import database
-from django_pgbus.jobs import hooks, parked
+from django_pgbus.jobs import parked
 from django_pgbus.jobs.document import options_in
 from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, KeyConflict, LimitReached, NewJob
+from django_pgbus.limits import admission_single as single
 from django_pgbus.limits import admission_sql as sql
 from django_pgbus.limits.concurrency import slots
 from django_pgbus.limits.concurrency.policy import BoundLimit
@@ -24,18 +25,13 @@ from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness import keys
 from django_pgbus.limits.uniqueness.keys import CancelledHolder
 from django_pgbus.limits.uniqueness.policy import BoundKey, until_executed
-from django_pgbus.postgres import Statement, is_conflict
-from django_pgbus.postgres.after_commit import collect, in_autocommit
 from django_pgbus.postgres.values import texts
 from django_pgbus.queues import wake
 from django_pgbus.queues.message import Level
-from django_pgbus.tasks.rules import as_declared_now
 from django_pgbus.tasks.scrubbing import MASK
 
 # The most tries to take a uniqueness key. A try is repeated if the job that held the key ends before its id can be read.
 MAX_KEY_TRIES: Final = 3
-# How long taking a free slot may wait for an uncommitted row that it cannot skip, before the job is parked instead.
-LOCK_TIMEOUT: Final = "20ms"
 
 
 def admit(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
@@ -58,8 +54,12 @@ def admit(jobs: Sequence[NewJob]) -> list[AdmissionResult]:
     semaphore_slots (for a redrive); messages and uniqueness_keys (to follow a cancelled job).
     """
     candidates = [Candidate(job) for job in jobs]
-    if len(candidates) == 1 and (enqueued := _admit_single(candidates[0])):
-        return [enqueued]
+    # A unique job goes through `Admission`, which finds the holder if the key is taken.
+    if (one := _simple(candidates)) and not one.key:
+        if not one.limit:
+            return [single.send_paced(one.job, one.rate) if one.rate else single.send_ready(one.job)]
+        if enqueued := single.send_limited(one.job, one.limit, may_park=not one.needs_slot):
+            return [enqueued]
     admission = Admission(candidates)
     outcomes = admission.decide()
     # A dead letter that has halted its key still has the slot. Its id now puts it first among the parked jobs.
@@ -88,6 +88,15 @@ class Candidate:
     def needs_slot(self) -> BoundLimit | None:
         """Return the job's concurrency limit if the job is rejected, instead of parked, when no slot is free."""
         return self.limit if self.limit and self.limit.on_conflict != "block" else None
+
+
+def _simple(candidates: Sequence[Candidate]) -> Candidate | None:
+    """Return the only candidate if one of the short statements in `admission_single.py` can store it."""
+    if len(candidates) != 1:
+        return None
+    [one] = candidates
+    is_new = one.job.enqueued_at is None and (one.job.id is None or one.rate is not None)
+    return one if is_new and one.job.due is None and sum(map(bool, (one.key, one.limit, one.rate))) <= 1 else None
 
 
 class Admission:
@@ -196,6 +205,9 @@ class Admission:
     def _store(self, candidates: Sequence[Candidate], tries: int) -> None:
         if not candidates:
             return
+        if tries == 1 and (one := _simple(self._candidates)) and one.key:
+            one.outcome = single.send_unique(one.job, one.key)
+            return
         due = candidates[0].job.due
         more = {"cancelled": list(self._cancelled.values())} if self._cancelled else {}
         rows = (sql.ADMIT_AFTER_CANCEL if more else sql.ADMIT if tries == 1 else sql.ADMIT_AGAIN).rows(
@@ -241,96 +253,6 @@ class Admission:
                 lowest[level] = min(row.position, lowest.get(level) or row.position)
         if lowest:
             wake.after_commit(lowest, soonest)
-
-
-# --- One job that only needs a slot -------------------------------------------------------------------
-# Most limited jobs are enqueued one at a time, for a key that has room. These functions serve that case with few statements,
-# and leave every other to `Admission` and the ordinary promotion.
-
-
-class _NewlyParked(NamedTuple):
-    """A job that the caller's transaction has parked."""
-
-    id: int
-    queue: str
-    limit: BoundLimit
-
-
-def _admit_single(candidate: Candidate) -> Enqueued | None:
-    """Enqueue a new job that is due and only needs a slot. Return None if `Admission` must decide instead."""
-    job = candidate.job
-    if not candidate.limit or candidate.key or candidate.rate or job.due is not None or job.id is not None:
-        return None
-    if (limit := as_declared_now(job.task, candidate.limit, None)) is None:
-        return None
-    columns = {
-        "queue": job.queue,
-        "priority": job.priority,
-        "task": job.task,
-        "backend": job.backend,
-        "payload": job.payload,
-        "constraints": job.constraints.text(),
-        "batch": job.batch,
-        "expires": options_in(job.payload).expires,
-    }
-    row = None
-    # In the caller's transaction, the slot and the semaphore's lock would be held until the commit.
-    if is_autocommit := in_autocommit():
-        row = _take_free_slot(sql.SEND_WITH_SLOT, limit, **columns, may_park=not candidate.needs_slot)
-    if row is None:
-        if candidate.needs_slot:
-            return None
-        row = sql.SEND_PARKED.row(**columns, key=limit.key)
-    if row.position is not None:
-        wake.after_commit({Level(job.queue, job.priority): row.position})
-        collect(_promote_skipped, [limit.key])  # As a commit hook, a failure is logged and does not reach the caller.
-    elif row.is_paused:
-        pass  # A search would read all of that queue's parked jobs for nothing.
-    elif is_autocommit:
-        parked.promote_after_commit([(limit.waits_for, limit.key)])
-    else:
-        collect(_promote_new, [_NewlyParked(row.id, job.queue, limit)])
-    return Enqueued(row.id, row.enqueued_at)
-
-
-def _promote_new(jobs: Collection[_NewlyParked]) -> None:
-    """Promote the jobs that a transaction has parked, as far as slots are free. Call this after its commit."""
-    if len(jobs) == 1 and in_autocommit():
-        [job] = jobs
-        row = _take_free_slot(sql.PROMOTE_NEW, job.limit, id=job.id, queue=job.queue)
-        if row and row.was_full:
-            return  # The process that frees a slot will find the job.
-        if row and row.id is not None:
-            parked.announce([row])
-            _promote_skipped([job.limit.key])
-            return
-    hooks.promote({(job.limit.waits_for, job.limit.key) for job in jobs})
-
-
-def _promote_skipped(semaphores: Collection[str]) -> None:
-    """Promote the jobs that other processes have skipped while this one had their semaphore locked."""
-    for key in semaphores:
-        if sql.ANY_PARKED.tuples(key=key) == [(True,)]:
-            hooks.promote({(BoundLimit.waits_for, key)})
-
-
-def _take_free_slot(statement: Statement, limit: BoundLimit, **params: Any) -> Any:
-    """Run a statement that gives a job a free slot, and return the job's row, or None. Call this outside a transaction."""
-    try:
-        return statement.row(
-            **params,
-            key=limit.key,
-            name=limit.name,
-            to=limit.to,
-            highest=limit.highest,
-            duration=limit.duration,
-            ordered=limit.ordered,
-            lock_timeout=LOCK_TIMEOUT,
-        )
-    except OperationalError as error:
-        if is_conflict(error):
-            return None
-        raise
 
 
 def _refused_by(rule: BoundKey | BoundLimit) -> dict[str, Any]:

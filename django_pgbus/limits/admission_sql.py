@@ -4,7 +4,7 @@ from django_pgbus.limits.overrides.sql import slots_allowed
 from django_pgbus.limits.sql import may_start
 from django_pgbus.limits.uniqueness.sql import stopping_key
 from django_pgbus.postgres import Statement
-from django_pgbus.queues.fragments import JOB, is_ordered, job, queue_paused, same_claim
+from django_pgbus.queues.fragments import JOB, SERVER_IDENTITY, is_ordered, job, queue_paused, same_claim
 
 # Inserts unique and limited jobs. A job whose uniqueness key is already held is not inserted. A limited job gets the
 # slot that was reserved for it (`ordinal`), or is parked (stored to wait for a slot) if it has none. Keys are taken in
@@ -155,14 +155,14 @@ ADMIT_AFTER_CANCEL = Statement(
     again=("uniqueness_keys",),
 )
 
-# --- Giving one new job a free slot, in a statement that is its own transaction -------------------------------
+# --- One job that is due. These statements take a fraction of ADMIT's time to plan ----------------------------
 
 
 def _free_slot(is_next: str) -> str:
     """
     Return the CTE `free`, which has a slot number if the job can have one at once. The key's semaphore is then locked.
 
-    `is_next` is the condition that no parked job precedes the job.
+    The statement must be its own transaction. `is_next` is the condition that no parked job precedes the job.
 
     The statement's snapshot is older than the lock, so it can miss a slot that was assigned in between. The limit holds
     nevertheless: no slot number is above it, and the unique index on (key, ordinal) rejects a number that is in use. A
@@ -211,20 +211,54 @@ _NEW_COLUMNS = "queue, priority, task, backend, payload, constraints, batch_id, 
 _NEW_VALUES = """%(queue)s::text, %(priority)s::smallint, %(task)s::text, %(backend)s::text, %(payload)s::json,
            %(constraints)s::json, %(batch)s::bigint, statement_timestamp()"""
 
-# Does what ADMIT does for one job that is due and only needs a slot. It takes a fraction of the time to plan.
-_PARK_NEW = f"""
-    INSERT INTO pgbus_blocked_executions (id, {_NEW_COLUMNS}, waits_for, key, semaphore, deadline)
-    SELECT nextval('pgbus_task_id'), {_NEW_VALUES}, 'semaphore', %(key)s::text, %(key)s::text,
-           extract(epoch FROM statement_timestamp())::float8 + %(expires)s::float8"""
-_PARKED_ROW = f"id, enqueued_at, NULL::bigint AS position, {queue_paused('%(queue)s::text')} AS is_paused"
-SEND_PARKED = Statement(sql=f"{_PARK_NEW} RETURNING {_PARKED_ROW}")
+_READY_ROW = "id, enqueued_at, position"
+_IS_PAUSED = f"{queue_paused('%(queue)s::text')} AS is_paused"
+_PARKED_ROW = f"id, enqueued_at, NULL::bigint AS position, {_IS_PAUSED}"
 
-# Inserts a ready job together with its slot. If it gets none, the job is parked, or not inserted unless `may_park`.
+
+def _park(id: str, waits_for: str, semaphore: str = "%(key)s::text") -> str:
+    return f"""
+    INSERT INTO pgbus_blocked_executions (id, {_NEW_COLUMNS}, waits_for, key, semaphore, deadline)
+    SELECT {id}, {_NEW_VALUES}, '{waits_for}', %(key)s::text, {semaphore},
+           extract(epoch FROM statement_timestamp())::float8 + %(expires)s::float8"""
+
+
+SEND_PARKED = Statement(sql=_park("nextval('pgbus_task_id')", "semaphore") + f" RETURNING {_PARKED_ROW}")
+SEND_PACED = Statement(
+    sql=_park("coalesce(%(id)s::bigint, nextval('pgbus_task_id'))", "rate", "NULL") + f" RETURNING {_PARKED_ROW}"
+)
+
+# For a job whose rules apply only when it starts.
+SEND_READY = Statement(sql=f"INSERT INTO pgbus_messages ({_NEW_COLUMNS}) VALUES ({_NEW_VALUES}) RETURNING {_READY_ROW}")
+
+# Returns no row if the key is held or has a stopping key.
+SEND_UNIQUE = Statement(
+    sql=f"""
+    WITH asked AS MATERIALIZED (
+        SELECT nextval('pgbus_task_id') AS id, %(key)s::text AS unique_key
+    ), taken AS (
+        INSERT INTO pgbus_uniqueness_keys (key, name, message_id, strategy, queue)
+        SELECT unique_key, %(name)s::text, id, 'until_executed', %(queue)s::text
+        FROM asked
+        WHERE NOT EXISTS (SELECT FROM pgbus_uniqueness_keys AS held WHERE {_STOPPING} OFFSET 0)
+        ON CONFLICT (key) DO NOTHING
+        RETURNING message_id AS id
+    )
+    INSERT INTO pgbus_messages (id, {_NEW_COLUMNS})
+    SELECT id, {_NEW_VALUES}
+    FROM taken
+    RETURNING {_READY_ROW}
+    """
+)
+
+# Inserts a ready job together with its slot. If it gets none, `position` is NULL, and the job is parked if `may_park`.
 SEND_WITH_SLOT = Statement(
     sql=f"""
-    WITH {_free_slot(f"NOT EXISTS (SELECT FROM {_DUE_JOBS_OF_KEY})")}, slot AS (
+    WITH new AS MATERIALIZED (
+        SELECT nextval('pgbus_task_id') AS id
+    ), {_free_slot(f"NOT EXISTS (SELECT FROM {_DUE_JOBS_OF_KEY})")}, slot AS (
         INSERT INTO pgbus_semaphore_slots (message_id, key, ordinal, duration, ordered)
-        SELECT nextval('pgbus_task_id'), %(key)s::text, ordinal, %(duration)s::float8, %(ordered)s::boolean
+        SELECT (SELECT id FROM new), %(key)s::text, ordinal, %(duration)s::float8, %(ordered)s::boolean
         FROM free
         ON CONFLICT DO NOTHING
         RETURNING message_id
@@ -232,15 +266,12 @@ SEND_WITH_SLOT = Statement(
         INSERT INTO pgbus_messages (id, {_NEW_COLUMNS})
         SELECT message_id, {_NEW_VALUES}
         FROM slot
-        RETURNING id, enqueued_at, position
-    ), parked AS ({_PARK_NEW}
+        RETURNING position
+    ), parked AS ({_park("(SELECT id FROM new)", "semaphore")}
         WHERE %(may_park)s::boolean
           AND NOT EXISTS (SELECT FROM slot)
-        RETURNING id, enqueued_at
     )
-    SELECT id, enqueued_at, position, false AS is_paused FROM ready
-    UNION ALL
-    SELECT {_PARKED_ROW} FROM parked
+    SELECT (SELECT position FROM ready), (SELECT id FROM new), statement_timestamp() AS enqueued_at, {_IS_PAUSED}
     """,
     locks=("semaphores",),
 )
@@ -280,6 +311,15 @@ PROMOTE_NEW = Statement(
 )
 
 ANY_PARKED = Statement(sql=f"SELECT EXISTS (SELECT FROM {_DUE_JOBS_OF_KEY})")
+
+# The follow-ups of SEND_UNIQUE and SEND_WITH_SLOT. Those always draw an id, because currval() fails without one.
+_NOTIFY_IF_READY = f"""set_config('synchronous_commit', 'off', true), (
+        SELECT pg_notify('pgbus', %(note_start)s::text || position || %(note_end)s::text)
+        FROM pgbus_messages
+        WHERE id = (SELECT currval('pgbus_task_id'))
+    ), {SERVER_IDENTITY}"""
+NOTIFY_IF_READY = Statement(sql=f"SELECT {_NOTIFY_IF_READY}")
+ANY_PARKED_AND_NOTIFY = Statement(sql=f"{ANY_PARKED.sql}, {_NOTIFY_IF_READY}")
 
 # --- Letting claimed jobs start -------------------------------------------------------------------------------
 

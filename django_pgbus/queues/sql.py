@@ -1251,6 +1251,15 @@ NOTIFY_ONE = Statement(
     """
 )
 
+# NOTIFY_ONE for the ready job that this session has just committed. See `wake.insert_and_notify()`.
+NOTIFY_NEW = Statement(
+    sql=f"""
+    SELECT set_config('synchronous_commit', 'off', true),
+           pg_notify('pgbus', %(note_start)s::text || currval('pgbus_position') || %(note_end)s::text),
+           {SERVER_IDENTITY} AS server
+    """
+)
+
 # Keeps three kinds of jobs:
 # - The children of a workflow, until it has stored their results. A redriven child has left its batch, so it is found in
 #   the step's list of ids. That list is read at most once, and only for a job that may have been redriven.

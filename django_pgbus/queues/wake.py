@@ -4,6 +4,7 @@ Notify workers of new jobs, always after the commit.
 A NOTIFY inside the writing transaction would make such commits queue behind one cluster-wide lock. The notification is
 therefore sent from a robust `on_commit` hook on the pgbus database alias. If the hook fails, the caller's request still
 succeeds, and workers find the job with their next poll. `Coalescer` decides which commits need no notification.
+Outside a transaction, `insert_and_notify()` sends a single job and its notification in one round trip.
 """
 
 from __future__ import annotations
@@ -19,7 +20,9 @@ from django.db import connections, transaction
 
 from django_pgbus import signals
 from django_pgbus.conf import database, get_settings
+from django_pgbus.postgres import Statement
 from django_pgbus.postgres.after_commit import CommitHook, shared_hook
+from django_pgbus.postgres.follow_up import row_then
 from django_pgbus.postgres.listen import Calm, encode
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Level
@@ -85,6 +88,13 @@ class Coalescer:
             if now < traffic.silent_until:
                 return Send.NOTHING
             return Send.BUSY if traffic.bucket > BURST_JOBS and pause < MAX_BUSY_PAUSE_SECONDS else Send.CALM
+
+    def is_calm(self, key: Hashable, now: float) -> bool:
+        """Return whether the next commit is expected to need a calm notification. Sending one is never wrong."""
+        traffic = self.traffic.get(key)
+        if traffic is None or now - traffic.committed_at >= MAX_BUSY_PAUSE_SECONDS:
+            return True
+        return traffic.bucket <= BURST_JOBS and now >= traffic.silent_until
 
     def record_busy(self, key: Hashable, began: float) -> None:
         """Start skipping notifications. Call this once a busy one has been sent, with a time from before it was sent."""
@@ -211,6 +221,30 @@ def after_commit(levels: dict[Level, int], due: dict[str, float] | None = None) 
         hook.soonest[queue] = min(at, hook.soonest.get(queue, at))
 
 
+def insert_and_notify(
+    insert: Statement, notifying: Statement, silent: Statement | None = None, /, **params: Any
+) -> tuple[Any, tuple[Any, ...] | None]:
+    """
+    Insert at most one job and, if it is ready, notify workers after the commit. Return what `row_then()` returns.
+
+    insert: takes `queue` and `priority`, and returns the `position` of a ready job.
+    notifying: a follow-up like NOTIFY_NEW, whose last column identifies the server.
+    silent: the follow-up, if any, for when the notification is left to `after_commit()`.
+    """
+    level, now = Level(params["queue"], params["priority"]), time.monotonic()
+    if notifies := _sent.coalescer.is_calm(level, now) and not _sent.not_registered([level], now):
+        start, _, end = encode(Calm(["ready", *level, 0])).rpartition("0")
+        row, answer = row_then(insert, notifying, **params, note_start=start, note_end=end)
+    else:
+        row, answer = row_then(insert, silent, **params) if silent else (insert.row(**params), None)
+    if row is not None and row.position is not None:
+        if notifies and answer and not _is_new_server(answer[-1]):
+            _sent.coalescer.decide(level, row.position, time.monotonic())
+        else:
+            after_commit({level: row.position})
+    return row, answer
+
+
 def register_levels(levels: Iterable[Level]) -> None:
     """Record queues and priorities in `pgbus_levels` so that workers claim from them. Skip those recorded recently."""
     now = time.monotonic()
@@ -244,7 +278,10 @@ def notify(notifications: list[list[Any]]) -> bool:
         rows = sql.NOTIFY_ONE.tuples(note=encode(notifications[0]))
     else:
         rows = sql.NOTIFY.tuples(notes=[encode(notification) for notification in notifications])
-    server = rows[0][-1]
+    return _is_new_server(rows[0][-1])
+
+
+def _is_new_server(server: str) -> bool:
     before, _sent.server = _sent.server, server
     if is_new := before not in {None, server}:
         clear_level_cache()

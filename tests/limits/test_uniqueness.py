@@ -71,7 +71,7 @@ def test_a_rollback_gives_the_key_back():
 
 
 @pytest.mark.parametrize("task", [unique_or_none, unique_or_logged])
-@fails_if(without("ADMIT", ("OR taken.message_id IS NOT NULL", "OR true")))
+@fails_if(without("SEND_UNIQUE", ("FROM taken", "FROM asked")))
 def test_a_dropped_duplicate_returns_the_holders_result(task):
     first = enqueue(task, "a")
     assert task.enqueue("a").id == str(first)

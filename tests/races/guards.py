@@ -13,7 +13,7 @@ import pytest
 from django_pgbus.batches import finish
 from django_pgbus.events import claiming
 from django_pgbus.jobs import claim, constraints, create, end, operations, parked, recover
-from django_pgbus.limits import acquiring, admission, promoting
+from django_pgbus.limits import acquiring, admission_single, promoting
 from django_pgbus.limits import hooks as limit_hooks
 from django_pgbus.limits.concurrency.policy import BoundLimit
 from django_pgbus.queues.message import Delivery
@@ -40,8 +40,8 @@ def long_lock_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
 def without_promotion_check(monkeypatch: pytest.MonkeyPatch) -> None:
     """without the promotion check after commit"""
     monkeypatch.setattr(parked, "_promote_collected", lambda awaited: None)
-    monkeypatch.setattr(admission, "_promote_new", lambda jobs: None)
-    monkeypatch.setattr(admission, "_promote_skipped", lambda semaphores: None)
+    monkeypatch.setattr(admission_single, "_promote_new", lambda jobs: None)
+    monkeypatch.setattr(admission_single, "_promote_skipped", lambda semaphores: None)
     monkeypatch.setattr(finish, "finish_after_commit", lambda ids: None)
 
 
@@ -50,7 +50,7 @@ def skipping_promotion_check() -> Iterator[None]:
     """Skip the promotion check after commits in this block, as if the process had died right after committing."""
     with pytest.MonkeyPatch.context() as patch:
         without_promotion_check(patch)
-        patch.setattr(admission, "in_autocommit", lambda: False)  # Jobs are parked, as they are in a transaction.
+        patch.setattr(admission_single, "in_autocommit", lambda: False)  # Jobs are parked, as they are in a transaction.
         yield
 
 

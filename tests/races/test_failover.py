@@ -57,7 +57,7 @@ def lose_everything_from(delivery):
 
 def change_server():
     """Change what identifies the server, as crash recovery does; other test databases must not notice."""
-    for name in ("CLAIM", "POLL", "NOTIFY", "NOTIFY_ONE"):
+    for name in ("CLAIM", "POLL", "NOTIFY", "NOTIFY_ONE", "NOTIFY_NEW"):
         statement = getattr(sql, name)
         text = statement.sql.replace("pg_stat_get_bgwriter_stat_reset_time()", "to_timestamp(0)")
         assert text != statement.sql
@@ -66,7 +66,7 @@ def change_server():
 
 @pytest.fixture(autouse=True)
 def same_server_afterwards(monkeypatch):
-    for name in ("CLAIM", "POLL", "NOTIFY", "NOTIFY_ONE"):
+    for name in ("CLAIM", "POLL", "NOTIFY", "NOTIFY_ONE", "NOTIFY_NEW"):
         monkeypatch.setattr(sql, name, getattr(sql, name))
     yield
     claims.completed.clear()

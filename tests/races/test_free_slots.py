@@ -49,7 +49,7 @@ def stopped(place, monkeypatch):
     """Make the statements wait at this place until the block ends."""
     for name in STATEMENTS:
         without(name, place)(monkeypatch)
-    monkeypatch.setattr("django_pgbus.limits.admission.LOCK_TIMEOUT", "20s")
+    monkeypatch.setattr("django_pgbus.limits.admission_single.LOCK_TIMEOUT", "20s")
     execute("SELECT pg_advisory_lock(4711)")
     try:
         yield
@@ -144,7 +144,7 @@ def test_a_job_that_was_skipped_during_the_lock_is_promoted(atomic, monkeypatch)
 @either_way
 @pytest.mark.parametrize("known", [False, True], ids=["new key", "known key"])
 def test_an_enqueue_does_not_wait_for_a_transaction_that_holds_the_semaphore(atomic, known, monkeypatch):
-    monkeypatch.setattr("django_pgbus.limits.admission.LOCK_TIMEOUT", "20s")
+    monkeypatch.setattr("django_pgbus.limits.admission_single.LOCK_TIMEOUT", "20s")
     if known:
         complete(started(one, "a"))
     with sessions(2) as (ann, bob):

@@ -43,7 +43,7 @@ from tests.sessions import TIMEOUT_SECONDS, sessions
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
-LETS_ALL_IN = "ADMIT", ("OR taken.message_id IS NOT NULL", "OR true")
+LETS_ALL_IN = "SEND_UNIQUE", ("FROM taken", "FROM asked")
 
 
 # --- enqueue against enqueue and settlement -----------------------------------------------------------

@@ -8,7 +8,7 @@ from functools import cache
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
-from django.db import connections
+from django.db import OperationalError, connections
 
 from django_pgbus import signals
 from django_pgbus.conf import database
@@ -19,7 +19,9 @@ from django_pgbus.limits.parking import deadline_of as deadline_of
 from django_pgbus.limits.rate import policy, sql, tokens
 from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.rate.tokens import KeyState, Token, clock
-from django_pgbus.postgres import atomically
+from django_pgbus.postgres import atomically, is_conflict
+from django_pgbus.postgres.after_commit import in_autocommit
+from django_pgbus.postgres.listen import encode
 from django_pgbus.postgres.timeouts import all_or_each, set_lock_timeout
 from django_pgbus.postgres.values import from_microseconds
 from django_pgbus.queues import wake
@@ -27,6 +29,8 @@ from django_pgbus.queues.message import Delivery, Level
 
 # The most rate limit keys that are recorded after one commit. The periodic sweep handles the rest.
 MAX_KEYS_PER_CALL: Final = 1000
+# How long the one statement that announces a key waits for a lock, before separate statements take over.
+ANNOUNCE_LOCK_TIMEOUT: Final = "20ms"
 # A waiting job is passed over if it expires less than this long after its token. In a backlog, the oldest unexpired job is
 # always about to expire, so every token would otherwise go to a job that cannot use it.
 MIN_SECONDS_LEFT: Final = 0.05
@@ -327,10 +331,26 @@ def announce_keys(keys: Iterable[str]) -> None:
         set_lock_timeout(lock_timeout)
         return bool(sql.MARK_AWAITED.count(keys=list(subset)))
 
-    if wanted := sorted(set(keys))[:MAX_KEYS_PER_CALL]:
+    wanted = sorted(set(keys))[:MAX_KEYS_PER_CALL]
+    if wanted and not (len(wanted) == 1 and in_autocommit() and _announce_at_once(wanted[0])):
         if unplanned := tokens.unplanned(wanted):
             list(all_or_each(unplanned, transition))
         _notify_after_commit()
+
+
+def announcement(key: str) -> dict[str, Any]:
+    """Return the parameters of ANNOUNCE for a key."""
+    return {"key": key, "note": encode(["rate"]), "lock_timeout": ANNOUNCE_LOCK_TIMEOUT}
+
+
+def _announce_at_once(key: str) -> bool:
+    try:
+        sql.ANNOUNCE.tuples(**announcement(key))
+    except OperationalError as error:
+        if is_conflict(error):
+            return False
+        raise
+    return True
 
 
 def _notify_after_commit() -> None:

@@ -57,6 +57,26 @@ MARK_AWAITED = Statement(
     locks=("rate_limits",),
 )
 
+# Does the work of UNPLANNED and MARK_AWAITED for one key, and notifies workers. It must be its own transaction. It does not
+# wait for a flush, because the sweep repairs a mark that a crash has lost.
+_ANNOUNCE = """
+    WITH settings AS MATERIALIZED (
+        SELECT set_config('synchronous_commit', 'off', true), set_config('lock_timeout', %(lock_timeout)s::text, true)
+        WHERE {}
+    ), marked AS (
+        INSERT INTO pgbus_rate_limits AS rate (key, next_at, wake_at)
+        SELECT %(key)s::text, statement_timestamp(), statement_timestamp()
+        FROM settings
+        WHERE (SELECT wake_at FROM pgbus_rate_limits WHERE key = %(key)s::text) IS NULL
+        ON CONFLICT (key) DO UPDATE SET wake_at = coalesce(rate.wake_at, excluded.wake_at)
+    )
+    SELECT (SELECT pg_notify('pgbus', %(note)s::text) FROM settings)
+    """
+ANNOUNCE = Statement(sql=_ANNOUNCE.format("true"), locks=("rate_limits",))
+ANNOUNCE_UNLESS_PAUSED = Statement(
+    sql=_ANNOUNCE.format(f"NOT {queue_paused('%(queue)s::text')}"), locks=("rate_limits",)
+)
+
 SAVE = Statement(
     sql="""
     UPDATE pgbus_rate_limits AS rate

@@ -1,0 +1,146 @@
+"""
+Enqueue one job that is due and needs at most one of a uniqueness key, a slot and a rate limit.
+
+Most jobs with rules are like this. They get a short statement, and outside a transaction usually a single round trip.
+`admission.py` handles every other case, and explains rejections.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from contextlib import contextmanager
+from typing import Any, Final, NamedTuple
+
+from django.db import OperationalError
+
+from django_pgbus.jobs import hooks, parked
+from django_pgbus.jobs.document import options_in
+from django_pgbus.jobs.outcomes import Enqueued, NewJob
+from django_pgbus.limits import admission_sql as sql
+from django_pgbus.limits.concurrency.policy import BoundLimit
+from django_pgbus.limits.rate import pacing
+from django_pgbus.limits.rate import sql as rate_sql
+from django_pgbus.limits.rate.policy import BoundRate
+from django_pgbus.limits.uniqueness.policy import BoundKey
+from django_pgbus.postgres import is_conflict
+from django_pgbus.postgres.after_commit import collect, in_autocommit
+from django_pgbus.postgres.follow_up import row_then
+from django_pgbus.queues import sql as queue_sql
+from django_pgbus.queues import wake
+from django_pgbus.tasks.rules import as_declared_now
+
+# How long taking a free slot may wait for an uncommitted row that it cannot skip, before the job is parked instead.
+LOCK_TIMEOUT: Final = "20ms"
+
+
+def send_ready(job: NewJob) -> Enqueued:
+    """Enqueue a job whose rules apply only when it starts."""
+    row, _ = wake.insert_and_notify(sql.SEND_READY, queue_sql.NOTIFY_NEW, **_columns(job))
+    return Enqueued(row.id, row.enqueued_at)
+
+
+def send_unique(job: NewJob, key: BoundKey) -> Enqueued | None:
+    """Enqueue a job with its uniqueness key. Return None if the key is not free."""
+    row, _ = wake.insert_and_notify(sql.SEND_UNIQUE, sql.NOTIFY_IF_READY, **_columns(job), key=key.key, name=key.name)
+    return Enqueued(row.id, row.enqueued_at) if row else None
+
+
+def send_paced(job: NewJob, rate: BoundRate) -> Enqueued:
+    """Park a job to wait for its token. The key's row is locked only after the commit."""
+    params = {**_columns(job), **pacing.announcement(rate.key), "expires": options_in(job.payload).expires}
+    row, announced = row_then(sql.SEND_PACED, rate_sql.ANNOUNCE_UNLESS_PAUSED, **params, id=job.id)
+    if not (announced or row.is_paused):
+        parked.promote_after_commit([(rate.waits_for, rate.key)])
+    return Enqueued(row.id, row.enqueued_at)
+
+
+def send_limited(job: NewJob, bound: BoundLimit, *, may_park: bool) -> Enqueued | None:
+    """Enqueue a job with a free slot, or park it. Return None if `Admission` must decide instead."""
+    if (limit := as_declared_now(job.task, bound, None)) is None:
+        return None
+    params = {**_columns(job), **_terms(limit), "expires": options_in(job.payload).expires, "may_park": may_park}
+    row = any_parked = None
+    # In the caller's transaction, the slot and the semaphore's lock would be held until the commit.
+    if is_autocommit := in_autocommit():
+        with _unless_conflict():
+            row, any_parked = wake.insert_and_notify(
+                sql.SEND_WITH_SLOT, sql.ANY_PARKED_AND_NOTIFY, sql.ANY_PARKED, **params
+            )
+    if not may_park and (row is None or row.position is None):
+        return None
+    row = row or sql.SEND_PARKED.row(**params)
+    if row.position is not None:
+        if any_parked is None or any_parked[0]:
+            collect(_promote_skipped, [limit.key])  # A commit hook's failure is logged, and does not reach the caller.
+    elif row.is_paused:
+        pass  # A search would read all of that queue's parked jobs for nothing.
+    elif is_autocommit:
+        parked.promote_after_commit([(limit.waits_for, limit.key)])
+    else:
+        collect(_promote_new, [_NewlyParked(row.id, job.queue, limit)])
+    return Enqueued(row.id, row.enqueued_at)
+
+
+class _NewlyParked(NamedTuple):
+    """A job that the caller's transaction has parked."""
+
+    id: int
+    queue: str
+    limit: BoundLimit
+
+
+def _promote_new(jobs: Collection[_NewlyParked]) -> None:
+    """Promote the jobs that a transaction has parked, as far as slots are free. Call this after its commit."""
+    if len(jobs) == 1 and in_autocommit():
+        [job] = jobs
+        row = None
+        with _unless_conflict():
+            row = sql.PROMOTE_NEW.row(**_terms(job.limit), id=job.id, queue=job.queue)
+        if row and row.was_full:
+            return  # The process that frees a slot will find the job.
+        if row and row.id is not None:
+            parked.announce([row])
+            _promote_skipped([job.limit.key])
+            return
+    hooks.promote({(job.limit.waits_for, job.limit.key) for job in jobs})
+
+
+def _promote_skipped(semaphores: Collection[str]) -> None:
+    """Promote the jobs that other processes have skipped while this one had their semaphore locked."""
+    for key in semaphores:
+        if sql.ANY_PARKED.tuples(key=key) == [(True,)]:
+            hooks.promote({(BoundLimit.waits_for, key)})
+
+
+@contextmanager
+def _unless_conflict() -> Iterator[None]:
+    """Give up on taking a free slot if another transaction is in the way. Use this outside a transaction."""
+    try:
+        yield
+    except OperationalError as error:
+        if not is_conflict(error):
+            raise
+
+
+def _columns(job: NewJob) -> dict[str, Any]:
+    return {
+        "queue": job.queue,
+        "priority": job.priority,
+        "task": job.task,
+        "backend": job.backend,
+        "payload": job.payload,
+        "constraints": job.constraints.text(),
+        "batch": job.batch,
+    }
+
+
+def _terms(limit: BoundLimit) -> dict[str, Any]:
+    return {
+        "key": limit.key,
+        "name": limit.name,
+        "to": limit.to,
+        "highest": limit.highest,
+        "duration": limit.duration,
+        "ordered": limit.ordered,
+        "lock_timeout": LOCK_TIMEOUT,
+    }
