@@ -50,7 +50,9 @@ def skipping_promotion_check() -> Iterator[None]:
     """Skip the promotion check after commits in this block, as if the process had died right after committing."""
     with pytest.MonkeyPatch.context() as patch:
         without_promotion_check(patch)
-        patch.setattr(admission_single, "in_autocommit", lambda: False)  # Jobs are parked, as they are in a transaction.
+        patch.setattr(
+            admission_single, "in_autocommit", lambda: False
+        )  # Jobs are parked, as they are in a transaction.
         yield
 
 

@@ -69,7 +69,7 @@ def sender() -> Iterator[Callable[[int], float]]:
         nonlocal committed
         result = execute(sql, params, many, context)
         if "INSERT INTO pgbus_messages" in sql:
-            committed = time.time()  # autocommit: the reply is the commit; the wake-up comes after it
+            committed = time.time()  # The reply follows the commit, and a notification in the same message.
         return result
 
     def send(number: int) -> float:
@@ -93,7 +93,9 @@ def send_delayed(count: int, first: float, gap: float) -> list[tuple[int, float]
 def send_unheard(count: int, gap: float) -> list[tuple[int, float]]:
     """Enqueue tasks whose wake-up is lost, and return when each was committed."""
     rows = []
-    with sender() as send, mock.patch("django_pgbus.queues.wake.notify"):
+    # Otherwise the notification travels with the insert. Releases up to 0.3.0 lack this method.
+    apart = mock.patch("django_pgbus.queues.wake.Coalescer.is_calm", return_value=False, create=True)
+    with sender() as send, mock.patch("django_pgbus.queues.wake.notify"), apart:
         for number in range(count):
             time.sleep(gap)
             rows.append((number, send(number)))
