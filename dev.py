@@ -14,6 +14,8 @@ Set up a development environment and run a command in it. Needs only Python 3.11
 
 Dependencies are installed into `.venv` (or the folder in PGBUS_VENV) on first use, and again after pyproject.toml changes.
 `test --all` also installs the libraries of the test site, as does any command if PGBUS_SITE=1 is set.
+`--free-threaded` makes `test`, `bench` or `run` use Python 3.14 without the GIL: `python3.14t`, or else conda-forge's build.
+`test --all` ends with `test --free-threaded`, if there is such a Python and you pass no other argument.
 If this Python was built without optimization and micromamba or conda is available, `.venv` uses conda-forge's faster build.
 
 Set DATABASE_URL or PGBUS_PG_BIN to use your own PostgreSQL. Otherwise this script uses the first that is available:
@@ -42,6 +44,9 @@ NEWER = ("python3.14", "python3.13", "python3.12", "python3.11")
 PIP = "pip>=25.1"  # the first version that supports dependency groups
 CONDAS = ("micromamba", "mamba", "conda")
 POSTGRES = "postgresql=18"
+FREE_THREADED = "--free-threaded"
+FREE_THREADED_PYTHON, FREE_THREADED_PACKAGE = "python3.14t", "python-freethreading=3.14"
+GIL_CHECK = "import sys, psycopg, django_pgbus; sys.exit('Expected the GIL to be off.' if sys._is_gil_enabled() else 0)"
 ROOT_POSTGRES_PREFIX = "/var/cache/django-pgbus"
 OLDEST_POSTGRES = 15
 MAX_TEST_PROCESSES = 6  # Each test process runs a separate PostgreSQL server.
@@ -89,23 +94,32 @@ def main(arguments):
         print(__doc__.strip())
         return 0 if arguments[:1] in (["-h"], ["--help"]) else 2
     extras, group, steps, environment = COMMANDS[arguments[0]]
+    python = PYTHON
     with install_lock():
-        postgres = set_up(extras, group, needs_postgres="PGBUS_EMBEDDED" not in environment)
-        if os.environ.get("PGBUS_SITE") == "1" or (arguments[0] == "test" and "--all" in arguments):
-            install("pool,orjson", "site")
-    environment = dict(os.environ, **dict(environment, **postgres))
+        if FREE_THREADED in arguments:
+            arguments = [argument for argument in arguments if argument != FREE_THREADED]
+            python, variables = set_up_free_threaded(group)
+        else:
+            variables = set_up(extras, group, needs_postgres="PGBUS_EMBEDDED" not in environment)
+            if os.environ.get("PGBUS_SITE") == "1" or (arguments[0] == "test" and "--all" in arguments):
+                install("pool,orjson", "site")
+    environment = dict(os.environ, **dict(environment, **variables))
     environment.pop("VIRTUAL_ENV", None)
     # Container images often set this. Each of the hundreds of processes that tests start would then recompile the package.
     environment.pop("PYTHONDONTWRITEBYTECODE", None)
     unpacked = [os.path.join(ROOT, folder) for folder in UNPACKED_PROGRAMS]
     environment["PATH"] = os.pathsep.join([environment.get("PATH", os.defpath), *unpacked])
     os.chdir(ROOT)
-    steps = [[PYTHON, *step[1:]] for step in steps]
+    steps = [[python, *step[1:]] for step in steps]
     if arguments[0] == "test":
         steps[0] += parallel_options(arguments[1:])
+    if arguments == ["test", "--all"] and python == PYTHON:
+        if any(map(shutil.which, CONDAS)) or runs(FREE_THREADED_PYTHON):
+            return run_all([[*steps[0], "--all"], [sys.executable, "dev.py", "test", FREE_THREADED]], environment)
+        print("Skipping the free-threaded tests, which need {} or micromamba.".format(FREE_THREADED_PYTHON))
     if len(steps) == 1:
         sys.stdout.flush()
-        os.execve(PYTHON, steps[0] + arguments[1:], environment)  # exec, so that the command receives signals directly
+        os.execve(python, steps[0] + arguments[1:], environment)  # exec, so that the command receives signals directly
     return run_all(steps, environment)
 
 
@@ -175,6 +189,42 @@ def set_up(extras, group, needs_postgres):
     if extra:
         install(extra, group)
     return variables
+
+
+def set_up_free_threaded(group):
+    """Install a second environment, and check that its GIL is off. Return its interpreter and the variables to set."""
+    venv = VENV + "-free-threaded"
+    python, stamp = os.path.join(venv, "bin", "python"), os.path.join(venv, ".pgbus-" + group)
+    if not runs(python):
+        base = FREE_THREADED_PYTHON
+        if not runs(base):
+            if not install_from_conda_forge(FREE_THREADED_PACKAGE, venv + "-python"):
+                sys.exit("{} needs {} on PATH, or micromamba to install it.".format(FREE_THREADED, base))
+            base = os.path.join(venv + "-python", "bin", base)
+        if subprocess.call([base, "-m", "venv", "--clear", venv]):
+            sys.exit("The virtual environment {} could not be created.".format(venv))
+    extra, variables = find_postgres()
+    extras = ",".join(filter(None, ["pool", extra]))
+    if read(stamp) != fingerprint(extras):
+        print("Setting up {} (a minute or two the first time) ...".format(venv), flush=True)
+        pure_python = [name.replace("psycopg[binary,", "psycopg[") for name in requirements(group)]
+        pip("install", "--no-compile", "-e", ".[{}]".format(extras), *pure_python, by=python)
+        with open(stamp, "w") as file:
+            file.write(fingerprint(extras))
+    if subprocess.call([python, "-c", GIL_CHECK]):
+        sys.exit("{} cannot run without the GIL (see above). Its psycopg needs the system's libpq.".format(python))
+    # Otherwise any extension module that a test imports could switch the GIL back on.
+    return python, dict(variables, PYTHON_GIL="0")
+
+
+def requirements(group):
+    """Return the requirements of a dependency group, with those of the groups that it includes."""
+    import tomllib
+
+    found = []
+    for entry in tomllib.loads(read(os.path.join(ROOT, "pyproject.toml")))["dependency-groups"][group]:
+        found += [entry] if isinstance(entry, str) else requirements(entry["include-group"])
+    return found
 
 
 def install(extras, group):
