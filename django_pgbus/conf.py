@@ -133,6 +133,9 @@ class Settings:
         kind="pool",
     )
     PROCESSES: int = _setting(1, "Default number of worker processes that `runworker` starts.", kind="count", low=1)
+    PRELOAD: bool = _setting(
+        False, "Default for `runworker --preload`: whether worker processes share the imported project.", kind="flag"
+    )
     IDLE_CONNECTION_TIMEOUT: float = _setting(
         3.0,
         "How long an idle job thread keeps its PostgreSQL and cache connections for the next job, "

@@ -430,6 +430,9 @@ process_started = Signal()  # name, worker, pid
 # The operating system could not start a process. The supervisor tries again in `restart` seconds.
 process_not_started = Signal()  # name, exception, restart
 
+# Despite `--preload`, each new worker process will import the project itself.
+preload_abandoned = Signal()  # reason
+
 # A worker process will exit and be replaced. Sent by that process itself.
 process_recycled = Signal()  # reason
 

@@ -120,6 +120,7 @@ log_line(
     ERROR,
     "Process %(name)s could not be started (%(exception)s); retrying in %(restart).1f s.",
 )
+log_line(signals.preload_abandoned, WARNING, "New worker processes will not share memory, because %(reason)s.")
 log_line(signals.process_recycled, INFO, "Recycling this process: %(reason)s.")
 log_line(
     signals.worker_stalled,

@@ -30,6 +30,7 @@ SYSTEM: Final = "pgbus"
 FAILED: Final = frozenset({"failed", "dead"})
 
 _registered: Hook | None = None
+_provider: TracerProvider | None = None
 
 
 def instrument(tracer_provider: TracerProvider | None = None, *, links: bool = False, tracebacks: bool = False) -> None:
@@ -40,8 +41,9 @@ def instrument(tracer_provider: TracerProvider | None = None, *, links: bool = F
     to that one. `tracebacks` adds the traceback of a failed attempt. As in the admin, `sensitive` arguments are masked
     in the traceback, but it may quote other arguments.
     """
-    global _registered
+    global _registered, _provider
     uninstrument()
+    _provider = tracer_provider
     spans = _Spans(trace.get_tracer("django_pgbus", __version__, tracer_provider), links=links, tracebacks=tracebacks)
     _registered = Hook(sends=spans.sends, runs=spans.runs)
     tracing.register(_registered)
@@ -53,6 +55,11 @@ def uninstrument() -> None:
     if _registered is not None:
         tracing.unregister(_registered)
         _registered = None
+
+
+def given_provider() -> TracerProvider | None:
+    """Return the provider that `instrument()` last got, so that a process that skips `atexit` can flush it."""
+    return _provider
 
 
 class PgbusInstrumentor:

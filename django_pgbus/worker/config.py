@@ -182,6 +182,7 @@ class WorkerPlan:
     process: ProcessPlan
     name: str
     processes: int = 1
+    preload: bool = False  # whether to fork the processes after the project is imported
     # The queue groups of each process. Their sizes differ if a total cannot be divided evenly.
     shares: tuple[tuple[QueueGroupSpec, ...], ...] = ()
     health: tuple[str, int] | None = None  # host and port
@@ -194,6 +195,8 @@ class WorkerPlan:
             raise ValueError(f"A worker needs at least one process, got {self.processes}.")
         if self.process.reload and self.processes > 1:
             raise ValueError("--reload supports only one process: drop --processes or --reload.")
+        if self.process.reload and self.preload:
+            raise ValueError("--preload and --reload cannot be combined: drop --preload or --reload.")
         if self.time_limit is not None and not self.process.burst:
             raise ValueError("--time-limit applies only to --burst: add --burst, or recycle processes with --max-age.")
         if self.time_limit is not None and not 0 < self.time_limit <= MAX_TIME_LIMIT:
@@ -218,6 +221,7 @@ def make_plan(
     concurrency: int | None = None,
     pool: str | None = None,
     processes: int | None = None,
+    preload: bool | None = None,
     name: str | None = None,
     poll: float | None = None,
     grace: float | None = None,
@@ -240,6 +244,8 @@ def make_plan(
     settings = get_settings()
     if processes is None:
         processes = 1 if reload else settings.PROCESSES
+    if preload is None:
+        preload = settings.PRELOAD and not reload
     if equal_queues is not None:
         if queues is not None:
             raise ValueError("-Q and --queues cannot be combined: use -Q to take turns, or --queues for a ranking.")
@@ -302,7 +308,13 @@ def make_plan(
     )
     name = name or socket.gethostname()[:63]
     return WorkerPlan(
-        process=process, name=name, processes=processes, shares=shares, health=health, time_limit=time_limit
+        process=process,
+        name=name,
+        processes=processes,
+        preload=preload,
+        shares=shares,
+        health=health,
+        time_limit=time_limit,
     )
 
 

@@ -112,8 +112,12 @@ def _flush_stderr() -> None:
 
 
 def _flush_telemetry() -> None:
-    for name, getter in (("trace", "get_tracer_provider"), ("metrics", "get_meter_provider")):
-        if module := sys.modules.get(f"opentelemetry.{name}"):
+    for name, getter in (
+        ("django_pgbus.observability.opentelemetry", "given_provider"),
+        ("opentelemetry.trace", "get_tracer_provider"),
+        ("opentelemetry.metrics", "get_meter_provider"),
+    ):
+        if module := sys.modules.get(name):
             getattr(getattr(module, getter)(), "force_flush", lambda: None)()  # Only the SDK's providers have it.
 
 

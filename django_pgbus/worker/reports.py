@@ -35,7 +35,7 @@ from collections.abc import Callable, Iterable
 from itertools import groupby
 from multiprocessing.connection import Connection, wait
 from operator import attrgetter
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from django_pgbus.plugins.loops import Loop
 from django_pgbus.queues.heartbeat import HeldDeliveries
@@ -252,6 +252,19 @@ def _constraint(delivery: Delivery) -> str:
 CHECK_INTERVAL_SECONDS: Final = 2.0
 
 
+class Parent(NamedTuple):
+    """The supervisor, as a worker process sees it."""
+
+    sentinel: int  # a descriptor that becomes readable when the supervisor exits
+    pid: int
+
+
+class Adoption:
+    """Holds the supervisor of a preloaded process, because `multiprocessing` takes the template for its parent."""
+
+    parent: Parent | None = None
+
+
 def watch_supervisor(on_exit: Callable[[], object]) -> threading.Thread | None:
     """
     Start a thread that calls `on_exit` once when the parent process has ended.
@@ -259,7 +272,7 @@ def watch_supervisor(on_exit: Callable[[], object]) -> threading.Thread | None:
     Return None if this process was not started by `multiprocessing`. The parent's exit closes a pipe, which the thread
     notices at once. It also checks the parent's pid, in case another process has inherited the pipe and keeps it open.
     """
-    parent = multiprocessing.parent_process()
+    parent = Adoption.parent or multiprocessing.parent_process()
     if parent is None:
         return None
     sentinel, pid = parent.sentinel, parent.pid

@@ -18,6 +18,7 @@ from django_pgbus.worker.migration_wait import missing_privileges, wait_for_migr
 from django_pgbus.worker.shutdown import ShutdownRequests, ShutdownStage, shutdown_requests
 from django_pgbus.worker.supervisor.exit_codes import StartFailures
 from django_pgbus.worker.supervisor.http_health import HealthServer
+from django_pgbus.worker.supervisor.preloading import Preloader, preloaded
 from django_pgbus.worker.supervisor.supervisor import Supervisor
 
 
@@ -41,17 +42,17 @@ def work(plan: WorkerPlan) -> int:
         return reloading.work(plan)
     console.announce_start(plan)
     plan = dataclasses.replace(plan, process=dataclasses.replace(plan.process, project=described))
-    with stages.once_per_worker(plan) as with_tickets:
-        return _supervise(with_tickets)
+    with preloaded(plan) as preloader, stages.once_per_worker(plan) as with_tickets:
+        return _supervise(with_tickets, preloader)
 
 
-def _supervise(plan: WorkerPlan) -> int:
+def _supervise(plan: WorkerPlan, preloader: Preloader | None) -> int:
     shutdown = shutdown_requests()
     shutdown.install()
     health = None
     try:
         starts = StartFailures(lambda: shutdown.ask(ShutdownStage.DRAIN))
-        supervisor = Supervisor(plan, wishes=shutdown, starts=starts)
+        supervisor = Supervisor(plan, wishes=shutdown, starts=starts, preloader=preloader)
         if plan.health is not None:
             health = _open_health(plan.health, supervisor)
         with _time_limit(plan.time_limit, shutdown) as reached:

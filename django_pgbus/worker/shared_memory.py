@@ -25,16 +25,20 @@ class SharedArray:
     The arrays of `multiprocessing` need a writable folder, which a container may not have.
     """
 
-    def __init__(self, code: Literal["B", "q", "d"], length: int, inherited: Any = None) -> None:
+    def __init__(self, code: Literal["B", "q", "d"], length: int, descriptor: int | None = None) -> None:
         size = struct.calcsize(code) * length
-        self._descriptor = _unnamed_file() if inherited is None else inherited.detach()
+        self._descriptor = _unnamed_file() if descriptor is None else descriptor
         weakref.finalize(self, os.close, self._descriptor).atexit = False
         os.set_inheritable(self._descriptor, False)
         os.ftruncate(self._descriptor, size)
         self.view: memoryview[Any] = memoryview(mmap.mmap(self._descriptor, size)).cast(code)
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return SharedArray, (self.view.format, len(self), reduction.DupFd(self._descriptor))
+        return _inherited_array, (self.view.format, len(self), reduction.DupFd(self._descriptor))
+
+    def fileno(self) -> int:
+        """Return the descriptor of the file that holds the numbers."""
+        return self._descriptor
 
     def __len__(self) -> int:
         return len(self.view)
@@ -44,6 +48,10 @@ class SharedArray:
 
     def __setitem__(self, index: int, value: float) -> None:
         self.view[index] = value
+
+
+def _inherited_array(code: Literal["B", "q", "d"], length: int, inherited: Any) -> SharedArray:
+    return SharedArray(code, length, inherited.detach())
 
 
 def _unnamed_file() -> int:

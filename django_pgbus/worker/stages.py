@@ -22,7 +22,7 @@ from typing import ClassVar, Final
 from django_pgbus import features
 from django_pgbus.events import handlers
 from django_pgbus.schedules import registry as schedules
-from django_pgbus.tasks.lookup import become_worker
+from django_pgbus.tasks.lookup import MODULES, autodiscover, become_worker
 from django_pgbus.worker.config import ProcessPlan, WorkerPlan
 
 READY, STOPPING, STOPPED = "worker_ready", "worker_stopping", "worker_stopped"
@@ -40,15 +40,27 @@ class Current:
 
 def load_project(name: str, plan: ProcessPlan | None = None) -> None:
     """Import the project's tasks, handlers and schedules, and enter "starting". `name` is that of the worker process."""
+    _start_loading(name, plan)
+    handlers.autodiscover()
+    schedules.autodiscover()
+    schedules.registry.in_use_by_worker = True
+    enter("starting", name)
+
+
+def preload_project(name: str, plan: ProcessPlan) -> None:
+    """In the supervisor, import what `load_project()` will. Each worker process repeats and reports a failed import."""
+    with contextlib.suppress(Exception, SystemExit):
+        _start_loading(name, plan)
+        autodiscover((*MODULES, *schedules.MODULES), send_signal=False)
+    Current.plan = None
+
+
+def _start_loading(name: str, plan: ProcessPlan | None) -> None:
     Current.plan = plan
     become_worker()
     for module in ("hooks", "running"):  # Import them now, because a deployment may replace the files.
         features.modules(module)
     enter("loading", name)
-    handlers.autodiscover()
-    schedules.autodiscover()
-    schedules.registry.in_use_by_worker = True
-    enter("starting", name)
 
 
 def enter(stage: str, name: str) -> None:

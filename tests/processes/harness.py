@@ -156,7 +156,7 @@ def _stat(pid: int) -> tuple[str, int] | None:
     return None
 
 
-def _session_members(leader: int) -> list[int]:
+def session_members(leader: int) -> list[int]:
     """Return the processes of a session. Tests poll this, and reading every process's `stat` file is much slower."""
     found = []
     for name in filter(str.isdigit, os.listdir("/proc")):
@@ -184,9 +184,10 @@ def signal_if_there(pid: int, number: int) -> None:
         os.kill(pid, number)
 
 
-def _is_spawned(pid: int) -> bool:
+def _is_worker_process(pid: int) -> bool:
     with contextlib.suppress(OSError):
-        return b"spawn_main" in Path(f"/proc/{pid}/cmdline").read_bytes()
+        command = Path(f"/proc/{pid}/cmdline").read_bytes()
+        return b"spawn_main" in command or (b"--preload" in command and os.getpgid(pid) == pid)
     return False
 
 
@@ -199,7 +200,7 @@ def memory(pid: int) -> int:
 
 
 class RunWorker:
-    """One `manage.py runworker` and its processes."""
+    """One `manage.py runworker` and its processes. With PGBUS_TEST_PRELOAD=1, every one gets `--preload`."""
 
     def __init__(
         self,
@@ -210,6 +211,8 @@ class RunWorker:
         environment: dict[str, str] | None = None,
         **worker_settings: Any,
     ) -> None:
+        if os.environ.get("PGBUS_TEST_PRELOAD") and "--reload" not in arguments:
+            arguments += ("--preload",)
         self.log_file = folder / f"worker-{time.monotonic_ns()}.log"
         self._known: set[int] = set()
         worker_settings = {"database": database, "pgbus": {}, **worker_settings}
@@ -243,9 +246,9 @@ class RunWorker:
     def children(self) -> list[int]:
         """Return the pids of the running worker processes in ascending order."""
         found = []
-        for pid in _session_members(self.pid):
+        for pid in session_members(self.pid):
             stat = _stat(pid)
-            if stat and stat[1] == self.pid and stat[0] not in "ZX" and _is_spawned(pid):
+            if stat and stat[1] == self.pid and stat[0] not in "ZX" and _is_worker_process(pid):
                 found.append(pid)
         self._known |= set(found)
         return sorted(found)
@@ -295,9 +298,9 @@ class RunWorker:
             self.process.kill()
         self.process.wait(TIMEOUT_SECONDS)
         for pid in self._known:
-            if alive(pid) and _is_spawned(pid):
+            if alive(pid) and _is_worker_process(pid):
                 signal_if_there(pid, signal.SIGKILL)
-        until(lambda: not any(alive(pid) and _is_spawned(pid) for pid in self._known))
+        until(lambda: not any(alive(pid) and _is_worker_process(pid) for pid in self._known))
 
 
 def subprocess_database_settings(settings: dict[str, Any], more: dict[str, Any]) -> dict[str, Any]:

@@ -26,14 +26,16 @@ def provider():
     opentelemetry.uninstrument()
 
 
-def test_a_worker_continues_the_trace_and_exports_it_when_it_stops(runworker, provider, tmp_path):
+@pytest.mark.parametrize("option", ["--no-preload", "--preload"])
+def test_a_worker_continues_the_trace_and_exports_it_when_it_stops(runworker, provider, tmp_path, option):
     apps = [*WORKER_APPS, TRACED]
-    worker = runworker(settings={"INSTALLED_APPS": apps, "SPANS": str(tmp_path)})
+    worker = runworker(option, settings={"INSTALLED_APPS": apps, "SPANS": str(tmp_path)})
     worker.ready()
     with provider.get_tracer("web").start_as_current_span("GET /") as request:
         result = tasks.note.enqueue()
     finished(result)
     assert worker.stop() == 0
+    assert "WARNING" not in worker.log
     spans = [json.loads(line) for file in tmp_path.glob("*.jsonl") for line in file.read_text().splitlines()]
     (ran,) = [span for span in spans if span["kind"] == "SpanKind.CONSUMER"]
     assert ran["name"] == "process tests.processes.tasks.note"

@@ -277,3 +277,13 @@ def test_addresses_are_parsed():
     assert runworker.address("8001") == ("", 8001)
     assert runworker.address("127.0.0.1:8001") == ("127.0.0.1", 8001)
     assert runworker.address("[::1]:8001") == ("::1", 8001)
+
+
+def test_the_preload_setting_yields_to_the_flag_and_to_the_reloader(settings):
+    assert not make_plan().preload
+    settings.PGBUS = {"PRELOAD": True}
+    assert make_plan().preload
+    assert not make_plan(preload=False).preload
+    assert not make_plan(reload=True).preload
+    with pytest.raises(ValueError, match="--preload"):
+        make_plan(preload=True, reload=True)

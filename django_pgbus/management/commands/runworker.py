@@ -107,6 +107,11 @@ class Command(BaseCommand):
         )
         add("--processes", type=count, help="Number of worker processes.")
         add(
+            "--preload",
+            action=BooleanOptionalAction,
+            help="Import the project once and fork the worker processes, so that they share its memory. Linux only.",
+        )
+        add(
             "--burst",
             "--batch",
             action="store_true",
@@ -191,6 +196,7 @@ class Command(BaseCommand):
                 concurrency=options["concurrency"],
                 pool=options["pool"],
                 processes=options["processes"],
+                preload=options["preload"],
                 name=options["worker_id"],
                 poll=options["interval"],
                 grace=options["grace"],

@@ -3,6 +3,7 @@ Start the children of the process pool by forking a template: a copy of the work
 
 The children share the memory of the imported project with it and with the worker process. The fork server of
 `multiprocessing` would import the project again, needs a writable folder, and also serves the tasks' own pools.
+With `--preload`, the supervisor has a template too, for its worker processes (`supervisor/preloading.py`).
 
 On macOS a fork is unsafe once certain system libraries are loaded, so each child is spawned and imports the project.
 """
@@ -20,6 +21,8 @@ import sys
 import threading
 import uuid
 import warnings
+from collections.abc import Callable
+from functools import partial
 from multiprocessing.connection import Connection
 from multiprocessing.process import BaseProcess
 from typing import Final, NamedTuple, Protocol
@@ -87,22 +90,44 @@ class Template(Starter):
 
     def __init__(self, setup: Setup) -> None:
         super().__init__(setup)
-        _close_connections()
+        self._process = TemplateProcess(partial(_run, setup))
         if setup.plan.pool == PROCESS:  # Under a connection limit, this process's spare ones would starve the children.
             shrink_connection_pools()
+
+    @property
+    def is_lost(self) -> bool:  # type: ignore[override]
+        """Return whether the template has ended."""
+        return self._process.is_lost
+
+    def start(self, jobs: Connection, checks: Connection) -> Process:
+        """Fork a child that serves these channels. Raise OSError if that fails."""
+        return self._process.start(jobs, checks)
+
+    def close(self) -> None:
+        """End the template."""
+        self._process.close()
+
+
+class TemplateProcess:
+    """The handle on a copy of this process as it is now, whose children each call `target`. Thread-safe."""
+
+    def __init__(self, target: Callable[..., None], *, answer_seconds: float = ANSWER_SECONDS) -> None:
+        _close_connections()
+        write_whole_lines()  # This also flushes the output, which the template would repeat.
         gc.collect()
         gc.freeze()  # Otherwise a child's first collection would copy most of the shared pages.
         self._lock = threading.Lock()
         self._socket, theirs = socket.socketpair()
-        self._socket.settimeout(ANSWER_SECONDS)
+        self._socket.settimeout(answer_seconds)
+        theirs.settimeout(None)  # With a default timeout from the project, an idle template would exit.
         # Some platforms send the stop signal to every process. The template keeps it blocked.
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
         try:
-            self.pid = _fork()
+            self.pid = fork()
             if not self.pid:
                 try:
                     self._socket.close()
-                    _serve(theirs, setup)
+                    _serve(theirs, target)
                 finally:
                     os._exit(0)
         finally:
@@ -110,16 +135,16 @@ class Template(Starter):
             signal.pthread_sigmask(signal.SIG_SETMASK, mask)
 
     @property
-    def is_lost(self) -> bool:  # type: ignore[override]
+    def is_lost(self) -> bool:
         """Return whether the template has ended. Its children go on, but their exit codes are then unknown."""
         try:
             return os.waitpid(self.pid, os.WNOHANG)[0] != 0
         except ChildProcessError:
             return True
 
-    def start(self, jobs: Connection, checks: Connection) -> Process:
-        """Fork a child that serves these channels. Raise OSError if that fails."""
-        if (pid := self._ask(_FORK, [jobs.fileno(), checks.fileno()])) < 0:
+    def start(self, *channels: Connection) -> Process:
+        """Fork a child that calls the target with one or two channels. Raise OSError if that fails."""
+        if (pid := self._ask(_FORK, [channel.fileno() for channel in channels])) < 0:
             raise OSError(-pid, os.strerror(-pid))
         return _Forked(self, pid)
 
@@ -150,7 +175,7 @@ class Template(Starter):
 
 
 class _Forked:
-    def __init__(self, template: Template, pid: int) -> None:
+    def __init__(self, template: TemplateProcess, pid: int) -> None:
         self._template, self.pid = template, pid
         self._code: int | None = None
 
@@ -180,14 +205,15 @@ def shrink_connection_pools() -> None:
             database["OPTIONS"]["pool"] = pool | sizes | {"max_idle": min(pool["max_idle"], idle)}
 
 
-def _fork() -> int:
+def fork() -> int:
+    """Do as `os.fork()`."""
     # Python warns if there are other threads. The worker's only wait on pipes so far, and monitoring agents restart theirs.
     with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
         return os.fork()
 
 
-def _serve(requests: socket.socket, setup: Setup) -> None:
-    """Answer the worker process's requests until it exits."""
+def _serve(requests: socket.socket, target: Callable[..., None]) -> None:
+    """Answer the parent's requests until it exits."""
     children: dict[int | None, BaseProcess] = {}
     os.register_at_fork(after_in_child=requests.close)
     while True:
@@ -199,8 +225,9 @@ def _serve(requests: socket.socket, setup: Setup) -> None:
                 children.pop(pid).close()
             requests.sendall(_NUMBER.pack(_RUNNING if code is None else code))
             continue
-        with Connection(descriptors[0]) as jobs, Connection(descriptors[1]) as checks:
-            child = multiprocessing.get_context("fork").Process(target=_run, args=(setup, jobs, checks), daemon=False)
+        with contextlib.ExitStack() as stack:
+            channels = [stack.enter_context(Connection(descriptor)) for descriptor in descriptors]
+            child = multiprocessing.get_context("fork").Process(target=target, args=channels, daemon=False)
             try:
                 child.start()
                 children[answer := child.pid] = child

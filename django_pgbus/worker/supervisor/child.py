@@ -11,10 +11,12 @@ import sys
 import threading
 import time
 import uuid
-from collections.abc import Container
+from collections.abc import Callable, Container
+from functools import partial
 from multiprocessing.connection import Connection
+from multiprocessing.process import BaseProcess
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from django.utils.module_loading import import_string
 
@@ -31,6 +33,9 @@ from django_pgbus.worker.supervisor import process_group
 from django_pgbus.worker.supervisor.child_state import ChildState, HeldJob
 from django_pgbus.worker.supervisor.exit_codes import reporting_errors
 
+if TYPE_CHECKING:  # A spawned process imports this module before Django is set up.
+    from django_pgbus.worker.supervisor.preloading import Preloader
+
 MAIN: Final = "django_pgbus.worker.process.main"
 DUMP_STACKS_SIGNAL: Final = signal.SIGUSR2
 # Sent to a worker process whose heartbeat is late, to find out whether it is busy or frozen (see `lease_renewal.py`). A
@@ -40,14 +45,16 @@ ASK_FOR_STACKS: Final = b"?"
 EXIT_TIMEOUT_SECONDS: Final = 10.0  # time allowed for atexit hooks and leftover threads
 MAX_STACKS_BYTES: Final = 1 << 16
 
-# Never fork: the child would inherit the locks and connections of the supervisor's threads.
+# Never fork the running supervisor: the child would inherit the locks and connections of its threads.
 _spawn = multiprocessing.get_context("spawn")
 
 
 class Child:
     """The supervisor's handle on one worker process. A replacement process gets a new `Child`."""
 
-    def __init__(self, main: str, plan: ProcessPlan, supervisor: uuid.UUID, name: str) -> None:
+    def __init__(
+        self, main: str, plan: ProcessPlan, supervisor: uuid.UUID, name: str, preloader: Preloader | None = None
+    ) -> None:
         """Start the process. Raise OSError if the system cannot create it."""
         self.id = uuid.uuid4()
         self.name = name
@@ -70,16 +77,10 @@ class Child:
         self._scoreboard = Scoreboard.shared(plan.pool_sizes)
         self.vitals = Vitals(sum(map(cells_for, plan.pool_sizes)))
         start_method = inheritance.chosen_start_method()
-        # Not a daemon process, because those may not have children and tasks may need to start processes.
-        self.process = _spawn.Process(
-            target=run,
-            args=(main, plan, self.id, supervisor, writer, stacks_of_child, name, self._scoreboard),
-            kwargs={"start_method": start_method, "vitals": self.vitals, "echoes": echoes_of_child},
-            name=name,
-            daemon=False,
-        )
+        arguments = (main, plan, self.id, supervisor, writer, stacks_of_child, name, self._scoreboard)
+        target = partial(run, *arguments, start_method=start_method, vitals=self.vitals, echoes=echoes_of_child)
         try:
-            self.process.start()
+            self.process = (preloader.start(target, name) if preloader else None) or _spawned(target, name)
             self.pid = self.process.pid or 0
         except BaseException:
             self.reader.close()
@@ -208,7 +209,6 @@ class Child:
         self.reader.close()
         self._stacks.close()
         self._echoes.close()
-        self.process.join()
         self.process.close()
 
     def end_programs(self, *, orderly: bool) -> None:
@@ -236,6 +236,13 @@ class Child:
             self._stacks.close()
         elif len(self.stacks) < MAX_STACKS_BYTES:
             self.stacks += chunk
+
+
+def _spawned(target: Callable[[], None], name: str) -> BaseProcess:
+    # Not a daemon process, because those may not have children and tasks may need to start processes.
+    process = _spawn.Process(target=target, name=name, daemon=False)
+    process.start()
+    return process
 
 
 def run(

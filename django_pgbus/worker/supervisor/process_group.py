@@ -19,7 +19,7 @@ import subprocess
 import sys
 import time
 import uuid
-from collections.abc import Container
+from collections.abc import Container, Iterator
 from pathlib import Path
 from typing import Final
 
@@ -129,6 +129,7 @@ if __name__ == "__main__":
 
 # --- Reap the orphans that the supervisor inherits as the first process of a container, or as a subreaper ---
 
+PR_SET_CHILD_SUBREAPER: Final = 36
 PR_GET_CHILD_SUBREAPER: Final = 37
 
 
@@ -141,8 +142,20 @@ def inherits_orphans() -> bool:
     return os.getpid() == 1 or bool(is_subreaper.value)
 
 
+@contextlib.contextmanager
+def adopting_orphans() -> Iterator[None]:
+    """Make this process the parent of its descendants' orphans in the block. Raise OSError if the system cannot."""
+    before = inherits_orphans()
+    if sys.platform != "linux" or ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0):
+        raise OSError("it lacks Linux's PR_SET_CHILD_SUBREAPER")
+    try:
+        yield
+    finally:
+        ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, int(before), 0, 0, 0)
+
+
 def reap_orphans(workers: Container[int]) -> None:
-    """Collect the exit codes of zombie processes. Stop at a worker process: multiprocessing must collect its exit code."""
+    """Collect the exit codes of zombie processes. Stop at a worker process: its handle must collect its exit code."""
     with contextlib.suppress(ChildProcessError):
         while (found := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)) and found.si_pid not in workers:
             os.waitpid(found.si_pid, os.WNOHANG)

@@ -26,6 +26,7 @@ from django_pgbus.worker.supervisor.exit_codes import SOME_FAILED, ExitReason, S
 from django_pgbus.worker.supervisor.hard_timeouts import HardTimeoutMonitor
 from django_pgbus.worker.supervisor.http_health import SupervisorStatus
 from django_pgbus.worker.supervisor.lease_renewal import LeaseRenewer, Prober, Renewal
+from django_pgbus.worker.supervisor.preloading import Preloader
 from django_pgbus.worker.supervisor.process_group import inherits_orphans, reap_orphans
 from django_pgbus.worker.supervisor.recovery import DatabaseRepairs, Repair, Repairer, RepairLoop
 from django_pgbus.worker.supervisor.watchdog import Watchdog
@@ -104,6 +105,7 @@ class Supervisor:
         main: str = MAIN,
         starts: StartFailures | None = None,
         renew: Callable[[Renewal], None] | None = None,
+        preloader: Preloader | None = None,
     ) -> None:
         """The caller installs the signal handlers of `wishes`. `main` is the dotted path of the function each child runs."""
         self.id = uuid.uuid4()
@@ -118,6 +120,7 @@ class Supervisor:
         self._renew = renew or self._renewer.submit
         self._next_check_at = float("inf")  # when to check the processes for stalls and timeouts again
         self._main = main
+        self._preloader = preloader
         self._starts = starts
         # When the main loop last ran. Infinite at first, so that /live succeeds while `runworker` waits for migrations.
         self._last_iteration_at = float("inf")
@@ -188,6 +191,8 @@ class Supervisor:
                 slot.make_room(now)
         if self._inherits_orphans:
             reap_orphans({child.pid for child in self._children()})
+        if self._preloader is not None:
+            self._preloader.check()
         self._kill_overdue(now)
         for slot in self.slots:
             if self.level == ShutdownStage.RUN and (due_at := slot.due_at) is not None and now >= due_at:
@@ -219,7 +224,7 @@ class Supervisor:
 
     def _start(self, slot: ProcessSlot, now: float) -> None:
         try:
-            child = Child(self._main, self._process_plan(slot), self.id, slot.name)
+            child = Child(self._main, self._process_plan(slot), self.id, slot.name, self._preloader)
         except OSError as error:
             if self._starts is not None:
                 self._starts.not_created(slot.name, error, [other.reported for other in self._children()])
