@@ -38,6 +38,8 @@ TAKES: Final = {
     "options": Takes(5, 65, runs=SOME),
     "workflows": Takes(45, 25, runs=SOME),
     "batch": Takes(5, 15, runs=SOME),
+    "preload": Takes(5, 15, runs=SOME),
+    "gil": Takes(5, 10, runs=SOME),
     "events": Takes(5, 40, runs=SOME),
     "relay": Takes(10, 15),
     "live": Takes(5, 35, runs=SOME),
