@@ -216,10 +216,12 @@ PURGE = Statement(
         SELECT batch.id
         FROM pgbus_batches AS batch
         WHERE batch.finished_at < statement_timestamp() - %(age)s::interval
+          AND batch.finished_at >= to_timestamp(%(after)s::float8)
         ORDER BY batch.finished_at
         LIMIT %(limit)s::int
         FOR UPDATE SKIP LOCKED
     ))
+    RETURNING extract(epoch FROM finished_at)::float8 AS reached
     """,
     locks=("batches",),
 )
@@ -227,15 +229,27 @@ PURGE = Statement(
 # Delete the `pgbus_batch_counts` rows whose batch no longer exists. They remain if an unfinished batch is deleted manually.
 PURGE_COUNTS = Statement(
     sql="""
-    DELETE FROM pgbus_batch_counts
-    WHERE ctid = ANY (ARRAY(
-        SELECT one.ctid
-        FROM pgbus_batch_counts AS one
-        WHERE NOT EXISTS (SELECT 1 FROM pgbus_batches AS batch WHERE batch.id = one.batch_id)
-        ORDER BY one.id
+    WITH page AS MATERIALIZED (
+        SELECT batch_id AS id
+        FROM pgbus_batch_counts
+        WHERE batch_id > %(after)s::bigint
+        ORDER BY batch_id
         LIMIT %(limit)s::int
-        FOR UPDATE OF one SKIP LOCKED
-    ))
+    ), orphaned AS (
+        SELECT id FROM page WHERE NOT EXISTS (SELECT FROM pgbus_batches AS batch WHERE batch.id = page.id OFFSET 0)
+    ), deleted AS (
+        DELETE FROM pgbus_batch_counts
+        WHERE ctid = ANY (ARRAY(
+            SELECT one.ctid
+            FROM pgbus_batch_counts AS one
+            WHERE one.batch_id = ANY (ARRAY(SELECT id FROM orphaned))
+            ORDER BY one.batch_id
+            LIMIT %(limit)s::int
+            FOR UPDATE OF one SKIP LOCKED
+        ))
+        RETURNING id
+    )
+    SELECT ARRAY(SELECT id FROM page ORDER BY id) AS checked, (SELECT count(*) FROM deleted) AS deleted
     """,
     locks=("batch_counts",),
 )

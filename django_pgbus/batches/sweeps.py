@@ -7,7 +7,9 @@ from typing import Final
 
 from django_pgbus.batches import counts, finish, sql
 from django_pgbus.conf import get_settings
+from django_pgbus.queues.purging import Bookmark, next_batch
 from django_pgbus.queues.sweeps import Sweep
+from django_pgbus.queues.walking import JOB_TABLES, Walk
 
 MAX_ROWS: Final = 1000
 IDS_PER_PAGE: Final = 500  # batches per statement
@@ -18,16 +20,14 @@ class BatchWalker:
     """The base of a sweep over the unfinished batches. Each run continues where the previous one stopped."""
 
     def __init__(self) -> None:
-        self._after = 0
+        self._walk = Walk(0, ("batches", "batch_counts", "steps", *JOB_TABLES))
 
     def pages(self) -> Iterator[list[int]]:
         """Yield the ids of the next unfinished batches, one page at a time."""
-        for _ in range(MAX_PAGES):
-            ids = counts.unfinished(self._after, IDS_PER_PAGE)
-            self._after = ids[-1] if len(ids) == IDS_PER_PAGE else 0
+        for after in self._walk.pages(MAX_PAGES):
+            ids = counts.unfinished(after, IDS_PER_PAGE)
+            self._walk.passed(ids, IDS_PER_PAGE)
             yield ids
-            if not self._after:
-                return
 
 
 class BatchFinisher(BatchWalker):
@@ -42,26 +42,33 @@ class BatchFinisher(BatchWalker):
         return sum(finish.finish_batches(ids) + finish.repair_batches(ids) for ids in self.pages())
 
 
-def purge_batches() -> int:
+def purge_batches(bookmark: Bookmark | None = None) -> int:
     """
     Delete batches that finished more than `ARCHIVE_RETENTION` ago, and return the number deleted.
 
     Locks: batches (SKIP LOCKED).
     """
-    return sql.PURGE.count(age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=MAX_ROWS)
+    return len(next_batch(sql.PURGE, bookmark, age=f"{get_settings().ARCHIVE_RETENTION} seconds", limit=MAX_ROWS))
 
 
-def purge_counts() -> int:
-    """
-    Delete the `pgbus_batch_counts` rows whose batch no longer exists, and return the number deleted.
+class OrphanedCounts:
+    """Finds the `pgbus_batch_counts` rows whose batch no longer exists."""
 
-    Locks: batch_counts (SKIP LOCKED).
-    """
-    return sql.PURGE_COUNTS.count(limit=MAX_ROWS)
+    def __init__(self) -> None:
+        self._walk = Walk(0, ("batches", "batch_counts"))
+
+    def purge(self) -> int:
+        """Check the next rows, and return the number deleted. Locks: batch_counts (SKIP LOCKED)."""
+        count = 0
+        for after in self._walk.pages(MAX_PAGES):
+            page = sql.PURGE_COUNTS.row(after=after, limit=MAX_ROWS)
+            self._walk.passed(page.checked, MAX_ROWS)
+            count += page.deleted
+        return count
 
 
 SWEEPS: Final = (
     Sweep("finish batches", 5, BatchFinisher().sweep, needs="batches"),
-    Sweep("purge batches", 120, purge_batches, MAX_ROWS),
-    Sweep("purge orphaned batch counts", 300, purge_counts, MAX_ROWS),
+    Sweep("purge batches", 120, purge_batches, MAX_ROWS, resumes=True),
+    Sweep("purge orphaned batch counts", 300, OrphanedCounts().purge, MAX_ROWS),
 )

@@ -198,6 +198,7 @@ DELETE_IDLE = Statement(
         SELECT breaker.key
         FROM pgbus_breakers AS breaker
         WHERE breaker.next_at < statement_timestamp() - make_interval(secs => %(seconds)s::float8)
+          AND breaker.next_at >= to_timestamp(%(after)s::float8)
           AND {_PROBE_LEFT} <= 0
           AND {_PACED_BY} IS NULL
           AND NOT EXISTS (
@@ -208,7 +209,7 @@ DELETE_IDLE = Statement(
         ORDER BY breaker.next_at
         LIMIT %(limit)s::int
         FOR UPDATE OF breaker SKIP LOCKED
-    ) {_DELETE}
+    ) {_DELETE}, extract(epoch FROM next_at)::float8 AS reached
     """,
     locks=("breakers",),
 )

@@ -5,21 +5,22 @@ from __future__ import annotations
 from typing import Final
 
 from django_pgbus.breakers import sql, state
+from django_pgbus.queues.purging import Bookmark, next_batch
 from django_pgbus.queues.sweeps import Sweep
 
 IDLE_SECONDS: Final = 3600
 MAX_ROWS: Final = 1000
 
 
-def delete_idle() -> int:
+def delete_idle(bookmark: Bookmark | None = None) -> int:
     """
     Delete the breakers without a probe or parked job, an hour after their last failure or wait. Return the count.
 
     Locks: breakers (skipping).
     """
-    deleted = sql.DELETE_IDLE.rows(seconds=IDLE_SECONDS, limit=MAX_ROWS)
+    deleted = next_batch(sql.DELETE_IDLE, bookmark, seconds=IDLE_SECONDS, limit=MAX_ROWS)
     state.announce_closed(deleted, "idle")
     return len(deleted)
 
 
-SWEEPS: Final = (Sweep("delete idle breakers", 300, delete_idle, MAX_ROWS, needs="breakers"),)
+SWEEPS: Final = (Sweep("delete idle breakers", 300, delete_idle, MAX_ROWS, needs="breakers", resumes=True),)

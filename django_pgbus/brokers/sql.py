@@ -92,10 +92,12 @@ PURGE = Statement(
         SELECT old.ctid
         FROM pgbus_inbox_messages AS old
         WHERE old.received_at < statement_timestamp() - make_interval(secs => %(age)s::float8)
+          AND old.received_at >= to_timestamp(%(after)s::float8)
         ORDER BY old.received_at
         LIMIT %(limit)s::int
         FOR UPDATE SKIP LOCKED
     ))
+    RETURNING extract(epoch FROM received_at)::float8 AS reached
     """,
     locks=("inbox_messages",),
 )
@@ -123,4 +125,4 @@ INBOXES = Statement(
 
 
 # The conditions under which the sweeps have work. The worker checks those of all features in one statement.
-IN_USE = {"inbox_messages": "(SELECT min(received_at) FROM pgbus_inbox_messages) IS NOT NULL"}
+IN_USE = {"inbox_messages": "(SELECT max(received_at) FROM pgbus_inbox_messages) IS NOT NULL"}

@@ -6,18 +6,19 @@ from typing import Final
 
 from django_pgbus.brokers import sql
 from django_pgbus.conf import get_settings
+from django_pgbus.queues.purging import Bookmark, next_batch
 from django_pgbus.queues.sweeps import Sweep
 
 MAX_ROWS: Final = 10_000
 
 
-def purge_ids() -> int:
+def purge_ids(bookmark: Bookmark | None = None) -> int:
     """
     Delete the message ids that are older than `INBOX_RETENTION`, and return the number deleted.
 
     Locks: inbox_messages (SKIP LOCKED).
     """
-    return sql.PURGE.count(age=get_settings().INBOX_RETENTION, limit=MAX_ROWS)
+    return len(next_batch(sql.PURGE, bookmark, age=get_settings().INBOX_RETENTION, limit=MAX_ROWS))
 
 
-SWEEPS: Final = (Sweep("purge inbox message ids", 60, purge_ids, MAX_ROWS, needs="inbox_messages"),)
+SWEEPS: Final = (Sweep("purge inbox message ids", 60, purge_ids, MAX_ROWS, needs="inbox_messages", resumes=True),)

@@ -439,6 +439,7 @@ PURGE_CLAIMS = Statement(
         SELECT claim.event_id, claim.handler
         FROM pgbus_processed_events AS claim
         WHERE claim.completed_at < statement_timestamp() - %(age)s::interval
+          AND claim.completed_at >= to_timestamp(%(after)s::float8)
           AND NOT EXISTS (
               SELECT 1
               FROM pgbus_messages AS copy
@@ -468,6 +469,7 @@ PURGE_CLAIMS = Statement(
     USING old
     WHERE claim.event_id = ANY (ARRAY[old.event_id])
       AND claim.handler = ANY (ARRAY[old.handler])
+    RETURNING extract(epoch FROM completed_at)::float8 AS reached
     """,
     locks=("processed_events",),
 )

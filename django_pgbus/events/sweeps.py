@@ -6,13 +6,14 @@ from typing import Final
 
 from django_pgbus.conf import get_settings
 from django_pgbus.events import names, reconciling, sql
+from django_pgbus.queues.purging import Bookmark, next_batch
 from django_pgbus.queues.sweeps import Sweep
 
 MAX_ROWS: Final = 1000
 MAX_MERGED_ROWS: Final = 10_000
 
 
-def purge_claims() -> int:
+def purge_claims(bookmark: Bookmark | None = None) -> int:
     """
     Delete claims that were completed more than `IDEMPOTENCY_TTL` ago, and return the number deleted.
 
@@ -20,8 +21,14 @@ def purge_claims() -> int:
 
     Locks: processed_events (SKIP LOCKED).
     """
-    return sql.PURGE_CLAIMS.count(
-        age=f"{get_settings().IDEMPOTENCY_TTL} seconds", renamed=names.renamed(), limit=MAX_ROWS
+    return len(
+        next_batch(
+            sql.PURGE_CLAIMS,
+            bookmark,
+            age=f"{get_settings().IDEMPOTENCY_TTL} seconds",
+            renamed=names.renamed(),
+            limit=MAX_ROWS,
+        )
     )
 
 
@@ -57,7 +64,7 @@ SWEEPS: Final = (
     Sweep(
         "expire subscriptions", 300, reconciling.reconcile, needs="subscriptions"
     ),  # A release lapses without an event.
-    Sweep("purge event claims", 120, purge_claims, MAX_ROWS),
+    Sweep("purge event claims", 120, purge_claims, MAX_ROWS, resumes=True),
     Sweep("purge orphaned event claims", 300, purge_orphaned, MAX_ROWS),
     Sweep("merge event counts", 60, sum_counts, MAX_MERGED_ROWS),
     Sweep("purge event counts", 300, purge_counts, MAX_ROWS),

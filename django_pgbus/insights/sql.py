@@ -130,10 +130,12 @@ PURGE = Statement(
         FROM pgbus_run_counts AS counted
         WHERE counted.resolution = %(resolution)s::text
           AND counted.bucket < statement_timestamp() - %(age)s::interval
+          AND counted.bucket >= to_timestamp(%(after)s::float8)
         ORDER BY counted.bucket, counted.id
         LIMIT %(limit)s::int
         FOR UPDATE SKIP LOCKED
     ))
+    RETURNING extract(epoch FROM bucket)::float8 AS reached
     """,
     locks=("run_counts",),
 )

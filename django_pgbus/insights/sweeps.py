@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from django_pgbus.insights import sql
+from django_pgbus.queues.purging import Bookmark, next_batch
 from django_pgbus.queues.sweeps import Sweep
 
 MAX_ROWS: Final = 10_000
@@ -42,18 +43,18 @@ def sum_ten_minutes() -> int:
     return _roll_up("ten_minutes", "hour", span="1 hour", age=TEN_MINUTE_RETENTION)
 
 
-def purge_hours() -> int:
+def purge_hours(bookmark: Bookmark | None = None) -> int:
     """Delete hourly rows older than eight days, and return the number deleted. Locks: run_counts (SKIP LOCKED)."""
-    return sql.PURGE.count(resolution="hour", age=HOUR_RETENTION, limit=MAX_ROWS)
+    return len(next_batch(sql.PURGE, bookmark, resolution="hour", age=HOUR_RETENTION, limit=MAX_ROWS))
 
 
-def purge_totals() -> int:
+def purge_totals(bookmark: Bookmark | None = None) -> int:
     """
     Delete the totals of (task, queue) pairs that have not run for a year, and return the number deleted.
 
     Locks: run_counts (SKIP LOCKED).
     """
-    return sql.PURGE.count(resolution="total", age=TOTAL_RETENTION, limit=MAX_ROWS)
+    return len(next_batch(sql.PURGE, bookmark, resolution="total", age=TOTAL_RETENTION, limit=MAX_ROWS))
 
 
 def _roll_up(finer: str, coarser: str, *, span: str, age: str) -> int:
@@ -64,6 +65,6 @@ SWEEPS: Final = (
     Sweep("roll up new run counts", 60, sum_written, MAX_ROWS),
     Sweep("roll up minute run counts", 300, sum_minutes, MAX_ROWS),
     Sweep("roll up ten-minute run counts", 300, sum_ten_minutes, MAX_ROWS),
-    Sweep("purge hourly run counts", 300, purge_hours, MAX_ROWS),
-    Sweep("purge run totals", 3600, purge_totals, MAX_ROWS),
+    Sweep("purge hourly run counts", 300, purge_hours, MAX_ROWS, resumes=True),
+    Sweep("purge run totals", 3600, purge_totals, MAX_ROWS, resumes=True),
 )

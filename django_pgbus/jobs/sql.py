@@ -443,23 +443,28 @@ SERVER = Statement(
 # Deletes the uniqueness keys of finished or missing batches. Such keys remain only after manual changes to the tables.
 FREE_BATCH_KEYS = Statement(
     sql="""
-    WITH mine AS (
+    WITH page AS MATERIALIZED (
+        SELECT key, strategy FROM pgbus_uniqueness_keys WHERE key > %(after)s::text ORDER BY key LIMIT %(limit)s::int
+    ), mine AS (
         SELECT held.key
         FROM pgbus_uniqueness_keys AS held
-        WHERE held.strategy = 'until_finished'
+        WHERE held.key = ANY (ARRAY(SELECT key FROM page WHERE strategy = 'until_finished'))
+          AND held.strategy = 'until_finished'
           AND NOT EXISTS (
               SELECT 1
               FROM pgbus_batches AS batch
               WHERE batch.id = held.message_id
                 AND batch.finished_at IS NULL
+              OFFSET 0
           )
-        ORDER BY held.key
-        LIMIT %(limit)s::int
         FOR UPDATE OF held SKIP LOCKED
+    ), freed AS (
+        DELETE FROM pgbus_uniqueness_keys AS held
+        WHERE held.key = ANY (ARRAY(SELECT key FROM mine))
+        RETURNING held.key
     )
-    DELETE FROM pgbus_uniqueness_keys AS held
-    WHERE held.key = ANY (ARRAY(SELECT key FROM mine))
-    RETURNING held.key
+    SELECT (SELECT CASE WHEN count(*) = %(limit)s::int THEN max(key) ELSE '' END FROM page) AS after,
+           ARRAY(SELECT key FROM freed) AS freed
     """,
     locks=("uniqueness_keys",),
 )

@@ -9,6 +9,7 @@ so that its next run can continue there.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from functools import partial
@@ -26,10 +27,22 @@ from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.limits.uniqueness.keys import reap_keys
 from django_pgbus.limits.uniqueness.policy import BoundKey
 from django_pgbus.queues.sweeps import Sweep, move_overdue
+from django_pgbus.queues.walking import JOB_TABLES, Walk
 
 IDS_PER_PAGE: Final = 500  # slots per statement
 KEYS_PER_PAGE: Final = 1000  # keys per statement
 MAX_PAGES: Final = 10  # pages of keys or slots per sweep
+# The tables whose changes can let a parked job run.
+RULE_TABLES: Final = (
+    "blocked_executions",
+    "semaphores",
+    "semaphore_slots",
+    "uniqueness_keys",
+    "rate_limits",
+    "breakers",
+    "limit_overrides",
+    "queue_states",
+)
 
 
 class PromotionSweep:
@@ -43,7 +56,7 @@ class PromotionSweep:
     """
 
     def __init__(self) -> None:
-        self._after: dict[str, str] = {}  # by `waits_for`
+        self._walks: dict[str, Walk[str]] = defaultdict(lambda: Walk("", RULE_TABLES))  # by `waits_for`
 
     def sweep(self) -> int:
         """
@@ -61,26 +74,27 @@ class PromotionSweep:
         return count
 
     def _promote(self, waits_for: str) -> int:
-        count = 0
-        for _ in range(MAX_PAGES):
-            keys = parked.awaited_keys(waits_for, self._after.get(waits_for, ""), KEYS_PER_PAGE)
-            self._after[waits_for] = keys[-1] if len(keys) == KEYS_PER_PAGE else ""
+        count, walk = 0, self._walks[waits_for]
+        for after in walk.pages(MAX_PAGES):
+            keys = parked.awaited_keys(waits_for, after, KEYS_PER_PAGE)
+            walk.passed(keys, KEYS_PER_PAGE)
             if waits_for == BoundRate.waits_for and keys:
                 parking.free_slots_of_paused(keys)
                 keys = tokens.unplanned(keys)  # The workers claim these jobs where they are.
             count += sum(hooks.promote([(waits_for, key) for key in keys]))
-            if not self._after[waits_for]:
-                break
         return count
 
 
 @dataclass
 class Reaper:
-    """Frees the slots or the uniqueness keys of jobs that no longer exist, and promotes the jobs that wait for them."""
+    """Frees the slots or the uniqueness keys of holders that no longer exist, and promotes the jobs that wait for them."""
 
     reap_page: Callable[[Any], tuple[Any, Collection[str]]]  # returns the next value of `after`, and the freed keys
     waits_for: str
-    after: int | str
+    start: int | str
+
+    def __post_init__(self) -> None:
+        self._walk = Walk(self.start, ("semaphore_slots", "uniqueness_keys", "batches", *JOB_TABLES))
 
     def reap(self) -> int:
         """
@@ -90,12 +104,10 @@ class Reaper:
         `promoting.promote_parked`.
         """
         count = 0
-        for _ in range(MAX_PAGES):
-            self.after, keys = self.reap_page(self.after)
+        for after in self._walk.pages(MAX_PAGES):
+            self._walk.after, keys = self.reap_page(after)
             count += len(keys)
             promoting.promote([(self.waits_for, key) for key in keys])
-            if not self.after:
-                break
         return count
 
 
@@ -103,22 +115,20 @@ SlotReaper: Final = partial(Reaper, reap_slots, BoundLimit.waits_for, 0)
 KeyReaper: Final = partial(Reaper, reap_keys, BoundKey.waits_for, "")
 
 
-def free_batch_keys() -> int:
-    """
-    Free the uniqueness keys of finished or missing batches, and return the count.
+def _reap_batch_keys(after: str) -> tuple[str, list[str]]:
+    """Free the uniqueness keys of finished or missing batches on one page. Locks: uniqueness_keys (skipping)."""
+    page = tasks_sql.FREE_BATCH_KEYS.row(after=after, limit=KEYS_PER_PAGE)
+    return page.after, page.freed
 
-    Locks: uniqueness_keys (skipping); then, in separate transactions, the same as `promoting.promote_parked`.
-    """
-    freed = [key for (key,) in tasks_sql.FREE_BATCH_KEYS.tuples(limit=KEYS_PER_PAGE)]
-    promoting.promote_parked((), freed)
-    return len(freed)
+
+BatchKeyReaper: Final = partial(Reaper, _reap_batch_keys, BoundKey.waits_for, "")
 
 
 class SemaphoreReaper:
     """Deletes the semaphores (one row per concurrency key) that no job holds or waits for."""
 
     def __init__(self) -> None:
-        self._after = ""
+        self._walk = Walk("", ("semaphores", "semaphore_slots", "blocked_executions"))
 
     def forget(self) -> int:
         """
@@ -129,8 +139,10 @@ class SemaphoreReaper:
 
         Locks: semaphores (skipping); then, in separate transactions, the same as `promoting.promote_parked`.
         """
-        self._after, count, locked = delete_unused_semaphores(self._after)
-        promoting.promote_parked_after_commit(locked)
+        count = 0
+        for after in self._walk.pages(1):
+            self._walk.after, count, locked = delete_unused_semaphores(after)
+            promoting.promote_parked_after_commit(locked)
         return count
 
 
@@ -138,7 +150,7 @@ SWEEPS: Final = (
     Sweep("promote waiting jobs", 5, PromotionSweep().sweep, IDS_PER_PAGE, needs="waiting"),
     Sweep("free orphaned slots", 60, SlotReaper().reap, needs="slots"),
     Sweep("free orphaned job keys", 60, KeyReaper().reap, needs="keys"),
-    Sweep("free orphaned batch keys", 60, free_batch_keys, KEYS_PER_PAGE, needs="keys"),
+    Sweep("free orphaned batch keys", 60, BatchKeyReaper().reap, needs="keys"),
     # Half a batch is enough to run again at once, because the sweep skips semaphores that are locked or back in use.
     Sweep("delete unused semaphores", 300, SemaphoreReaper().forget, slots.MAX_ROWS // 2),
     Sweep("delete idle rate keys", 300, tokens.delete_idle, tokens.MAX_ROWS),

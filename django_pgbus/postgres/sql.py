@@ -63,3 +63,14 @@ TABLES_AND_TRANSACTIONS = Statement(
     ORDER BY tables.name
     """
 )
+
+# The rows that were inserted, updated or deleted in these tables, also by transactions that rolled back. The result is NULL
+# if PostgreSQL does not count them.
+ROWS_WRITTEN = Statement(
+    sql="""
+    SELECT sum(pg_stat_get_tuples_inserted(id) + pg_stat_get_tuples_updated(id) + pg_stat_get_tuples_deleted(id))::bigint
+           AS written
+    FROM unnest(%(tables)s::text[]::regclass[]) AS watched (id)
+    WHERE current_setting('track_counts')::boolean
+    """
+)

@@ -59,7 +59,7 @@ READ = Statement(
 PURGE = Statement(
     sql="""
     WITH due AS MATERIALIZED (
-        SELECT progress.job_id,
+        SELECT progress.job_id, progress.check_at,
                coalesce(
                    (SELECT true FROM pgbus_archive WHERE id = progress.job_id),
                    (SELECT true FROM pgbus_dead_letters WHERE id = progress.job_id),
@@ -68,6 +68,7 @@ PURGE = Statement(
                ) AS is_readable
         FROM pgbus_progress AS progress
         WHERE progress.check_at <= statement_timestamp()
+          AND progress.check_at >= to_timestamp(%(after)s::float8)
         ORDER BY progress.check_at
         LIMIT %(limit)s::int
         FOR UPDATE OF progress SKIP LOCKED
@@ -79,7 +80,7 @@ PURGE = Statement(
         DELETE FROM pgbus_progress
         WHERE job_id = ANY (ARRAY(SELECT job_id FROM due WHERE NOT is_readable))
     )
-    SELECT count(*) AS checked FROM due
+    SELECT extract(epoch FROM check_at)::float8 AS reached FROM due
     """,
     locks=("progress",),
 )

@@ -1272,6 +1272,7 @@ PURGE_ARCHIVE = Statement(
         SELECT id
         FROM pgbus_archive AS job
         WHERE finished_at < statement_timestamp() - %(age)s::interval
+          AND finished_at >= to_timestamp(%(after)s::float8)
           AND NOT EXISTS (SELECT FROM pgbus_compensations WHERE job_id = job.id OFFSET 0) -- `settle()` needs the outcome
           AND CASE
                   WHEN job.batch_id IS NOT NULL THEN NOT EXISTS (
@@ -1318,7 +1319,7 @@ PURGE_ARCHIVE = Statement(
         LIMIT %(limit)s::int
         FOR UPDATE OF job SKIP LOCKED
     ))
-    RETURNING id
+    RETURNING id, extract(epoch FROM finished_at)::float8 AS reached
     """,
     locks=("archive",),
 )
@@ -1330,13 +1331,14 @@ PURGE_DEAD_LETTERS = Statement(
         SELECT id
         FROM pgbus_dead_letters AS letter
         WHERE died_at < statement_timestamp() - %(age)s::interval
+          AND died_at >= to_timestamp(%(after)s::float8)
           AND NOT EXISTS (SELECT FROM pgbus_compensations WHERE job_id = letter.id AND NOT is_dead OFFSET 0)
           AND NOT EXISTS (SELECT FROM pgbus_semaphore_slots WHERE message_id = letter.id OFFSET 0) -- halts its key
         ORDER BY died_at
         LIMIT %(limit)s::int
         FOR UPDATE OF letter SKIP LOCKED
     ))
-    RETURNING id
+    RETURNING id, extract(epoch FROM died_at)::float8 AS reached
     """,
     locks=("dead_letters",),
 )

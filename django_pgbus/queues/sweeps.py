@@ -10,6 +10,7 @@ from django_pgbus.conf import get_settings
 from django_pgbus.postgres import Statement
 from django_pgbus.queues import queue, sql, wake
 from django_pgbus.queues.message import Level
+from django_pgbus.queues.purging import Bookmark, next_batch
 
 MAX_ROWS_PER_SWEEP: Final = 1000  # the most rows that one call of a sweep moves or deletes
 
@@ -19,10 +20,11 @@ class Sweep(NamedTuple):
 
     name: str  # appears in logs and in the sweep signals
     interval: float  # seconds
-    function: Callable[[], int]
+    function: Callable[..., int]
     batch: int = 0  # if a run processes this many rows, the sweep runs again at once; 0 disables that
     # The sweep is skipped while this condition is false. It is a key of `IN_USE` in the feature's `sql` module.
     needs: str | None = None
+    resumes: bool = False  # whether `function` takes a `Bookmark`
 
 
 def find_levels() -> int:
@@ -54,29 +56,29 @@ def delete_unused_levels() -> int:
     return sql.DELETE_UNUSED_LEVELS.count(limit=MAX_ROWS_PER_SWEEP)
 
 
-def purge_archive() -> int:
+def purge_archive(bookmark: Bookmark | None = None) -> int:
     """
     Delete up to `MAX_ROWS_PER_SWEEP` archived jobs older than `ARCHIVE_RETENTION`, and return the count.
 
     Locks: archive (skipping); then, in separate transactions, compensations (skipping), steps (skipping),
     workflow_waits (skipping).
     """
-    return _purge(sql.PURGE_ARCHIVE, get_settings().ARCHIVE_RETENTION)
+    return _purge(sql.PURGE_ARCHIVE, bookmark, get_settings().ARCHIVE_RETENTION)
 
 
-def purge_dead_letters() -> int:
+def purge_dead_letters(bookmark: Bookmark | None = None) -> int:
     """
     Delete up to `MAX_ROWS_PER_SWEEP` dead letters older than `DEAD_LETTER_RETENTION`, and return the count.
 
     Locks: dead_letters (skipping); then, in separate transactions, compensations (skipping), steps (skipping),
     workflow_waits (skipping).
     """
-    return _purge(sql.PURGE_DEAD_LETTERS, get_settings().DEAD_LETTER_RETENTION)
+    return _purge(sql.PURGE_DEAD_LETTERS, bookmark, get_settings().DEAD_LETTER_RETENTION)
 
 
-def _purge(statement: Statement, age: float) -> int:
+def _purge(statement: Statement, bookmark: Bookmark | None, age: float) -> int:
     """Delete jobs that are older than `age` seconds, then what the features keep for them. Return the count."""
-    ids = [id for (id,) in statement.tuples(age=f"{age} seconds", limit=MAX_ROWS_PER_SWEEP)]
+    ids = [row.id for row in next_batch(statement, bookmark, age=f"{age} seconds", limit=MAX_ROWS_PER_SWEEP)]
     for on_purged in features.attributes("sweeps", "on_purged"):
         on_purged(ids)
     return len(ids)

@@ -32,10 +32,14 @@ class Ahead:
     due_at: datetime
 
 
-def find_ahead(now: datetime | None = None) -> list[Ahead]:
-    """Return the schedules that are due too late, latest first. `now` replaces the database's clock. Locks: none."""
+def find_ahead(now: datetime | None = None, limit: int = stats.MAX_ROWS) -> list[Ahead]:
+    """
+    Return those of the `limit` latest schedules that are due too late, latest first.
+
+    `now` replaces the database's clock. Locks: none.
+    """
     found = []
-    for row in sql.WAITING.rows(now=now, limit=stats.MAX_ROWS):
+    for row in sql.WAITING.rows(now=now, limit=limit):
         at, due_at = from_microseconds(row.now), from_microseconds(row.due_at)
         timing = Timing(cron=row.cron, every=row.every, timezone=row.timezone)
         try:
@@ -47,8 +51,12 @@ def find_ahead(now: datetime | None = None) -> list[Ahead]:
     return found
 
 
-def rewind(now: datetime | None = None) -> None:
-    """Move each schedule that is due too late to its first slot that has not been fired. Locks: schedules (skipping)."""
+def rewind(now: datetime | None = None) -> bool:
+    """
+    Move each schedule that is due too late to its first slot that has not been fired. Return whether any was too late.
+
+    Locks: schedules (skipping).
+    """
     ids = [id for ahead in find_ahead(now) for id in ahead.ids]
     for start in range(0, len(ids), MAX_SCHEDULES):
         with transaction.atomic(using=database()):
@@ -70,6 +78,7 @@ def rewind(now: datetime | None = None) -> None:
             signals.schedule_rewound.send_robust(
                 sender=None, name=stored.name, count=len(moved), was_due_at=due_at, slot=slot
             )
+    return bool(ids)
 
 
 def shorten_leases(lease: timedelta) -> None:

@@ -18,6 +18,9 @@ from django_pgbus.schedules.firing import Firer
 MIN_WAIT_WHEN_LOCKED_SECONDS: Final = 0.02
 SYNC_RETRY_SECONDS: Final = 0.5
 CLOCK_CHECK_SECONDS: Final = 60.0
+# While nothing points to a wrong clock, a check reads only the schedules that are due last.
+CLOCK_CHECK_SCHEDULES: Final = 1000
+FULL_CLOCK_CHECK_SECONDS: Final = 3600.0
 
 
 class Scheduler(ConnectedLoop):
@@ -39,6 +42,7 @@ class Scheduler(ConnectedLoop):
         self._notified = False  # whether a notification of a schedule change has arrived since the last heartbeat
         self._next_sync = 0.0
         self._next_clock_check = math.inf  # The first check follows the first connection.
+        self._next_full_clock_check = 0.0
         self._last_now: datetime | None = None
         self._has_connected = False
         self._may_roll_back_at = 0.0
@@ -82,7 +86,8 @@ class Scheduler(ConnectedLoop):
         # workers that run the newer code may still be reconnecting.
         if self._has_connected:
             self._may_roll_back_at = time.monotonic() + self._plan.lease
-        self._has_connected, self._next_sync, self._next_clock_check = True, 0.0, 0.0
+        self._has_connected = True
+        self._next_sync = self._next_clock_check = self._next_full_clock_check = 0.0
 
     def work(self) -> float:
         """Enqueue the jobs of one batch of due schedules, if any. Return the seconds until the next step."""
@@ -117,7 +122,11 @@ class Scheduler(ConnectedLoop):
             return False
         self._next_clock_check = time.monotonic() + CLOCK_CHECK_SECONDS
         clock.shorten_leases(timedelta(seconds=self._plan.lease))
-        clock.rewind()
+        needs_full_check = now < before or time.monotonic() >= self._next_full_clock_check
+        if needs_full_check or clock.find_ahead(limit=CLOCK_CHECK_SCHEDULES):
+            # After a wrong clock, the next check is a full one too, for the rows that are now locked or uncommitted.
+            was_wrong = clock.rewind() or now < before
+            self._next_full_clock_check = 0.0 if was_wrong else time.monotonic() + FULL_CLOCK_CHECK_SECONDS
         return True
 
     def _work_in_burst(self, now: datetime, due_at: datetime | None) -> float:

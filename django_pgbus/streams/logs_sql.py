@@ -444,7 +444,7 @@ TRIM = LogStatement(
         FROM (
             SELECT position, appended_at
             FROM pgbus_stream_0
-            WHERE position >= %(low)s::bigint AND position <= %(high)s::bigint
+            WHERE position >= greatest(%(low)s::bigint, %(after)s::float8)::bigint AND position <= %(high)s::bigint
             ORDER BY position
             LIMIT %(limit)s::int
         ) AS oldest
@@ -452,6 +452,7 @@ TRIM = LogStatement(
     ))
       AND position >= %(low)s::bigint
       AND position <= %(high)s::bigint
+    RETURNING position::float8 AS reached
     """,
     locks=("stream_0",),
 )

@@ -213,6 +213,12 @@ class EntryException(models.Model):
                 name="pgbus_stream_exceptions_key",
                 condition=models.Q(key__isnull=False) & ~models.Q(status="dead"),
             ),
+            # The second condition keeps other statements about dead letters from scanning this index.
+            models.Index(
+                fields=["failed_at"],
+                name="pgbus_stream_exceptions_dead",
+                condition=models.Q(status="dead") & models.Q(failed_at__isnull=False),
+            ),
         ]
 
     def __str__(self) -> str:

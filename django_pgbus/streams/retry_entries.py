@@ -14,6 +14,7 @@ from enum import StrEnum
 from typing import Any
 
 from django_pgbus import signals
+from django_pgbus.queues.walking import rows_written
 from django_pgbus.streams import sql
 from django_pgbus.streams.consuming.leases import EntryFailure, GroupId, LeaseId, Row, StreamLease, columns
 
@@ -68,6 +69,12 @@ def claim(group: GroupId, *, limit: int, token: uuid.UUID, lease: float, after: 
         group=group.id, after=after, limit=limit, token=token, lease=f"{lease} seconds"
     )
     return _read(group, token, found)
+
+
+def search_state(group: GroupId) -> object:
+    """Return a value that changes when `claim()` may find entries that it did not find before. Locks: none."""
+    written = rows_written(("stream_exceptions", "stream_keys", "stream_groups"))
+    return object() if written is None else (written, sql.NEXT_RETRY_TIMES.row(group=group.id))
 
 
 def claim_next(group: GroupId, keys: Collection[str], *, token: uuid.UUID, lease: float) -> list[RetryEntry]:

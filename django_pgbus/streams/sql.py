@@ -1112,6 +1112,23 @@ CLAIM_RETRY_ENTRIES = Statement(
     """,
     locks=("stream_exceptions",),
 )
+# The next times at which CLAIM_RETRY_ENTRIES can find more although nothing was written.
+NEXT_RETRY_TIMES = Statement(
+    sql="""
+    SELECT (
+               SELECT min(due_at) FROM pgbus_stream_exceptions
+               WHERE group_id = %(group)s::bigint AND status = 'ready' AND due_at > statement_timestamp()
+           ) AS due_at,
+           (
+               SELECT min(until) FROM pgbus_stream_exceptions
+               WHERE group_id = %(group)s::bigint AND status = 'running' AND until >= statement_timestamp()
+           ) AS expires_at,
+           (
+               SELECT backoff_until FROM pgbus_stream_groups
+               WHERE id = %(group)s::bigint AND backoff_until > statement_timestamp()
+           ) AS backoff_until
+    """
+)
 # Like CLAIM_RETRY_ENTRIES, but only for the given keys. CLAIM_RETRY_ENTRIES scans past every entry that waits behind the
 # first of its key, so using it to work through all waiting entries of one key would take quadratic time.
 CLAIM_NEXT_OF_KEYS = Statement(
@@ -1283,12 +1300,14 @@ PURGE_DEAD = Statement(
         FROM pgbus_stream_exceptions AS exception
         WHERE exception.status = 'dead'
           AND exception.failed_at < statement_timestamp() - %(age)s::interval
-        ORDER BY exception.id
+          AND exception.failed_at >= to_timestamp(%(after)s::float8)
+        ORDER BY exception.failed_at
         LIMIT %(limit)s::int
         FOR UPDATE SKIP LOCKED
     )
     DELETE FROM pgbus_stream_exceptions AS exception
     WHERE exception.id = ANY (ARRAY(SELECT id FROM old))
+    RETURNING extract(epoch FROM failed_at)::float8 AS reached
     """,
     locks=("stream_exceptions",),
 )

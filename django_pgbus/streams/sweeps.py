@@ -15,6 +15,7 @@ from django.db import DatabaseError, transaction
 
 from django_pgbus.conf import database, get_settings
 from django_pgbus.postgres import is_conflict, retrying
+from django_pgbus.queues.purging import Bookmark, next_batch
 from django_pgbus.queues.sweeps import Sweep
 from django_pgbus.streams import declarations, groups, layout, logs, logs_sql, partitions, resuming, sql
 
@@ -50,13 +51,17 @@ def roll_forward() -> int:
     return groups.roll_forward()
 
 
-def purge_dead() -> int:
+def purge_dead(bookmark: Bookmark | None = None) -> int:
     """
     Delete failed entries that have been dead letters for DEAD_LETTER_RETENTION, and return how many.
 
     Locks: stream_exceptions (skipping).
     """
-    return sql.PURGE_DEAD.count(age=f"{get_settings().DEAD_LETTER_RETENTION} seconds", limit=MAX_DELETE_ROWS)
+    return len(
+        next_batch(
+            sql.PURGE_DEAD, bookmark, age=f"{get_settings().DEAD_LETTER_RETENTION} seconds", limit=MAX_DELETE_ROWS
+        )
+    )
 
 
 def drop_old_partitions() -> int:
@@ -73,7 +78,7 @@ def drop_old_partitions() -> int:
     )
 
 
-def trim_tail() -> int:
+def trim_tail(bookmark: Bookmark | None = None) -> int:
     """
     Delete expired entries from streams that are too short to drop a whole partition, and return how many.
 
@@ -81,14 +86,14 @@ def trim_tail() -> int:
     partition is skipped, and keeps its oldest entries until that whole partition has expired. Locks: streams
     (skipping), stream_0.
     """
-    return sum(_trim(log) for log in _retained())
+    return sum(_trim(log, bookmark) for log in _retained())
 
 
 def _retained(stream: int | None = None) -> list[Any]:
     return logs_sql.RETAINED.rows(stream=stream, abandoned=declarations.abandoned_groups())
 
 
-def _trim(log: Any) -> int:
+def _trim(log: Any, bookmark: Bookmark | None) -> int:
     attached = partitions.attached(log.id)
     low = log.head // log.partition_size * log.partition_size
     if not attached or attached[0].number * log.partition_size < low or _handled(log) < low:
@@ -103,9 +108,8 @@ def _trim(log: Any) -> int:
             current = next(iter(_retained(log.id)), None)
             if current is None:
                 return 0
-            return logs_sql.TRIM.of(log.id).count(
-                low=low, high=_handled(current), retention=current.retention, limit=MAX_DELETE_ROWS
-            )
+            bounds = {"low": low, "high": _handled(current), "retention": current.retention}
+            return len(next_batch(logs_sql.TRIM.of(log.id), bookmark, limit=MAX_DELETE_ROWS, **bounds))
 
     return retrying(transition)
 
@@ -176,8 +180,8 @@ SWEEPS: Final = (
     Sweep("expire stream options", 300, store_options, needs="streams"),  # A release lapses without an event.
     Sweep("create upcoming partitions", 10, make_partitions_ahead, needs="streams"),
     Sweep("record consumer group progress", 60, roll_forward, needs="streams"),
-    Sweep("purge failed entries", 300, purge_dead, MAX_DELETE_ROWS, needs="streams"),
+    Sweep("purge failed entries", 300, purge_dead, MAX_DELETE_ROWS, needs="streams", resumes=True),
     Sweep("drop old partitions", 60, drop_old_partitions, needs="streams"),
-    Sweep("trim expired stream entries", 60, trim_tail, MAX_DELETE_ROWS, needs="streams"),
+    Sweep("trim expired stream entries", 60, trim_tail, MAX_DELETE_ROWS, needs="streams", resumes=True),
     Sweep("update streams of older workers", 300, update_older_streams, needs="streams"),
 )

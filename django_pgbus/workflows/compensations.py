@@ -16,9 +16,11 @@ from django_pgbus.jobs.outcomes import NewJob
 from django_pgbus.postgres import atomically
 from django_pgbus.postgres.values import numbers
 from django_pgbus.queues import wake
+from django_pgbus.queues.walking import JOB_TABLES, Walk
 from django_pgbus.workflows import compensations_sql as sql
 
-ROWS_PER_PAGE: Final = 5_000  # the rows that one run of the sweep checks
+ROWS_PER_PAGE: Final = 500
+MAX_PAGES: Final = 10  # per run of the sweep
 JOBS_PER_TRANSACTION: Final = 500
 
 
@@ -79,10 +81,13 @@ class Unsettled:
     """Finds the workflows that were ended by an older release, or by a run that had not reached its on_cancel()."""
 
     def __init__(self) -> None:
-        self._after = 0
+        self._walk = Walk(0, ("compensations", *JOB_TABLES))
 
     def sweep(self) -> int:
         """Check the next workflows, and return the number of jobs enqueued. Locks: compensations (skipping), steps."""
-        ids = [id for (id,) in sql.NEXT_JOBS.tuples(after=self._after, limit=ROWS_PER_PAGE)]
-        self._after = ids[-1] if len(ids) == ROWS_PER_PAGE else 0
+        ids = []
+        for after in self._walk.pages(MAX_PAGES):
+            page = [id for (id,) in sql.NEXT_JOBS.tuples(after=after, limit=ROWS_PER_PAGE)]
+            self._walk.passed(page, ROWS_PER_PAGE)
+            ids += page
         return settle_in_chunks(sorted(set(ids)))

@@ -14,6 +14,7 @@ from django_pgbus import signals
 from django_pgbus.conf import get_settings
 from django_pgbus.durations import as_seconds
 from django_pgbus.queues.message import Delivery
+from django_pgbus.queues.purging import Bookmark, next_batch
 from django_pgbus.workflows import mailbox_sql
 
 MAX_ROWS: Final = 1000
@@ -58,17 +59,17 @@ def clear(key: str) -> None:
     mailbox_sql.CLEAR.count(key=key)
 
 
-def purge_expired() -> int:
+def purge_expired(bookmark: Bookmark | None = None) -> int:
     """Delete unread messages that have expired, and return how many. Locks: workflow_messages (skipping)."""
-    keys = [key for (key,) in mailbox_sql.PURGE_EXPIRED.tuples(limit=MAX_ROWS)]
+    keys = [row.key for row in next_batch(mailbox_sql.PURGE_EXPIRED, bookmark, limit=MAX_ROWS)]
     if count := sum(not key.startswith(RESERVED_PREFIX) for key in keys):
         signals.workflow_messages_expired.send_robust(sender=None, count=count)
     return len(keys)
 
 
-def purge_ids() -> int:
+def purge_ids(bookmark: Bookmark | None = None) -> int:
     """Delete the message ids that have expired, and return how many. Locks: workflow_message_ids (skipping)."""
-    return mailbox_sql.PURGE_IDS.count(limit=MAX_ROWS)
+    return len(next_batch(mailbox_sql.PURGE_IDS, bookmark, limit=MAX_ROWS))
 
 
 def end_wait(run: Delivery) -> None:

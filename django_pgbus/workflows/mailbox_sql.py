@@ -92,11 +92,12 @@ PURGE_EXPIRED = Statement(
         SELECT expired.id
         FROM pgbus_workflow_messages AS expired
         WHERE expired.expires_at <= statement_timestamp()
+          AND expired.expires_at >= to_timestamp(%(after)s::float8)
         ORDER BY expired.expires_at
         LIMIT %(limit)s::int
         FOR UPDATE SKIP LOCKED
     ))
-    RETURNING message.key
+    RETURNING message.key, extract(epoch FROM expires_at)::float8 AS reached
     """,
     locks=("workflow_messages",),
 )
@@ -108,10 +109,12 @@ PURGE_IDS = Statement(
         SELECT ctid
         FROM pgbus_workflow_message_ids
         WHERE expires_at <= statement_timestamp()
+          AND expires_at >= to_timestamp(%(after)s::float8)
         ORDER BY expires_at
         LIMIT %(limit)s::int
         FOR UPDATE SKIP LOCKED
     ))
+    RETURNING extract(epoch FROM expires_at)::float8 AS reached
     """,
     locks=("workflow_message_ids",),
 )

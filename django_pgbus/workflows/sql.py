@@ -165,6 +165,9 @@ JOBS_WITH_STEPS = Statement(
     """
 )
 
+# Searches backwards, because the oldest index entries are those of purged rows.
+_ANY_EXPIRED = "(SELECT max(expires_at) FROM {} WHERE expires_at <= statement_timestamp()) IS NOT NULL"
+
 # The conditions under which the sweeps have work. The worker checks those of all features in one statement.
 IN_USE = {
     "unchecked_waits": """
@@ -173,6 +176,6 @@ IN_USE = {
         OR (SELECT min(job_id) FROM pgbus_concurrent_waits WHERE NOT checked) IS NOT NULL
     """,
     "compensations": "(SELECT min(job_id) FROM pgbus_compensations) IS NOT NULL",
-    "expired_message_ids": "((SELECT min(expires_at) FROM pgbus_workflow_message_ids) <= statement_timestamp()) IS TRUE",
-    "expired_messages": "((SELECT min(expires_at) FROM pgbus_workflow_messages) <= statement_timestamp()) IS TRUE",
+    "expired_message_ids": _ANY_EXPIRED.format("pgbus_workflow_message_ids"),
+    "expired_messages": _ANY_EXPIRED.format("pgbus_workflow_messages"),
 }

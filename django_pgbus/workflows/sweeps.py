@@ -8,6 +8,7 @@ from typing import Final
 from django_pgbus.batches.sweeps import BatchWalker
 from django_pgbus.postgres.values import numbers
 from django_pgbus.queues.sweeps import Sweep
+from django_pgbus.queues.walking import JOB_TABLES, Walk
 from django_pgbus.workflows import children, compensations, hooks, mailbox, sql, waking
 
 STEPS_PER_STATEMENT: Final = 10_000
@@ -31,7 +32,7 @@ class OrphanedSteps:
     """Finds steps whose job was deleted manually, by an older worker, or just before a crash."""
 
     def __init__(self) -> None:
-        self._after = 0
+        self._walk = Walk(0, ("steps", "archive", *JOB_TABLES))
 
     def purge(self) -> int:
         """
@@ -39,8 +40,10 @@ class OrphanedSteps:
 
         Locks: compensations (skipping), steps (skipping), workflow_waits (skipping).
         """
-        jobs = sql.JOBS_WITH_STEPS.rows(after=self._after, limit=JOBS_PER_PAGE)
-        self._after = max(job.id for job in jobs) if len(jobs) == JOBS_PER_PAGE else 0
+        jobs = []
+        for after in self._walk.pages(1):
+            jobs = sql.JOBS_WITH_STEPS.rows(after=after, limit=JOBS_PER_PAGE)
+            self._walk.passed(sorted(job.id for job in jobs), JOBS_PER_PAGE)
         return on_purged([job.id for job in jobs if not job.is_stored])
 
 
@@ -67,6 +70,15 @@ SWEEPS: Final = (
     Sweep("cancel orphaned children", 60, ChildCanceller().sweep, needs="batches"),
     Sweep("enqueue compensations", 10, compensations.Unsettled().sweep, needs="compensations"),
     Sweep("purge orphaned steps", 300, OrphanedSteps().purge, STEPS_PER_STATEMENT),
-    Sweep("purge workflow messages", 60, mailbox.purge_expired, mailbox.MAX_ROWS, needs="expired_messages"),
-    Sweep("purge workflow message ids", 60, mailbox.purge_ids, mailbox.MAX_ROWS, needs="expired_message_ids"),
+    Sweep(
+        "purge workflow messages", 60, mailbox.purge_expired, mailbox.MAX_ROWS, needs="expired_messages", resumes=True
+    ),
+    Sweep(
+        "purge workflow message ids",
+        60,
+        mailbox.purge_ids,
+        mailbox.MAX_ROWS,
+        needs="expired_message_ids",
+        resumes=True,
+    ),
 )

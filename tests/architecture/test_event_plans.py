@@ -272,7 +272,7 @@ def test_purging_claims_reads_only_its_batch_and_not_the_messages_table(planner,
     found = planner.do(
         explained,
         claims_sql.PURGE_CLAIMS.sql,
-        {"age": "7 days", "renamed": ["shop.audit"], "limit": limit},
+        {"age": "7 days", "after": 0, "renamed": ["shop.audit"], "limit": limit},
         analyze=True,
     )
     by_age = [node for node in found if node.get("Index Name", "").startswith("pgbus_processed_events_completed_at")]

@@ -55,10 +55,8 @@ WALKED = {
     "jobs.FIND_DUE_QUEUES": {"pgbus_blocked_executions"},
     "jobs.ANY_WAITING": {"pgbus_blocked_executions", "pgbus_blocked_executions_1", "pgbus_delayed"},
     # by a sweep, once in a minute or in five
-    "batches.PURGE_COUNTS": {"one"},
     "events.PURGE_ORPHANED": {"claim_1"},
     "streams.PURGE_DEAD": {"exception_1"},
-    "jobs.FREE_BATCH_KEYS": {"held_1"},
     # when a process has ended, or a person rewinds
     "streams.EXPIRE_LEASES": {"lease_1"},
     "streams.DROP_LEASES": {"lease_1"},

@@ -10,12 +10,12 @@ import pytest
 from django.db import transaction
 
 from django_pgbus import Batch, concurrency
-from django_pgbus.batches.sweeps import BatchFinisher, purge_batches, purge_counts
+from django_pgbus.batches.sweeps import BatchFinisher, OrphanedCounts, purge_batches
 from django_pgbus.jobs import end as job_end
 from django_pgbus.jobs import recover
 from django_pgbus.jobs.outcomes import HeldMessage
 from django_pgbus.limits import promoting
-from django_pgbus.limits.sweeps import free_batch_keys
+from django_pgbus.limits.sweeps import BatchKeyReaper
 from django_pgbus.limits.uniqueness.keys import reap_keys
 from django_pgbus.models import Archived, BatchCount, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.models import Batch as Row
@@ -432,7 +432,7 @@ def test_retention_never_removes_a_batch_with_outstanding_members():
 def test_counts_of_a_batch_deleted_by_hand_are_purged():
     kept, gone = Member(), Member()
     execute("DELETE FROM pgbus_batches WHERE id = %s", [gone.batch.id])
-    assert purge_counts() == 1
+    assert OrphanedCounts().purge() == 1
     complete(gone.claimed().delivery)  # its members end all the same
     assert kept.standing() == OUTSTANDING
     assert BatchCount.objects.filter(batch_id=kept.batch.id).exists()
@@ -441,9 +441,9 @@ def test_counts_of_a_batch_deleted_by_hand_are_purged():
 def test_the_key_of_a_batch_deleted_by_hand_is_freed():
     with Batch(key="import") as batch:
         noop.enqueue()
-    assert (reap_keys("")[1], free_batch_keys()) == ([], 0)
+    assert (reap_keys("")[1], BatchKeyReaper().reap()) == ([], 0)
     execute("DELETE FROM pgbus_batches WHERE id = %s", [batch.id])
-    assert free_batch_keys() == 1
+    assert BatchKeyReaper().reap() == 1
     with Batch(key="import"):
         pass
 

@@ -34,7 +34,7 @@ def a_dispatcher(sweeps):
 def swept():
     """Return the names of the sweeps that a dispatcher runs when all are due."""
     ran = set()
-    a_dispatcher([sweep._replace(function=lambda name=sweep.name: ran.add(name) or 0) for sweep in SWEEPS]).work()
+    a_dispatcher([sweep._replace(function=lambda *_, name=sweep.name: ran.add(name) or 0) for sweep in SWEEPS]).work()
     return ran
 
 

@@ -215,7 +215,7 @@ def test_the_sweep_tells_a_deleted_dead_letter_from_a_deleted_success():
     start(lambda: order((refund, [8])))
     execute("DELETE FROM pgbus_dead_letters")
     execute("DELETE FROM pgbus_delayed")
-    with mock.patch.object(compensations, "ROWS_PER_PAGE", 1):
+    with mock.patch.multiple(compensations, ROWS_PER_PAGE=1, MAX_PAGES=1):
         sweep = compensations.Unsettled().sweep
         assert [sweep(), sweep(), Compensation.objects.count()] == [1, 0, 0]
     assert refunds() == [7]

@@ -68,8 +68,8 @@ def cases(rows):
         "MARK_WAITS": (SWEEP, waits),
         "UNCHECKED_CONCURRENT_WAITS": (SWEEP, {"limit": 1000}),
         "MARK_CONCURRENT_WAITS": (SWEEP, {**waits, "steps": ["it", "it"]}),
-        "PURGE_IDS": (SWEEP, {"limit": 1000}),
-        "PURGE_EXPIRED": (SWEEP, {"limit": 1000}),
+        "PURGE_IDS": (SWEEP, {"after": 0, "limit": 1000}),
+        "PURGE_EXPIRED": (SWEEP, {"after": 0, "limit": 1000}),
         "IN_USE": (SWEEP, None),
     }
 

@@ -195,7 +195,7 @@ ENDED = Statement(
 PURGE = Statement(
     sql="""
     WITH due AS MATERIALIZED (
-        SELECT checked.ctid, EXISTS (
+        SELECT checked.ctid, checked.check_at, EXISTS (
             SELECT 1
             FROM pgbus_celery_ids AS job
             WHERE job.task_id = checked.task_id AND checked.job_id IN (0, job.job_id) AND coalesce(
@@ -208,6 +208,7 @@ PURGE = Statement(
         ) AS is_needed
         FROM pgbus_celery_ids AS checked
         WHERE checked.check_at <= statement_timestamp()
+          AND checked.check_at >= to_timestamp(%(after)s::float8)
         ORDER BY checked.check_at
         LIMIT %(limit)s::int
         FOR UPDATE OF checked SKIP LOCKED
@@ -218,7 +219,7 @@ PURGE = Statement(
     ), deleted AS (
         DELETE FROM pgbus_celery_ids WHERE ctid = ANY (ARRAY(SELECT ctid FROM due WHERE NOT is_needed))
     )
-    SELECT count(*) AS checked FROM due
+    SELECT extract(epoch FROM check_at)::float8 AS reached FROM due
     """,
     locks=("celery_ids",),
 )

@@ -46,6 +46,7 @@ SLOW_SEARCH_SECONDS: Final = 0.02
 SEARCH_BACKOFF_FACTOR: Final = 10  # after a slow search, wait this many times its duration
 # The longest wait after a slow search. It is capped because the search may only have been waiting for a lock.
 MAX_SEARCH_BACKOFF_SECONDS: Final = 2.0
+MAX_SEARCH_REST_SECONDS: Final = 300.0  # a slow search that found nothing is repeated this often if nothing changes
 
 
 @dataclass(slots=True, eq=False)
@@ -106,6 +107,8 @@ class GroupRunner:
         # can now be claimed.
         self._freed_keys: set[str] = set()
         self._next_full_search = 0.0  # when the next search for entries to retry may start from the beginning
+        self._search_rests_until = 0.0  # 0 unless the last full search was slow and found nothing
+        self._search_state: object = None  # `retry_entries.search_state()` before that search
         # The position at which the last search for entries to retry hit its row limit, or 0 if it reached the end.
         self._searched_to = 0
         # Identifies a claim of stream entries for which the database's reply has not arrived yet.
@@ -292,7 +295,10 @@ class GroupRunner:
         assert self.group is not None
         self.due_at = sent + poll_seconds
         if from_start := sent >= self._next_full_search:
+            if self._search_may_rest(sent):
+                return []
             self._freed_keys.clear()
+            self._search_rests_until = 0.0
         if from_start or self._searched_to:
             after = 0 if from_start else self._searched_to
             found = retry_entries.claim(
@@ -306,9 +312,19 @@ class GroupRunner:
             self.due_at = min(self.due_at, self._next_full_search)
         elif (took := time.monotonic() - sent) > SLOW_SEARCH_SECONDS:
             self._next_full_search = sent + took + min(SEARCH_BACKOFF_FACTOR * took, MAX_SEARCH_BACKOFF_SECONDS)
+            self._search_rests_until = 0.0 if found else sent + MAX_SEARCH_REST_SECONDS
         if from_start or found:
             self._waits_for_keys = not found
         return found
+
+    def _search_may_rest(self, now: float) -> bool:
+        """Return whether a slow search has found nothing, and nothing has changed since it began."""
+        assert self.group is not None
+        before, self._search_state = self._search_state, None
+        if not (self._search_rests_until and self._waits_for_keys):
+            return False
+        self._search_state = retry_entries.search_state(self.group)
+        return self._search_state == before and now < self._search_rests_until
 
     def has_claimable_retries(self, now: float) -> bool:
         """

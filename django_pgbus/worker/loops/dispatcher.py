@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Final
 
 from django.db import DatabaseError
@@ -12,6 +13,7 @@ from django_pgbus import signals
 from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres import retrying
 from django_pgbus.postgres.own_connection import BY_INDEX
+from django_pgbus.queues.purging import Bookmark
 from django_pgbus.queues.sweeps import Sweep
 from django_pgbus.worker import sql
 from django_pgbus.worker.loops.sweeps import SWEEPS
@@ -28,7 +30,9 @@ class Dispatcher(ConnectedLoop):
     def __init__(self, is_elected: Callable[[], bool], sweeps: Sequence[Sweep] = SWEEPS) -> None:
         super().__init__()
         self._is_elected = is_elected
-        self._sweeps = sweeps
+        self._sweeps = [
+            sweep._replace(function=partial(sweep.function, Bookmark())) if sweep.resumes else sweep for sweep in sweeps
+        ]
         self._began = time.monotonic()
         self._due = {sweep.name: 0.0 for sweep in sweeps}
         self._unfinished = set(self._due)

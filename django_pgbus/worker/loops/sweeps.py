@@ -23,7 +23,7 @@ SWEEPS: Final = (
     *sorted(features.collect("sweeps", "SWEEPS"), key=lambda sweep: sweep.interval),
     *release_sweeps.SWEEPS,
     Sweep("delete unused levels", 3600, sweeps.delete_unused_levels, sweeps.MAX_ROWS_PER_SWEEP),
-    Sweep("purge archive", 60, sweeps.purge_archive, sweeps.MAX_ROWS_PER_SWEEP),
-    Sweep("purge dead letters", 300, sweeps.purge_dead_letters, sweeps.MAX_ROWS_PER_SWEEP),
+    Sweep("purge archive", 60, sweeps.purge_archive, sweeps.MAX_ROWS_PER_SWEEP, resumes=True),
+    Sweep("purge dead letters", 300, sweeps.purge_dead_letters, sweeps.MAX_ROWS_PER_SWEEP, resumes=True),
     Sweep("purge unresponsive workers", 300, purge_unresponsive_workers, sweeps.MAX_ROWS_PER_SWEEP),
 )

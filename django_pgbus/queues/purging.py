@@ -1,0 +1,41 @@
+"""
+Let a purge continue where it stopped.
+
+The index entries of deleted rows stay until the next vacuum. A purge that began each batch at the oldest entry would pass
+over all of them again, and over every row that it must keep.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from django_pgbus.postgres import Statement
+
+# After a purge has caught up this many times, it starts at the oldest row again. It then finds the rows that were locked,
+# uncommitted or still needed when it passed them.
+RUNS_PER_RESTART: Final = 10
+
+
+@dataclass
+class Bookmark:
+    """Where the statements of one sweep continue. The dispatcher keeps one for each sweep that `resumes`."""
+
+    places: dict[Statement, tuple[float, int]] = field(default_factory=dict)  # (sort key, times caught up)
+
+
+def next_batch(statement: Statement, bookmark: Bookmark | None, *, limit: int, **params: Any) -> list[Any]:
+    """
+    Run a purge statement from the bookmark, or from the oldest row if there is none, and return its rows.
+
+    The statement takes the rows whose sort key is at least `after`, and returns the key of each as `reached`. A time is
+    given in seconds since 1970.
+    """
+    places = bookmark.places if bookmark else {}
+    after, caught_up = places.pop(statement, (-math.inf, 0))
+    rows = statement.rows(after=after, limit=limit, **params)
+    caught_up += len(rows) < limit
+    if caught_up < RUNS_PER_RESTART:
+        places[statement] = max((row.reached for row in rows), default=after), caught_up
+    return rows

@@ -1,0 +1,66 @@
+"""
+Let a repair sweep check waiting rows page by page, and rest while nothing changes.
+
+A repair sweep looks for what a crash or a manual change has left behind, which no index can find. Rows that were in order
+stay so until something is written, and PostgreSQL counts the writes to each table. These counters lag by some seconds and
+are only a hint, so a resting walk still moves on slowly.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final, Generic, TypeVar
+
+from django_pgbus.postgres import sql
+
+Key = TypeVar("Key")
+
+RESTING_RUNS_PER_PAGE: Final = 10
+JOB_TABLES: Final = ("messages", "delayed", "blocked_executions", "dead_letters")
+
+
+def rows_written(tables: Sequence[str]) -> int | None:
+    """Return a number that changes soon after a write to one of these tables, or None if PostgreSQL does not count."""
+    written: int | None = sql.ROWS_WRITTEN.row(tables=[f"pgbus_{table}" for table in tables]).written
+    return written
+
+
+class Walk(Generic[Key]):
+    """
+    The position of a sweep in rows that are sorted by a key.
+
+    `start` sorts before every key. `tables` names, without their prefix, the tables whose changes can call for a repair.
+    A walk whose rows fit on one page never rests.
+    """
+
+    def __init__(self, start: Key, tables: Sequence[str]) -> None:
+        self.after = self._start = start
+        self._tables = tables
+        self._is_long = False
+        self._writes: int | None = None
+        self._passes_left = 0
+        self._rested = 0
+
+    def pages(self, most: int) -> Iterator[Key]:
+        """Yield the key after which each page of this run begins. The caller then calls `passed()` or sets `after`."""
+        if self._is_long and self._may_rest():
+            self._rested += 1
+            most = 0 if self._rested % RESTING_RUNS_PER_PAGE else 1
+        for _ in range(most):
+            began = self.after
+            yield began
+            self._is_long = began != self._start or self.after != self._start
+            if self.after == self._start:
+                self._passes_left -= 1
+                return
+
+    def passed(self, keys: Sequence[Key], size: int) -> None:
+        """Move past a page of sorted keys. A page with fewer than `size` keys is the last."""
+        self.after = keys[-1] if len(keys) == size else self._start
+
+    def _may_rest(self) -> bool:
+        """Return whether every row has been checked since the last write."""
+        before, self._writes = self._writes, rows_written(self._tables)
+        if self._writes is None or self._writes != before:
+            self._passes_left = 1 if self.after == self._start else 2
+        return self._passes_left <= 0
