@@ -139,7 +139,7 @@ class WorkerProcess:
         if starter is not None:
             specs += [(ChildGroup, replace(spec, threads=spec.children)) for spec in plan.queue_groups]
         self._budget = JobBudget(plan.max_jobs, self._held, shutdown.poke) if plan.max_jobs else None
-        self._throttle = Throttle(self._on_throttled, self._budget)
+        self._throttle = Throttle(self._beat_now, self._budget)  # The heartbeat stores the cause of a shortage.
         self._groups = [
             kind(
                 spec,
@@ -172,6 +172,8 @@ class WorkerProcess:
             declare=self._declare,
             completer_is_behind=self._completer.is_behind,
             stand_in=self._stand_in_for_heartbeat,
+            is_listening=self._is_listening,
+            find_peers=self._beat_now,
         )
         self._completer.handover = Handover(
             worker=worker,
@@ -211,6 +213,7 @@ class WorkerProcess:
             renew_stream_leases=self._stream_loop.renew,
             expire_stream_leases=self._stream_loop.expire_unconfirmed,
             on_schedules_seen=self._scheduler.table_has_rows,
+            on_peers=self._fetch_loop.on_peers,
             streams=self._stream_loop.names,
             children=sum(group.spec.threads for group in self._child_groups),
         )
@@ -473,7 +476,7 @@ class WorkerProcess:
 
     def _on_outcome(self, outcome: Outcome) -> None:
         if isinstance(outcome, Rescheduled):
-            self._fetch_loop.due_in(outcome.delay)
+            self._fetch_loop.due_in(outcome.delivery.queue, outcome.delay)
             if outcome.shortage:
                 shortage = Shortage(outcome.shortage)
                 # A refused connection has already lowered the limit, when the job began to wait.
@@ -497,9 +500,12 @@ class WorkerProcess:
         self._fetch_loop.drain()
         self._shutdown.poke()
 
-    def _on_throttled(self) -> None:
+    def _beat_now(self) -> None:
         if self._heartbeat.alive:
-            self._heartbeat.wake()  # It stores the cause.
+            self._heartbeat.wake()
+
+    def _is_listening(self) -> bool:
+        return bool(self._listener.is_receiving)
 
     def _stand_in_for_heartbeat(self) -> None:
         self._heartbeat.stand_in()

@@ -46,7 +46,14 @@ HEARTBEAT = Statement(
                  AND election.until > statement_timestamp()
                  AND NOT {_LEADER_IS_OLDER.format("%(features)s::text")}
            ) AS is_vacant,
-           (SELECT min(id) FROM pgbus_schedules) IS NOT NULL AS has_schedules
+           (SELECT min(id) FROM pgbus_schedules) IS NOT NULL AS has_schedules,
+           ARRAY(
+               SELECT ARRAY[peer.id::text, peer.supervisor::text, peer.queues]
+               FROM pgbus_workers AS peer
+               WHERE peer.beat_at > statement_timestamp() - peer.lease
+               ORDER BY peer.id
+               LIMIT 1000
+           ) AS peers
     """,
     locks=("workers", "election"),
 )
@@ -104,6 +111,19 @@ DELETE_UNRESPONSIVE = Statement(
     ))
     """,
     locks=("workers",),
+)
+
+# The seconds until the next delayed and the next parked job of these queues are due, as a poll reports them.
+NEXT_DUE = Statement(
+    sql="""
+    SELECT mine.queue, extract(epoch FROM due_at - statement_timestamp())::float8
+    FROM unnest(%(queues)s::text[]) AS mine (queue)
+    CROSS JOIN LATERAL (
+        (SELECT due_at FROM pgbus_delayed WHERE queue = mine.queue ORDER BY due_at LIMIT 1)
+        UNION ALL
+        (SELECT due_at FROM pgbus_blocked_executions WHERE queue = mine.queue AND due_at IS NOT NULL ORDER BY due_at LIMIT 1)
+    ) AS soonest
+    """
 )
 
 # Find out in one statement which features have rows, so that maintenance can skip the unused features. Each feature

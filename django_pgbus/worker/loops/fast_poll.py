@@ -33,7 +33,8 @@ class NotifiedJobs:
     """The levels (queue and priority) that notifications have named, and the jobs that still need a claim."""
 
     def __init__(self) -> None:
-        self.pending: dict[Level, int] = {}  # the position in each level's last calm notification, until the next claim
+        # The levels to claim from next, each with the position of the job to expect there, or 0.
+        self.pending: dict[Level, int] = {}
         self._expires_at: dict[Level, float] = {}
         self._recheck_at: dict[Level, float] = {}
 
@@ -46,10 +47,6 @@ class NotifiedJobs:
         self._expires_at = {level: at for level, at in self._expires_at.items() if at > now}
         return list(self._expires_at)
 
-    def wait_for(self, group: QueueGroup) -> bool:
-        """Return whether a notified job waits in a queue that `group` serves."""
-        return any(group.spec.serves(level.queue) for level in self.pending)
-
     def end_claim(self, has_claimed: Callable[[Level, int], bool]) -> None:
         """
         Clear the pending jobs, and schedule one more claim for those that this process did not get.
@@ -57,7 +54,7 @@ class NotifiedJobs:
         Usually another worker has them. But a claim also skips a row that a transaction has locked for a moment.
         """
         for level, position in self.pending.items():
-            if not has_claimed(level, position):
+            if position and not has_claimed(level, position):
                 self._recheck_at[level] = time.monotonic() + FAST_POLL_SECONDS
         self.pending.clear()
 
@@ -66,13 +63,16 @@ class NotifiedJobs:
         """Return the monotonic time of the next claim that `end_claim` scheduled, or infinity."""
         return min(self._recheck_at.values()) if self._recheck_at else float("inf")
 
-    def take_due_recheck(self) -> bool:
-        """Return True, once, when a claim that `end_claim` scheduled is due."""
+    def add(self, level: Level, position: int = 0) -> None:
+        """Make the next claim read a level. If it misses the job at `position`, one more claim follows."""
+        self.pending[level] = position or self.pending.get(level, 0)
+
+    def add_due_rechecks(self) -> None:
+        """Make the next claim read the levels for which a claim that `end_claim` scheduled is due."""
         now = time.monotonic()
-        if now < self.next_recheck:
-            return False
-        self._recheck_at = {level: at for level, at in self._recheck_at.items() if at > now}
-        return True
+        for level in [level for level, at in self._recheck_at.items() if at <= now]:
+            del self._recheck_at[level]
+            self.add(level)
 
 
 class FastPoll:
@@ -80,15 +80,18 @@ class FastPoll:
 
     def __init__(self) -> None:
         self._until = 0.0
+        self.levels: dict[Level, float] = {}  # those to poll, each with the end of its own window
         self._claim_started_at = 0.0
         self._latest: list[Delivery] = []  # the jobs of the last claim that was not empty
         self._found = False  # whether a claim in this round returned jobs
         self._idle_at = 0.0  # when a queue group was last seen idle, or all jobs of the last claim had ended
         self._busy_seconds = 0.0
 
-    def open(self) -> None:
+    def open(self, level: Level | None = None) -> None:
         """Start or extend the period of fast polling."""
         self._until = time.monotonic() + FAST_POLL_SECONDS
+        if level is not None:
+            self.levels[level] = self._until
 
     @property
     def is_open(self) -> bool:
@@ -108,6 +111,7 @@ class FastPoll:
 
     def start_claim(self) -> None:
         """Record that the worker is about to try to claim jobs."""
+        self.levels = {level: until for level, until in self.levels.items() if self._claim_started_at < until}
         self._claim_started_at = time.monotonic()
 
     def on_claimed(self, deliveries: list[Delivery]) -> None:
@@ -119,9 +123,14 @@ class FastPoll:
         """Return whether all queue groups have been running jobs for longer than FAST_POLL_PAUSE_SECONDS."""
         return self._busy_seconds > FAST_POLL_PAUSE_SECONDS
 
-    @property
-    def pause(self) -> float:
-        """Return the seconds to wait before the next claim. The pause grows while the queue groups stay busy."""
+    def pause(self, place: int) -> float:
+        """
+        Return the seconds to wait before the next claim.
+
+        The pause grows while the queue groups stay busy, and with the number of idle processes ahead of this one (`place`).
+        """
+        if place:
+            return min(place * PAUSE_WHILE_BUSY_SECONDS, FAST_POLL_SECONDS)
         if self.is_busy:
             return min(self._busy_seconds, PAUSE_WHILE_BUSY_SECONDS)
         return PAUSE_AFTER_CLAIM_SECONDS if self._found else FAST_POLL_PAUSE_SECONDS

@@ -2,7 +2,8 @@
 The loop that claims jobs for this process, in one thread and on one connection.
 
 Each round reads the notifications, moves due jobs into their queues, polls if the poll interval has passed, and claims
-for every queue group with free capacity. `fast_poll.py` decides how many claims follow a notification.
+for every queue group with free capacity. `turns.py` decides which process acts on a notification, and `fast_poll.py` how
+many claims follow. Those claims read only the notified levels, unless an earlier claim may have left jobs behind.
 
 A *level* is one queue at one priority. *Suspects*, the jobs that were running when their process crashed, have separate
 levels and are claimed one at a time.
@@ -40,14 +41,15 @@ from django_pgbus.queues.split_claimer import Claimed, SplitClaimer
 from django_pgbus.tasks.task import default_pool_paths, process_paths
 from django_pgbus.worker.config import ProcessPlan
 from django_pgbus.worker.loops.fast_poll import FastPoll, NotifiedJobs
-from django_pgbus.worker.loops.fetch_state import Cancellations, ContendedJobs, SuspectGate, try_acquire
+from django_pgbus.worker.loops.fetch_state import Cancellations, ContendedJobs, DueTimes, SuspectGate, try_acquire
+from django_pgbus.worker.loops.turns import Due, Rates, Turns
 from django_pgbus.worker.pools.queue_group import QueueGroup
 from django_pgbus.worker.reports import Reporter
 
 T = TypeVar("T")
 
 MAX_JOBS_PER_CLAIM: Final = 200
-POLL_AFTER_MOVE_SECONDS: Final = 0.05  # after delayed jobs have become ready, poll the database again this soon
+POLL_AFTER_MOVE_SECONDS: Final = 0.05  # after delayed jobs have become ready, read the next due time this soon
 CONTENDED_RETRY_SECONDS: Final = 0.25  # between retries for a job that needs a row locked by another transaction
 STALL_CHECK_SECONDS: Final = 0.005  # seconds between checks for claimed jobs that wait for a thread behind a long job
 RATE_CHECK_SECONDS: Final = 0.01  # between checks for free capacity while a rate-limited job could start
@@ -82,6 +84,8 @@ class FetchLoop(ConnectedLoop):
         declare: Callable[[], Any] = lambda: None,
         completer_is_behind: Callable[[], bool] = lambda: False,
         stand_in: Callable[[], None] = lambda: None,
+        is_listening: Callable[[], bool] = lambda: False,
+        find_peers: Callable[[], None] = lambda: None,
     ) -> None:
         super().__init__()
         self._plan = plan
@@ -105,7 +109,11 @@ class FetchLoop(ConnectedLoop):
         self._next_poll = 0.0
         self._polled_at = time.monotonic()
         self._spares_leases_until = 0.0
-        self._next_due = float("inf")
+        self._due = DueTimes()
+        self._is_listening = is_listening
+        self._turns = Turns(worker, queue_groups, self._reserved, find_peers)
+        self._peers: deque[list[list[str]]] = deque(maxlen=1)
+        self._behind: set[QueueGroup] = set()  # the groups whose last claim may have left jobs, in any level
         self._fast_poll = FastPoll()
         self._draining = False
         self._to_requeue: list[Delivery] = []  # claimed jobs that will not run here and are not yet requeued
@@ -164,6 +172,11 @@ class FetchLoop(ConnectedLoop):
             self._notifications.extend(notifications)
             self.wake()
 
+    def on_peers(self, peers: list[list[str]]) -> None:
+        """Pass on the live worker processes that a heartbeat has found."""
+        self._peers.append(peers)
+        self.wake()
+
     def catch_up(self) -> None:
         """Poll at once and look for overlooked jobs in all queues, because notifications may have been missed."""
         self.on_notifications([["look"]])
@@ -180,13 +193,13 @@ class FetchLoop(ConnectedLoop):
 
     def on_settled(self) -> None:
         """Resume claiming if it was paused because too many job outcomes were waiting to be written."""
-        if self._waits_for_completer:
+        if self._waits_for_completer or self._turns.could_rejoin:
             self.wake()
 
-    def due_in(self, seconds: float) -> None:
+    def due_in(self, queue: str, seconds: float) -> None:
         """Record that a job which this process rescheduled will be due in `seconds`."""
         self._found_nothing = False
-        self._notifications.append(["due", None, seconds])
+        self._notifications.append(["rescheduled", queue, seconds])
         if seconds < self._plan.poll * 2:
             self.wake()
 
@@ -208,6 +221,7 @@ class FetchLoop(ConnectedLoop):
         sweeps.find_levels()
         self._subscriptions.check_if_lost()
         self._claimer.forget()
+        self._turns.forget()
         self._next_poll = 0.0
         self._may_have_work = True
 
@@ -215,11 +229,12 @@ class FetchLoop(ConnectedLoop):
         """Read notifications, poll if a poll is due, and claim jobs. Return the seconds to wait before doing so again."""
         self._stand_in()
         self._cancellations.check_if_due()
-        return min(self._round(), self._cancellations.seconds_until_due())
+        return min(self._round(), self._turns.announce(self._behind), self._cancellations.seconds_until_due())
 
     def _round(self) -> float:
         if self._draining:
             if not self.drained:
+                self._turns.leave()
                 switch_interval.shorten(self, wanted=False)
                 # Empty the timer that holds rate-limited jobs first, or it could refill the pools after they are emptied.
                 self._to_requeue += self._paced.take()
@@ -239,8 +254,8 @@ class FetchLoop(ConnectedLoop):
         # This also retries the jobs that a lost connection or a row lock kept from being requeued.
         self._requeue(self._paced.take_refused())
         self._read_notifications()
-        if time.monotonic() >= self._next_due:
-            self._move_due()
+        self._waits_for_completer = self._completer_is_behind()
+        self._take_turn()
         for group in self._groups:
             self._requeue(group.take_stale())
         retry_in = self._retry_contended()
@@ -255,22 +270,26 @@ class FetchLoop(ConnectedLoop):
         for group, backlog in self._backlogs.items():
             group.is_pacing = backlog.next_due() < time.monotonic() + PACING_SECONDS
         switch_interval.shorten(self, wanted=bool(self._paced.purses) or any(one.is_pacing for one in self._groups))
-        self._waits_for_completer = self._completer_is_behind()
         may_claim = self.may_claim and not self._waits_for_completer
-        if self._notified.take_due_recheck() or any(map(self._room_for_waiting, self._groups)):
-            self._may_have_work = True
-        if may_claim and (self._may_have_work or self._fast_poll.is_open or self._notified.pending) and self._claim():
+        self._notified.add_due_rechecks()
+        has_waiting = any(map(self._room_for_waiting, self._groups))
+        if has_waiting and not self._is_listening():
+            self._may_have_work = True  # No notification reports the ready jobs that precede the waiting ones.
+        has_work = self._may_have_work or self._fast_poll.is_open or self._notified.pending or has_waiting
+        if may_claim and has_work and self._claim():
             return 0.0
         if self._poll_failed and self._poll_if_due():
             return 0.0
         now = time.monotonic()
         next_rate = min(self._rates.next_due(), self._next_waiting() or now + RATE_CHECK_SECONDS)
-        next_at = min(self._next_poll, self._next_due, next_rate, self._notified.next_recheck)
+        next_at = min(self._next_poll, self._due.soonest, self._due.read_at, next_rate, self._notified.next_recheck)
         wait = max(0.0, min(next_at - now, retry_in))
         if self._fast_poll.is_open and may_claim:
-            if not self._fast_poll.is_busy:
-                return max(0.0, min(self._fast_poll.pause, next_rate - now))
-            wait = min(wait, self._fast_poll.pause)
+            place = min((self._turns.place(level.queue) for level in self._fast_poll.levels), default=0)
+            pause = self._fast_poll.pause(0 if self._behind else place)
+            if not (self._fast_poll.is_busy or place):
+                return max(0.0, min(pause, next_rate - now, self._due.soonest - now))
+            wait = min(wait, pause)
         if self._to_requeue or self._paced.unspent:
             wait = min(wait, CONTENDED_RETRY_SECONDS)
         stalled = [group.wake_if_stalled() for group in self._groups]
@@ -278,18 +297,27 @@ class FetchLoop(ConnectedLoop):
 
     def _read_notifications(self) -> None:
         overridden: set[tuple[str, str]] = set()
+        if self._peers:
+            self._turns.set_peers(self._peers.pop())
         while self._notifications:
             match self._notifications.popleft():
                 case ["ready", str(queue), int(priority), bool(suspect), int(position)] as notification:
                     self._on_ready(Level(queue, priority, suspect), position, calm=isinstance(notification, Calm))
-                case ["due", queue, float() | int() as seconds]:
-                    if queue is None or self._serves(queue):
-                        self._next_due = min(self._next_due, time.monotonic() + seconds)
+                case ["turn", str(worker), list(idle), list(late), int(done), bool(needs_all), *_]:
+                    self._turns.on_turn(worker, idle, late, done, needs_all=needs_all)
+                case ["due", str(queue), float() | int() as seconds] if self._serves(queue):
+                    self._due.add(queue, seconds)
+                case ["rescheduled", str(queue), float() | int() as seconds]:
+                    self._due.add(queue, seconds)
+                    if seconds < self._plan.poll * 2:
+                        self._due.own(queue, seconds + self._plan.poll)
                 case ["rate"]:
-                    self._rates.on_parked()
+                    self._turns.add(Rates())
                 case ["limit", str(waits_for), str(key)]:
                     overridden.add((waits_for, key))
-                case ["queue", str()] | ["look"]:
+                case ["queue", str()] | ["look"] as notification:
+                    if notification == ["look"]:
+                        self._turns.forget()
                     self._claimer.rescan_soon()
                     self._rates.scan_soon()
                     self._next_poll = 0.0
@@ -306,23 +334,61 @@ class FetchLoop(ConnectedLoop):
             return
         self._claimer.lower(level, position)
         if calm and not level.suspect:
-            self._notified.pending[level] = position
+            self._turns.add(level, position)
         else:
             self._suspects.waiting |= level.suspect
-            self._fast_poll.open()
-            self._may_have_work = True
+            self._fast_poll.open(level)
+
+    def _take_turn(self) -> None:
+        """Act on the notifications and due times that this process does not leave to another."""
+        due = set()
+        for queue, at in self._due.take().items():
+            if self._due.is_own(queue):
+                due.add(queue)
+            else:
+                self._turns.add(Due(queue), since=at)
+        takes_turns = self.may_claim and self._is_listening() and not (self._plan.burst or self._waits_for_completer)
+        for work, position in self._turns.take(is_active=takes_turns).items():
+            if isinstance(work, Level):
+                self._notified.add(work, position)
+            elif isinstance(work, Due):
+                due.add(work.queue)
+            else:
+                self._rates.on_parked()
+        if due:
+            self._move_due(sorted(due))
+
+    def _levels_to_claim(self) -> dict[QueueGroup, list[Level]]:
+        """Return the groups that have a reason to claim, each with the levels in which it may find jobs."""
+        if self._may_have_work or self._suspects.waiting:
+            self._may_have_work = False  # Reset first, so that a concurrent on_capacity() call is not overwritten.
+            return {group: group.levels() for group in self._groups}
+        notified = {*self._notified.pending, *self._fast_poll.levels}
+        possible = notified.union(self._turns.levels())
+        return {
+            group: group.levels(None if group in self._behind else possible)
+            for group in self._groups
+            if group in self._behind
+            or any(group.spec.serves(level.queue) for level in notified)
+            or self._room_for_waiting(group)
+        }
+
+    def _on_emptied(self, group: QueueGroup, levels: list[Level]) -> None:
+        """Record that a claim for `group` has left no job in these levels."""
+        self._behind.discard(group)
+        if group.sibling not in self._behind:
+            self._turns.on_emptied(levels, self._claimer.has_claimed)
 
     def _claim(self) -> bool:
         """Claim for the queue groups. Return True if more jobs may be ready and there is capacity for them."""
-        notified = groups = [group for group in self._groups if self._notified.wait_for(group)]
-        if self._may_have_work or self._fast_poll.is_open or self._suspects.waiting:
-            groups = list(self._groups)
-            self._may_have_work = False  # Reset first, so that a concurrent on_capacity() call is not overwritten.
         self._fast_poll.start_claim()
+        self._turns.before_claim()
+        groups = self._levels_to_claim()
+        self._behind.update(groups)
         full = suspects_wait = False
         shared: dict[QueueGroup, int] = {}  # the limits of the groups that claim together with their siblings
         self._is_turn_of_parked = not self._is_turn_of_parked  # Alternate, so that neither kind of job starves.
-        for group in groups:
+        for group, levels in groups.items():
             capacity = max(0, group.capacity() - self._reserved(group))
             if capacity and group.suspects and self._suspects.may_claim():
                 if group.threads.buffered:
@@ -341,7 +407,8 @@ class FetchLoop(ConnectedLoop):
                 suspects_wait |= bool(group.suspects)
             limit = min(capacity, MAX_JOBS_PER_CLAIM)
             if room := self._room_for_waiting(group):
-                limit = max(0, limit - self._take_waiting(group, room))
+                limit = max(0, limit - self._take_waiting(group, levels, room))
+                levels[:] = group.levels(set(levels))  # The claim may have changed which queue is next.
             if limit > 0 and self._parked_keys.get(group):
                 full = True
                 if self._is_turn_of_parked:
@@ -350,30 +417,35 @@ class FetchLoop(ConnectedLoop):
             if self._split:
                 shared[group] = limit
                 continue
-            claimed = self._take(group, levels, limit)[0] if limit > 0 and (levels := group.levels()) else 0
-            if claimed == limit:
+            claimed = self._take(group, levels, limit)[0] if limit > 0 and levels else 0
+            if claimed < limit or not levels:
+                self._on_emptied(group, levels)
+            else:
                 full |= claimed > 0 and group.capacity() > self._reserved(group)
-                if group in notified:
+                if any(group.spec.serves(level.queue) for level in self._notified.pending):
                     self._fast_poll.open()  # Notified jobs may be left, and not every gain in capacity is reported.
         while shared:
-            full |= self._take_with_sibling(shared)
+            full |= self._take_with_sibling(shared, groups)
         self._notified.end_claim(partial(self._split.has_claimed, by=any) if self._split else self._claimer.has_claimed)
         self._suspects.waiting &= suspects_wait
         self._may_have_work |= full or self._suspects.waiting
         return full
 
-    def _take_with_sibling(self, limits: dict[QueueGroup, int]) -> bool:
+    def _take_with_sibling(self, limits: dict[QueueGroup, int], levels: Mapping[QueueGroup, list[Level]]) -> bool:
         """Claim for the first of these groups and its sibling, and remove both. The result is that of `_claim()`."""
         first = next(iter(limits))
         wanted = {
-            group: (levels, limit)
+            group: (levels[group], limit)
             for group in ([first] if first.is_throttled else [first, first.sibling])
             if group in limits
             # Another group's claim may have used up the throttle's room in the meantime.
             and (limit := min(limits.pop(group), group.capacity() - self._reserved(group))) > 0
-            and (levels := group.levels())
+            and levels[group]
         }
         taken = self._take_for_pools(wanted) if wanted else {}
+        for group, read in levels.items():
+            if not read or (group in taken and not taken[group].has_more):
+                self._on_emptied(group, read)
         # If a group is full, `capacity()` has it report the next free thread.
         return any(taken[group].has_more and group.capacity() > self._reserved(group) for group in taken)
 
@@ -400,13 +472,10 @@ class FetchLoop(ConnectedLoop):
             return 0
         return min(max(0, room - self._reserved(group)), MAX_JOBS_PER_CLAIM)
 
-    def _take_waiting(self, group: QueueGroup, limit: int) -> int:
+    def _take_waiting(self, group: QueueGroup, levels: list[Level], limit: int) -> int:
         """Claim the jobs whose rate limit lets them start and that precede the group's ready jobs. Return their number."""
         backlog, floors = self._backlogs[group], self._floors_of(group)
-        levels = [level for level, paused in self._levels.items() if not (paused or level.suspect)]
-        queued = pacing.first_queued(
-            {level: floors.get(level, Floor()).floor for level in levels if group.spec.serves(level.queue)}
-        )
+        queued = pacing.first_queued({level: floors.get(level, Floor()).floor for level in levels}) if levels else {}
         if not (chosen := backlog.choose(limit, queued, self._paused)):
             # If the ready jobs are the same as last time, another transaction has locked them, so do not wait for them.
             are_locked, self._passed_over[group] = queued == self._passed_over.get(group), queued
@@ -504,6 +573,7 @@ class FetchLoop(ConnectedLoop):
             else:
                 group.put(deliveries)
             self._fast_poll.on_claimed(deliveries)
+            self._turns.on_claimed(deliveries)
         return deliveries
 
     @contextmanager
@@ -558,20 +628,25 @@ class FetchLoop(ConnectedLoop):
         known = {level.queue for level in self._levels} | {n for group in self._groups for n in group.spec.names}
         return sorted(q for q in known if self._serves(q))
 
-    def _move_due(self) -> None:
-        self._next_due = float("inf")
-        moved = recover.move_due(self._queues())
-        self._may_have_work |= bool(moved)
-        if len(moved) >= MAX_JOBS_PER_MOVE:
-            self._next_due = 0.0  # The batch was full, so more delayed jobs may be due.
-        wake.register_levels({Level(queue, priority, suspect) for queue, priority, suspect, _ in moved})
-        new = {Level(q, p, s) for q, p, s, _ in moved} - self._levels.keys()
-        if new:
+    def _move_due(self, queues: list[str]) -> None:
+        moved = recover.move_due(queues)
+        self._due.read_in(queues, POLL_AFTER_MOVE_SECONDS)
+        for queue in queues if len(moved) >= MAX_JOBS_PER_MOVE else ():  # More delayed jobs may be due.
+            self._due.add(queue, 0.0)
+            self._due.own(queue, 0.0)
+        if self._plan.burst or not self._is_listening():  # Only a poll finds the parked jobs that have become ready.
+            self._next_poll = min(self._next_poll, time.monotonic() + POLL_AFTER_MOVE_SECONDS)
+        levels = {Level(queue, priority, suspect) for queue, priority, suspect, _ in moved}
+        for level in levels:
+            self._notified.add(level)
+            self._suspects.waiting |= level.suspect
+        wake.register_levels(levels)
+        if new := levels - self._levels.keys():
             self._set_levels({**self._levels, **{level: level.queue in self._paused for level in new}})
-        if len(moved) > sum(group.capacity() for group in self._groups):
-            wake.wake_for(moved)  # This process cannot run them all, so notify other workers.
-        # Poll soon, to find out when the next delayed job is due.
-        self._next_poll = min(self._next_poll, time.monotonic() + POLL_AFTER_MOVE_SECONDS)
+        serving = (group for group in self._groups if any(group.spec.serves(level.queue) for level in levels))
+        may_claim = self.may_claim and not self._waits_for_completer
+        if any(not may_claim or len(moved) > group.capacity() for group in serving):
+            wake.wake_for(moved)  # This process may not be able to run them all, so notify other workers.
 
     def _poll_if_due(self) -> bool:
         """Poll if the poll interval has passed. Return whether a poll was made."""
@@ -606,7 +681,10 @@ class FetchLoop(ConnectedLoop):
             self._set_levels(levels_now)
             self._next_poll = now
             self._claimer.rescan_soon()
-        self._next_due = now + min(polled.due_in.values(), default=float("inf"))
+        self._due.replace(polled.due_in)
+        self._turns.discard(Due)
+        if not polled.rates_awaited:
+            self._turns.discard(Rates)
         self._rates.on_poll(any_waiting=polled.rates_awaited)
         if polled.looked:
             self._requeue_lost()
@@ -621,7 +699,10 @@ class FetchLoop(ConnectedLoop):
                 group: [key for queue, key in keys if group.spec.serves(queue) and queue not in polled.paused]
                 for group in self._groups
             }
-        nothing = not (changed or any(self._parked_keys.values())) and self._nothing_in(polled) and self._next_due > now
+        nothing = not (changed or any(self._parked_keys.values())) and self._nothing_in(polled)
+        if nothing and polled.looked:
+            self._turns.discard(Level)
+        nothing &= self._due.soonest > time.monotonic()
         if not nothing_held:
             self._last_held_at = began
         elif nothing and self._plan.burst and not self._rates.is_complete(self._last_held_at):

@@ -1,4 +1,4 @@
-"""What the fetch loop keeps track of between claims: contended jobs, suspects and cancellations."""
+"""What the fetch loop keeps track of between claims: contended jobs, due times, suspects and cancellations."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from django_pgbus.queues import sql
 from django_pgbus.queues.heartbeat import HeldDeliveries
 from django_pgbus.queues.message import Delivery
 from django_pgbus.worker.pools.queue_group import QueueGroup
+from django_pgbus.worker.sql import NEXT_DUE
 
 # --- Claimed jobs that cannot start yet, because another transaction has locked a row that they need --------
 # That row is a concurrency slot, a uniqueness key, or the record that an idempotent handler is processing an event.
@@ -49,6 +50,57 @@ class ContendedJobs:
     def take_for_retry(self, group: QueueGroup) -> list[Delivery]:
         """Remove and return the jobs of `group`. A suspect stays here until no other job is waiting for a thread."""
         return self.take(lambda owner, job: owner is group and not (job.level.suspect and group.threads.buffered))
+
+
+# --- When the next delayed job of each queue is due ---------------------------------------------------------
+
+
+class DueTimes:
+    """The monotonic time at which each queue's next delayed job is due, as far as this process knows."""
+
+    def __init__(self) -> None:
+        self._at: dict[str, float] = {}
+        self.soonest = float("inf")
+        self._unknown: set[str] = set()
+        self.read_at = float("inf")
+        self._own_until: dict[str, float] = {}
+
+    def add(self, queue: str, seconds: float) -> None:
+        """Record that a job is due in `seconds`."""
+        at = time.monotonic() + seconds
+        self._at[queue], self.soonest = min(at, self._at.get(queue, at)), min(at, self.soonest)
+
+    def replace(self, due_in: dict[str, float]) -> None:
+        """Store the result of a poll."""
+        now = time.monotonic()
+        self._at = {queue: now + seconds for queue, seconds in due_in.items()}
+        self.soonest = min(self._at.values(), default=float("inf"))
+        self._own_until = {queue: until for queue, until in self._own_until.items() if until > now}
+
+    def own(self, queue: str, seconds: float) -> None:
+        """Record that for `seconds`, a queue may have a due job of which no other process knows."""
+        self._own_until[queue] = max(time.monotonic() + seconds, self._own_until.get(queue, 0.0))
+
+    def is_own(self, queue: str) -> bool:
+        """Return whether this process must move a queue's due jobs without waiting for its turn."""
+        return queue in self._own_until
+
+    def read_in(self, queues: Iterable[str], seconds: float) -> None:
+        """Read the next due times of these queues in `seconds` at the latest."""
+        self._unknown.update(queues)
+        self.read_at = min(self.read_at, time.monotonic() + seconds)
+
+    def take(self) -> dict[str, float]:
+        """Remove and return the times that have passed."""
+        if time.monotonic() >= self.read_at:
+            queues, self._unknown, self.read_at = sorted(self._unknown), set(), float("inf")
+            for queue, seconds in NEXT_DUE.tuples(queues=queues):
+                self.add(queue, seconds)
+        if (now := time.monotonic()) < self.soonest:
+            return {}
+        due = {queue: self._at.pop(queue) for queue, at in list(self._at.items()) if at <= now}
+        self.soonest = min(self._at.values(), default=float("inf"))
+        return due
 
 
 # --- Limit a worker process to one suspect at a time --------------------------------------------------------

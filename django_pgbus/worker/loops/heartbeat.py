@@ -56,6 +56,7 @@ class HeartbeatLoop(ConnectedLoop):
         renew_stream_leases: Callable[[], None] = lambda: None,
         expire_stream_leases: Callable[[], None] = lambda: None,
         on_schedules_seen: Callable[[bool], None] = lambda has_schedules: None,
+        on_peers: Callable[[list[list[str]]], None] = lambda peers: None,
         streams: str = "",
         children: int = 0,
     ) -> None:
@@ -81,6 +82,7 @@ class HeartbeatLoop(ConnectedLoop):
         self._renew_stream_leases = renew_stream_leases
         self._expire_stream_leases = expire_stream_leases
         self._on_schedules_seen = on_schedules_seen
+        self._on_peers = on_peers
         self._streams = streams
         self._capacity = plan.threads + children
         self.is_dispatcher = False
@@ -201,6 +203,7 @@ class HeartbeatLoop(ConnectedLoop):
             **self._status(),
         )
         self._on_schedules_seen(row.has_schedules)
+        self._on_peers(row.peers)
         was_dispatcher = self.is_dispatcher
         if row.is_vacant and not row.is_dispatcher:
             term = f"{self._plan.lease} seconds"

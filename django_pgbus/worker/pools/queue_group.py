@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import lru_cache, partial
 from itertools import groupby
 from typing import Final
@@ -122,14 +122,15 @@ class QueueGroup:
             )
         ]
 
-    def levels(self) -> list[Level]:
+    def levels(self, among: Collection[Level] | None = None) -> list[Level]:
         """
-        Return the levels (queue and priority) to claim from, in order.
+        Return the levels (queue and priority) to claim from, in order. `among` narrows the choice.
 
         Among queues with the same `--queues` pattern and priority, the one that has supplied the fewest jobs goes first.
         Jobs are counted instead of claims, because the size of a claim varies.
         """
-        return [level for rank in self._ranks for level in (sorted(rank, key=self.lead) if len(rank) > 1 else rank)]
+        ranks = self._ranks if among is None else [[one for one in rank if one in among] for rank in self._ranks]
+        return [level for rank in ranks for level in (sorted(rank, key=self.lead) if len(rank) > 1 else rank)]
 
     def lead(self, level: Level) -> int:
         """Return the number of jobs by which a level is ahead of the queue that was served last."""

@@ -1,0 +1,270 @@
+"""Which process acts on a notification, where it looks, and what that costs."""
+
+from __future__ import annotations
+
+import time
+from types import SimpleNamespace
+
+import pytest
+from django.db import ProgrammingError
+
+from django_pgbus.jobs import recover
+from django_pgbus.limits.rate.backlog import Scanner
+from django_pgbus.postgres.listen import Calm, decode, encode
+from django_pgbus.queues import wake
+from django_pgbus.queues.claimer import Claimer
+from django_pgbus.worker.loops import fast_poll, fetch_state, turns
+from tests.queueing import COMMITTED, long_server_uptime, put  # noqa: F401
+from tests.running import a_worker
+from tests.sessions import execute, until
+from tests.worker.test_fetch_loop import worker  # noqa: F401
+
+pytestmark = COMMITTED
+
+
+class Site:
+    """Fetch loops that hear each other's notifications, under a clock that the test advances."""
+
+    def __init__(self, make):
+        self.make = make
+        self.now = time.monotonic()
+        self.live, self.rows, self.claims, self.sent = [], [], [], []
+
+    def start(self, *queues, supervisors=None, **options):
+        """Return one process for each `--queues` value, in the order of their line."""
+        made = [self.make(one, poll=60.0, **options) for one in queues]
+        for w, supervisor in zip(made, supervisors or "a" * len(made), strict=True):
+            w.loop._is_listening = lambda: True
+            w.settle()
+            self.rows.append([str(w.loop._worker), supervisor, w.loop._plan.queues_text])
+        self.live += reversed(made)
+        for w in self.live:
+            w.loop.on_peers(self.rows)
+        self.run()
+        self.claims.clear()
+        self.sent.clear()
+        return made
+
+    def notify(self, notifications):
+        self.sent += [one[0] for one in notifications]
+        for w in self.live:
+            w.loop.on_notifications([decode(encode(one)) for one in notifications])
+
+    def run(self, seconds=0.0):
+        """Let time pass, and step the loops until they have read all notifications. The last in line steps first."""
+        self.now += seconds
+        while True:
+            for w in self.live:
+                w.step()
+            if not any(w.loop._notifications and not w.loop.drained for w in self.live):
+                return
+
+
+@pytest.fixture
+def site(worker, monkeypatch):  # noqa: F811
+    site, claim = Site(worker), Claimer.claim
+    for module in (fast_poll, fetch_state, turns, wake):
+        monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: site.now))
+    monkeypatch.setattr(wake, "notify", site.notify)
+    monkeypatch.setattr(Claimer, "claim", lambda *args: site.claims.append(args[1]) or claim(*args))
+    return site
+
+
+def finish(w):
+    """End a process's jobs, and return their ids."""
+    return [job.id for job in w.shelf.take_back()]
+
+
+def delay_a_job():
+    execute("INSERT INTO pgbus_delayed (id, queue, task, payload, due_at) VALUES (7, 'default', 't', '{}', now())")
+
+
+@pytest.mark.parametrize(("processes", "most"), [(1, 10), (10, 23)])
+def test_short_jobs_stay_with_one_process_and_cost_the_others_little(site, processes, most):
+    first, *_ = site.start(*["default"] * processes)
+    for _ in range(10):
+        ids = put()
+        site.run()
+        assert finish(first) == ids
+        site.run(0.1)
+    assert len(site.claims) <= most
+    assert set(site.sent) == {"ready"}
+
+
+def test_a_long_job_costs_two_notifications_and_its_process_gets_the_next_job(site):
+    first, *_ = site.start(*["default"] * 4)
+    for _ in range(3):
+        ids = put()
+        for seconds in (0, 0.04, 0.5):
+            site.run(seconds)
+        assert finish(first) == ids
+        site.run()
+    assert len(site.claims) == 3
+    assert site.sent == ["ready", "turn", "turn"] * 3
+
+
+def test_processes_that_share_no_queue_announce_nothing(site):
+    site.start("*,!mail", "mail")
+    put()
+    site.run()
+    site.run(1)
+    assert site.sent == ["ready"]
+
+
+def test_overlapping_jobs_go_to_different_processes_at_once(site):
+    processes = site.start(*["default"] * 3)
+    for expected in ([1, 0, 0], [1, 1, 0], [1, 1, 1]):
+        put()
+        site.run()
+        assert [w.shelf.buffered for w in processes] == expected
+    put()
+    site.run()
+    assert sum(w.shelf.buffered for w in processes) == 4
+
+
+@pytest.mark.parametrize("size", [1, 2])
+def test_one_notification_for_many_jobs_fills_every_process_at_once(site, size):
+    processes = site.start(*["default"] * 4, size=size)
+    put(10)
+    site.run()
+    assert [w.shelf.buffered for w in processes] == [size] * 4
+
+
+@pytest.mark.parametrize("supervisors", ["aa", "aaab"])
+def test_dead_processes_delay_one_job_by_less_than_100_ms(site, supervisors):
+    *_, last = site.start(*["default"] * len(supervisors), supervisors=supervisors)
+    site.live = [last]
+    ids = put()
+    site.run()
+    assert not finish(last)
+    site.run(0.08)
+    ids += put()
+    site.run()
+    assert finish(last) == ids
+
+
+@pytest.mark.parametrize(
+    "stop",
+    [
+        lambda loop: loop.drain(),
+        lambda loop: setattr(loop, "may_claim", False),
+        lambda loop: setattr(loop, "_completer_is_behind", lambda: True),
+    ],
+)
+def test_a_process_that_stops_claiming_passes_its_turn_on(site, stop):
+    first, second = site.start("default", "default")
+    ids = put()
+    stop(first.loop)
+    site.run()
+    assert finish(second) == ids
+
+
+def test_each_queue_has_its_own_line(site):
+    mail, both, rest = site.start("mail", "mail;default", "*")
+    for queue in ("mail", "mail", "default", "other"):
+        put(queue=queue)
+        site.run()
+    shelves = (mail.shelf, *both.shelves, rest.shelf)
+    assert [[job.queue for job in one.buffer] for one in shelves] == [["mail"], ["mail"], ["default"], ["other"]]
+
+
+def test_nobody_waits_for_an_older_release_or_another_installation(site):
+    site.rows += [["older", "b", "default: 4"], ["only streams", "b", ""]]
+    (w,) = site.start("default")
+    site.notify([["turn", "has no row", [0], [], 0, False]])
+    ids = put()
+    site.run()
+    assert finish(w) == ids
+
+
+def test_a_refused_announcement_does_not_stop_the_claims(site, monkeypatch):
+    def refuse(notifications):
+        raise ProgrammingError("permission denied for function pg_notify")
+
+    first, second = site.start("default", "default", size=1)
+    ids = put(2)
+    monkeypatch.setattr(wake, "notify", refuse)
+    site.run()
+    site.run(0.08)
+    assert finish(first) + finish(second) == ids
+
+
+def test_a_claim_includes_a_higher_priority_that_was_left_to_another_process(site):
+    _, w = site.start("mail", "mail,default", size=1)
+    site.live = [w]
+    put()
+    urgent = put(queue="mail")
+    site.run()
+    assert finish(w) == urgent
+
+
+def test_a_job_that_did_not_fit_precedes_a_notified_job_of_lower_priority(site):
+    (w,) = site.start("default;mail", size=1)
+    urgent = put(2, priority=5)
+    site.run()
+    put(queue="mail")
+    site.run(1)
+    site.run(1)
+    assert finish(w) == urgent[:1]
+    put()
+    site.run()
+    assert finish(w) == urgent[1:]
+
+
+@pytest.mark.parametrize("kind", [Calm, list])
+def test_claims_read_only_the_notified_level(site, kind):
+    execute("INSERT INTO pgbus_levels (queue, priority, suspect) SELECT 't' || generate_series(1, 300), 0, false")
+    site.start("t*")
+    site.notify([kind(["ready", "t7", 0, False, 1])])
+    for _ in range(3):
+        site.run(0.1)
+    assert site.claims == [[("t7", 0, False)]] * 2
+
+
+def test_processes_further_back_poll_less_often_after_a_busy_notification(site):
+    processes = site.start(*["default"] * 3)
+    site.notify([["ready", "default", 0, False, 1]])
+    first, second, third = (w.step() for w in processes)
+    assert first == fast_poll.FAST_POLL_PAUSE_SECONDS < second < third < 0.1
+
+
+def test_one_process_moves_a_due_job_and_reads_only_its_queue(site, monkeypatch):
+    first, *_ = site.start(*["default,mail"] * 4)
+    moves, move = [], recover.move_due
+    monkeypatch.setattr(recover, "move_due", lambda queues: moves.append(queues) or move(queues))
+    delay_a_job()
+    site.notify([["due", "default", 0.0]])
+    site.run()
+    assert finish(first) == [7]
+    assert moves == [["default"]]
+    site.run(0.08)
+    assert len(moves) == 2
+    assert len(site.claims) == 1
+
+
+def test_a_process_does_not_leave_its_own_retry_to_one_that_does_not_know_of_it(site):
+    _, second = site.start("default", "default")
+    delay_a_job()
+    second.loop.due_in("default", 0.0)
+    site.run()
+    assert finish(second) == [7]
+
+
+def test_one_process_for_each_list_of_queues_looks_for_a_rate_limited_job(site, monkeypatch):
+    first, second, _, other = site.start("default", "default", "default", "default,mail")
+    looked = set()
+    monkeypatch.setattr(Scanner, "on_parked", lambda self, *args: looked.add(self))
+    site.notify([["rate"]])
+    site.run()
+    assert looked == {first.loop._rates, other.loop._rates}
+    site.run(0.08)
+    assert looked == {first.loop._rates, second.loop._rates, other.loop._rates}
+
+
+@pytest.mark.needs_session("it listens")
+def test_running_workers_find_each_other_and_agree_on_a_line():
+    with a_worker("default") as one, a_worker("default") as other:
+        lines = [running.process._fetch_loop._turns for running in (one, other)]
+        until(lambda: len(lines[0]._rivals) == len(lines[1]._rivals) == 1)
+        until(lambda: all(any(list(line._line.values())) for line in lines))
+        until(lambda: sorted(len(line._find_ahead("default")) for line in lines) == [0, 1])
