@@ -107,7 +107,7 @@ def test_bench_pool_runs_each_job_once_with_one_connection_per_child(postgres_pr
 @pytest.mark.slow
 @pytest.mark.processes
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("parts", ["limit_4", pytest.param("", id="all")])
+@pytest.mark.parametrize("parts", ["many_keys", pytest.param("", id="all")])
 def test_bench_options_compares_each_option_with_a_plain_drain(postgres_programs, parts):
     result = dev_json("bench", "options", "--runs=1", "--jobs=50", f"--parts={parts}")
     assert result["checks"] == {"doubled": 0, "failed": 0, "lost": 0}
@@ -117,6 +117,25 @@ def test_bench_options_compares_each_option_with_a_plain_drain(postgres_programs
         part = name.removeprefix("P13.")
         baseline = {"ordered": "limit_1", "lone_tenant": "waiting"}.get(part, "plain")
         assert ratio == pytest.approx(result["median"][part] / result["median"][baseline], abs=0.001)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(300)
+def test_bench_growth_and_trips_measure_every_goal(postgres_programs):
+    result = dev_json("bench", "all", "--only=growth,trips", "--seconds=0.3", "--jobs=3")
+    assert min(goal["reached"] for goal in result["goals"].values()) > 0
+    assert result["parts"]["growth"]["median"]["rate_keys"] == 3
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(300)
+def test_bench_network_reaches_each_database_through_the_relay(postgres_programs):
+    options = ("--runs=1", "--seconds=0.3", "--jobs=50", "--json")
+    median = json.loads(dev("bench", "network", *options, BENCH_PEERS="").splitlines()[-1])["median"]
+    # A busy machine can only lengthen these times.
+    for system in ("pgbus", "pgbus_kept", "bare"):
+        assert min(median[f"{system}_{name}"] for name in ("round_trip_ms", "20_wait_p50_ms")) >= 1
+    assert median["pgbus_kept_drain"] > 0
 
 
 @pytest.mark.slow

@@ -39,7 +39,7 @@ class Bench:
     rows: int
     seconds: float | None
     peers: tuple[str, ...]
-    parts: tuple[str, ...] = ()  # of `everyday`, `options` or `streams`; empty means the default
+    parts: tuple[str, ...] = ()  # empty means the default
     orders: Path | None = None  # the order file of `shop`
     baseline: Path | None = None  # another checkout that `shop` measures too
     versions: dict[str, str] = field(default_factory=dict)

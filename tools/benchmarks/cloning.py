@@ -93,3 +93,16 @@ def copies(bench: Bench, system: System, ready: int, rows: int = 0, state: str =
             how.make(connection, ready - 1, {})
 
     return fill
+
+
+def copy_rows(database: Database, tables: Mapping[str, Mapping[str, str]], copies: int) -> None:
+    """Copy all rows of these tables. Each table gives SQL for the columns in which copy `n` differs from row `one`."""
+    with database.connect() as connection:
+        for table, differing in tables.items():
+            columns = [name for (name,) in connection.execute(COLUMNS, [table])]
+            values = [differing.get(name, f'one."{name}"') for name in columns]
+            connection.execute(
+                f"INSERT INTO {table} ({', '.join(columns)})"
+                f" SELECT {', '.join(values)} FROM {table} AS one, generate_series(1, %s) AS n",
+                [copies],
+            )

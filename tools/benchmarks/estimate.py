@@ -22,6 +22,7 @@ class Takes(NamedTuple):
 
 TAKES: Final = {
     "everyday": Takes(60, 170, runs=SOME),
+    "network": Takes(60, 100, runs=SOME),
     "pool": Takes(30, 45, runs=SOME),
     "jobs": Takes(5, 10, 10),
     "enqueue": Takes(5, 10, 6),
@@ -29,6 +30,8 @@ TAKES: Final = {
     "depth": Takes(60, 40, 35, 75, SOME, 2),
     "snapshot": Takes(80, 57, 42, 10, SOME, 3),
     "idle": Takes(5, 42, 2),
+    "growth": Takes(5, 200, runs=1),
+    "trips": Takes(10, 10, runs=1),
     "commits": Takes(5, 50),
     "burst": Takes(5, 15),
     "hotkey": Takes(5, 60),

@@ -1,4 +1,4 @@
-"""The goals P1 to P16 in words, in their order, and whether they are reached."""
+"""The goals in words, in their order, and whether they are reached."""
 
 from __future__ import annotations
 
@@ -107,7 +107,7 @@ GOALS: Final = {
         "idle",
         {
             "P9": Part(1.5, "statements a second", "/s", at_most=True),
-            "P9.memory": Part(80.0, "memory of its largest process", "MB", at_most=True),
+            "P9.memory": Part(80.0, "memory (PSS) of its largest process", "MB", at_most=True),
             "P9.connections_vary": Part(0, "connections more or fewer than constant", "", at_most=True),
         },
     ),
@@ -149,13 +149,10 @@ GOALS: Final = {
         "Drain of a task with one option, relative to the same task without options",
         "options",
         {
-            "P13.limit_1": Part(0.2, "a concurrency limit of 1, one key"),
-            "P13.limit_4": Part(0.4, "a concurrency limit of 4, one key"),
             "P13.ordered": Part(0.8, "ordered=True, relative to a plain limit of 1"),
             "P13.lone_tenant": Part(0.9, "a concurrency limit of 24, four threads, jobs of 10 ms"),
             "P13.many_keys": Part(0.8, "a concurrency limit of 1, 200 keys"),
             "P13.rate": Part(0.5, "a rate limit that is never reached"),
-            "P13.transactional": Part(0.5, "transactional=True"),
         },
     ),
     "P14": Wanted(
@@ -187,6 +184,27 @@ GOALS: Final = {
             "P16.cpu": Part(1.3, "CPU per job at 20 a second", at_most=True),
             "P16.compute": Part(0.95, "CPU-bound tasks"),
             "P16.connections": Part(1.0, "connections per busy child, besides the worker's own", "", at_most=True),
+        },
+    ),
+    "P17": Wanted(
+        "Costs that must not multiply with the size of a site",
+        "growth",
+        {
+            "P17.processes": Part(2.0, "statements per job with ten processes, relative to one", at_most=True),
+            # The margin is for jobs that arrive close together, whose queues are read by the same claims.
+            "P17.queues": Part(1.1, "scans per job with 300 queues, relative to one", at_most=True),
+            "P17.rate_keys": Part(1.0, "CPU while 100,000 rate limit keys are not due", "%", at_most=True),
+            "P17.purge": Part(3.0, "passes over the archive's index in a purge", "", at_most=True),
+        },
+    ),
+    "P17.trips": Wanted(
+        "Round trips and durable commits of one job",
+        "trips",
+        {
+            "P17.enqueue_trips": Part(1, "trips of a plain, unique, limited or rate-limited enqueue", "", at_most=True),
+            "P17.enqueue_commits": Part(1, "commits of the same", "", at_most=True),
+            "P17.rated_trips": Part(13, "trips from the enqueue to the start of a rate-limited job", "", at_most=True),
+            "P17.rated_commits": Part(2, "commits of the same", "", at_most=True),
         },
     ),
 }

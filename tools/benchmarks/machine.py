@@ -109,15 +109,6 @@ def parent_of(pid: int) -> int:
     return int(_stat(pid)[1]) if _stat(pid) else 0
 
 
-def resident(pid: int) -> float:
-    """Return the resident memory of one process in MB, 0 if it is gone."""
-    try:
-        lines = (Path("/proc") / str(pid) / "status").read_text().splitlines()
-    except OSError:
-        return 0.0
-    return next((int(line.split()[1]) / 1024 for line in lines if line.startswith("VmRSS")), 0.0)
-
-
 def proportional_size(pid: int) -> float:
     """Return a process's PSS in MB: its memory, with each shared page divided among the processes that share it."""
     with contextlib.suppress(OSError):

@@ -112,7 +112,7 @@ def _drain(bench: Bench, database: Database, jobs: int, stacks: Path) -> dict[st
     bench.server.admin.execute("SELECT pg_stat_statements_reset()")
     with Worker(OURS, bench.counters, database) as worker:
         watch(worker, bench.counters, lambda _, count: count > jobs // 20)
-        child = max(machine.family(worker.pid), key=machine.resident)
+        child = max(machine.family(worker.pid), key=machine.proportional_size)
         before, spy = _spent(bench, database, child), _spy(child, stacks)
         began, done = time.time(), bench.counters.starts().count
         watch(worker, bench.counters, lambda _, count: count >= jobs * 19 // 20)

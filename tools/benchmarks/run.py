@@ -4,9 +4,6 @@ Run a benchmark and print its results.
     python tools/benchmarks/run.py BENCH [--json [FILE]] [--runs 5] [--peers NAMES]
     python tools/benchmarks/run.py all --json record.json [--only NAMES | --resume]
 
-BENCH is everyday, pool, jobs, enqueue, latency, depth, snapshot, idle, commits, burst, hotkey, streams, schedules, rates,
-options, workflows, batch, events, relay, live, shop, budget or all.
-
 `--json` prints a JSON object after the table. `--json FILE` saves the results after each benchmark, and `--only`,
 `--resume` or a single BENCH update an existing file. README.md explains the output.
 """
@@ -37,7 +34,7 @@ from tools.benchmarks.server import Server
 
 BENCHES: Final = tuple(estimate.TAKES)
 BUSY: Final = 1.0
-OWN_PEERS: Final = ("everyday", "pool", "workflows")  # These ignore --peers, and have three runs by default.
+OWN_PEERS: Final = ("everyday", "network", "pool", "workflows")  # These ignore --peers, and have three runs by default.
 
 
 def main(arguments: list[str] | None = None) -> int:
@@ -119,7 +116,7 @@ def parser() -> argparse.ArgumentParser:
     )
     made.add_argument("--only", metavar="NAMES", help="with `all`: run only these and keep the other saved results")
     made.add_argument("--resume", action="store_true", help="with `all`: run only the missing or failed benchmarks")
-    made.add_argument("--runs", type=int, help="number of runs (default 5; 3 for everyday, pool and workflows)")
+    made.add_argument("--runs", type=int, help=f"number of runs (default 5; 3 for {', '.join(OWN_PEERS)})")
     made.add_argument(
         "--jobs",
         type=int,
@@ -127,9 +124,7 @@ def parser() -> argparse.ArgumentParser:
     )
     made.add_argument("--rows", type=int, default=1_000_000, help="number of existing rows (depth, snapshot)")
     made.add_argument("--seconds", type=float, help="duration of a run, for timed benchmarks")
-    made.add_argument(
-        "--parts", default="", metavar="NAMES", help="with `everyday`, `options` or `streams`: run only these parts"
-    )
+    made.add_argument("--parts", default="", metavar="NAMES", help="run only these parts of a benchmark that has parts")
     made.add_argument(
         "--calm",
         type=float,

@@ -35,6 +35,11 @@ SETTINGS: Final = {
 TOLD: Final = ("server_version", *SETTINGS, "autovacuum_naptime")
 
 
+def socket_path(connection: psycopg.Connection[Any]) -> str:
+    """Return the path of the Unix socket that a connection uses."""
+    return f"{connection.info.host}/.s.PGSQL.{connection.info.port}"
+
+
 class Store(Protocol):
     """Where a system has its jobs: a database of PostgreSQL, or Redis."""
 
@@ -100,8 +105,13 @@ class Server:
         """Return the server of DATABASE_URL, or one of our own that ends with this process."""
         if url := os.environ.get("DATABASE_URL"):
             return cls(url)
+        return cls.embedded()
+
+    @classmethod
+    def embedded(cls, **settings: str) -> Self:
+        """Return a server of our own that ends with this process."""
         place = Path(os.environ.get("BENCH_FOLDER", tempfile.gettempdir())) / f"pgbus-bench-{secrets.token_hex(4)}"
-        return cls(EmbeddedPostgres(place, keep=False).start(**SETTINGS).url())
+        return cls(EmbeddedPostgres(place, keep=False).start(**SETTINGS | settings).url())
 
     @property
     def process(self) -> int:

@@ -39,6 +39,7 @@ class System:
     share: float = 1.0  # of the jobs: who needs minutes for all of them gets fewer
     in_redis: bool = False  # its jobs are not in PostgreSQL
     package: Path | None = None  # a folder whose django_pgbus is imported instead of this checkout's
+    settings: dict[str, Any] | None = None  # the project's PGBUS setting
 
     def run(
         self,
@@ -71,6 +72,7 @@ class System:
             "BENCH_DSN": store.url,
             "BENCH_RUN": str(counters.folder),
             "BENCH_CONCURRENCY": str(self.concurrency),
+            "BENCH_PGBUS": json.dumps(self.settings or {}),
         }
 
 

@@ -57,11 +57,27 @@ def run(bench: Bench) -> Report:
     parts = bench.parts or DEFAULT_PARTS
     if unknown := set(parts) - set(PARTS):
         raise SystemExit(f"Unknown part of `everyday`: {', '.join(sorted(unknown))}. The parts are {', '.join(PARTS)}.")
-    seconds, backlog = bench.seconds or SECONDS, bench.jobs or BACKLOG
+    seconds = bench.seconds or SECONDS
     peers, versions = installed_peers()
+    report = compare(bench, list(choose(parts, peers, seconds)), peers, versions, parts=parts, seconds=seconds)
+    runs = report.runs
+    goals = reached(
+        "everyday",
+        P14__drain=median_ratio(runs, "transport_drain", "redis_drain"),
+        P14__drain_kept=median_ratio(runs, "transport_kept_drain", "redis_kept_drain"),
+        P14__cpu=median_ratio(runs, f"transport_{SLOW}_cpu_ms", f"redis_{SLOW}_cpu_ms"),
+        P14__cpu_kept=median_ratio(runs, f"transport_kept_{SLOW}_cpu_ms", f"redis_kept_{SLOW}_cpu_ms"),
+    )
+    return replace(report, goals=goals)
+
+
+def compare(
+    bench: Bench, entrants: list[Entrant], peers: list[Queue], versions: dict[str, str], **settings: Any
+) -> Report:
+    """Give each entrant its turns and drains in every run."""
+    backlog = bench.jobs or BACKLOG
     for name, version in versions.items():
         print(f"{name} {version}", file=sys.stderr)
-    entrants = list(choose(parts, peers, seconds))
     failed: dict[str, str] = {}
     runs: list[dict[str, Any]] = []
     with running([entrant.installation for entrant in entrants]):
@@ -86,20 +102,13 @@ def run(bench: Bench) -> Report:
         for entrant in entrants:
             if entrant.drain_seconds == math.inf and entrant.installation.name not in failed:
                 checks.update(entrant.installation.faults())
-    settings = {"parts": parts, "seconds": seconds, "backlog": backlog, "runs": bench.runs, **machine.describe()}
+    settings |= {"backlog": backlog, "runs": bench.runs, **machine.describe()}
     settings |= {"others_used": bench.noise, "versions": versions, "postgres": POSTGRES}
     return Report(
         bench=bench.name,
         settings=settings | ({"failed": failed} if failed else {}),
         runs=runs,
         ratios=ratios(runs, peers),
-        goals=reached(
-            "everyday",
-            P14__drain=median_ratio(runs, "transport_drain", "redis_drain"),
-            P14__drain_kept=median_ratio(runs, "transport_kept_drain", "redis_kept_drain"),
-            P14__cpu=median_ratio(runs, f"transport_{SLOW}_cpu_ms", f"redis_{SLOW}_cpu_ms"),
-            P14__cpu_kept=median_ratio(runs, f"transport_kept_{SLOW}_cpu_ms", f"redis_kept_{SLOW}_cpu_ms"),
-        ),
         checks=dict(checks),
     )
 
@@ -137,9 +146,10 @@ def choose(parts: tuple[str, ...], peers: list[Queue], seconds: float) -> Iterat
 
 
 def trickle(entrant: Entrant, rate: int, seed: int) -> dict[str, float]:
-    seconds = entrant.turns[rate]
-    figures = entrant.installation.trickle(rate, seconds, min(WARM_UP_SECONDS, seconds), seed).figures
-    return {f"{entrant.installation.name}_{rate}_{name}": rounded(value) for name, value in figures.items()}
+    one, seconds = entrant.installation, entrant.turns[rate]
+    network = {f"{one.name}_round_trip_ms": rounded(one.round_trip_ms())} if one.latency else {}
+    figures = one.trickle(rate, seconds, min(WARM_UP_SECONDS, seconds), seed).figures
+    return network | {f"{one.name}_{rate}_{name}": rounded(value) for name, value in figures.items()}
 
 
 @contextlib.contextmanager

@@ -2,7 +2,7 @@
 P9, idle: what a worker costs that has nothing to do.
 
 Statements are counted by pg_stat_statements and transactions by pg_stat_database, both of this database alone; memory is
-the resident set of each process after the warm-up, during which it has run some jobs. Connections are looked at four
+the PSS of each process after the warm-up, during which it has run some jobs. Connections are looked at four
 times a second. One worker process, its supervisor beside it.
 
 All systems idle at the same time, each in a database of its own, one worker each. What they cost is not the same work: ours
@@ -120,14 +120,14 @@ def together(bench: Bench, idlers: list[Idler], seconds: float) -> dict[str, Any
         one.worker.check()
         now = reading(bench.server, one)
         took, looks = now.moment - was.moment, len(one.connections) + 1 if one.system.in_redis else 0
-        resident = [memory for pid in machine.family(one.worker.pid) if (memory := machine.resident(pid))]
+        sizes = [memory for pid in machine.family(one.worker.pid) if (memory := machine.proportional_size(pid))]
         figures = {
             "statements_s": rounded((now.statements - was.statements - looks) / took, 2),
             "transactions_s": rounded((now.transactions - was.transactions - looks) / took, 2),
             "processor_percent": rounded((now.processor - was.processor) / took * 100, 2),
-            "processes": len(resident),
-            "largest_mb": rounded(max(resident), 1),
-            "all_mb": rounded(sum(resident), 1),
+            "processes": len(sizes),
+            "largest_mb": rounded(max(sizes), 1),
+            "all_mb": rounded(sum(sizes), 1),
             "connections": max(one.connections),
             "connections_vary": max(one.connections) - min(one.connections),
         }

@@ -129,12 +129,13 @@ async def produce(
     bench: Bench, database: Database, server: Worker, producer: Call, entries: int
 ) -> tuple[list[float], dict[str, Any]]:
     """Append the entries. Return the times of their commits, and what the server used meanwhile."""
-    connections, memory = 0, 0.0
+    connections, memory, memory_due = 0, 0.0, 0.0
     before, began, clients_cpu = cost(bench, database, server), time.monotonic(), time.process_time()
     appending = asyncio.create_task(asyncio.to_thread(producer, "append", entries, RATE, SHOPS))
     while not appending.done():
         connections = max(connections, bench.server.admin.execute(CONNECTIONS, [database.name]).fetchall()[0][0])
-        memory = max(memory, machine.resident(server.pid))
+        if time.monotonic() >= memory_due:  # Reading the PSS walks the server's page tables, so do it rarely.
+            memory, memory_due = max(memory, machine.proportional_size(server.pid)), time.monotonic() + 1
         await asyncio.wait([appending], timeout=0.1)
     commits, took = appending.result(), time.monotonic() - began
     return commits, {

@@ -28,6 +28,8 @@ from tools.benchmarks.report import Report
 from tools.benchmarks.systems import OURS, Worker
 
 PARTS: Final = ("limit_1", "limit_4", "ordered", "lone_tenant", "many_keys", "rate", "transactional")
+# The other parts wait for one commit after another, so their ratios mostly measure the disk.
+WITH_GOAL: Final = ("ordered", "lone_tenant", "many_keys", "rate")
 BASELINES: Final = dict.fromkeys(PARTS, "plain") | {"ordered": "limit_1", "lone_tenant": "waiting"}
 THREADS: Final = {"waiting": 4, "lone_tenant": 4}  # Other tasks run with the worker's default.
 JOBS: Final = 6000
@@ -67,7 +69,7 @@ def run(bench: Bench) -> Report:
         settings=bench.settings(parts=parts, jobs=jobs, seconds=seconds),
         runs=runs,
         ratios={f"{name}_vs_{BASELINES[name]}": shares[name] for name in parts},
-        goals=reached("options", **{f"P13__{name}": share for name, share in shares.items()}),
+        goals=reached("options", **{f"P13__{name}": shares[name] for name in WITH_GOAL}),
         checks=dict(checks),
     )
 

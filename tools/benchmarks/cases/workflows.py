@@ -150,20 +150,7 @@ def idler(bench: Bench, stack: contextlib.ExitStack, name: str, suspended: int) 
             OURS.run(bench.counters, database, "suspend_two", module=MODULE)
             # The sweep checks every new wait once. That is a cost of starting to wait, not of waiting.
             wait_for(worker, database, "SELECT bool_and(checked) FROM pgbus_workflow_waits")
-        copy_suspended(database, suspended // 2 - 1)
+        cloning.copy_rows(database, COPIED, suspended // 2 - 1)
     database.settle()
     worker = stack.enter_context(Worker(OURS, bench.counters, database))
     return database, worker
-
-
-def copy_suspended(database: Database, copies: int) -> None:
-    """Copy the suspended workflows with their steps, giving each waiting one its own key."""
-    with database.connect() as connection:
-        for table, differing in COPIED.items():
-            columns = [name for (name,) in connection.execute(cloning.COLUMNS, [table])]
-            values = [differing.get(name, f'one."{name}"') for name in columns]
-            connection.execute(
-                f"INSERT INTO {table} ({', '.join(columns)})"
-                f" SELECT {', '.join(values)} FROM {table} AS one, generate_series(1, %s) AS n",
-                [copies],
-            )

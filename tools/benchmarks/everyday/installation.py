@@ -2,7 +2,7 @@
 One queue with its own PostgreSQL cluster, producer and worker, and the measurements that can be taken of it.
 
 A cluster of its own lets the postmaster's process tree account for all of a queue's database work, including sessions that
-have already ended. The producer's session counts; the producer's own process does not.
+have already ended. The producer's session counts; the producer's own process does not, nor do the relays that add latency.
 """
 
 from __future__ import annotations
@@ -13,9 +13,11 @@ import os
 import random
 import shlex
 import signal
+import statistics
 import subprocess
 import tempfile
 import time
+import timeit
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
@@ -29,7 +31,9 @@ from tools.benchmarks import machine
 from tools.benchmarks.everyday import cpu
 from tools.benchmarks.everyday.queues import PROJECT, Queue
 from tools.benchmarks.figures import percentile
+from tools.benchmarks.latency_relay import HOST, LatencyRelay
 from tools.benchmarks.redis import Redis
+from tools.benchmarks.server import socket_path
 from tools.benchmarks.systems import ROOT
 
 POSTGRES: Final = {"fsync": "on", "synchronous_commit": "on", "full_page_writes": "on", "shared_buffers": "128MB"}
@@ -71,8 +75,12 @@ class Trickle:
 class Installation:
     """A queue that is ready to be measured once `install()` has returned. Call `close()` in any case."""
 
-    def __init__(self, name: str, queue: Queue, conn_max_age: int = 0, *, by_thread: bool = False) -> None:
+    def __init__(
+        self, name: str, queue: Queue, conn_max_age: int = 0, *, by_thread: bool = False, latency: float = 0
+    ) -> None:
         self.name, self.queue, self.conn_max_age, self.by_thread = name, queue, conn_max_age, by_thread
+        self.latency = latency  # seconds added to each round trip of the producer and the worker
+        self._relays: list[LatencyRelay] = []
         self._cleanup = contextlib.ExitStack()
         self._worker: subprocess.Popen[bytes] | None = None
         self._sent = 0
@@ -89,10 +97,11 @@ class Installation:
         self._admin.execute(f"CREATE DATABASE {DATABASE}")
         self._database = enter(psycopg.connect(postgres.url(DATABASE), autocommit=True))
         self.servers = [machine.parent_of(self._admin.info.backend_pid)]
+        address = {"HOST": HOST, "PORT": self._relay_to(socket_path(self._admin))} if self.latency else {}
         broker = self.queue.broker
         if self.queue.kind == "celery" and not broker:
             keys = enter(enter(contextlib.closing(Redis())).fresh())
-            broker = keys.url
+            broker = f"redis://{HOST}:{self._relay_to(keys.socket)}" if self.latency else keys.url
             self.servers.append(int(keys.told("process_id")))
         self._settings = {
             "apps": self.queue.apps,
@@ -100,13 +109,14 @@ class Installation:
             "kind": self.queue.kind,
             "broker": broker,
             "celery_pool": self.queue.celery_pool,
-            "database": postgres.database(DATABASE, CONN_MAX_AGE=self.conn_max_age),
+            "database": postgres.database(DATABASE, CONN_MAX_AGE=self.conn_max_age, **address),
             "name_threads": self.by_thread,
         }
         self._producer = enter(self._start(f"{PROJECT}.producer", stdin=subprocess.PIPE, stdout=subprocess.PIPE))
         self._cleanup.callback(self._producer.kill)
         self._cleanup.callback(self.kill_worker)
-        self._await_producer()
+        with self._without_latency():
+            self._await_producer()
 
     def close(self) -> None:
         self._cleanup.close()
@@ -154,8 +164,9 @@ class Installation:
         """Return the jobs a second that a new worker runs from a backlog, until it is empty or `seconds` have passed."""
         self.kill_worker()
         done = self._rows()
-        self._request(backlog=backlog - (self._sent - done))  # A slow worker has left jobs from the previous drain.
-        self._await_producer()
+        with self._without_latency():
+            self._request(backlog=backlog - (self._sent - done))  # A slow worker has left jobs from the previous drain.
+            self._await_producer()
         self._sent = done + backlog
         self._database.execute("VACUUM ANALYZE")
         began = time.time()
@@ -196,6 +207,24 @@ class Installation:
         # The time of its send identifies a job. The subtractions that store and recover that time are exact.
         jobs = int(self._value("SELECT count(DISTINCT at - waited) FROM everyday_row"))
         return {"lost": self._sent - jobs, "doubled": self._rows() - jobs}
+
+    def round_trip_ms(self) -> float:
+        """Return the median time of an empty query at the address that the worker uses."""
+        database = self._settings["database"]
+        with psycopg.connect(host=database["HOST"], port=database["PORT"], user=database["USER"]) as connection:
+            return 1000 * statistics.median(timeit.repeat(lambda: connection.pgconn.exec_(b""), number=1, repeat=25))
+
+    def _relay_to(self, path: str) -> int:
+        self._relays.append(relay := LatencyRelay(path, self.latency))
+        self._cleanup.callback(relay.close)
+        return relay.port
+
+    @contextlib.contextmanager
+    def _without_latency(self) -> Iterator[None]:
+        with contextlib.ExitStack() as stack:
+            for relay in self._relays:
+                stack.enter_context(relay.without_latency())
+            yield
 
     def _run_one_job(self) -> None:
         self._request(times=[0])

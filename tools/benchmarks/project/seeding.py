@@ -26,6 +26,12 @@ ARCHIVED: Final = """
            gen_random_uuid(), statement_timestamp(), statement_timestamp()
     FROM generate_series(1, %s)
 """
+EXPIRED: Final = """
+    INSERT INTO pgbus_archive (queue, task, payload, outcome, finished_at)
+    SELECT 'default', 'tools.benchmarks.project.tasks.noop', %s::json, 'succeeded',
+           statement_timestamp() - interval '1 year' + make_interval(secs => n)
+    FROM generate_series(1, %s) AS n
+"""
 
 
 def seed(database: Database, sql: str, count: int) -> None:

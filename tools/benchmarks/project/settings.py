@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 from urllib.parse import parse_qs, unquote, urlsplit
 
@@ -31,8 +32,9 @@ DATABASES = {
     }
 }
 TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}
+PGBUS = json.loads(os.environ.get("BENCH_PGBUS", "{}"))
 if _servers := os.environ.get("BENCH_NATS"):
-    PGBUS = {
+    PGBUS |= {
         "ORIGIN": "bench",
         "BROKERS": {"default": {"SERVERS": _servers, "REPLICAS": len(_servers.split(","))}},
         "REMOTES": {"bench": {"DATABASES": ["bench"]}},

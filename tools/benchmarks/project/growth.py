@@ -1,0 +1,38 @@
+"""The producer of a `sites.Site`."""
+
+from __future__ import annotations
+
+import itertools
+import time
+
+from django.db import transaction
+
+from tools.benchmarks import turns
+from tools.benchmarks.project import (
+    driver,  # imported before the tasks, because it sets Django up
+    growth_tasks,
+)
+
+_numbers = itertools.count()
+
+
+def send(name: str, offsets: list[float], queues: int) -> list[tuple[int, float]]:
+    """Enqueue a job at each offset in seconds, to the queues in rotation. Return each job's number and time of call."""
+    began, calls = time.time(), []
+    for offset, number in zip(offsets, _numbers, strict=False):
+        task = getattr(growth_tasks, name).using(queue_name=f"tenant_{number % queues}")
+        time.sleep(max(0, began + offset - time.time()))
+        calls.append((number, time.time()))
+        task.enqueue(number)
+    return calls
+
+
+def send_backlog(count: int) -> float:
+    """Enqueue no-op jobs in one transaction, and return the time just before its commit."""
+    with transaction.atomic():
+        driver.send_many(count)
+        return time.time()
+
+
+def serve() -> None:
+    turns.serve(send, send_backlog, driver.package_folder)
