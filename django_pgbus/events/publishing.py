@@ -161,7 +161,9 @@ def _store_and_signal(
     ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], options: Mapping[str, Any]
 ) -> list[int]:
     """Store the events, send `event_published` or `event_unrouted` for each, and return the handlers per event."""
-    if len(ids) <= MAX_EVENTS_PER_STATEMENT:
+    if len(ids) == 1 and options["delay"] is None:
+        counts = [_store_one(ids[0], topics[0], bodies[0], options["priority"])]
+    elif len(ids) <= MAX_EVENTS_PER_STATEMENT:
         counts = _store(ids, topics, bodies, options)
     else:
         with transaction.atomic(using=database()):
@@ -175,6 +177,17 @@ def _store_and_signal(
         else:
             signals.event_unrouted.send_robust(sender=None, topic=topic, event_id=id)
     return counts
+
+
+def _store_one(id: UUID, topic: str, body: str, priority: int | None) -> int:
+    """Do what `_store()` does, for one event without a delay."""
+    prefixes, suffixes = lookups(topic)
+    rows = sql.PUBLISH_ONE.tuples(
+        id=str(id), topic=topic, payload=body, prefixes=prefixes, suffixes=suffixes, priority=priority
+    )
+    if rows:  # In descending order, each level ends up with its lowest position.
+        wake.after_commit({Level(*level): position for position, *level in sorted(rows, reverse=True)})
+    return len(rows)
 
 
 def _store(ids: Sequence[UUID], topics: Sequence[str], bodies: Sequence[str], options: Mapping[str, Any]) -> list[int]:

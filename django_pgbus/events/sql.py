@@ -10,13 +10,34 @@ from django_pgbus.postgres import Statement
 from django_pgbus.queues.fragments import LEASES_CAN_EXPIRE
 from django_pgbus.releases.sql import IS_DEPLOYING
 
-# Publish any number of events in one statement. An index finds the patterns whose literal prefix and suffix fit the
-# topic, and each pattern's regular expression confirms the match. A handler gets one job per event, even if several of
-# its patterns match. Compiling a regular expression takes about 30 microseconds and a session caches only a few, so the
-# expression is evaluated only if the topic contains all literal words of the pattern. The CASE enforces that order,
-# because the planner assumes that the regular expression is the cheaper test.
+
+def _subscribers(topic: str, prefixes: str, suffixes: str, words: str) -> str:
+    """
+    Return a query for the handlers of a topic, each once even if several of its patterns match.
+
+    An index finds the patterns whose literal prefix and suffix fit the topic, and each pattern's regular expression
+    confirms the match. Compiling one takes about 30 microseconds and a session caches only a few, so it is evaluated only
+    if the topic contains all literal words of the pattern. The CASE enforces that order, because the planner assumes that
+    the regular expression is the cheaper test.
+    """
+    return f"""
+        SELECT DISTINCT ON (subscription.handler)
+               subscription.handler, subscription.queue, subscription.idempotent, subscription.priority
+        FROM pgbus_subscriptions AS subscription
+        WHERE subscription.prefix = ANY ({prefixes})
+          AND subscription.suffix = ANY ({suffixes})
+          AND CASE
+                  WHEN string_to_array(subscription.pattern, '.') <@ {words}
+                  THEN '.' || {topic} ~ subscription.regex
+                  ELSE false
+              END
+        ORDER BY subscription.handler, subscription.id
+    """
+
+
+# Publish any number of events in one statement.
 PUBLISH = Statement(
-    sql="""
+    sql=f"""
     WITH published AS MATERIALIZED (
         SELECT event.nth, event.id, event.topic, event.payload,
                string_to_array(event.prefixes, ' ') AS prefixes,
@@ -31,22 +52,12 @@ PUBLISH = Statement(
                coalesce(%(priority)s::smallint, subscriber.priority) AS priority
         FROM published
         CROSS JOIN LATERAL (
-            SELECT DISTINCT ON (subscription.handler)
-                   subscription.handler, subscription.queue, subscription.idempotent, subscription.priority
-            FROM pgbus_subscriptions AS subscription
-            WHERE subscription.prefix = ANY (published.prefixes)
-              AND subscription.suffix = ANY (published.suffixes)
-              AND CASE
-                      WHEN string_to_array(subscription.pattern, '.') <@ published.words
-                      THEN '.' || published.topic ~ subscription.regex
-                      ELSE false
-                  END
-            ORDER BY subscription.handler, subscription.id
+            {_subscribers("published.topic", "published.prefixes", "published.suffixes", "published.words")}
         ) AS subscriber
     ), sent AS (
         INSERT INTO pgbus_messages (queue, priority, task, payload, constraints, event_id, topic)
         SELECT queue, priority, handler, payload::json,
-               CASE WHEN idempotent THEN '{"idempotent": true}'::json END, id, topic
+               CASE WHEN idempotent THEN '{{"idempotent": true}}'::json END, id, topic
         FROM routed
         WHERE %(delay)s::interval IS NULL
         ORDER BY nth, handler
@@ -54,7 +65,7 @@ PUBLISH = Statement(
     ), later AS (
         INSERT INTO pgbus_delayed (queue, priority, task, payload, constraints, event_id, topic, due_at, reason)
         SELECT queue, priority, handler, payload::json,
-               CASE WHEN idempotent THEN '{"idempotent": true}'::json END, id, topic,
+               CASE WHEN idempotent THEN '{{"idempotent": true}}'::json END, id, topic,
                statement_timestamp() + %(delay)s::interval, 'scheduled'
         FROM routed
         WHERE %(delay)s::interval IS NOT NULL
@@ -79,6 +90,29 @@ PUBLISH = Statement(
     FROM routed
     WHERE %(delay)s::interval IS NOT NULL
     GROUP BY routed.queue, routed.priority
+    """
+)
+
+_SUBSCRIBERS_OF_ONE = _subscribers(
+    "%(topic)s::text",
+    "string_to_array(%(prefixes)s::text, ' ')",
+    "string_to_array(%(suffixes)s::text, ' ')",
+    "string_to_array(%(topic)s::text || '.*.#', '.')",
+)
+# The usual case of PUBLISH, which is cheaper to plan: one event without a delay. Returns one row per job.
+PUBLISH_ONE = Statement(
+    sql=f"""
+    WITH routed AS MATERIALIZED ({_SUBSCRIBERS_OF_ONE}), unrouted AS (
+        INSERT INTO pgbus_event_counts (status, name, amount)
+        SELECT 'unrouted', %(topic)s::text, 1
+        WHERE NOT EXISTS (SELECT 1 FROM routed)
+    )
+    INSERT INTO pgbus_messages (queue, priority, task, payload, constraints, event_id, topic)
+    SELECT queue, coalesce(%(priority)s::smallint, priority), handler, %(payload)s::text::json,
+           CASE WHEN idempotent THEN '{{"idempotent": true}}'::json END, %(id)s::uuid, %(topic)s::text
+    FROM routed
+    ORDER BY handler
+    RETURNING position, queue, priority
     """
 )
 

@@ -155,6 +155,10 @@ def test_publishing_finds_subscriptions_by_the_first_and_last_topic_words(planne
     topics = [f"orders.shop{n}.created" for n in range(number)]
     planner.do(state, lambda: fill_subscriptions(PATTERNS[fill]))
     found = planner.do(explained, events_sql.PUBLISH.sql, published(topics))
+    if number == 1:
+        prefixes, suffixes = lookups(topics[0])
+        one = {"id": uuid.uuid4(), "topic": topics[0], "payload": "{}", "prefixes": prefixes, "suffixes": suffixes}
+        found += planner.do(explained, events_sql.PUBLISH_ONE.sql, one | {"priority": None})
     assert {columns for _, columns in planner.do(scans, found, "pgbus_subscriptions")} == {"prefix, suffix"}
 
 
