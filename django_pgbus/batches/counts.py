@@ -43,7 +43,10 @@ def count(
     Pass one batch id per job, or None for a job outside a batch. Locks: none.
     """
     counters = {"added": Counter(added), "succeeded": Counter(succeeded), "failed": Counter(failed)}
-    if batches := sorted({batch for counter in counters.values() for batch in counter if batch is not None}):
+    batches = sorted({batch for counter in counters.values() for batch in counter if batch is not None})
+    if len(batches) == 1:
+        sql.COUNT_ONE.count(batch=batches[0], **{name: one[batches[0]] for name, one in counters.items()})
+    elif batches:
         sql.COUNT.count(batches=batches, **{name: [one[id] for id in batches] for name, one in counters.items()})
 
 

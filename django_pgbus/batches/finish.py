@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from dataclasses import asdict, dataclass, field
 from datetime import timedelta
 from functools import partial
@@ -67,7 +67,7 @@ def open_batch(new: NewBatch) -> int | KeyConflict:
 
     If another open transaction has taken the key, this waits for that transaction. Locks: none.
     """
-    with transaction.atomic(using=database()):
+    with nullcontext() if new.key is None else transaction.atomic(using=database()):
         callbacks = json.dumps({event: _as_stored(callback, new.context) for event, callback in new.callbacks.items()})
         name = "" if new.key is None else new.key
         id: int = sql.OPEN.tuples(
@@ -113,8 +113,8 @@ def finish_batches(ids: Iterable[int]) -> int:
     """
     Finish each of these batches that has no outstanding jobs, and return how many were finished.
 
-    Each batch is finished in a separate transaction, which also enqueues its callbacks. The counts are checked again
-    afterwards, because a worker that ended a job meanwhile found the batch locked and did not try to finish it.
+    Each batch is finished in a separate transaction, which also enqueues its callbacks. A batch that stays unfinished is
+    checked again, because a worker that ended a job meanwhile found it locked and did not try to finish it.
 
     Locks: batches (skipping), batch_counts, uniqueness_keys.
     """
@@ -140,6 +140,7 @@ def finish_batches(ids: Iterable[int]) -> int:
             freed += found
             if row is not None:
                 finished += 1
+                pending_ids.discard(id)
                 if row.awaited:
                     awaited.append(id)
                 signals.batch_finished.send_robust(
@@ -181,7 +182,7 @@ def _finish_one(id: int) -> tuple[Any, list[str], bool]:
             if counts.fold(id).outstanding:
                 return None, [], True
             row = sql.FINISH.row(id=id)
-            freed = keys.free([id])
+            freed = keys.free([id]) if row.key else []
             callbacks.extend(_enqueue_callbacks(row))
             if row.awaited:
                 hooks.on_awaited_batch_finished(id)

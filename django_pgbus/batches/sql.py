@@ -47,6 +47,14 @@ COUNT = Statement(
     """
 )
 
+# COUNT for one batch. Arrays cost more to send and to plan than the row costs to insert.
+COUNT_ONE = Statement(
+    sql="""
+    INSERT INTO pgbus_batch_counts (batch_id, added, succeeded, failed)
+    VALUES (%(batch)s::bigint, %(added)s::int, %(succeeded)s::int, %(failed)s::int)
+    """
+)
+
 # Delete a batch's placeholder: a delayed dummy job that keeps the batch from finishing until its on_commit hooks, which may
 # add more jobs, have run (see tasks/batching/hooks.py). Does nothing if the placeholder has already become due and moved to
 # its queue.
@@ -151,7 +159,7 @@ FINISH = Statement(
     WHERE batch.id = %(id)s::bigint
       AND batch.finished_at IS NULL
     RETURNING batch.id, batch.description, batch.properties::text AS properties, batch.callbacks::text AS callbacks,
-              batch.total, batch.succeeded, batch.failed,
+              batch.total, batch.succeeded, batch.failed, batch.key,
               EXISTS (SELECT FROM pgbus_steps AS step WHERE step.batch_id = batch.id) AS awaited -- by a workflow
     """,
     locks=("batches",),

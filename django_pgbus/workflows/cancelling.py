@@ -11,7 +11,7 @@ from django_pgbus.exceptions import JobCancelled, TaskTimeout, WorkflowError
 from django_pgbus.jobs import create
 from django_pgbus.jobs.document import Document
 from django_pgbus.jobs.outcomes import NewJob
-from django_pgbus.postgres import atomically
+from django_pgbus.postgres import atomically, retrying
 from django_pgbus.queues import wake
 from django_pgbus.tasks import default_keys, middleware
 from django_pgbus.tasks.execution.outcomes import WorkerStopping
@@ -85,17 +85,17 @@ def withdraw_on_cancel(name: str) -> None:
         )
 
     def withdraw() -> None:
-        run.fence()
-        compensations.withdraw(run.delivery.id, name)
+        if not compensations.withdraw(run.delivery, name):
+            run.halt_as_superseded()
 
     if "withdrawn" in decode(step):
         return
     if current_step.get() is None:
         # Beginning a step stores the errors that the code has caught, so a replay also reaches this call.
-        with _even_if_stopped(run, lambda: atomically(withdraw)):
+        with _even_if_stopped(run, lambda: retrying(withdraw)):
             run.begin(label := f"withdraw_on_cancel({step.number})", "withdraw_on_cancel")
         run.allow_again(label)
-    atomically(withdraw)
+    retrying(withdraw)
 
 
 async def awithdraw_on_cancel(name: str) -> None:

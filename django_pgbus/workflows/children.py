@@ -60,6 +60,12 @@ def states(ids: Sequence[int], batch: int) -> dict[int, ChildState]:
     return {row[0]: ChildState(*row) for row in rows}
 
 
+def states_if_all_succeeded(ids: Sequence[int]) -> dict[int, ChildState] | None:
+    """Return the states of these jobs by id, or None unless the archive has a success for each."""
+    rows = children_sql.SUCCEEDED_STATES.tuples(ids=list(ids))
+    return {row[0]: ChildState(*row) for row in rows} if len(rows) == len(ids) else None
+
+
 def results(ids: Sequence[int]) -> dict[int, str | None]:
     """Return the encoded results of those of the jobs that succeeded, by id."""
     return dict(children_sql.RESULTS.tuples(ids=list(ids)))

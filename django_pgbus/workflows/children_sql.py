@@ -73,6 +73,17 @@ STATES = Statement(
     """
 )
 
+# The rows of STATES for the jobs that have succeeded. It is much cheaper to plan.
+SUCCEEDED_STATES = Statement(
+    sql="""
+    SELECT id, outcome AS state, task, errors -> -1 ->> 'exception' AS error,
+           coalesce(octet_length(result::text), 0) AS size
+    FROM pgbus_archive
+    WHERE id = ANY (%(ids)s::bigint[])
+      AND outcome = 'succeeded'
+    """
+)
+
 RESULTS = Statement(
     sql="""
     SELECT id, result::text || coalesce(chr(10) || result_types::text, '') AS result

@@ -16,6 +16,7 @@ from django_pgbus.jobs.outcomes import NewJob
 from django_pgbus.postgres import atomically
 from django_pgbus.postgres.values import numbers
 from django_pgbus.queues import wake
+from django_pgbus.queues.message import Delivery
 from django_pgbus.queues.walking import JOB_TABLES, Walk
 from django_pgbus.workflows import compensations_sql as sql
 
@@ -40,9 +41,9 @@ def add(workflow: int, name: str, job: NewJob) -> None:
     )
 
 
-def withdraw(workflow: int, name: str) -> None:
-    """Delete a registered job, if it still exists. Locks: compensations, steps."""
-    sql.WITHDRAW.count(job=workflow, name=name)
+def withdraw(run: Delivery, name: str) -> bool:
+    """Delete a registered job, if it exists. Return False if the lease is lost. Locks: messages, compensations, steps."""
+    return bool(sql.WITHDRAW.tuples(job=run.id, delivery=run.delivery, claimed_at=run.claimed_at, name=name))
 
 
 def settle(workflows: Sequence[int]) -> int:

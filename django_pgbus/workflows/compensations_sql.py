@@ -1,6 +1,7 @@
 """The statements behind `compensations.py`."""
 
 from django_pgbus.postgres import Statement
+from django_pgbus.workflows.sql import FENCE
 
 ADD = Statement(
     sql="""
@@ -10,21 +11,25 @@ ADD = Statement(
     """
 )
 
+# Returns no row, and changes nothing, if the run has lost its lease.
 WITHDRAW = Statement(
-    sql="""
-    WITH gone AS (
+    sql=f"""
+    WITH job AS MATERIALIZED ({FENCE.sql}), gone AS (
         DELETE FROM pgbus_compensations
         WHERE job_id = %(job)s::bigint
           AND name = %(name)s::text
+          AND EXISTS (SELECT FROM job)
         RETURNING task
+    ), marked AS (
+        UPDATE pgbus_steps
+        SET value = (value::jsonb || jsonb_build_object('withdrawn', true))::text
+        FROM gone
+        WHERE job_id = %(job)s::bigint
+          AND name = %(name)s::text
     )
-    UPDATE pgbus_steps
-    SET value = (value::jsonb || jsonb_build_object('withdrawn', true))::text
-    FROM gone
-    WHERE job_id = %(job)s::bigint
-      AND name = %(name)s::text
+    SELECT discard_requested FROM job
     """,
-    locks=("compensations", "steps"),
+    locks=("messages", "compensations", "steps"),
 )
 
 # Acts on the present state of each workflow, and returns the jobs to enqueue with their new ids. A job moves between tables

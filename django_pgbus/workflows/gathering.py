@@ -252,10 +252,12 @@ def _collect(run: WorkflowRun, step: Checkpoint) -> Checkpoint:
     # Other members of the batch that had failed are looked up by id too, since a redrive takes them out of the batch.
     known = [*stored["children"], *(one[1] for one in stored.get("failures", ()))]
     with _halting_on_database_errors(run):
-        if not is_late and any(batch.finished_at is None for batch in counts.totals([step.batch_id])):
+        totals = [] if is_late else counts.totals([step.batch_id])
+        if any(batch.finished_at is None for batch in totals):
             _wait_for_batch(run, step)
         mailbox.clear(children.wake_key(step.batch_id))
-        states = children.states(known, step.batch_id)
+        only_successes = any(batch.total == batch.succeeded == len(known) for batch in totals)
+        states = (only_successes and children.states_if_all_succeeded(known)) or children.states(known, step.batch_id)
         try:
             if dead := [one.id for one in states.values() if one.state == DEAD]:
                 # A concurrent bulk redrive either comes first, or sees the stored failure.

@@ -333,7 +333,7 @@ class WorkflowRun:
         if self.has_ended:
             raise Suspension("The run of the workflow has ended, so it cannot start another step.")
         if (stop := delivery.stop) is Stop.LEASE_LOST:
-            self._superseded()
+            self.halt_as_superseded()
         if stop is Stop.CANCELLED or self._cancel_requested:
             delivery.discard = delivery.cancel_seen = True
             raise JobCancelled("The job was cancelled.")
@@ -348,7 +348,7 @@ class WorkflowRun:
     def fence(self) -> None:
         """Lock the job's row, in a transaction that locks other rows before `write()`. Raises TaskSuperseded."""
         if not store.fence(self.delivery):
-            self._superseded()
+            self.halt_as_superseded()
 
     def write(
         self,
@@ -389,7 +389,7 @@ class WorkflowRun:
         finally:
             self.history.writing.discard(name)
         if written is None:
-            self._superseded()
+            self.halt_as_superseded()
         if written.discard_requested:
             self._cancel_requested = True
         if written.step is None:
@@ -516,7 +516,8 @@ class WorkflowRun:
             self._schedulers[loop] = Scheduler(self)
         return await self._schedulers[loop].call(name, attempt, may_wait=may_wait)
 
-    def _superseded(self) -> NoReturn:
+    def halt_as_superseded(self) -> NoReturn:
+        """End a run that has lost its lease."""
         self.delivery.halt = TaskSuperseded("The job lost its lease and may be running in another worker.")
         raise self.delivery.halt
 

@@ -12,6 +12,7 @@ from django_pgbus.conf import database
 from django_pgbus.durations import as_seconds
 from django_pgbus.exceptions import InvalidPayload, ReceiveTimeout, WorkflowError
 from django_pgbus.postgres import retrying
+from django_pgbus.postgres.values import from_microseconds
 from django_pgbus.reprs import short_repr
 from django_pgbus.tasks import payload
 from django_pgbus.workflows import mailbox
@@ -25,7 +26,7 @@ from django_pgbus.workflows.run import (
     require_name,
 )
 from django_pgbus.workflows.scheduling import current_call
-from django_pgbus.workflows.store import TIMED_OUT, WAITING, Checkpoint
+from django_pgbus.workflows.store import DONE, TIMED_OUT, WAITING, Checkpoint
 
 
 class _NoDefault:
@@ -47,7 +48,9 @@ def sleep(name: str, duration: float | timedelta | datetime) -> None:
     due = checked_time(duration, "duration")
     run = current_run("sleep")
     earlier = run.begin(name, "sleep")
-    step = earlier or run.write(name, state=WAITING, due=due)
+    # The claim's time comes from the database's clock. An async workflow may first have to park the sleep for its rivals.
+    is_over = isinstance(due, datetime) and due <= from_microseconds(run.delivery.claimed_at)
+    step = earlier or run.write(name, state=DONE if is_over and current_call.get() is None else WAITING, due=due)
     if step.state != WAITING:
         return
     if not _is_due(step) or _has_rivals():

@@ -472,6 +472,7 @@ CASES: dict[str, list[Case]] = {
     ],
     "limits.parking.set_aside": [lambda w: partial(parking.set_aside, limited_runs(w))],
     "breakers.state.advance": [lambda w: parked_by_a_breaker() and partial(breaker_state.advance, ["down"])],
+    "workflows.compensations.withdraw": [lambda w: partial(compensations.withdraw, w.running, "undo")],
     "workflows.hooks.cancel_children": [
         lambda w: partial(hooks.cancel_children, [w.parent_of(*w.all, w.handed_back, w.event_back)])
     ],

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import copy
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
@@ -14,7 +15,7 @@ from django.db import OperationalError, connection, connections, transaction
 from django_pgbus import cancel, signals, wait_for_result, workflows
 from django_pgbus.exceptions import TaskTimeout, WorkflowError
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled, Success
-from django_pgbus.models import Delayed
+from django_pgbus.models import Compensation, Delayed
 from django_pgbus.queues.heartbeat import renew
 from django_pgbus.tasks.execution.executor import Superseded
 from django_pgbus.workflows import sql, store
@@ -104,6 +105,26 @@ def test_a_step_that_waited_for_a_requeue_is_refused():
         requeuer.commit()
 
         assert (written.result(TIMEOUT_SECONDS), stored(job)) == (None, {})
+
+
+def test_a_withdrawal_that_waited_for_a_requeue_is_refused():
+    scripted.enqueue()
+    delivery = claim_one()
+
+    def register():
+        workflows.on_cancel("undo", (scripted, []))
+
+    with running(register):
+        outcome_of(copy.copy(delivery))
+    with sessions(2) as (requeuer, old), running(lambda: register() or workflows.withdraw_on_cancel("undo")):
+        requeuer.open()
+        requeuer.do(requeue, delivery)
+        outcome = old.begin(outcome_of, delivery)
+        old.wait_until_blocked()
+        requeuer.commit()
+
+        assert isinstance(outcome.result(TIMEOUT_SECONDS), Superseded)
+    assert Compensation.objects.count() == 1
 
 
 def test_an_uncommitted_step_blocks_a_requeue_but_not_the_heartbeat_or_a_cancel():
