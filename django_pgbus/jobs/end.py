@@ -14,6 +14,8 @@ import json
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, TypeVar
 
+from django.db import DatabaseError
+
 from django_pgbus import signals
 from django_pgbus.exceptions import TaskTimeout
 from django_pgbus.jobs import constraints, document, hooks, missing_code
@@ -30,6 +32,7 @@ from django_pgbus.jobs.outcomes import (
 )
 from django_pgbus.jobs.sql import DISCARD_IF_REQUESTED, FIND
 from django_pgbus.postgres import atomically, retrying
+from django_pgbus.postgres.early_commit import can_append_commit
 from django_pgbus.postgres.values import from_microseconds, seconds, texts
 from django_pgbus.queues import sql
 from django_pgbus.queues.message import Delivery, Level, token_arrays
@@ -82,26 +85,50 @@ def complete(outcomes: Sequence[Success], now: float) -> dict[int, bool]:
     return _store(write, outcomes, "succeeded")
 
 
-def complete_transactional(success: Success) -> bool:
+def complete_transactional(success: Success, *, may_commit: bool = False) -> bool:
     """
     Archive a transactional job in its own transaction, and return whether it still had its lease.
+
+    With `may_commit`, the COMMIT is sent in the same message if possible. The caller must then leave its `atomic()` block
+    without another statement, and with an exception if the result is False. The block still runs the `on_commit` hooks.
 
     Locks: messages, semaphore_slots, uniqueness_keys, processed_events.
     """
     run = success.delivery
+    # All parameters are strings, because psycopg sets up a converter for each type on every new cursor.
+    params = {
+        "id": str(run.id),
+        "delivery": str(run.delivery),
+        "claimed_at": str(run.claimed_at),
+        "result": success.result,
+        "ran_for": f"{success.ran_for:.6f}",
+    }
+    if may_commit and not _uses_feature(success) and can_append_commit():
+        run.ended = True  # The job's row is archived on purpose: the heartbeat must not report a lost lease.
+        try:
+            sql.SUCCEED_AND_COMMIT.count(**params)
+        except DatabaseError as error:
+            run.ended = False
+            if sql.LEASE_LOST not in str(error).partition("\n")[0]:  # Later lines may quote the statement.
+                raise
+            return False
+        return True
 
     def write(ordered: Sequence[Success]) -> dict[int, bool]:
-        # All parameters are strings, because psycopg sets up a converter for each type on every new cursor.
-        ((archived,),) = sql.SUCCEED_ONE.tuples(
-            id=str(run.id),
-            delivery=str(run.delivery),
-            claimed_at=str(run.claimed_at),
-            result=success.result,
-            ran_for=f"{success.ran_for:.6f}",
-        )
+        ((archived,),) = sql.SUCCEED_ONE.tuples(**params)
         return {run.id: False} if archived else {}
 
-    return bool(_store(write, [success], "succeeded"))
+    if not (may_commit and _uses_feature(success)):
+        return bool(_store(write, [success], "succeeded"))
+    if not write([success]):
+        return False
+    try:  # This needs no savepoint, because the caller rolls everything back.
+        afterwards = end([EndedJob.from_outcome(success, "succeeded")])
+    except OutcomesRefused:
+        return False
+    for function in afterwards:
+        function()
+    return True
 
 
 def retry(outcomes: Sequence[Rescheduled], now: float) -> dict[int, bool]:
@@ -243,9 +270,10 @@ def _uses_feature(outcome: StoredOutcome) -> bool:
     if run.batch is not None or run.next_link is not None or run.has_compensations or run.reports_success:
         return True
     if run.constraints is not None:
-        # A job that only requires a feature of its worker has nothing to release when it succeeds.
         bound = constraints.readable(run.constraints)
-        return type(outcome) is not Success or not bound.requires or bool(bound.rules) or bound.idempotent
+        if type(outcome) is not Success or not (bound.requires or bound.rules):
+            return True
+        return bound.idempotent or any(rule.needs_cleanup for rule in bound.rules)
     if type(outcome) is Rescheduled and outcome.replacement is not None:
         return True
     return type(outcome) is not Success and (getattr(outcome, "wait", None) is not None or is_expired_parent(outcome))

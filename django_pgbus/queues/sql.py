@@ -578,6 +578,13 @@ SUCCEED_ONE = Statement(
     locks=("messages",),
 )
 
+# Does the same and commits. If the job was not archived, the cast fails, so that PostgreSQL skips the COMMIT.
+LEASE_LOST = "pgbus rolls back a job that has lost its lease"
+SUCCEED_AND_COMMIT = Statement(
+    sql=f"SELECT (CASE WHEN ({SUCCEED_ONE.sql}) THEN '1' ELSE '{LEASE_LOST}' END)::int; COMMIT",
+    locks=("messages",),
+)
+
 # Reschedules failed or snoozed jobs. A job with a discard request is archived as discarded instead.
 RESCHEDULE = Statement(
     sql=f"""

@@ -11,6 +11,7 @@ from django_pgbus import signals
 from django_pgbus.jobs import end
 from django_pgbus.jobs.outcomes import DeadLettered, Rescheduled
 from django_pgbus.models import Archived
+from django_pgbus.postgres import Statement
 from django_pgbus.queues import heartbeat
 from django_pgbus.tasks.execution.executor import Committed, Executor, Superseded
 from django_pgbus.tasks.execution.timeouts import TimeoutWatch
@@ -216,24 +217,66 @@ def test_a_real_deadlock_runs_again(job):
     assert (len(effects.calls), values()) == (2, [7, 100, 200])
 
 
+@pytest.fixture(params=["one message", "two messages"])
+def in_one_message(request, monkeypatch):
+    """Whether the archive statement and the COMMIT are sent together."""
+    if request.param == "two messages":
+        monkeypatch.setattr(end, "can_append_commit", lambda: False)
+    return request.param == "one message" and not connection.features.uses_server_side_binding
+
+
 @pytest.fixture
-def lose(monkeypatch):
+def lose(monkeypatch, in_one_message):
     """Let the reply to the next COMMIT of ours be lost, whether it took effect or not."""
+    owner, name = (Statement, "count") if in_one_message else (BaseDatabaseWrapper, "_commit")
 
     def arrange(*, took_effect):
-        commit = BaseDatabaseWrapper._commit
+        commit = getattr(owner, name)
 
-        def lost(self):
-            monkeypatch.setattr(BaseDatabaseWrapper, "_commit", commit)
+        def lost(self, **params):
+            monkeypatch.setattr(owner, name, commit)
             if took_effect:
-                commit(self)
+                commit(self, **params)
             else:
-                self.connection.close()
+                connection.connection.close()
             raise OperationalError("server closed the connection unexpectedly")
 
-        monkeypatch.setattr(BaseDatabaseWrapper, "_commit", lost)
+        monkeypatch.setattr(owner, name, lost)
 
     return arrange
+
+
+@pytest.mark.usefixtures("in_one_message")
+def test_a_deferred_constraint_fails_the_attempt_and_runs_no_commit_hook(job):
+    id, delivery = job
+    hooks = []
+    execute("ALTER TABLE pgbus_test_effects ADD UNIQUE (value) DEFERRABLE INITIALLY DEFERRED")
+    execute("INSERT INTO pgbus_test_effects VALUES (7)")
+    effects.on_call.append(lambda call: transaction.on_commit(lambda: hooks.append(call)))
+    outcome = run(delivery)
+    assert type(outcome) is Rescheduled
+    assert "IntegrityError" in outcome.error
+    assert (values(), state(id), hooks) == ([7], "running", [])
+
+
+@pytest.mark.usefixtures("in_one_message")
+@pytest.mark.parametrize("has_lease", [True, False])
+def test_commit_hooks_run_only_after_a_commit(job, has_lease):
+    seen = []
+    if not has_lease:
+        requeue(job[1])
+    with sessions() as outside:
+        effects.on_call.append(lambda call: transaction.on_commit(lambda: seen.append(outside.do(values))))
+        assert type(run(job[1])) is (Committed if has_lease else Superseded)
+    assert (seen, values()) == (([[7]], [7]) if has_lease else ([], []))
+
+
+def test_a_job_does_not_commit_a_transaction_around_it(job):
+    id, delivery = job
+    with transaction.atomic():
+        assert type(run(delivery)) is Committed
+        transaction.set_rollback(True)
+    assert (values(), state(id)) == ([], "running")
 
 
 def test_after_a_lost_reply_it_is_looked_up_and_not_run_again(job, lose):

@@ -110,6 +110,7 @@ class BoundRate(Bound):
 
     option = "rate"
     waits_for = "rate"
+    needs_cleanup = False
     texts = Texts(
         title=_("Rate limit"),
         state=_("waiting for its rate limit"),

@@ -34,6 +34,7 @@ from django_pgbus.jobs import create, end, hooks
 from django_pgbus.jobs.document import PLAIN_PREFIX, for_error_entry, has_chain, options_in
 from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Rescheduled, Success
 from django_pgbus.postgres.cleanup import restore_connections
+from django_pgbus.postgres.early_commit import has_reached_commit
 from django_pgbus.postgres.retrying import is_conflict, is_connection_loss, is_server_trouble
 from django_pgbus.queues.message import Delivery, StartGate, Stop
 from django_pgbus.releases.needs import Need
@@ -193,9 +194,10 @@ class JobRun:
     def archive(self, success: Success) -> bool:
         """Archive a transactional job and return whether it still had its lease. Raises InvalidPayload like `encode`."""
         try:
-            return end.complete_transactional(success)
+            return end.complete_transactional(success, may_commit=True)
         except DatabaseError as error:
-            if not outcomes.is_refusal(error):
+            # A deferred constraint fails at the commit, and is about the task's own writes.
+            if not outcomes.is_refusal(error) or has_reached_commit():
                 raise
             self.returned = True
             raise outcomes.refused_result(error) from None
