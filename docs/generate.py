@@ -770,7 +770,7 @@ COLUMNS = {
         "period": "`per` of that limit, in seconds.",
         "burst": "`burst` of that limit.",
         "next_at": "When the next token is due, ignoring `burst`.",
-        "wake_at": "NULL if no job waits. Otherwise the time at which a worker of 0.2.0 releases waiting jobs.",
+        "wake_at": "NULL if no job waits. Otherwise a time at which workers read the key again.",
         "released": "The ids of the jobs that were released to their queues and have not taken a token yet.",
     },
     "pgbus_semaphores": {

@@ -20,7 +20,8 @@ from django_pgbus.jobs.claim import pick_up
 from django_pgbus.limits import promoting
 from django_pgbus.limits.rate import pacing
 from django_pgbus.limits.rate import tokens as rate_state
-from django_pgbus.limits.rate.backlog import Backlog, Scanner
+from django_pgbus.limits.rate.backlog import Backlog
+from django_pgbus.limits.rate.scanner import Scanner
 from django_pgbus.limits.rate.starts import PacedJobs, Start, switch_interval
 from django_pgbus.limits.rate.tokens import delete_idle
 from django_pgbus.limits.sweeps import PromotionSweep, SlotReaper
@@ -481,3 +482,19 @@ def test_two_workers_run_every_job_once():
     assert not BlockedExecution.objects.exists()
     assert set(Archived.objects.values_list("attempts", flat=True)) == {1}
     assert len(starts) == 50
+
+
+@pytest.mark.extended
+@fails_if(without_code("self._commit = sorted(self._commits)[-2]"))
+def test_a_job_starts_although_a_commit_takes_longer_than_a_token_is_valid(monkeypatch):
+    for name, value in vars(rate_state._DatabaseClock()).items():
+        monkeypatch.setattr(rate_state.clock, name, value)
+    monkeypatch.setattr(rate_state.clock, "time_round_trip", lambda seconds: None)
+    enqueue(fast)
+    commit = connection.connection.commit
+    monkeypatch.setattr(connection.connection, "commit", lambda: (time.sleep(0.05), commit()))
+    (delivery,) = claim_waiting()
+    held(delivery)
+    while (wait := delivery.start.spend()) != 0:
+        assert wait or delivery.start.reserve()
+        time.sleep(wait or 0)

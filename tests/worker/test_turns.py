@@ -9,7 +9,7 @@ import pytest
 from django.db import ProgrammingError
 
 from django_pgbus.jobs import recover
-from django_pgbus.limits.rate.backlog import Scanner
+from django_pgbus.limits.rate.scanner import Scanner
 from django_pgbus.postgres.listen import Calm, decode, encode
 from django_pgbus.queues import wake
 from django_pgbus.queues.claimer import Claimer

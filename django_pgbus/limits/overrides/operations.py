@@ -12,6 +12,7 @@ from django_pgbus.jobs.constraints import Bound, readable
 from django_pgbus.limits import parking
 from django_pgbus.limits.concurrency.policy import MAX_LIMIT, BoundLimit
 from django_pgbus.limits.overrides import sql
+from django_pgbus.limits.rate import tokens
 from django_pgbus.limits.rate.policy import MAX_TO, BoundRate, Rate
 from django_pgbus.postgres.after_commit import collect
 from django_pgbus.postgres.keys import key_problem, shown, stored
@@ -88,6 +89,8 @@ def _store(kind: type[Bound], key: str, to: int | None, period: float | None) ->
                     )
         sql.SET.tuples(**row, name=name, value=to, period=period)
     if to != 0:
+        if kind is BoundRate:
+            collect(tokens.wake_now, [row["key"]])
         parked.promote_after_commit([(kind.waits_for, row["key"])])
     elif kind is BoundRate:
         collect(parking.free_slots_of_paused, [row["key"]])

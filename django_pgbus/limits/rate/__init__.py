@@ -5,7 +5,7 @@ Each key has one row in `pgbus_rate_limits`. Its timestamp `next_at` is the stat
 (GCRA), so there is no window at whose edge a burst could pass. A *token* is the right to start one job in a short period.
 
 1. A job waits as a parked job, with `waits_for = 'rate'`. Each worker process remembers the first waiting job of each key
-   in its queues, and when the key's next token is due (`backlog.py`).
+   in its queues, and when the key's next token is due (`backlog.py`, `scanner.py`).
 2. Shortly before that, a process with free capacity claims the job and its token in one transaction (`pacing.py`). The job
    never waits in its queue, so it keeps its place, and a job that no worker claims holds up no other.
 3. The job's thread spends a token just before it calls the task (`starts.py`). If the token has expired, the thread gets

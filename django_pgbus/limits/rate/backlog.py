@@ -7,16 +7,10 @@ import time
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from typing import Final
 
-from django_pgbus.jobs import parked
-from django_pgbus.limits.rate import pacing, sql, tokens
 from django_pgbus.limits.rate.pacing import Head
-from django_pgbus.limits.rate.policy import BoundRate
 from django_pgbus.queues.message import Delivery, Level
 
 KEYS_PER_PAGE: Final = 500
-SCAN_SECONDS: Final = 1.0  # the least time between two scans of all keys
-MIN_LOOK_SECONDS: Final = 0.02  # the least time between two searches for newly parked jobs
-PAUSE_FACTOR: Final = 10  # after a search, pause for this many times its duration
 RETRY_SECONDS: Final = 0.02  # before a key is tried again that was locked, or gave no job
 NEVER: Final = float("inf")
 
@@ -38,6 +32,7 @@ class Backlog:
     ) -> None:
         self._rank, self._lead, self._accepts = rank, lead, accepts
         self._heads: dict[str, list[Head]] = {}
+        self._count = 0  # of all heads
         # Heaps, by time and by age. An entry whose head is no longer in `_heads` is dropped when it reaches the top.
         self._later: list[tuple[float, Head]] = []
         self._due: dict[Level, list[Head]] = {}
@@ -54,12 +49,13 @@ class Backlog:
     def update(self, heads: Mapping[str, Sequence[Head]]) -> None:
         """Replace what is known about these keys."""
         for key, found in heads.items():
-            self._heads.pop(key, None)
+            self._count -= len(self._heads.pop(key, ()))
             if served := [head for head in found if self._rank(head.queue) is not None and self._accepts(head.task)]:
                 self._heads[key] = served
+                self._count += len(served)
                 for head in served:
                     heapq.heappush(self._later, (head.due, head))
-        if len(self._later) + sum(map(len, self._due.values())) > 2 * len(self._heads) + KEYS_PER_PAGE:
+        if len(self._later) + sum(map(len, self._due.values())) > 2 * self._count + KEYS_PER_PAGE:
             self._due, self._later = {}, sorted((head.due, head) for some in self._heads.values() for head in some)
 
     def next_due(self) -> float:
@@ -125,69 +121,3 @@ class Backlog:
 
     def _is_current(self, head: Head) -> bool:
         return any(head is one for one in self._heads.get(head.key, ()))
-
-
-class Scanner:
-    """Keeps the backlogs of a process up to date. It runs no statement while no job waits for a rate limit."""
-
-    def __init__(self, backlogs: Iterable[Backlog]) -> None:
-        self._backlogs = list(backlogs)
-        self._any_waiting = False
-        self._notified = False
-        self._next_look = self._next_scan = self._scan_seconds = 0.0
-        self._after = ""  # the last key that the current scan has read
-        self._unseen: set[str] = set()  # known keys that the current scan has not found yet
-        self.scanned_at = 0.0  # when the last complete scan began
-        self._began = 0.0
-
-    def on_poll(self, *, any_waiting: bool) -> None:
-        """Record whether a poll has found any job that waits for a rate limit."""
-        if self._any_waiting and not any_waiting:
-            self._after = ""
-            self.update({key: [] for backlog in self._backlogs for key in backlog.keys()})  # noqa: SIM118
-        self._any_waiting = any_waiting
-
-    def on_parked(self) -> None:
-        """Record that jobs have just been parked."""
-        self._notified = self._any_waiting = True
-
-    def is_complete(self, since: float) -> bool:
-        """Return whether the backlogs include all jobs that were waiting at the monotonic time `since`."""
-        return not self._any_waiting or (self.scanned_at >= since and not self._notified)
-
-    def scan_soon(self) -> None:
-        """Scan all keys without the usual pause."""
-        self._next_scan = 0.0
-
-    def next_due(self) -> float:
-        """Return the monotonic time at which `read_if_due()` has something to do."""
-        return min(self._next_look if self._notified else NEVER, self._next_scan if self._any_waiting else NEVER)
-
-    def update(self, heads: Mapping[str, Sequence[Head]]) -> None:
-        """Pass the heads of some keys to every backlog."""
-        for backlog in self._backlogs:
-            backlog.update(heads)
-
-    def read_if_due(self) -> None:
-        """Read the keys of newly parked jobs, or else the next page of all keys."""
-        began = time.monotonic()
-        if self._any_waiting and began >= self._next_scan:
-            self._scan_page(began)
-        if self._notified and began >= self._next_look:
-            began, self._notified = time.monotonic(), False
-            self.update(pacing.heads([key for (key,) in sql.NEWEST_KEYS.tuples(limit=tokens.MAX_KEYS)]))
-            self._next_look = began + max(MIN_LOOK_SECONDS, PAUSE_FACTOR * min(time.monotonic() - began, 0.02))
-
-    def _scan_page(self, began: float) -> None:
-        if not self._after:
-            self._began, self._scan_seconds = began, 0.0
-            self._unseen = {key for backlog in self._backlogs for key in backlog.keys()}  # noqa: SIM118
-        keys = parked.awaited_keys(BoundRate.waits_for, self._after, KEYS_PER_PAGE)
-        self.update(pacing.heads(keys))
-        self._unseen.difference_update(keys)
-        self._scan_seconds += time.monotonic() - began
-        self._after = keys[-1] if len(keys) == KEYS_PER_PAGE else ""
-        if not self._after:
-            self.update(pacing.heads(list(self._unseen)))
-            self.scanned_at = self._began
-            self._next_scan = time.monotonic() + min(max(SCAN_SECONDS, PAUSE_FACTOR * self._scan_seconds), 4.0)

@@ -21,7 +21,7 @@ class RateLimit(models.Model):
     burst = models.IntegerField(null=True)
     # The earliest start time for the next job, ignoring `burst`.
     next_at = models.DateTimeField(db_default=ClockTimestamp())
-    # NULL if no job is waiting. Otherwise the time at which a worker of 0.2.0 moves waiting jobs to their queues.
+    # NULL if no job is waiting. Otherwise a time at which workers read the key again. It may be too early.
     wake_at = models.DateTimeField(null=True)
     # The ids of the jobs that were moved to their queues and have not been given a start time yet.
     released = models.JSONField(null=True)

@@ -133,13 +133,14 @@ def claim_waiting(
                 given[row.id] = state.take(rate) if rate else None
         deliveries = _claim(given, worker, lease)
         parked.announce(parked.promote(suspects))
-        waiting = {key for (key,) in sql.STILL_AWAITED.tuples(keys=list(states))}
-        for key, state in states.items():
-            state.plan(is_awaited=key in waiting)
-        tokens.save(states.values())
+        for state in states.values():
+            state.plan()
+        tokens.save(states.values(), check_waiting=True)
         return deliveries
 
-    if deliveries := atomically(transition):
+    deliveries, saved_at = atomically(lambda: (transition(), time.monotonic()))
+    if deliveries:
+        clock.time_commit(time.monotonic() - saved_at)
         signals.jobs_promoted.send_robust(sender=None, count=len(deliveries))
     return deliveries
 
@@ -222,7 +223,7 @@ class TokenRequests:
                     given[delivery] = state.take(rate)
                 else:
                     refused[delivery] = one
-                    state.plan(is_awaited=True)
+                    state.plan()
         tokens.save(self._states.values())
 
         def hand_out() -> None:
@@ -250,7 +251,7 @@ def exchange(like: Token, expired: Sequence[Token], count: int) -> list[Token] |
     Locks: rate_limits.
     """
 
-    def transition(keys: Sequence[str], lock_timeout: str | None) -> list[Token]:
+    def transition(keys: Sequence[str], lock_timeout: str | None) -> tuple[list[Token], float]:
         set_lock_timeout(lock_timeout)
         state = tokens.lock(keys)[like.key]
         state.give_back(expired)
@@ -260,11 +261,15 @@ def exchange(like: Token, expired: Sequence[Token], count: int) -> list[Token] |
             while len(fresh) < count and state.has_token(like.rate):
                 fresh.append(state.take(like.rate))
         tokens.save([state])
-        return fresh
+        return fresh, time.monotonic()
 
     if connections[database()].in_atomic_block:  # A middleware's transaction would keep the key locked during the job.
         return None
-    return next(all_or_each([like.key], transition))[1]
+    if (done := next(all_or_each([like.key], transition))[1]) is None:
+        return None
+    fresh, saved_at = done
+    clock.time_commit(time.monotonic() - saved_at)
+    return fresh
 
 
 def give_back(unspent: Sequence[Token]) -> list[Token]:

@@ -77,15 +77,24 @@ ANNOUNCE_UNLESS_PAUSED = Statement(
     sql=_ANNOUNCE.format(f"NOT {queue_paused('%(queue)s::text')}"), locks=("rate_limits",)
 )
 
+# The condition of the index `pgbus_blocked_rates`, for the table `blocked`.
+_WAITING = "blocked.waits_for = 'rate' AND blocked.due_at IS NULL AND length(blocked.queue) > 0"
+
+# Write the states of keys. With `check_waiting`, `wake_at` is cleared if no job waits any more.
 SAVE = Statement(
-    sql="""
+    sql=f"""
     UPDATE pgbus_rate_limits AS rate
     SET name = state.name,
         starts = state.starts,
         period = state.period,
         burst = state.burst,
         next_at = to_timestamp(state.next_at),
-        wake_at = to_timestamp(state.wake_at),
+        wake_at = CASE WHEN NOT %(check_waiting)s::bool OR (
+            SELECT true FROM pgbus_blocked_executions AS blocked
+            WHERE {_WAITING} AND blocked.key = state.key
+            ORDER BY blocked.queue
+            LIMIT 1
+        ) THEN to_timestamp(state.wake_at) END,
         released = state.released
     FROM jsonb_to_recordset(%(states)s::text::jsonb)
          AS state (key text, name text, starts int, period float8, burst int, next_at float8, wake_at float8,
@@ -97,8 +106,6 @@ SAVE = Statement(
     again=("rate_limits",),
 )
 
-# The condition of the index `pgbus_blocked_rates`, for the table `blocked`.
-_WAITING = "blocked.waits_for = 'rate' AND blocked.due_at IS NULL AND length(blocked.queue) > 0"
 _HAS_TIME_LEFT = (
     "(blocked.deadline < extract(epoch FROM statement_timestamp())::float8 + %(margin)s::float8) IS NOT TRUE"
 )
@@ -138,26 +145,62 @@ HEADS = Statement(
     """
 )
 
-# Read the rate limit keys among the most recently parked jobs.
-NEWEST_KEYS = Statement(
-    sql="""
-    SELECT DISTINCT newest.key
-    FROM (SELECT waits_for, key FROM pgbus_blocked_executions ORDER BY parked_at DESC LIMIT %(limit)s::int) AS newest
-    WHERE newest.waits_for = 'rate'
+
+def _age(xid: str) -> str:
+    """Return an expression for the number of transaction ids that were assigned from this 64-bit one on."""
+    return f"age(({xid})::text::xid8::xid)"
+
+
+# Read the keys that have changed since an earlier snapshot, and describe this one. See `scanner.Changes`. `ended` has
+# the oldest transaction that may have committed in between. `age()` tells the next transaction id without using it up.
+CHANGED_KEYS = Statement(
+    sql=f"""
+    WITH ended AS MATERIALIZED (
+        SELECT to_timestamp(min(open.began)) AS began, {_age("min(open.xid)")} AS age
+        FROM unnest(%(xids)s::bigint[], %(began)s::float8[]) AS open (xid, began)
+        WHERE open.xid = %(xmax)s::bigint OR pg_visible_in_snapshot(open.xid::text::xid8, pg_current_snapshot())
+    ), recent AS MATERIALIZED (
+        (
+            SELECT CASE WHEN {_WAITING} AND age(blocked.xmin) <= (SELECT age FROM ended) THEN blocked.key END AS key
+            FROM pgbus_blocked_executions AS blocked
+            WHERE blocked.parked_at >= (SELECT began FROM ended)
+            ORDER BY blocked.parked_at
+            LIMIT %(limit)s::int
+        )
+        UNION ALL
+        (
+            SELECT CASE
+                       WHEN rate.wake_at > to_timestamp(%(last)s::float8 + %(ahead)s::float8)
+                           OR age(rate.xmin) <= (SELECT age FROM ended) THEN rate.key
+                   END
+            FROM pgbus_rate_limits AS rate
+            WHERE rate.wake_at >= (SELECT began FROM ended)
+              AND rate.wake_at <= statement_timestamp() + make_interval(secs => %(ahead)s::float8)
+            ORDER BY rate.wake_at
+            LIMIT %(limit)s::int
+        )
+    )
+    SELECT ARRAY(SELECT DISTINCT key FROM recent WHERE key IS NOT NULL) AS keys,
+           (SELECT count(*) FROM recent) >= %(limit)s::int AS is_cut_off,
+           ARRAY(SELECT pg_snapshot_xip(pg_current_snapshot())::text::bigint) AS running,
+           snapshot.xmax, snapshot.xmax + {_age("snapshot.xmax")} AS next_xid,
+           extract(epoch FROM statement_timestamp())::float8 AS now
+    FROM (SELECT pg_snapshot_xmax(pg_current_snapshot())::text::bigint AS xmax) AS snapshot
     """
 )
 
-STILL_AWAITED = Statement(
-    sql=f"""
-    SELECT wanted.key
-    FROM unnest(%(keys)s::text[]) AS wanted (key)
-    CROSS JOIN LATERAL (
-        SELECT FROM pgbus_blocked_executions AS blocked
-        WHERE {_WAITING} AND blocked.key = wanted.key
-        ORDER BY blocked.queue
-        LIMIT 1
-    ) AS waiting
-    """
+# Make the next look of every worker read these keys, if jobs wait for them.
+WAKE_NOW = Statement(
+    sql="""
+    UPDATE pgbus_rate_limits AS rate
+    SET wake_at = statement_timestamp()
+    WHERE rate.key = ANY (ARRAY(
+        SELECT key FROM pgbus_rate_limits
+        WHERE key = ANY (%(keys)s::text[]) AND num_nonnulls(wake_at) = 1
+        FOR UPDATE SKIP LOCKED
+    ))
+    """,
+    locks=("rate_limits",),
 )
 
 # Read the job that a claim would take first from each level.

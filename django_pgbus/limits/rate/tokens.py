@@ -16,6 +16,8 @@ CLAIM_AHEAD_SECONDS: Final = 0.07  # a waiting job is claimed this long before i
 BATCH_SECONDS: Final = 0.04  # the claim also takes the tokens of this much more time
 # A token is due at least this many round trips after it is taken, because its transaction must end first.
 ROUND_TRIPS_UNTIL_START: Final = 6
+# The commit may also wait for a disk or a standby. A token leaves this many times the duration of recent commits for it.
+COMMITS_UNTIL_START: Final = 1.25
 MAX_LEAD_SECONDS: Final = 0.5
 MAX_AHEAD_SECONDS: Final = 1.5  # no worker, including one of 0.2.0, takes a token that is due later than this
 OLD_WORKER_WAKE_SECONDS: Final = 0.2  # a worker of 0.2.0 moves a job to its queue this long before its token
@@ -59,7 +61,8 @@ class _DatabaseClock:
 
     def __init__(self) -> None:
         self._sample = (float("-inf"), 0.0)  # (offset, when it was measured), one value because threads share it
-        self._round_trip = 0.0
+        self._round_trip = self._commit = 0.0
+        self._commits = [0.0] * 8
 
     def measure(self, sent: float, database_time: float, received: float) -> None:
         """Record that the database's clock showed `database_time` between two monotonic times."""
@@ -74,6 +77,11 @@ class _DatabaseClock:
         change = min(seconds, MAX_LEAD_SECONDS / 4) - self._round_trip
         self._round_trip += change / (2 if change > 0 else 8)  # Too low an estimate costs more than too high a one.
 
+    def time_commit(self, seconds: float) -> None:
+        """Record the duration of a commit that has stored tokens."""
+        self._commits = [*self._commits[1:], seconds]
+        self._commit = sorted(self._commits)[-2]  # A single slow commit must not delay the next jobs.
+
     def monotonic(self, database_time: float) -> float:
         """Return the monotonic time at which the database's clock has reached `database_time`."""
         return database_time + self._sample[0]
@@ -81,7 +89,7 @@ class _DatabaseClock:
     @property
     def lead(self) -> float:
         """Return the seconds that this process needs to commit a token."""
-        return min(self._round_trip * ROUND_TRIPS_UNTIL_START, MAX_LEAD_SECONDS)
+        return min(self._round_trip * ROUND_TRIPS_UNTIL_START + self._commit * COMMITS_UNTIL_START, MAX_LEAD_SECONDS)
 
     @property
     def claim_ahead(self) -> float:
@@ -170,13 +178,13 @@ class KeyState:
             else:  # Without this token, the later ones would have been counted from their own times.
                 self.next_at -= max(0.0, interval - max(0.0, self.now + MAX_AHEAD_SECONDS - token.at))
         if self.wake_at is not None:
-            self.plan(is_awaited=True)
+            self.plan()
 
-    def plan(self, *, is_awaited: bool) -> None:
-        """Record whether jobs wait for this key."""
+    def plan(self) -> None:
+        """Record that jobs wait for this key."""
         rate = _stored_rate(self)
         due = self.now if rate is None else rate.token_at(self.next_at, self.now)
-        self.wake_at = max(self.now, due - OLD_WORKER_WAKE_SECONDS) if is_awaited else None
+        self.wake_at = max(self.now, due - OLD_WORKER_WAKE_SECONDS)
 
 
 def _horizon(ahead: float) -> float:
@@ -202,13 +210,18 @@ def _locked(statement: Statement, keys: Iterable[str]) -> dict[str, KeyState]:
     return {row.key: KeyState(**row._asdict() | {"released": json.loads(row.released or "[]")}) for row in rows}
 
 
-def save(states: Collection[KeyState]) -> None:
+def save(states: Collection[KeyState], *, check_waiting: bool = False) -> None:
     """Write the states of keys that this transaction has locked. Locks: rate_limits."""
     if states:
         documents = [{name: getattr(state, name) for name in state.__slots__} for state in states]
         sent = time.monotonic()
-        sql.SAVE.count(keys=[state.key for state in states], states=json.dumps(documents))
+        sql.SAVE.count(keys=[state.key for state in states], states=json.dumps(documents), check_waiting=check_waiting)
         clock.time_round_trip(time.monotonic() - sent)
+
+
+def wake_now(keys: Collection[str]) -> None:
+    """Have all workers read these keys again, including those that get no notifications. Locks: rate_limits (skipping)."""
+    sql.WAKE_NOW.count(keys=list(keys))
 
 
 def lock_expired() -> list[int]:

@@ -25,8 +25,9 @@ from django_pgbus.events import claims
 from django_pgbus.events.subscriptions import SubscriptionWriter
 from django_pgbus.jobs import claim, constraints, hooks, recover
 from django_pgbus.limits.rate import pacing
-from django_pgbus.limits.rate.backlog import KEYS_PER_PAGE, Backlog, Scanner
+from django_pgbus.limits.rate.backlog import KEYS_PER_PAGE, Backlog
 from django_pgbus.limits.rate.policy import BoundRate
+from django_pgbus.limits.rate.scanner import Scanner
 from django_pgbus.limits.rate.starts import PacedJobs, switch_interval
 from django_pgbus.plugins.loops import ConnectedLoop
 from django_pgbus.postgres.listen import Calm
@@ -685,7 +686,7 @@ class FetchLoop(ConnectedLoop):
         self._turns.discard(Due)
         if not polled.rates_awaited:
             self._turns.discard(Rates)
-        self._rates.on_poll(any_waiting=polled.rates_awaited)
+        self._rates.on_poll(any_waiting=polled.rates_awaited, paused=polled.paused)
         if polled.looked:
             self._requeue_lost()
         expired = polled.expired_leases if now >= self._spares_leases_until else ()

@@ -1,0 +1,1 @@
+/tmp/team/claims/django_pgbus%limits%rate%sql.py

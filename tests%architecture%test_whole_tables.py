@@ -1,0 +1,1 @@
+/tmp/team/claims/tests%architecture%test_whole_tables.py
