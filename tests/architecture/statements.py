@@ -34,7 +34,7 @@ def all_statements() -> Iterator[tuple[str, Statement]]:
 
 
 def numbered(sql: str) -> str:
-    """Return the SQL with its %(name)s placeholders replaced by $1, $2 and so on."""
+    """Return the SQL with its %(name)s placeholders replaced by $1, $2 and so on, and without a final COMMIT."""
     names: list[str] = []
 
     def number(match: re.Match[str]) -> str:
@@ -42,14 +42,14 @@ def numbered(sql: str) -> str:
             names.append(match[1])
         return f"${names.index(match[1]) + 1}"
 
-    return re.sub(r"%\((\w+)\)s", number, sql).replace("%%", "%")
+    return re.sub(r"%\((\w+)\)s", number, sql.removesuffix("; COMMIT")).replace("%%", "%")
 
 
 def prepare(statement: Statement, alias: str = "default") -> str:
     """Prepare a statement and return PostgreSQL's error message, or an empty string on success."""
     connections[alias].ensure_connection()
     result = connections[alias].connection.pgconn.prepare(
-        b"", numbered(statement.sent.removesuffix("; COMMIT")).encode()
+        b"", numbered(statement.sent).encode()
     )
     return "" if result.status == 1 else result.error_message.decode()
 

@@ -43,7 +43,7 @@ FILL = {
     "pgbus_stream_exceptions": "(id, group_id, position, key) SELECT n, n / 100, n, 'k' || n",
     "pgbus_stream_routed": "(group_id, position) SELECT n / 100, n",
 }
-MODULES = {"queues", "jobs", "limits", "uniqueness", "events", "batches", "streams"}
+MODULES = {"queues", "jobs", "limits", "rate", "uniqueness", "events", "batches", "streams"}
 # Reports for operators, which share a module with the workers' statements.
 REPORTS = {"jobs.AT_KEYS", "jobs.CONTENTS", "jobs.COUNTS", "uniqueness.KEYS", "uniqueness.OLDEST", "uniqueness.TOTAL"}
 
@@ -57,6 +57,8 @@ WALKED = {
     # by a sweep, once in a minute or in five
     "events.PURGE_ORPHANED": {"claim_1"},
     "streams.PURGE_DEAD": {"exception_1"},
+    # while jobs wait for a paused key
+    "rate.SLOTS_OF_PAUSED": {"slot"},
     # when a process has ended, or a person rewinds
     "streams.EXPIRE_LEASES": {"lease_1"},
     "streams.DROP_LEASES": {"lease_1"},

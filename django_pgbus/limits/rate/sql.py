@@ -290,8 +290,9 @@ SLOTS_OF_PAUSED = Statement(
       AND slot.leased_until IS NULL
       AND NOT slot.ordered
       AND (
-          SELECT blocked.key FROM pgbus_blocked_executions AS blocked
-          WHERE blocked.id = slot.message_id AND blocked.waits_for || '' = 'rate' -- The planner must use the id.
+          SELECT CASE WHEN blocked.waits_for = 'rate' THEN blocked.key END -- The planner must use the id.
+          FROM pgbus_blocked_executions AS blocked
+          WHERE blocked.id = slot.message_id
       ) IN (SELECT key FROM paused)
     ORDER BY slot.message_id
     LIMIT %(limit)s::int
