@@ -226,7 +226,7 @@ PURGE = Statement(
         WHERE batch.finished_at < statement_timestamp() - %(age)s::interval
           AND batch.finished_at >= to_timestamp(%(after)s::float8)
         ORDER BY batch.finished_at
-        LIMIT %(limit)s::int
+        LIMIT (SELECT %(limit)s::int)
         FOR UPDATE SKIP LOCKED
     ))
     RETURNING extract(epoch FROM finished_at)::float8 AS reached

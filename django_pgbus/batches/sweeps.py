@@ -60,7 +60,7 @@ class OrphanedCounts:
     def purge(self) -> int:
         """Check the next rows, and return the number deleted. Locks: batch_counts (SKIP LOCKED)."""
         count = 0
-        for after in self._walk.pages(MAX_PAGES):
+        for after in self._walk.pages(1):
             page = sql.PURGE_COUNTS.row(after=after, limit=MAX_ROWS)
             self._walk.passed(page.checked, MAX_ROWS)
             count += page.deleted

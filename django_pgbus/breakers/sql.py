@@ -207,7 +207,7 @@ DELETE_IDLE = Statement(
               OFFSET 0
           )
         ORDER BY breaker.next_at
-        LIMIT %(limit)s::int
+        LIMIT (SELECT %(limit)s::int)
         FOR UPDATE OF breaker SKIP LOCKED
     ) {_DELETE}, extract(epoch FROM next_at)::float8 AS reached
     """,

@@ -94,7 +94,7 @@ PURGE = Statement(
         WHERE old.received_at < statement_timestamp() - make_interval(secs => %(age)s::float8)
           AND old.received_at >= to_timestamp(%(after)s::float8)
         ORDER BY old.received_at
-        LIMIT %(limit)s::int
+        LIMIT (SELECT %(limit)s::int)
         FOR UPDATE SKIP LOCKED
     ))
     RETURNING extract(epoch FROM received_at)::float8 AS reached

@@ -496,7 +496,7 @@ PURGE_CLAIMS = Statement(
               OFFSET 0
           )
         ORDER BY claim.completed_at
-        LIMIT %(limit)s::int
+        LIMIT (SELECT %(limit)s::int)
         FOR UPDATE OF claim SKIP LOCKED
     )
     DELETE FROM pgbus_processed_events AS claim

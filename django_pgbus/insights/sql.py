@@ -132,7 +132,7 @@ PURGE = Statement(
           AND counted.bucket < statement_timestamp() - %(age)s::interval
           AND counted.bucket >= to_timestamp(%(after)s::float8)
         ORDER BY counted.bucket, counted.id
-        LIMIT %(limit)s::int
+        LIMIT (SELECT %(limit)s::int)
         FOR UPDATE SKIP LOCKED
     ))
     RETURNING extract(epoch FROM bucket)::float8 AS reached

@@ -70,7 +70,7 @@ PURGE = Statement(
         WHERE progress.check_at <= statement_timestamp()
           AND progress.check_at >= to_timestamp(%(after)s::float8)
         ORDER BY progress.check_at
-        LIMIT %(limit)s::int
+        LIMIT (SELECT %(limit)s::int)
         FOR UPDATE OF progress SKIP LOCKED
     ), postponed AS (
         UPDATE pgbus_progress

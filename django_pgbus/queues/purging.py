@@ -30,7 +30,8 @@ def next_batch(statement: Statement, bookmark: Bookmark | None, *, limit: int, *
     Run a purge statement from the bookmark, or from the oldest row if there is none, and return its rows.
 
     The statement takes the rows whose sort key is at least `after`, and returns the key of each as `reached`. A time is
-    given in seconds since 1970.
+    given in seconds since 1970. Hide the limit from the planner, as `LIMIT (SELECT limit)`. Without statistics it would
+    expect fewer rows than that between two times, and then read and sort all expired rows for each batch.
     """
     places = bookmark.places if bookmark else {}
     after, caught_up = places.pop(statement, (-math.inf, 0))

@@ -1323,7 +1323,7 @@ PURGE_ARCHIVE = Statement(
                   )
               ) END
         ORDER BY finished_at
-        LIMIT %(limit)s::int
+        LIMIT (SELECT %(limit)s::int)
         FOR UPDATE OF job SKIP LOCKED
     ))
     RETURNING id, extract(epoch FROM finished_at)::float8 AS reached
@@ -1342,7 +1342,7 @@ PURGE_DEAD_LETTERS = Statement(
           AND NOT EXISTS (SELECT FROM pgbus_compensations WHERE job_id = letter.id AND NOT is_dead OFFSET 0)
           AND NOT EXISTS (SELECT FROM pgbus_semaphore_slots WHERE message_id = letter.id OFFSET 0) -- halts its key
         ORDER BY died_at
-        LIMIT %(limit)s::int
+        LIMIT (SELECT %(limit)s::int)
         FOR UPDATE OF letter SKIP LOCKED
     ))
     RETURNING id, extract(epoch FROM died_at)::float8 AS reached

@@ -1302,7 +1302,7 @@ PURGE_DEAD = Statement(
           AND exception.failed_at < statement_timestamp() - %(age)s::interval
           AND exception.failed_at >= to_timestamp(%(after)s::float8)
         ORDER BY exception.failed_at
-        LIMIT %(limit)s::int
+        LIMIT (SELECT %(limit)s::int)
         FOR UPDATE SKIP LOCKED
     )
     DELETE FROM pgbus_stream_exceptions AS exception

@@ -94,7 +94,7 @@ PURGE_EXPIRED = Statement(
         WHERE expired.expires_at <= statement_timestamp()
           AND expired.expires_at >= to_timestamp(%(after)s::float8)
         ORDER BY expired.expires_at
-        LIMIT %(limit)s::int
+        LIMIT (SELECT %(limit)s::int)
         FOR UPDATE SKIP LOCKED
     ))
     RETURNING message.key, extract(epoch FROM expires_at)::float8 AS reached
@@ -111,7 +111,7 @@ PURGE_IDS = Statement(
         WHERE expires_at <= statement_timestamp()
           AND expires_at >= to_timestamp(%(after)s::float8)
         ORDER BY expires_at
-        LIMIT %(limit)s::int
+        LIMIT (SELECT %(limit)s::int)
         FOR UPDATE SKIP LOCKED
     ))
     RETURNING extract(epoch FROM expires_at)::float8 AS reached

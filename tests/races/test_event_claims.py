@@ -1253,7 +1253,14 @@ def test_an_old_completed_claim_is_purged_and_a_recent_one_is_not():
     assert (claim_of(old), held_by(young)[2]) == (None, True)
 
 
-@fails_if(without("PURGE_CLAIMS", ("claim.completed_at < statement_timestamp() - %(age)s::interval", "true")))
+@fails_if(
+    without(
+        "PURGE_CLAIMS",
+        ("claim.completed_at < statement_timestamp() - %(age)s::interval", "true"),
+        ("claim.completed_at >=", "claim.claimed_at >="),
+        ("FROM completed_at", "FROM claimed_at"),
+    )
+)
 def test_a_pending_claim_is_never_purged():
     event = uuid.uuid4()
     holder = picked_up(event)

@@ -100,7 +100,7 @@ def small_pages(monkeypatch):
         monkeypatch.setattr(f"django_pgbus.{name}", 10)
 
 
-@pytest.mark.usefixtures("small_pages")
+@pytest.mark.usefixtures("small_pages", "no_writes")
 @pytest.mark.parametrize(
     ("kind", "make"),
     [
@@ -119,9 +119,9 @@ def test_a_repair_sweep_rests_while_nothing_is_written(kind, make):
     execute("SET LOCAL jit = off")
     fill(WAITING[kind], 95)
     sweep = make()
-    assert sweep() == 0
-    full_pass = cost(sweep)
-    assert cost(sweep, times=10) < 3 * full_pass  # A late report of an earlier write can cause another pass.
+    first_run = cost(sweep)
+    assert not any(sweep() for _ in range(20))
+    assert cost(sweep, times=10) < 2 * first_run
 
 
 @pytest.mark.parametrize("kind", ["delayed jobs", "failed entries"])

@@ -210,7 +210,7 @@ PURGE = Statement(
         WHERE checked.check_at <= statement_timestamp()
           AND checked.check_at >= to_timestamp(%(after)s::float8)
         ORDER BY checked.check_at
-        LIMIT %(limit)s::int
+        LIMIT (SELECT %(limit)s::int)
         FOR UPDATE OF checked SKIP LOCKED
     ), postponed AS (
         UPDATE pgbus_celery_ids
