@@ -103,6 +103,20 @@ def test_a_long_job_costs_two_notifications_and_its_process_gets_the_next_job(si
     assert site.sent == ["ready", "turn", "turn"] * 3
 
 
+def test_a_process_sleeps_until_its_turn_but_not_past_a_notification_that_arrives_during_it(site, monkeypatch):
+    _, second = site.start("default", "default")
+    put()
+    site.run()
+    woken, take = [], second.loop._take_turn
+    monkeypatch.setattr(second.loop, "wake", lambda: woken.append(True))
+    monkeypatch.setattr(
+        second.loop, "_take_turn", lambda: (site.notify([Calm(["ready", "default", 0, False, 9])]), take())
+    )
+    site.now += 0.08
+    assert second.step() == 0
+    assert not woken
+
+
 def test_processes_that_share_no_queue_announce_nothing(site):
     site.start("*,!mail", "mail")
     put()

@@ -171,7 +171,14 @@ class FetchLoop(ConnectedLoop):
             self.wake()
         if self._groups and not self._draining:  # A loop that is not claiming would never read them.
             self._notifications.extend(notifications)
-            self.wake()
+            if not all(map(self._can_wait, notifications)):
+                self.wake()
+
+    def _can_wait(self, notification: Any) -> bool:
+        match notification:
+            case ["ready", str(queue), int(priority), False, _] if isinstance(notification, Calm):
+                return self._turns.holds(Level(queue, priority))
+        return False
 
     def on_peers(self, peers: list[list[str]]) -> None:
         """Pass on the live worker processes that a heartbeat has found."""
@@ -193,7 +200,7 @@ class FetchLoop(ConnectedLoop):
         self.wake()
 
     def on_settled(self) -> None:
-        """Resume claiming if it was paused because too many job outcomes were waiting to be written."""
+        """Resume claiming if too many job outcomes were waiting to be written, or rejoin the line of idle processes."""
         if self._waits_for_completer or self._turns.could_rejoin:
             self.wake()
 
@@ -230,7 +237,9 @@ class FetchLoop(ConnectedLoop):
         """Read notifications, poll if a poll is due, and claim jobs. Return the seconds to wait before doing so again."""
         self._stand_in()
         self._cancellations.check_if_due()
-        return min(self._round(), self._turns.announce(self._behind), self._cancellations.seconds_until_due())
+        wait = min(self._round(), self._turns.announce(self._behind), self._cancellations.seconds_until_due())
+        # A notification may have been left for a turn that this round has used up.
+        return 0.0 if self._notifications and not self._draining else wait
 
     def _round(self) -> float:
         if self._draining:

@@ -190,6 +190,10 @@ class Turns:
         known = self._waiting.get(work) or _Waiting(time.monotonic() if since is None else since, position, position)
         self._waiting[work] = _Waiting(known.since, known.first, position)
 
+    def holds(self, work: Work) -> bool:
+        """Return whether a turn is already planned for this work. Any thread may call this."""
+        return work in self._waiting
+
     def discard(self, kind: type[Work]) -> None:
         """Drop all work of one kind, because a poll has looked for it."""
         self._waiting = {work: one for work, one in self._waiting.items() if not isinstance(work, kind)}
