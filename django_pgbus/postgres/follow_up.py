@@ -8,6 +8,7 @@ project's cursor class, so execute wrappers and tracers see the first statement,
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import lru_cache
@@ -20,6 +21,8 @@ from psycopg.pq import ExecStatus, TransactionStatus
 
 from django_pgbus.conf import database
 from django_pgbus.postgres.statement import Statement
+
+UP_TO_COMMIT: Final = 3  # the number of results for the statement, BEGIN and COMMIT
 
 
 @dataclass(slots=True)
@@ -43,7 +46,7 @@ def row_then(statement: Statement, follow_up: Statement, /, **params: Any) -> tu
     and the caller must then do that work separately. Both run in one server session, also behind a transaction pooler.
     """
     connection = connections[database()]
-    if not can_follow_up(connection):
+    if not _can_follow_up(connection):
         return statement.row(**params), None
     session, request = connection.connection, _Request(statement.sent, follow_up.sent, params)
     usual, token = session.cursor_factory, _request.set(request)
@@ -55,7 +58,7 @@ def row_then(statement: Statement, follow_up: Statement, /, **params: Any) -> tu
         _request.reset(token)
 
 
-def can_follow_up(connection: Any) -> bool:
+def _can_follow_up(connection: Any) -> bool:
     """Return whether a statement on this connection is its own transaction, and can share a message with others."""
     # Django's query log reads state that only psycopg's `execute()` sets. Dedicated connections have their own cursors.
     if connection.in_atomic_block or connection.queries_logged or hasattr(connection, "pgbus_answers"):
@@ -84,7 +87,7 @@ class _Cursor(ClientCursor[Any]):
         results = self._exchange(
             f"{self.mogrify(query, params)}\n; BEGIN; COMMIT; {self.mogrify(request.follow_up, request.params)}"
         )
-        for result in results[:3]:
+        for result in results[:UP_TO_COMMIT]:
             if result.status == ExecStatus.FATAL_ERROR:
                 raise errors.error_from_result(result, encoding=self.connection.info.encoding)
         self.pgresult, self._fetched = results[0], self._load(results[0])
@@ -112,7 +115,7 @@ class _Cursor(ClientCursor[Any]):
         try:
             with session.lock:
                 session.pgconn.send_query(message.encode(session.info.encoding))
-                return session.wait(generators.execute(session.pgconn))
+                return session.wait(_results(session.pgconn))
         finally:
             if session.pgconn.transaction_status == TransactionStatus.INERROR:  # cancelled between BEGIN and COMMIT
                 session.rollback()
@@ -121,3 +124,16 @@ class _Cursor(ClientCursor[Any]):
         transformer = Transformer(self)
         transformer.set_pgresult(result)
         return transformer.load_rows(0, result.ntuples, tuple)
+
+
+def _results(pgconn: Any) -> Generator[Any, Any, list[Any]]:
+    """Read the results of a message. A lost connection raises only while the outcome of the commit is unknown."""
+    results: list[Any] = []
+    yield from generators.send(pgconn)
+    try:
+        while (result := (yield from generators.fetch(pgconn))) is not None:
+            results.append(result)
+    except errors.DatabaseError:
+        if len(results) < UP_TO_COMMIT and all(one.status != ExecStatus.FATAL_ERROR for one in results):
+            raise
+    return results

@@ -94,7 +94,8 @@ class Coalescer:
         traffic = self.traffic.get(key)
         if traffic is None or now - traffic.committed_at >= MAX_BUSY_PAUSE_SECONDS:
             return True
-        return traffic.bucket <= BURST_JOBS and now >= traffic.silent_until
+        # The bucket is not drained here, because other producers may have refilled it.
+        return traffic.bucket + 1 <= BURST_JOBS and now >= traffic.silent_until
 
     def record_busy(self, key: Hashable, began: float) -> None:
         """Start skipping notifications. Call this once a busy one has been sent, with a time from before it was sent."""

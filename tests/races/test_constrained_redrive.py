@@ -9,7 +9,7 @@ from django_pgbus.jobs.outcomes import KeyConflict, LimitReached
 from django_pgbus.models import DeadLetter
 from django_pgbus.tasks import lifecycle
 from tests.limits.constrained import enqueue, keys, one, one_or_error, parked, run, slots, unique, unique_and_one
-from tests.mutations import fails_if, without
+from tests.mutations import combined_mutations, fails_if, without
 from tests.queueing import COMMITTED, complete, dead_letter, state
 from tests.races.guards import outcome_of, run_without_blocking, started, waits
 from tests.sessions import sessions
@@ -50,11 +50,14 @@ def test_two_concurrent_redrives_requeue_the_job_once():
     assert not DeadLetter.objects.exists()
 
 
-LETS_ALL_IN = "ADMIT", ("OR taken.message_id IS NOT NULL", "OR true")
+LETS_ALL_IN = combined_mutations(
+    without("ADMIT", ("OR taken.message_id IS NOT NULL", "OR true")),
+    without("SEND_UNIQUE", ("FROM taken", "FROM asked")),
+)
 
 
 @pytest.mark.parametrize("end", ["commits", "rolls back"])
-@fails_if(without(*LETS_ALL_IN))
+@fails_if(LETS_ALL_IN)
 def test_an_enqueue_waits_for_a_redrive_that_takes_its_key(end):
     id = dead(unique, "a")
     with sessions(2) as (person, web):
@@ -71,7 +74,7 @@ def test_an_enqueue_waits_for_a_redrive_that_takes_its_key(end):
 
 
 @pytest.mark.parametrize("end", ["commits", "rolls back"])
-@fails_if(without(*LETS_ALL_IN))
+@fails_if(LETS_ALL_IN)
 def test_a_redrive_waits_for_an_enqueue_that_takes_its_key(end):
     id = dead(unique, "a")
     with sessions(2) as (web, person):

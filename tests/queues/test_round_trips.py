@@ -9,9 +9,9 @@ from itertools import count
 from types import SimpleNamespace
 
 import pytest
-from django.db import DataError, connection, connections, transaction
+from django.db import DataError, OperationalError, connection, connections, transaction
+from django.db.backends.postgresql.base import Cursor, DatabaseWrapper
 from django.test.utils import CaptureQueriesContext
-from opentelemetry.instrumentation.psycopg import PsycopgInstrumentor
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
@@ -185,7 +185,7 @@ def test_the_job_is_durable_and_the_follow_up_does_not_wait_for_a_flush():
 # --- failures -----------------------------------------------------------------------------------------
 
 
-@fails_if(without_code("for result in results[:3]:", "for result in results[:1]:"))
+@fails_if(without_code("for result in results[:UP_TO_COMMIT]:", "for result in results[:1]:"))
 def test_a_failed_commit_raises():
     errors = []
     with notifying_once_per_job(), failing_commits("messages", "blocked_executions"):
@@ -205,6 +205,24 @@ def test_an_error_between_begin_and_commit_leaves_no_transaction(monkeypatch):
     with pytest.raises(DataError):
         plain.enqueue("a")
     assert (connection.connection.info.transaction_status, stored()) == (TransactionStatus.IDLE, [])
+
+
+def test_a_session_that_ends_before_the_commit_raises(monkeypatch):
+    without("queues.SEND", ("RETURNING", "RETURNING pg_terminate_backend(pg_backend_pid()), pg_sleep(10),"))(
+        monkeypatch
+    )
+    with pytest.raises(OperationalError):
+        plain.enqueue("a")
+    connection.close()
+    assert stored() == []
+
+
+def test_a_producer_becomes_busy_through_the_jobs_of_others(monkeypatch):
+    monkeypatch.setattr(wake, "BURST_JOBS", 10)
+    coalescer = wake.Coalescer()
+    coalescer.decide("level", 1, 0.0)
+    coalescer.decide("level", 1 + 2 * wake.BURST_JOBS, 0.04)
+    assert (coalescer.is_calm("level", 0.08), coalescer.is_calm("level", 1.0)) == (False, True)
 
 
 def test_a_failed_notification_is_sent_again(monkeypatch):
@@ -257,6 +275,24 @@ def test_server_side_binding_gets_separate_statements():
         assert trips_of_each() == dict.fromkeys(SENDS, 2) | {"limited": 3}
 
 
+class PooledWrapper(DatabaseWrapper):
+    _connection_pools = {}  # apart from the pool that the suite may use
+
+
+def test_a_connection_of_djangos_pool_is_returned_unchanged():
+    usual = connections["default"]
+    options = {"OPTIONS": {"pool": {"min_size": 1}}, "CONN_MAX_AGE": 0}
+    pooled = connections["default"] = PooledWrapper(usual.settings_dict | options, "default")
+    try:
+        assert trips_of_each() == ONE_EACH
+        pooled.close()
+        assert type(pooled.cursor().cursor) is Cursor
+    finally:
+        pooled.close()
+        pooled.close_pool()
+        connections["default"] = usual
+
+
 def test_the_query_log_has_every_statement():
     with notifying_once_per_job(), CaptureQueriesContext(connection) as queries:
         plain.enqueue("a")
@@ -277,9 +313,10 @@ def test_an_execute_wrapper_may_change_the_statement(form, expected):
 
 
 def test_opentelemetry_traces_each_enqueue():
+    instrumentor = pytest.importorskip("opentelemetry.instrumentation.psycopg").PsycopgInstrumentor()
     provider, spans = TracerProvider(), InMemorySpanExporter()
     provider.add_span_processor(SimpleSpanProcessor(spans))
-    PsycopgInstrumentor().instrument(tracer_provider=provider, enable_commenter=True)
+    instrumentor.instrument(tracer_provider=provider, enable_commenter=True)
     try:
         with connected():
             usual = connection.cursor().connection.cursor_factory
@@ -287,7 +324,7 @@ def test_opentelemetry_traces_each_enqueue():
             assert trips_of_each() == ONE_EACH
             assert connection.connection.cursor_factory is usual
     finally:
-        PsycopgInstrumentor().uninstrument()
+        instrumentor.uninstrument()
     assert len(spans.get_finished_spans()) == len(SENDS)
 
 
