@@ -11,12 +11,15 @@ import subprocess
 import sys
 import threading
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+from contextvars import Context, ContextVar
+from unittest import mock
 
 import pytest
 from django.db import connection, connections
 
 from django_pgbus.isolation import helper_threads, interception
 from django_pgbus.postgres import cleanup
+from django_pgbus.queues.message import current_job
 from django_pgbus.tasks.execution.scope import Scope, thread_state
 from tests.queueing import COMMITTED
 from tests.sessions import TIMEOUT_SECONDS, execute, until
@@ -155,3 +158,18 @@ def test_a_session_that_was_opened_outside_a_job_is_reset(executor):
     with a_job():
         executor.submit(execute, "SET search_path TO acme").result(TIMEOUT_SECONDS)
     assert executor.submit(execute, look).result(TIMEOUT_SECONDS) == before
+
+
+def test_a_shared_executor_does_not_keep_the_context_of_its_first_job(executor):
+    """On free-threaded Python, a new thread copies the context of its starter."""
+    customer = ContextVar("customer", default=None)
+
+    def first_job():
+        current_job.set(mock.Mock())
+        customer.set("acme")
+        executor.submit(int).result(TIMEOUT_SECONDS)
+
+    with a_job():
+        Context().run(first_job)
+    with a_job():
+        assert executor.submit(customer.get).result(TIMEOUT_SECONDS) is None

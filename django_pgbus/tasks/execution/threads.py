@@ -19,7 +19,7 @@ import weakref
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future
-from contextvars import ContextVar
+from contextvars import Context, ContextVar
 from functools import partial, wraps
 from multiprocessing.pool import ThreadPool
 from types import MethodType
@@ -246,6 +246,9 @@ def start_thread(
 
     # Other wrappers expect a method. Some call it as one, and others call its function with the thread.
     thread.run = MethodType(replacement, thread)
+    if _this_thread.in_pool_code and getattr(sys.flags, "thread_inherit_context", False):
+        # On free-threaded Python, the thread would show this job's context variables to every later job.
+        return Context().run(original, thread, *args, **kwargs)
     return original(thread, *args, **kwargs)
 
 
