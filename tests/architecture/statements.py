@@ -48,9 +48,7 @@ def numbered(sql: str) -> str:
 def prepare(statement: Statement, alias: str = "default") -> str:
     """Prepare a statement and return PostgreSQL's error message, or an empty string on success."""
     connections[alias].ensure_connection()
-    result = connections[alias].connection.pgconn.prepare(
-        b"", numbered(statement.sent).encode()
-    )
+    result = connections[alias].connection.pgconn.prepare(b"", numbered(statement.sent).encode())
     return "" if result.status == 1 else result.error_message.decode()
 
 

@@ -1,1 +1,0 @@
-/tmp/team/claims/django_pgbus%limits%rate%sql.py

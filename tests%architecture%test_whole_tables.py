@@ -1,1 +1,0 @@
-/tmp/team/claims/tests%architecture%test_whole_tables.py
