@@ -121,6 +121,16 @@ def test_bench_options_compares_each_option_with_a_plain_drain(postgres_programs
 
 @pytest.mark.slow
 @pytest.mark.timeout(300)
+@pytest.mark.skipif(sys.version_info < (3, 12), reason="needs sys.monitoring")
+def test_bench_shop_splits_the_cpu_time_of_the_sample_orders(postgres_programs):
+    result = dev_json("bench", "shop", "--runs=1", "--jobs=10")
+    assert result["checks"] == {"unpaid": 0}
+    for owner in ("shop", "package", "sessions"):
+        assert min(result["median"][f"{owner}_{name}"] for name in ("worker_ms", "server_ms", "statements")) > 0
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(300)
 def test_bench_growth_and_trips_measure_every_goal(postgres_programs):
     result = dev_json("bench", "all", "--only=growth,trips", "--seconds=0.3", "--jobs=3")
     assert min(goal["reached"] for goal in result["goals"].values()) > 0

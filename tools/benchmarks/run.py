@@ -34,7 +34,7 @@ from tools.benchmarks.server import Server
 
 BENCHES: Final = tuple(estimate.TAKES)
 BUSY: Final = 1.0
-OWN_PEERS: Final = ("everyday", "network", "pool", "workflows")  # These ignore --peers, and have three runs by default.
+OWN_PEERS: Final = ("everyday", "network", "pool", "shop", "workflows")  # These ignore --peers, and default to 3 runs.
 
 
 def main(arguments: list[str] | None = None) -> int:

@@ -45,16 +45,16 @@ def run(bench: Bench) -> Report:
         checkouts["baseline_"] = bench.baseline.resolve()
     runs: list[dict[str, Any]] = []
     unpaid = 0
-    for _ in bench.each_run():
+    for number in bench.each_run():
         runs.append({})
-        for prefix, checkout in checkouts.items():
+        for prefix, checkout in sorted(checkouts.items(), reverse=bool(number % 2)):
             accounts = fulfil(bench, f"{prefix}shop", checkout, lines)
             if not accounts["orders"]:
                 raise RuntimeError(f"Expected a valid order in the first {len(lines)} lines of {file}, found none.")
             unpaid += accounts["unpaid"]
             runs[-1] |= {prefix + name: rounded(value) for name, value in figures(accounts).items()}
             if "statements" in bench.parts:
-                print_statements(accounts)
+                print_statements(checkout, accounts)
     runs = bench.in_calm(runs)
     return Report(
         bench=bench.name,
@@ -99,8 +99,8 @@ def figures(accounts: dict[str, float]) -> dict[str, float]:
     return found | {"overhead": sum(others) / shop}
 
 
-def print_statements(accounts: dict[str, float]) -> None:
-    print("\nServer ms and calls per order:", file=sys.stderr)
+def print_statements(checkout: Path, accounts: dict[str, float]) -> None:
+    print(f"\nServer ms and calls per order of {checkout}:", file=sys.stderr)
     for name in sorted(accounts, key=accounts.__getitem__, reverse=True):
         if statement := name.partition("server|package|")[2]:
             seconds, calls = (accounts.get(key, 0) / accounts["orders"] for key in (name, f"calls|package|{statement}"))
