@@ -30,7 +30,7 @@ TAKES: Final = {
     "depth": Takes(60, 40, 35, 75, SOME, 2),
     "snapshot": Takes(80, 57, 42, 10, SOME, 3),
     "idle": Takes(5, 42, 2),
-    "growth": Takes(5, 200, runs=1),
+    "growth": Takes(5, 300, runs=1),
     "trips": Takes(10, 10, runs=1),
     "commits": Takes(5, 50),
     "burst": Takes(5, 15),

@@ -8,7 +8,7 @@ The parts, for `--parts` (all run by default):
     rate_keys   an idle worker, while one job waits an hour under each of `--jobs` rate limit keys
     purge       passes over the archive's time index while a worker purges `--jobs` jobs
 
-Jobs flow for `--seconds`. The idle worker is measured for six times as long, because most sweeps run once a minute.
+Jobs flow for `--seconds`. The idle worker's start is measured for twelve times as long, and its steady state for six times.
 """
 
 from __future__ import annotations
@@ -126,12 +126,18 @@ def rate_keys(bench: Bench, seconds: float) -> dict[str, float]:
         cloning.copy_rows(database, KEY_COPIES, (bench.jobs or RATE_KEYS) - 1)
         database.settle()
         with sites.running(OURS, bench.counters, database) as site:
-            time.sleep(2 * seconds)
-            before, began = idle_totals(bench, site), time.monotonic()
-            time.sleep(6 * seconds)
-            after, took = idle_totals(bench, site), time.monotonic() - began
+            # A new worker reads every key, and its sweep checks each once, at about 1,000 keys a second.
+            figures = idle_rates(bench, site, "rate_keys_start", 12 * seconds)
+            figures |= idle_rates(bench, site, "rate_keys", 6 * seconds)
         waiting = database.value("SELECT count(DISTINCT key) FROM pgbus_blocked_executions")
-    return {"rate_keys": waiting} | {f"rate_keys_{name}": (after[name] - before[name]) / took for name in after}
+    return {"rate_keys": waiting} | figures
+
+
+def idle_rates(bench: Bench, site: sites.Site, prefix: str, seconds: float) -> dict[str, float]:
+    before, began = idle_totals(bench, site), time.monotonic()
+    time.sleep(seconds)
+    after, took = idle_totals(bench, site), time.monotonic() - began
+    return {f"{prefix}_{name}": (after[name] - before[name]) / took for name in after}
 
 
 def idle_totals(bench: Bench, site: sites.Site) -> dict[str, float]:
