@@ -15,12 +15,21 @@ from functools import lru_cache
 from typing import Any, Final
 
 from django.db import connections
-from psycopg import ClientCursor, errors, generators
+from psycopg import ClientCursor, errors
 from psycopg.adapt import Transformer
 from psycopg.pq import ExecStatus, TransactionStatus
 
 from django_pgbus.conf import database
 from django_pgbus.postgres.statement import Statement
+
+# psycopg does not document these functions. If a version lacks them, an enqueue takes a second round trip.
+try:
+    from psycopg.errors import error_from_result
+    from psycopg.generators import fetch, send
+except ImportError:
+    CAN_READ_RESULTS = False
+else:
+    CAN_READ_RESULTS = True
 
 UP_TO_COMMIT: Final = 3  # the number of results for the statement, BEGIN and COMMIT
 
@@ -46,7 +55,7 @@ def row_then(statement: Statement, follow_up: Statement, /, **params: Any) -> tu
     and the caller must then do that work separately. Both run in one server session, also behind a transaction pooler.
     """
     connection = connections[database()]
-    if not _can_follow_up(connection):
+    if not (CAN_READ_RESULTS and _can_follow_up(connection)):
         return statement.row(**params), None
     session, request = connection.connection, _Request(statement.sent, follow_up.sent, params)
     usual, token = session.cursor_factory, _request.set(request)
@@ -89,7 +98,7 @@ class _Cursor(ClientCursor[Any]):
         )
         for result in results[:UP_TO_COMMIT]:
             if result.status == ExecStatus.FATAL_ERROR:
-                raise errors.error_from_result(result, encoding=self.connection.info.encoding)
+                raise error_from_result(result, encoding=self.connection.info.encoding)
         self.pgresult, self._fetched = results[0], self._load(results[0])
         if results[-1].status == ExecStatus.TUPLES_OK:
             [request.answer] = self._load(results[-1])
@@ -129,9 +138,9 @@ class _Cursor(ClientCursor[Any]):
 def _results(pgconn: Any) -> Generator[Any, Any, list[Any]]:
     """Read the results of a message. A lost connection raises only while the outcome of the commit is unknown."""
     results: list[Any] = []
-    yield from generators.send(pgconn)
+    yield from send(pgconn)
     try:
-        while (result := (yield from generators.fetch(pgconn))) is not None:
+        while (result := (yield from fetch(pgconn))) is not None:
             results.append(result)
     except errors.DatabaseError:
         if len(results) < UP_TO_COMMIT and all(one.status != ExecStatus.FATAL_ERROR for one in results):

@@ -335,3 +335,10 @@ def test_one_round_trip_behind_pgbouncer():
     with notifying_once_per_job(), in_front_of({"HOST": info.host, "PORT": str(info.port)}, pool=2) as bouncer:
         with connected(**bouncer.database(info.dbname)):
             assert trips_of_each() == ONE_EACH
+
+
+def test_a_driver_that_cannot_read_partial_results_notifies_separately(monkeypatch):
+    monkeypatch.setattr(follow_up, "CAN_READ_RESULTS", False)
+    with notifying_once_per_job():
+        assert min(trips_of_each().values()) == 2
+    assert len(stored()) == len(SENDS)
