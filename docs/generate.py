@@ -804,7 +804,7 @@ COLUMNS = {
         "claimed": "Entries up to this position are leased, failed or handled.",
         "committed": "The group has finished with all entries up to this position. Only a rewind lowers it.",
         "settled_head": "No new entry can appear at or below this position.",
-        "pending_head": "The next `settled_head`, once all transactions older than `pending_xid` have ended.",
+        "pending_head": "The next `settled_head`, once all appending transactions older than `pending_xid` have ended.",
         "pending_xid": "A transaction id taken after `pending_head` was read. NULL if no head is pending.",
         "fence": "The version of the algorithm that determined `settled_head`.",
         "epoch": "Identifies the cluster and the sequence file for which these positions are valid.",

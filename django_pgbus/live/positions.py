@@ -1,9 +1,8 @@
 """
 Read a stream in order for a reader that stores nothing in the database, without skipping an entry that commits late.
 
-A gap is passed only when the stream's `Fence` has proven it final. Unlike a consumer group, this module makes its
-observations from the transactions that are appending to the stream. That needs no transaction id, so it also works in
-a request's transaction. docs/architecture/streams.md has the proof.
+A gap is passed only when the stream's `Fence` has proven it final. The reader takes no transaction id, so it also works
+in a request's transaction. docs/architecture/streams.md has the proof.
 """
 
 from __future__ import annotations
@@ -42,6 +41,7 @@ _CURSOR: Final = re.compile(r"([0-9]{1,18})(?:-([0-9a-z]{1,32}))?")
 class _Fence(Fence):
     """A fence that also tells whether `settled` is low because of open appends, or because its observations are old."""
 
+    identity: str = ""  # of the server and the sequence
     observed_at: float = float("-inf")
     first_head: int = 0
 
@@ -141,8 +141,8 @@ class _Reader:
         )
         self.state = state = rows[0]
         _check_connection(state)
-        if state.identity != fence.server:
-            self.fence = _Fence(server=state.identity)
+        if state.identity != fence.identity:
+            self.fence = _Fence(server=state.server, identity=state.identity)
             if fence.passable > after:  # The statement relied on what another server had proven.
                 return self.read(after, limit)
         if state.position is None:
@@ -187,11 +187,9 @@ class _Reader:
         fence, head, now = self.fence, self.state.head, time.monotonic()
         if now - fence.observed_at > OBSERVING_PAUSE_SECONDS:
             fence.first_head = head
-        fence.observed_at = now
-        if fence.settled < head and (found := sql.APPENDERS.of(self._id).row()).identity == fence.server:
-            following = (found.newest or 0) + 1
+        fence.head, fence.observed_at = head, now
+        if fence.settled < head and (following := fence.check_appenders(self._id)):
             fence.observe(head, following)
-            fence.prove(found.oldest or 1 << 63, (head, following))
         return bool(fence.settled >= head)
 
     def _may_have_expired(self, after: int) -> bool:

@@ -5,6 +5,7 @@ from django_pgbus.postgres.own_connection import SessionSettings
 from django_pgbus.progress.sql import READ as READ_PROGRESS
 from django_pgbus.queues.fragments import SERVER_IDENTITY
 from django_pgbus.streams.logs_sql import LogStatement
+from django_pgbus.streams.sql import SERVER
 from django_pgbus.workflows.children_sql import STORED_LINKS
 
 # All clients of a process share one connection, so a locked table must not hold it up.
@@ -47,7 +48,7 @@ READ_ENTRIES = LogStatement(
         FROM visible
         WHERE position <= %(final)s::bigint + above_final AND stored_before < %(bytes)s::bigint
     ), stream AS MATERIALIZED (
-        SELECT {_IDENTITY} AS identity,
+        SELECT {_IDENTITY} AS identity, ({SERVER.sql}) AS server,
                coalesce(pg_sequence_last_value('pgbus_stream_0_position'), 0) AS head,
                coalesce((SELECT min(position) FROM pgbus_stream_0) <= %(after)s::bigint, false) AS has_earlier,
                (
@@ -63,31 +64,5 @@ READ_ENTRIES = LogStatement(
     FROM stream
     LEFT JOIN ready ON ready.bytes - octet_length(ready.payload) < %(bytes)s::bigint
     ORDER BY ready.position
-    """
-)
-
-# Returns the lowest and highest id of the other sessions' transactions that may have taken a position of this stream. Such a
-# transaction locks the stream's sequence until it ends, and also its own id. pg_locks shows 32 bits of an id, so the
-# rest is taken from the snapshot.
-APPENDERS = LogStatement(
-    sql=f"""
-    WITH held AS MATERIALIZED (
-        SELECT virtualtransaction, database, relation, transactionid
-        FROM pg_locks
-        WHERE granted AND pid IS DISTINCT FROM pg_backend_pid()
-    ), appender AS (
-        SELECT min(known::text::bigint + age(known::xid) - age(held.transactionid)) AS xid
-        FROM held, pg_snapshot_xmin(pg_current_snapshot()) AS known
-        WHERE held.transactionid IS NOT NULL
-          AND held.virtualtransaction IN (
-              SELECT virtualtransaction
-              FROM held
-              WHERE relation = 'pgbus_stream_0_position'::regclass
-                AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
-          )
-        GROUP BY held.virtualtransaction
-    )
-    SELECT min(xid) AS oldest, max(xid) AS newest, {_IDENTITY} AS identity
-    FROM appender
     """
 )

@@ -93,7 +93,7 @@ class Cursor(models.Model):
     - `committed`: all entries up to this position are finished.
     - `claimed`: all entries up to this position are leased, waiting for a retry, or finished.
     - `settled_head`: all positions up to this one are final, which means that no new entry can appear among them.
-    - `pending_head`: positions up to this one are final once all transactions older than `pending_xid` have ended.
+    - `pending_head`: positions up to this one are final once all appenders older than `pending_xid` have ended.
     - `fence`: the version number of the algorithm that decides which positions are final (`consuming/fence.py`).
     - `epoch`: identifies the cluster and the sequence for which these values are valid.
     - `anchor`, `anchored_at`: the position of the last claimed entry (0 if there is none), and when it was claimed. They

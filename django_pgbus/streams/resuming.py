@@ -81,8 +81,11 @@ def _is_complete(found: Any) -> bool:
 def _wait_for_appends(stream: int) -> bool:
     """Return whether the transactions that are appending now end in time."""
     deadline = time.monotonic() + APPEND_WAIT_SECONDS
-    running = set(sql.APPENDERS.of(stream).tuples())
-    while running and time.monotonic() < deadline:
+    appenders = sql.APPENDERS.of(stream)
+    first = found = appenders.row()
+    while found.oldest is not None and found.oldest <= first.newest:
+        if time.monotonic() >= deadline:
+            return False
         time.sleep(0.02)
-        running &= set(sql.APPENDERS.of(stream).tuples())
-    return not running
+        found = appenders.row()
+    return True

@@ -392,20 +392,6 @@ HAS_REISSUED_POSITION = LogStatement(
     WHERE cursors.group_id = %(group)s::bigint
     """
 )
-# Lists the other transactions that may have taken a position. Each has an id, and a lock on the sequence until it ends.
-APPENDERS = LogStatement(
-    sql="""
-    SELECT virtualtransaction
-    FROM pg_locks
-    WHERE pid IS DISTINCT FROM pg_backend_pid()
-    GROUP BY virtualtransaction
-    HAVING bool_or(locktype = 'transactionid' AND mode = 'ExclusiveLock')
-       AND bool_or(
-           relation = 'pgbus_stream_0_position'::regclass
-           AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
-       )
-    """
-)
 
 
 # --- Statements that check the connection, poll consumer groups for work, and claim the next range of entries
@@ -428,6 +414,37 @@ SERVER = Statement(
     sql="""
     SELECT extract(epoch FROM pg_postmaster_start_time()) || '/'
                || coalesce(extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()), 0) AS server
+    """
+)
+# Defines `appender`: for each sequence of this database, the other transactions that may have taken a value from it.
+# Such a transaction locks the sequence and its own id until it ends. Every role may read these locks.
+# - The locks are matched by `virtualtransaction`, because PREPARE removes the pid from one lock after another.
+# - A transaction that has waited for another one briefly has a ShareLock on that one's id.
+# - An open savepoint adds a row with its own, higher id.
+# - pg_locks shows 32 bits of an id, so the rest is taken from the snapshot.
+WITH_APPENDERS = """
+    WITH held AS MATERIALIZED (
+        SELECT virtualtransaction, pid, locktype, mode, database, relation, transactionid
+        FROM pg_locks
+        WHERE pid IS DISTINCT FROM pg_backend_pid()
+    ), appender AS (
+        SELECT used.relation AS sequence, own.pid, own.transactionid,
+               known::text::bigint + age(known::xid) - age(own.transactionid) AS xid
+        FROM held AS used
+        JOIN held AS own USING (virtualtransaction)
+        CROSS JOIN pg_snapshot_xmin(pg_current_snapshot()) AS known
+        WHERE used.database = (SELECT oid FROM pg_database WHERE datname = current_database())
+          AND used.mode = 'RowExclusiveLock'
+          AND own.locktype = 'transactionid'
+          AND own.mode = 'ExclusiveLock'
+    )"""
+# The lowest and highest id of a stream's appenders, or NULL if it has none. The locks are read after the statement's
+# snapshot was taken, so only a later statement is sure to see the entries of a transaction that is not listed.
+APPENDERS = LogStatement(
+    sql=f"""{WITH_APPENDERS}
+    SELECT min(xid) AS oldest, max(xid) AS newest, ({SERVER.sql}) AS server
+    FROM appender
+    WHERE sequence = 'pgbus_stream_0_position'::regclass
     """
 )
 # Polls all groups of a worker process in one statement. It writes nothing and takes no transaction id.
@@ -534,7 +551,9 @@ CLAIM = LogStatement(
         RETURNING token
     ), proof AS MATERIALIZED (
         SELECT cursor.claimed, %(settled)s::bigint AS settled,
-               cursor.pending_xid IS NULL OR cursor.pending_xid <= pg_snapshot_xmin(pg_current_snapshot()) AS is_free
+               cursor.pending_xid IS NULL
+                   OR cursor.pending_head <= greatest(%(settled)s::bigint, cursor.claimed)
+                   OR cursor.pending_xid <= pg_snapshot_xmin(pg_current_snapshot()) AS is_free
         FROM cursor
         WHERE NOT EXISTS (
             SELECT FROM pgbus_stream_groups AS groups

@@ -17,7 +17,7 @@ from uuid import UUID
 
 from django_pgbus.queues.stats import MAX_COUNT, Count
 from django_pgbus.streams import stats_sql
-from django_pgbus.streams.consuming.fence import FENCE_VERSION
+from django_pgbus.streams.consuming.fence import FENCE_VERSION, Fence
 from django_pgbus.streams.logs_sql import log_table
 
 MAX_STREAMS: Final = 50
@@ -43,12 +43,13 @@ class HaltReason(StrEnum):
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Writer:
     """
-    The oldest running transaction in the cluster that has a transaction id, and so may have appended entries.
+    The oldest running transaction that may have appended entries to a stream.
 
     `gid` is set for a prepared transaction. `role` is the database role. `seconds` is the transaction's age, or None
     if the current role may not see it.
     """
 
+    xid: int
     pid: int | None
     gid: str
     database: str | None
@@ -92,7 +93,7 @@ class HeldByGap:
 
     position: int
     proven: bool  # True if no transaction can commit this position any more, so the group will skip it.
-    writer: Writer | None  # The oldest running transaction, which may be the one that took the position.
+    writer: Writer | None  # The stream's oldest appender, which may be the one that took the position.
 
 
 Hold = HeldByLease | HeldByEntry | HeldByGap
@@ -405,17 +406,19 @@ def handled_again(stream: StreamState, group: GroupState, position: int, limit: 
 def _streams(rows: Sequence[Any], each: int, limit: int, name: str | None = None) -> list[StreamState]:
     """Return the states of these streams, with at most `each` groups per stream."""
     ids = [row.id for row in rows]
-    # Read the groups first, then the oldest running write transaction, then the entries. This order lets us attribute a
+    # Read the groups first, then each stream's oldest appender, then the entries. This order lets us attribute a
     # missing position to a transaction. Suppose that a position was issued before the first query and is missing in the
     # third. Its transaction then either rolled back or was still running during the second query.
     found = stats_sql.GROUPS.rows(streams=ids, name=name, each=each + 1, limit=limit)
-    writer = stats_sql.OLDEST_WRITER.row()
-    oldest_writer = None if writer is None else Writer(**writer._asdict())
+    appenders = [appender._asdict() for appender in stats_sql.OLDEST_APPENDERS.rows(streams=ids)]
+    writers = {fields.pop("stream"): Writer(**fields) for fields in appenders}
     by_stream: dict[int, list[Any]] = {id: [] for id in ids}
     for group in found:
         by_stream[group.stream_id].append(group)
     next_entries = _next_entries({row.id: by_stream[row.id][:each] for row in rows if row.has_log})
-    return [_stream(row, by_stream[row.id], each, limit, oldest_writer, next_entries.get(row.id, {})) for row in rows]
+    return [
+        _stream(row, by_stream[row.id], each, limit, writers.get(row.id), next_entries.get(row.id, {})) for row in rows
+    ]
 
 
 def _next_entries(groups: dict[int, list[Any]]) -> dict[int, dict[int, Any]]:
@@ -529,8 +532,17 @@ def _holds(row: Any, waiting: Any, writer: Writer | None) -> list[Hold]:
         held.append((row.failed_position - 1, entry))
     next_position = row.claimed + 1
     if row.has_cursor and row.claimed < row.head and (waiting is None or waiting.position > next_position):
-        held.append((row.claimed, HeldByGap(position=next_position, proven=row.is_proven, writer=writer)))
+        held.append((row.claimed, HeldByGap(position=next_position, proven=_is_final(row, writer), writer=writer)))
     return [hold for _, hold in sorted(held, key=lambda pair: pair[0])]
+
+
+def _is_final(row: Any, writer: Writer | None) -> bool:
+    """Return whether no transaction can still commit the position after a group's cursor."""
+    if writer is None:
+        return True
+    fence = Fence(settled=row.settled_head)
+    fence.prove(writer.xid, (row.pending_head, row.pending_xid))
+    return bool(fence.settled > row.claimed)
 
 
 def _refusal(row: Any) -> HaltReason | None:

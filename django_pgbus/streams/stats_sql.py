@@ -7,6 +7,7 @@ entries is estimated: from planner statistics for full partitions, and from the 
 
 from django_pgbus.postgres import Statement
 from django_pgbus.streams.logs_sql import LogStatement
+from django_pgbus.streams.sql import WITH_APPENDERS
 
 # --- streams ----------------------------------------------------------------------------------------------
 
@@ -157,7 +158,7 @@ GROUPS = Statement(
            cursors.fence,
            cursors.epoch = (SELECT system_identifier::text FROM pg_control_system())
                            || '/' || pg_relation_filenode(log.sequence) AS same_epoch,
-           coalesce(cursors.pending_xid <= pg_snapshot_xmin(pg_current_snapshot()), false) AS is_proven,
+           cursors.settled_head, cursors.pending_head, cursors.pending_xid::text::bigint AS pending_xid,
            coalesce(pg_sequence_last_value(log.sequence), 0) AS head,
            lease.low AS lease_low, lease.high AS lease_high, lease.worker AS lease_worker,
            lease.claimed_at AS lease_claimed_at, lease.until AS lease_until, lease.expired AS lease_expired,
@@ -284,27 +285,20 @@ ALARMS = Statement(
     """
 )
 
-# The oldest transaction that has an id, in any database, because the whole cluster shares transaction ids. A role that
-# may not see other sessions' activity still finds the transaction, but gets NULL for its age.
-OLDEST_WRITER = Statement(
-    sql="""
-    SELECT writer.pid, writer.gid, writer.database, writer.role, writer.application, writer.state, writer.seconds
-    FROM (
-        SELECT activity.pid, ''::text AS gid, activity.datname::text AS database, activity.usename::text AS role,
-               activity.application_name AS application, activity.state,
-               extract(epoch FROM statement_timestamp() - activity.xact_start)::float8 AS seconds,
-               age(activity.backend_xid) AS behind
-        FROM pg_stat_activity AS activity
-        WHERE activity.backend_xid IS NOT NULL
-          AND activity.pid <> pg_backend_pid()
-        UNION ALL
-        SELECT NULL, prepared.gid, prepared.database::text, prepared.owner::text, '', 'prepared',
-               extract(epoch FROM statement_timestamp() - prepared.prepared)::float8,
-               age(prepared.transaction)
-        FROM pg_prepared_xacts AS prepared
-    ) AS writer
-    ORDER BY writer.behind DESC
-    LIMIT 1
+# The oldest appender of each stream that has one. A role that may not see other sessions' activity still finds the
+# transaction, but gets NULL for its age.
+OLDEST_APPENDERS = Statement(
+    sql=f"""{WITH_APPENDERS}
+    SELECT DISTINCT ON (asked.stream) asked.stream, appender.xid, appender.pid, coalesce(prepared.gid, '') AS gid,
+           current_database()::text AS database, coalesce(prepared.owner, activity.usename)::text AS role,
+           coalesce(activity.application_name, '') AS application,
+           CASE WHEN prepared.gid IS NULL THEN activity.state ELSE 'prepared' END AS state,
+           extract(epoch FROM statement_timestamp() - coalesce(prepared.prepared, activity.xact_start))::float8 AS seconds
+    FROM unnest(%(streams)s::bigint[]) AS asked (stream)
+    JOIN appender ON appender.sequence = to_regclass('pgbus_stream_' || asked.stream || '_position')
+    LEFT JOIN pg_stat_activity AS activity ON activity.pid = appender.pid
+    LEFT JOIN pg_prepared_xacts AS prepared ON prepared.transaction = appender.transactionid
+    ORDER BY asked.stream, appender.xid
     """
 )
 

@@ -176,12 +176,11 @@ class _InlineGroup:
         (row,) = groups.probe([self.group.id], system)
         if reason := groups.halt_reason(self.consumer.name, row):
             raise ConsumeRefused(f"{self.consumer.name}: {reason}")
-        self.fence.head = max(self.fence.head, row.head)
-        self.fence.settled = max(self.fence.settled, row.head if _in_atomic_block() else row.settled_head)
-        self.fence.prove(row.xmin, (row.pending_head, row.pending_xid))
+        self.fence.apply_probe(row)
         if _in_atomic_block():
-            self.fence.passable = self.fence.settled
+            self.fence.passable = self.fence.settled = self.fence.head
         else:
+            self.fence.check_appenders(self.group.stream, (row.pending_head, row.pending_xid))
             self.fence.may_pass_gaps(self.group.stream)
         return row, system
 

@@ -42,8 +42,6 @@ from tests.admin.stream_rows import (
 from tests.admin.test_locks import ask, confirm, logged, told
 from tests.admin.test_markup import EVIL, SHORT, harmless
 from tests.sessions import exceed_statement_timeout, sessions
-from tests.settings import server_is_shared
-from tests.streams.following import wait_for_other_transactions
 
 pytestmark = [pytest.mark.django_db, pytest.mark.extended]
 SECRET = "tok_live_31337"
@@ -242,13 +240,10 @@ def test_the_blocker_with_the_lowest_position_is_shown_first() -> None:
 
 @pytest.mark.django_db(transaction=True)
 def test_a_gap_is_shown_with_the_oldest_transaction() -> None:
-    if server_is_shared():
-        pytest.skip("the oldest transaction of this server may be that of the other test process")
     stream = a_stream(entries=2)
     a_group(stream, claimed=2)
     with sessions() as other:
         other.sql("SET application_name = 'shop-import'")
-        wait_for_other_transactions()
         other.open()
         other.sql(f"INSERT INTO pgbus_stream_{stream.pk} (payload) VALUES ('1')")
         append(stream, "later")

@@ -18,7 +18,7 @@ from django_pgbus.plugins.findings import Grade
 from django_pgbus.streams import doctor as doctor_streams
 from django_pgbus.streams import groups
 from tests.doctor.support import findings
-from tests.sessions import execute, until
+from tests.sessions import execute
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries, nothing
 
 pytestmark = pytest.mark.extended
@@ -208,8 +208,6 @@ class TestLate:
             execute(text)
         try:
             ledger.append(2)
-            # An older one, of a test beside this one on the same server, is named as long as it lasts.
-            until(lambda: "prepared transaction" in only(look(), "ledger/totals")[1])
             said = only(look(), "ledger/totals")[1]
             assert "waits for position 1: the oldest transaction that may have it is the prepared transaction" in said
             assert "'left behind' of the database" in said

@@ -279,15 +279,6 @@ def test_position_refuses_an_old_snapshot(orders):
         view.commit()
 
 
-def test_appenders_are_reported_with_their_whole_transaction_id(orders):
-    with sessions() as slow:
-        slow.open()
-        slow.do(orders.append, 1)
-        [(xid,)] = slow.sql("SELECT pg_current_xact_id()::text::bigint")
-        assert sql.APPENDERS.of(orders.id()).row()[:2] == (xid, xid)
-        slow.commit()
-
-
 @pytest.mark.parametrize("text", ["a\n\nevent: x\nid: 9", "a\r\rdata: b\r\nretry: 1", "", " \u2028\x85é\n"])
 def test_text_stays_the_data_of_one_event(orders, text):
     orders.append(text)

@@ -15,7 +15,16 @@ from tests.queueing import COMMITTED
 from tests.races.guards import waits
 from tests.sessions import execute, sessions
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries, wait_for_other_transactions
-from tests.streams.producing import TRIES, append, append_in_vain, cursor, log_of, take_id, two_producers, undisturbed
+from tests.streams.producing import (
+    TRIES,
+    append,
+    append_in_vain,
+    begin_to_append,
+    cursor,
+    log_of,
+    two_producers,
+    undisturbed,
+)
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -140,13 +149,13 @@ def test_entries_of_overlapping_transactions_are_all_routed():
     append_in_vain(stream)
     with sessions(2) as others:
         others[0].open()
-        others[0].do(take_id)
+        others[0].do(begin_to_append, stream)
         append(stream)
         for turn in range(6):
             Router().rounds(1)
             before, after = others[turn % 2], others[(turn + 1) % 2]
             after.open()
-            after.do(take_id)
+            after.do(begin_to_append, stream)
             Router().rounds(1)
             before.commit()
         assert (sent(), cursor()[0]) == ([2], 2)

@@ -124,6 +124,7 @@ def test_an_observation_of_another_cluster_is_discarded():
     execute("UPDATE pgbus_stream_cursors SET pending_head = 2, pending_xid = '1000000000000'")
     another_cluster("")
     groups.repair("ledger", "totals")
+    assert cursor() == (0, 0, 0, 0, False)
     assert polls_by_new_workers() == [2]
 
 

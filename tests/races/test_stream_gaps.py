@@ -1,5 +1,5 @@
 """
-A gap waits only for the transactions that were open when it was seen.
+A gap waits only for the appenders that were open when it was seen.
 
 Each test runs again with its rule broken, and then a group starves or passes a position that can still appear.
 """
@@ -18,7 +18,16 @@ from tests.mutations import combined_mutations, fails_if, without
 from tests.queueing import COMMITTED
 from tests.sessions import TIMEOUT_SECONDS, execute, sessions, until
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries, positions
-from tests.streams.producing import append, append_in_vain, cursor, log_of, polls, polls_by_new_workers, take_id
+from tests.streams.producing import (
+    append,
+    append_in_vain,
+    begin_to_append,
+    cursor,
+    log_of,
+    polls,
+    polls_by_new_workers,
+    take_id,
+)
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -50,21 +59,21 @@ newest_is_stored = without("streams.CLAIM", "leap.is_free AND ")
 @pytest.mark.parametrize("fresh", [False, True], ids=["one worker", "new workers"])
 @fails_if(combined_mutations(newest_replaces, newest_is_stored))
 def test_no_entry_is_skipped_when_transactions_overlap(fresh):
-    """One of them runs at any moment; none of them has anything to do with the log."""
+    """One of them runs at any moment, and each could have taken the missing position."""
     stream = a_stream()
     a_group()
     one = Claimer()
     got = []
     with sessions(2) as others:
         others[0].open()
-        others[0].do(take_id)
+        others[0].do(begin_to_append, stream)
         append_in_vain(stream)
         append(stream)
         for turn in range(6):
             got += (Claimer() if fresh else one).poll()
             before, after = others[turn % 2], others[(turn + 1) % 2]
             after.open()
-            after.do(take_id)
+            after.do(begin_to_append, stream)
             got += (Claimer() if fresh else one).poll()
             before.commit()
     assert got == [2]
@@ -79,12 +88,12 @@ def test_an_observation_is_stored_until_it_is_proven():
     append(stream)
     with sessions(2) as (before, after):
         before.open()
-        before.do(take_id)
+        before.do(begin_to_append, stream)
         assert Claimer().poll() == []
         stored = cursor()
         assert stored == (0, 0, 0, 2, True)
         after.open()
-        after.do(take_id)
+        after.do(begin_to_append, stream)
         assert Claimer().poll() == []
         before.commit()
         assert Claimer().poll() == [2]
@@ -270,7 +279,7 @@ WAITS_ALWAYS = without("streams.CLAIM", ("unbroken.last,\n", "proof.claimed,\n")
 
 @pytest.mark.parametrize("elsewhere", [False, True], ids=["in this database", "in another database"])
 @fails_if(WAITS_ALWAYS)
-def test_a_long_transaction_holds_back_no_entry_without_a_gap_before_it(elsewhere):
+def test_an_unrelated_long_transaction_holds_back_no_entry(elsewhere):
     stream = a_stream()
     a_group()
     claimer = Claimer()
@@ -283,9 +292,8 @@ def test_a_long_transaction_holds_back_no_entry_without_a_gap_before_it(elsewher
         assert claimer.poll() == [1, 2]
         append_in_vain(stream)
         append(stream)
-        assert polls(claimer) == []
-        long.sql("ROLLBACK")
         assert polls(claimer) == [4]
+        long.sql("ROLLBACK")
 
 
 def connect_to_another_database():

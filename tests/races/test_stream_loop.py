@@ -19,7 +19,7 @@ from tests.mutations import fails_if
 from tests.queueing import COMMITTED
 from tests.sessions import execute, sessions, until
 from tests.streams.following import Claimer, a_group, a_stream, empty_registries
-from tests.streams.producing import TRIES, append, append_in_vain, cursor, followed, polls, take_id
+from tests.streams.producing import TRIES, append, append_in_vain, begin_to_append, cursor, followed, polls, take_id
 
 pytestmark = [COMMITTED, pytest.mark.races]
 
@@ -160,11 +160,11 @@ def test_a_new_stream_loop_continues_from_the_observations_of_another():
     append(stream)
     with sessions(2) as (before, after):
         before.open()
-        before.do(take_id)
+        before.do(begin_to_append, stream)
         with followed(consumer) as worker:
             worker.steps(3)
         after.open()
-        after.do(take_id)
+        after.do(begin_to_append, stream)
         before.commit()
         with followed(consumer) as worker:
             worker.until_handled(2)

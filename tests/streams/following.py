@@ -80,9 +80,9 @@ class Claimer:
     def look(self) -> Any:
         """Probe the group, update the visibility horizon from the snapshot, and return the probe's row."""
         (row,) = groups.probe([self.group.id], self.system)
-        self.fence.head = max(self.fence.head, row.head)
-        self.fence.settled = max(self.fence.settled, row.settled_head)
-        self.fence.prove(row.xmin, (row.pending_head, row.pending_xid))
+        self.fence.apply_probe(row)
+        if self.fence.is_waiting(row):
+            self.fence.check_appenders(self.group.stream, (row.pending_head, row.pending_xid))
         self.claimed = row.claimed
         self.fence.may_pass_gaps(self.group.stream)
         return row

@@ -40,6 +40,12 @@ def take_id() -> int:
     return int(execute("SELECT pg_current_xact_id()::text")[0][0])
 
 
+def begin_to_append(stream: Stream) -> None:
+    """Take the id and the lock that an append takes just before its position."""
+    take_id()
+    stream.head()
+
+
 def xmax() -> int:
     """Return the snapshot's xmax: one more than the highest completed transaction id."""
     return int(execute("SELECT pg_snapshot_xmax(pg_current_snapshot())::text")[0][0])

@@ -3,7 +3,8 @@ Stream cursors are compared with a simple model, under random sequences of opera
 
 Producers append, roll back to savepoints, prepare and end their transactions. Workers claim, lose replies, stall,
 commit, fail and hand back, and an operator rewinds. After every step, no cursor has passed a position that can still
-appear, every entry has exactly one state, and no ranges overlap. In the end no entry is missing.
+appear, every entry has exactly one state, and no ranges overlap. A live reader receives the entries in order. In the end no
+entry is missing, even while an unrelated transaction is open.
 """
 
 from __future__ import annotations
@@ -15,9 +16,10 @@ from typing import Any, ClassVar
 import hypothesis.strategies as st
 import pytest
 from hypothesis import HealthCheck, Phase, settings
-from hypothesis.stateful import RuleBasedStateMachine, invariant, rule, run_state_machine_as_test
+from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
 from django_pgbus import Stream
+from django_pgbus.live import positions as live
 from django_pgbus.streams import groups, partitions, retry_entries
 from django_pgbus.streams.consumers import consumers
 from django_pgbus.streams.consuming import leases, routing
@@ -26,7 +28,7 @@ from django_pgbus.streams.logs_sql import log_table
 from tests.queueing import COMMITTED
 from tests.races.guards import waits
 from tests.sessions import Session, execute, sessions
-from tests.streams.following import Claimer, a_group, a_stream, empty_registries, positions, wait_for_other_transactions
+from tests.streams.following import Claimer, a_group, a_stream, empty_registries, positions
 from tests.streams.producing import append, lapse_ranges, take_id
 from tests.tiers import examples
 
@@ -70,9 +72,11 @@ class Machine(RuleBasedStateMachine):
         execute(f"TRUNCATE {TABLES}")
         execute(f"DELETE FROM {log_table(self.stream.id())}")
         execute("SELECT setval(%s, %s)", [f"{log_table(self.stream.id())}_position", self.base])
+        # Without an earlier entry, the live reader would blame retention for a gap.
+        execute(f"INSERT INTO {log_table(self.stream.id())} (position, payload) VALUES (%s, '0')", [self.base])
         a_group(start="end")
         a_group(group="mail", start="end", route_to="mail")
-        *producers, self.peer, self.waiter = self.sessions
+        *producers, self.peer, self.waiter, self.unrelated = self.sessions
         self.producers = [Producer(session) for session in producers]
         self.prepared: dict[str, list[int]] = {}
         self.claimers = [Claimer(), Claimer()]
@@ -82,6 +86,16 @@ class Machine(RuleBasedStateMachine):
         self.held: list[Range] = []  # also those that were lost: who had them comes back when it likes
         self.asked: list[uuid.UUID] = []  # tokens of claims whose answer was lost
         self.alone: list[Any] = []
+        self.shown: list[int] = []  # to the live reader
+        self.reader = live.Cursor(self.base, "")
+        live._fences.clear()
+
+    @initialize(writes=st.sampled_from([True, True, False]))
+    def an_unrelated_transaction_begins(self, writes):
+        """Its id holds back every snapshot's xmin, so that only the locks can prove a gap final."""
+        self.unrelated.sql("BEGIN")
+        if writes:
+            self.unrelated.do(take_id)
 
     # --- producers ------------------------------------------------------------------------------------
 
@@ -129,6 +143,13 @@ class Machine(RuleBasedStateMachine):
             length = producer.savepoints.pop()
             producer.session.sql(f"ROLLBACK TO SAVEPOINT s{len(producer.savepoints)}")
             del producer.taken[length:]
+
+    @rule(which=PRODUCER)
+    def release_a_savepoint(self, which):
+        producer = self.producers[which]
+        if producer.savepoints:
+            producer.savepoints.pop()
+            producer.session.sql(f"RELEASE SAVEPOINT s{len(producer.savepoints)}")
 
     @rule(which=PRODUCER, commits=st.sampled_from([True, True, False]))
     def end(self, which, commits):
@@ -374,6 +395,14 @@ class Machine(RuleBasedStateMachine):
             assert committed <= claimed
 
     @invariant()
+    def the_live_reader_misses_nothing(self):
+        page = live.read_page("ledger", self.reader)
+        self.reader = page.end
+        self.shown += [entry.position for entry in page.entries]
+        assert self.reader.position < min(self.can_appear(), default=1 << 60)
+        assert self.shown == sorted(position for position in self.there if position <= self.reader.position)
+
+    @invariant()
     def ranges_do_not_overlap(self):
         last = self.base
         claimed, committed = self.cursor()
@@ -414,7 +443,7 @@ class Machine(RuleBasedStateMachine):
             self.prepare_or_end_what_is_prepared(0, True)
         head = self.stream.head()
         for _ in range(60):
-            wait_for_other_transactions()
+            self.the_live_reader_misses_nothing()
             self.claim(0, 100, 1, True, True)
             self.route(0, True)
             self.what_failed_is_tried_alone("done", True)
@@ -426,6 +455,9 @@ class Machine(RuleBasedStateMachine):
                 self.is_done(lease, [])
             elif self.cursor()[0] == head == self.cursor("mail")[0] and set(self.state.values()) <= {"done", "dead"}:
                 break
+        self.the_live_reader_misses_nothing()
+        self.unrelated.sql("ROLLBACK")
+        assert self.shown == sorted(self.there)
         groups.roll_forward()
         assert self.cursor() == (head, head), "it does not come to an end"
         assert self.cursor("mail") == (head, head)
@@ -454,7 +486,7 @@ def _claimed_first(claimer: Claimer) -> Range | None:
 
 @pytest.fixture
 def a_log() -> Iterator[None]:
-    with empty_registries(), sessions(PRODUCERS + 2) as them:
+    with empty_registries(), sessions(PRODUCERS + 3) as them:
         Machine.stream = a_stream(partition_size=SIZE)
         partitions.create_for_append(Machine.stream.id(), SIZE, 6 * (STEPS + 2))
         Machine.sessions = them

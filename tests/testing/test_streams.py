@@ -21,7 +21,6 @@ from django_pgbus.testing import (
     deliver_published,
     published,
 )
-from tests.streams.following import wait_for_other_transactions
 from tests.testing import streams
 
 
@@ -285,7 +284,6 @@ class Committing(_Declared, TransactionTestCase):
             self.append(2)
             transaction.set_rollback(True)
         self.append(3)
-        wait_for_other_transactions()
         assert consume_stream("helped", "single") == 2
         assert cursor("single") == (0, 0)
 

@@ -1,10 +1,11 @@
 """
-Work out which positions of a stream are final, so that a group can move past gaps without skipping an entry.
+Work out which positions of a stream are final, so that a reader can move past gaps without skipping an entry.
 
 A gap is a position without a visible entry. A position is final once the transaction that took it has ended, so a final
-gap can never be filled. To prove that a position is final, a worker makes an *observation*: it reads the stream's head
-(the last issued position), and takes a transaction id in a later statement. Once the `xmin` of any snapshot has reached
-that id, all positions up to that head are final. docs/architecture/streams.md has the proof.
+gap can never be filled. An *observation* pairs the stream's head (the last issued position) with a transaction id that is
+higher than those of the transactions that were appending then. Once no appender with a lower id is left, all positions up
+to that head are final. pg_locks shows the appenders. A snapshot's `xmin` is a lower bound of their ids that costs no
+statement, and usually suffices. docs/architecture/streams.md has the proof.
 
 Observations are kept until they are proven. If each poll replaced the previous observation, none would ever become old
 enough while transactions overlap.
@@ -24,7 +25,7 @@ from django_pgbus.streams import sql
 # The version number of this module's algorithm for deciding when a missing stream position may be skipped. It is stored
 # with each consumer group's position (its cursor), and workers refuse to consume a group whose cursor has another number.
 FENCE_VERSION: Final = 1
-# The maximum number of observations that a worker keeps for one stream while it waits for older transactions to end. An
+# The maximum number of observations that a worker keeps for one stream while it waits for older appenders to end. An
 # observation is a (last issued position, transaction id) pair.
 MAX_OBSERVATIONS: Final = 64
 
@@ -49,13 +50,13 @@ class Fence:
     # When claiming entries, the worker may skip missing positions up to this one. It copies `settled` here after checking
     # that no partition is being attached, because the entries of such a partition could look missing.
     passable: int = 0
-    # (last issued position, transaction id) pairs, oldest first. Each is kept until all transactions older than its id have
+    # (last issued position, transaction id) pairs, oldest first. Each is kept until all appenders older than its id have
     # ended, which proves that no more entries can appear up to its position.
     observations: list[tuple[int, int]] = field(default_factory=list)
 
     def observe(self, head: int, xid: int) -> None:
         """
-        Record an observation: the stream's last issued position, and a transaction id taken by a later statement.
+        Record an observation: the stream's last issued position, and an id above those of its appenders at that time.
 
         If the list is full, the new observation is dropped. The older ones are kept because the transactions that they wait
         for will end sooner.
@@ -64,19 +65,43 @@ class Fence:
         if head > newest and len(self.observations) < MAX_OBSERVATIONS:
             self.observations.append((head, xid))
 
-    def prove(self, xmin: int, *stored: tuple[int, int | None]) -> None:
+    def prove(self, oldest: int, *stored: tuple[int, int | None]) -> None:
         """
-        Advance `settled` over the positions whose transactions must have ended, given a snapshot's `xmin`.
-
-        An observation is a (last issued position, transaction id) pair. Once that id is at or below `xmin`, all
-        transactions up to that position have ended.
+        Advance `settled` over the observations that are proven if no appender has a lower id than `oldest`.
 
         `stored` holds further (head, xid) observations, which any worker may have saved in the cursor.
         """
         for head, xid in (*self.observations, *stored):
-            if xid is not None and xid <= xmin and head > self.settled:
+            if xid is not None and xid <= oldest and head > self.settled:
                 self.settled = head
         self.observations = [(head, xid) for head, xid in self.observations if head > self.settled]
+
+    def apply_probe(self, row: Any) -> None:
+        """Learn what a group's row from `sql.PROBE` shows, without a further statement."""
+        self.head = max(self.head, row.head)
+        self.settled = max(self.settled, row.settled_head)
+        self.prove(row.xmin, (row.pending_head, row.pending_xid))
+
+    def is_waiting(self, row: Any) -> bool:
+        """Return whether the probed group's next position is not proven final, and another observation would not help."""
+        is_stored = row.pending_xid is not None and row.pending_head > row.claimed
+        return bool(self.settled <= row.claimed < self.head and (is_stored or not self.wants_more))
+
+    def check_appenders(self, stream: int, *stored: tuple[int, int | None]) -> int | None:
+        """
+        Advance `settled` as far as the transactions that are appending to the stream allow. `stored` is as in `prove()`.
+
+        If some are left, return an id above theirs, with which a reader that takes no id can observe `head`.
+        """
+        found = sql.APPENDERS.of(stream).row()
+        if self.server not in {None, found.server}:
+            return None
+        if found.oldest is None:
+            self.settled = max(self.settled, self.head)
+            self.observations.clear()
+            return None
+        self.prove(found.oldest, *stored)
+        return int(found.newest) + 1
 
     def may_pass_gaps(self, stream: int) -> bool:
         """

@@ -39,6 +39,8 @@ KEY_CHECK_SECONDS: Final = 0.01
 # The shortest and longest wait before checking again on a gap (a stream position that is not committed yet). Within these
 # bounds, the wait is a twentieth of the time that the group has been blocked.
 GAP_PROBE_BOUNDS_SECONDS: Final = (0.005, 0.25)
+# The shortest time between two searches for a stream's appenders. Reading pg_locks briefly blocks the server's lock table.
+APPENDER_CHECK_SECONDS: Final = 0.1
 MAX_RETRY_ENTRIES_PER_CLAIM: Final = 20
 # A search for entries to retry counts as slow above this duration. It usually had to skip many entries that wait behind an
 # earlier one with the same ordering key.
@@ -81,6 +83,7 @@ class GroupRunner:
         self.consumer = consumer
         self.group: GroupId | None = None
         self.fence = Fence()
+        self._check_appenders_at = 0.0
         self.claimed = 0  # the stream position up to which the group had claimed entries when last read
         self.refused: str | None = None
         self.paused = False
@@ -208,14 +211,12 @@ class GroupRunner:
         fence = self.fence
         if row.head < fence.head:  # The stream got shorter, so the server was restored from a backup.
             fence.forget()
-        fence.head = max(fence.head, row.head)
-        fence.settled = max(fence.settled, row.settled_head)
-        fence.prove(row.xmin, (row.pending_head, row.pending_xid))
+        fence.apply_probe(row)
         self.claimed = row.claimed
         self.has_expired_range = row.expired
         if row.head <= row.claimed:
             self._blocked_since = None
-        elif self._may_pass_gap() or fence.wants_more or self._next_entry_exists():
+        elif self._should_claim(row, now):
             self.may_have_work = True
         elif self._blocked_since is None:
             self._blocked_since = now
@@ -269,6 +270,18 @@ class GroupRunner:
         if moved:
             self._blocked_since = None
         return moved
+
+    def _should_claim(self, row: Any, now: float) -> bool:
+        """Return whether a claim would move the cursor or make a new observation."""
+        assert self.group is not None
+        fence = self.fence
+        if now < self._check_appenders_at or not fence.is_waiting(row):
+            return self._may_pass_gap() or fence.wants_more or self._next_entry_exists()
+        if self._next_entry_exists():
+            return True
+        self._check_appenders_at = now + APPENDER_CHECK_SECONDS
+        fence.check_appenders(self.group.stream, (row.pending_head, row.pending_xid))
+        return self._may_pass_gap() or fence.wants_more
 
     def _may_pass_gap(self) -> bool:
         """Return whether the next claim may skip missing stream positions, because no transaction can still fill them."""

@@ -122,7 +122,7 @@ def route_in_transaction(
     above = [row[0] for row in unrouted if row[0] > moved]
     if above:
         sql.RECORD_ROUTED.count(group=group.id, positions=above)
-    is_free = cursor.pending_xid is None or cursor.pending_xid <= xmin
+    is_free = cursor.pending_xid is None or cursor.pending_head <= max(fence.settled, mark)
     waits = moved == mark and head > mark
     # Write the cursor row even if its position is unchanged but later entries were routed. A claim that is waiting for
     # the row's lock then sees that the row was updated, and checks for entries that are already routed.

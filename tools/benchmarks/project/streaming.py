@@ -135,7 +135,7 @@ def _claims(entries: int) -> dict[str, float]:
         if claim.range is None or claim.claimed is None:  # A hole: an append that found no partition takes a position.
             (row,) = groups.probe([group.id], system)
             claimed = row.claimed
-            fence.prove(row.xmin, (row.pending_head, row.pending_xid))
+            fence.apply_probe(row)
             fence.may_pass_gaps(group.stream)
             continue
         claimed = claim.claimed

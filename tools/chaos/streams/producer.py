@@ -184,7 +184,7 @@ class Producer(Sender):
             time.sleep(self.random.uniform(0, 0.02))
 
     def nothing_but_an_id(self) -> None:
-        """Hold a transaction id without appending, which delays the proof that a gap is permanent."""
+        """Hold a transaction id without appending, so that only the appenders' locks can prove a gap final."""
         with transaction.atomic(), connection.cursor() as cursor:
             cursor.execute("SELECT pg_current_xact_id()")
             self.stopping.wait(self.random.uniform(0, 0.5))
