@@ -333,6 +333,24 @@ _FIRST_FAILURE = first_failure("errors", "jsonb_build_object('exception', errors
 _TIME = """(jsonb_path_query_first(
     {}, '$.datetime() ? (@.type() == "timestamp with time zone")', '{{}}', true
 ) #>> '{{}}')::timestamptz"""
+_LOCATION = r"""
+    SELECT left(ltrim(split_part(path, '/', -2) || '/', '/') || split_part(path, '/', -1) || ':'
+                || replace(split_part(split_part(part, E'\n', 1), '", line ', 2), ', in ', ' in '), 300) AS location
+    FROM (
+        SELECT part, '/' || path AS path
+        FROM (
+            SELECT n, part, split_part(part, '"', 1) AS path
+            FROM unnest(string_to_array({traceback}, '  File "'))
+                 WITH ORDINALITY AS parts (part, n)
+            WHERE n > 1 AND part LIKE '%%", line %%'
+            OFFSET 0
+        ) AS frames
+        ORDER BY path LIKE ANY ('{{%%-packages/%%,%%/lib/python3%%,%%/django\\_pgbus/%%,<%%}}')
+                 AND strpos(path, (SELECT '-packages/' || split_part({code}, '.', 1) || '/')) = 0,
+                 n DESC
+        LIMIT 1
+    ) AS innermost
+"""
 GROUPS = Statement(
     sql=rf"""
     WITH letters AS NOT MATERIALIZED (
@@ -399,22 +417,7 @@ GROUPS = Statement(
             OFFSET 0
         ) AS job
         LEFT JOIN LATERAL (
-            SELECT left(ltrim(split_part(path, '/', -2) || '/', '/') || split_part(path, '/', -1) || ':'
-                        || replace(split_part(split_part(part, E'\n', 1), '", line ', 2), ', in ', ' in '), 300) AS location
-            FROM (
-                SELECT part, '/' || path AS path
-                FROM (
-                    SELECT n, part, split_part(part, '"', 1) AS path
-                    FROM unnest(string_to_array(errors -> -1 ->> 'traceback', '  File "'))
-                         WITH ORDINALITY AS parts (part, n)
-                    WHERE n > 1 AND part LIKE '%%", line %%'
-                    OFFSET 0
-                ) AS frames
-                ORDER BY path LIKE ANY ('{{%%-packages/%%,%%/lib/python3%%,%%/django\\_pgbus/%%,<%%}}')
-                         AND strpos(path, (SELECT '-packages/' || split_part(job.task, '.', 1) || '/')) = 0,
-                         n DESC
-                LIMIT 1
-            ) AS innermost
+            {_LOCATION.format(traceback="errors -> -1 ->> 'traceback'", code="job.task")}
         ) AS frame ON true
         WHERE wanted
         OFFSET 0
@@ -446,6 +449,46 @@ SAMPLES = Statement(
     SELECT id, task, topic, event_id, errors -> -1 ->> 'traceback'
     FROM pgbus_delayed
     WHERE id = ANY (%(retrying)s::bigint[])
+    """
+)
+
+# Groups the dead letters among the next `limit` failed stream entries, by descending id. It returns at least one row.
+ENTRY_GROUPS = Statement(
+    sql=f"""
+    WITH page AS MATERIALIZED (
+        SELECT id, group_id, status, exception, traceback, coalesce(failed_at, created_at) AS at
+        FROM pgbus_stream_exceptions
+        WHERE id < %(below)s::bigint
+        ORDER BY id DESC LIMIT %(limit)s::int
+    )
+    SELECT *
+    FROM (SELECT min(id) AS edge, count(*) AS scanned FROM page) AS edge
+    LEFT JOIN (
+        SELECT log.name AS stream, groups.name, groups.handler, page.exception, coalesce(location, '') AS location,
+               min(at) AS first, max(at) AS last, array_agg(page.id ORDER BY at DESC, page.id DESC) AS ids
+        FROM page
+        JOIN pgbus_stream_groups AS groups ON groups.id = page.group_id
+        JOIN pgbus_streams AS log ON log.id = groups.stream_id
+        LEFT JOIN LATERAL ({_LOCATION.format(traceback="page.traceback", code="groups.handler")}) AS frame ON true
+        WHERE page.status = 'dead'
+          AND %(stream)s::text IN ('', log.name, log.name || '/' || groups.name)
+          AND %(handler)s::text IN ('', groups.handler)
+          AND %(exception)s::text IN ('', page.exception, split_part(page.exception, '.', -1))
+          AND at >= coalesce(%(since)s::timestamptz, '-infinity') AND at < coalesce(%(until)s::timestamptz, 'infinity')
+        GROUP BY log.name, groups.name, groups.handler, page.exception, location
+    ) AS found ON true
+    """
+)
+ENTRY_SAMPLE = Statement(
+    sql="SELECT position, traceback, payload::text FROM pgbus_stream_exceptions WHERE id = %(id)s::bigint"
+)
+STREAM_NAMES = Statement(
+    sql="""
+    SELECT name FROM pgbus_streams
+    UNION ALL
+    SELECT log.name || '/' || groups.name
+    FROM pgbus_stream_groups AS groups
+    JOIN pgbus_streams AS log ON log.id = groups.stream_id
     """
 )
 

@@ -20,6 +20,7 @@ from django_pgbus.actions import jobs as actions
 from django_pgbus.actions import schedules
 from django_pgbus.actions.jobs import JobAction, Tally, Terms
 from django_pgbus.jobs import operations, stats
+from django_pgbus.management.cli import dead_entries
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError, run_action
 from django_pgbus.management.cli.console import Terminal, reporting_progress
@@ -42,6 +43,8 @@ def _subcommand(name: str, help: str, action: JobAction, default_states: tuple[s
         shared.add_filters(parser, states=tuple(action.permissions), default=", ".join(default_states))
         parser.add_argument("--all", action="store_true", help="Select every job in the default states.")
         shared.add_confirmation(parser)
+        if action is actions.RETRY_OR_RUN:
+            dead_entries.add_option(parser)
         if action is actions.CANCEL:
             parser.add_argument("--force", action="store_true", help="Also interrupt sync tasks that are running.")
         if action is actions.RUN_NOW:
@@ -51,6 +54,9 @@ def _subcommand(name: str, help: str, action: JobAction, default_states: tuple[s
 
 
 def _run(verb: str, action: JobAction, default_states: tuple[str, ...], terminal: Terminal, options: Options) -> None:
+    if action is actions.RETRY_OR_RUN and dead_entries.are_selected(options):
+        dead_entries.retry(terminal, options)
+        return
     by_id = bool(options["ids"])
     if name := shared.string(options, "schedule"):
         if by_id or shared.has_filter(options) or options["all"] or options["dry_run"]:

@@ -195,18 +195,18 @@ def error_line(exception: str | None, message: str = "") -> str:
 
 
 @contextmanager
-def reporting_progress(terminal: Terminal, total: Count) -> Iterator[Callable[[int], None]]:
+def reporting_progress(terminal: Terminal, total: Count, what: str = "jobs") -> Iterator[Callable[[int], None]]:
     """Yield a function to call with the number of jobs in each committed batch."""
     done = 0
 
     def advance(number: int) -> None:
         nonlocal done
         done += number
-        terminal.progress(f"Processed {done:,} of {total} jobs.")
+        terminal.progress(f"Processed {done:,} of {total} {what}.")
 
     try:
         yield advance
     except BaseException:
         # "At least", because the batch that was cut short may have committed.
-        terminal.note(f"Stopped after at least {done:,} of {total} jobs. Their changes are kept.")
+        terminal.note(f"Stopped after at least {done:,} of {total} {what}. Their changes are kept.")
         raise

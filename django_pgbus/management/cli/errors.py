@@ -1,4 +1,4 @@
-"""`pgbus errors`: the failed jobs, grouped by task, exception and failing line."""
+"""`pgbus errors`: the failed jobs and stream entries, grouped by task, exception and failing line."""
 
 from __future__ import annotations
 
@@ -6,12 +6,14 @@ import time
 from argparse import ArgumentParser
 from typing import Final
 
-from django_pgbus.management.cli import console
+from django_pgbus.management.cli import console, dead_entries
 from django_pgbus.management.cli import options as shared
 from django_pgbus.management.cli.base import Document, Options, Subcommand, UsageError
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.reporting import breakers
+from django_pgbus.reporting.dead_entries import entry_groups
 from django_pgbus.reporting.errors import error_groups
+from django_pgbus.reporting.filters import JobFilter
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.health import count_with_noun
 
@@ -20,12 +22,19 @@ STATES: Final = ("dead", "delayed")
 
 def _declare(parser: ArgumentParser) -> None:
     shared.add_filters(parser, states=STATES, default="both; `delayed` means waiting for a retry", search=False)
+    dead_entries.add_option(parser)
     shared.add_limit(parser, "groups", 20)
     shared.add_scan_options(parser)
 
 
 def _run(terminal: Terminal, options: Options) -> None:
     limit, deadline = shared.limit(options), shared.deadline(options)
+    if dead_entries.are_selected(options):
+        entries = _entries(*dead_entries.selection(options), limit, deadline)
+        terminal.result({"breakers": [], "groups": [], "scanned": 0, "cursor": None, **entries}, _render)
+        if entries["streams_complete"] and not (entries["streams"] or terminal.as_json):
+            terminal.note("No matching dead letters of streams.")
+        return
     filter = shared.job_filter(options, allowed=STATES)
     try:
         found = error_groups(filter, cursor=shared.string(options, "cursor"))
@@ -35,6 +44,8 @@ def _run(terminal: Terminal, options: Options) -> None:
         terminal.progress(f"Read {count_with_noun(found.scanned, 'job')}.")
         found = found.merged(error_groups(filter, cursor=found.cursor))
     opened = breakers.failing(filter)
+    # A cursor continues only the jobs. The first call has listed the streams.
+    entries = _entries(None if options["cursor"] else filter, "", limit, deadline)
     document = {
         "breakers": [
             {
@@ -64,7 +75,8 @@ def _run(terminal: Terminal, options: Options) -> None:
             }
             for group in found.groups[:limit]
         ],
-        "more": found.total > limit,
+        **entries,
+        "more": found.total > limit or entries["more"],
         "scanned": found.scanned,
         "cursor": found.cursor or None,
     }
@@ -78,8 +90,17 @@ def _run(terminal: Terminal, options: Options) -> None:
             f"The counts cover only the newest {count_with_noun(found.scanned, 'job')}. Raise --timeout, or count the "
             f"older ones with --cursor={found.cursor}"
         )
-    elif not (found.groups or opened.listed):
+    elif not (found.groups or opened.listed or entries["streams"]):
         shared.explain_no_match(terminal, filter)
+
+
+def _entries(filter: JobFilter | None, stream: str, limit: int, deadline: float) -> Document:
+    groups, complete = entry_groups(filter, stream, deadline=deadline) if filter else ([], True)
+    return {
+        "streams": [dead_entries.described(group) for group in groups[:limit]],
+        "streams_complete": complete,
+        "more": len(groups) > limit,
+    }
 
 
 def _render(terminal: Terminal, document: Document) -> None:
@@ -90,22 +111,29 @@ def _render(terminal: Terminal, document: Document) -> None:
         if one["job"]:
             terminal.line(f"  {console.error_line(one['exception'], one['message'])}")
             terminal.line(f"  opened {timestamp(one['opened_at'])} by job {one['job']} of {one['task']}")
-    for index, group in enumerate(document["groups"], len(document["breakers"])):
+    for index, group in enumerate(document["groups"] + document["streams"], len(document["breakers"])):
         if index:
             terminal.line()
-        terminal.line(f"{group['count']:,} {group['state']}: {group['task']}")
+        if "stream" in group:
+            what = f"dead in the stream {group['stream']}/{group['consumer_group']}: {group['handler']}"
+            latest = f"position {group['position']}"
+        else:
+            what, latest = f"{group['state']}: {group['task']}", f"job {group['job']}"
+        terminal.line(f"{group['count']:,} {what}")
         terminal.line(f"  {console.error_line(group['exception'], group['message'])}")
         if group["location"]:
             terminal.line(f"  at {group['location']}")
         terminal.line(f"  first {timestamp(group['first_at'])}, last {timestamp(group['last_at'])}")
-        terminal.line(f"  group {group['id']}, latest job {group['job']}")
+        terminal.line(f"  group {group['id']}, latest {latest}")
+    if not document["streams_complete"]:
+        terminal.note("The counts of streams cover only their newest failed entries. Raise --timeout.")
     if document["more"]:
         terminal.note("There are more groups. Raise --limit to see them.")
 
 
 ERRORS: Final = Subcommand(
     name="errors",
-    help="Group the failed jobs by task, exception and failing line, largest group first.",
+    help="Group the failed jobs and the dead letters of streams by task, exception and failing line, largest group first.",
     declare=_declare,
     run=_run,
 )

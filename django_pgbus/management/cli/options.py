@@ -17,7 +17,7 @@ from uuid import UUID
 from django_pgbus.jobs.stats import MAX_JOB_ID, STATES
 from django_pgbus.management.cli.base import Options, UsageError
 from django_pgbus.management.cli.console import Terminal
-from django_pgbus.reporting import errors, external, inputs
+from django_pgbus.reporting import dead_entries, errors, external, inputs
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.search import JobFilter
 from django_pgbus.reprs import short_repr
@@ -98,6 +98,8 @@ def job_filter(options: Options, *, allowed: Sequence[str] = tuple(STATES), defa
     since, until = parsed(options, "since", inputs.parse_time), parsed(options, "until", inputs.parse_time)
     if since and until and since > until:
         raise UsageError(f"--since must be before --until, got {timestamp(since)} and {timestamp(until)}.")
+    if dead_entries.is_group_id(values["group"]):
+        raise UsageError("Expected a group of jobs, got one of stream entries. Only `errors` and `retry` accept it.")
     try:
         if values["group"]:
             errors.state_of(values["group"])  # Otherwise a mistyped id would only match nothing.

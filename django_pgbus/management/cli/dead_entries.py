@@ -1,0 +1,104 @@
+"""The dead letters of streams in `pgbus errors` and `pgbus retry`."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser
+from dataclasses import replace
+from typing import Final
+
+from django.core.management.base import CommandError
+
+from django_pgbus.actions.jobs import RETRY_OR_RUN
+from django_pgbus.management.cli import console
+from django_pgbus.management.cli import options as shared
+from django_pgbus.management.cli.base import Document, Options, UsageError, operator
+from django_pgbus.management.cli.console import Terminal
+from django_pgbus.queues.stats import Count
+from django_pgbus.reporting import inputs
+from django_pgbus.reporting.dead_entries import EntryGroup, entry_groups, is_group_id, sample_of, stream_names
+from django_pgbus.reporting.filters import JobFilter
+from django_pgbus.reporting.health import count_with_noun
+from django_pgbus.streams import retry_entries
+
+ENTRIES_PER_TRANSACTION: Final = 500
+NOUN: Final = "stream dead letter"
+
+
+def add_option(parser: ArgumentParser) -> None:
+    """Add --stream."""
+    parser.add_argument(
+        "--stream", metavar="NAME[/GROUP]", help="Select the dead letters of this stream or consumer group, not jobs."
+    )
+
+
+def are_selected(options: Options) -> bool:
+    """Return whether the options select stream entries instead of jobs."""
+    return bool(shared.string(options, "stream")) or is_group_id(shared.string(options, "group").strip())
+
+
+def selection(options: Options) -> tuple[JobFilter, str]:
+    """Return the filter and the stream of options that select entries."""
+    if options.get("ids"):
+        raise UsageError("Expected either job ids or a stream's dead letters, got both.")
+    for name in ("queue", "worker", "search", "cursor"):
+        if options.get(name) is not None:
+            raise UsageError(f"--{name} applies only to jobs, not to the dead letters of a stream.")
+    group = shared.string(options, "group").strip()
+    if group and not is_group_id(group):
+        raise UsageError("With --stream, --group expects an id such as 'stream-3fa85f6457174562'.")
+    filter = replace(shared.job_filter({**options, "group": None}, allowed=("dead",)), error_group=group)
+    return filter, shared.parsed(options, "stream", lambda given: inputs.resolve_name(given, stream_names())) or ""
+
+
+def described(group: EntryGroup) -> Document:
+    """Return a group as `pgbus errors --json` lists it."""
+    position, message = sample_of(group)
+    return {
+        "id": group.id,
+        "count": len(group.ids),
+        "stream": group.stream,
+        "consumer_group": group.group,
+        "handler": group.handler,
+        "exception": group.exception,
+        "message": message,
+        "location": group.location or None,
+        "first_at": group.first,
+        "last_at": group.last,
+        "position": position,
+    }
+
+
+def retry(terminal: Terminal, options: Options) -> None:
+    """Retry the selected dead letters. As with jobs, they are collected before the question is asked."""
+    groups, _ = entry_groups(*selection(options))
+    ids = sorted(id for group in groups for id in group.ids)
+    retried = unchanged = 0
+    if ids and not options["dry_run"]:
+        if not options["yes"]:
+            terminal.confirm(f"Retry {count_with_noun(len(ids), NOUN)}? Later entries may already have been handled.")
+        with console.reporting_progress(terminal, Count(len(ids)), "entries") as advance:
+            for start in range(0, len(ids), ENTRIES_PER_TRANSACTION):
+                batch = ids[start : start + ENTRIES_PER_TRANSACTION]
+                retried += retry_entries.redrive(batch, by=operator().by)
+                advance(len(batch))
+        unchanged = len(ids) - retried
+    document = {
+        "dry_run": bool(options["dry_run"]),
+        "matched": len(ids),
+        **dict.fromkeys(RETRY_OR_RUN.fields, 0),
+        "requeued": retried,
+        "unchanged": unchanged,
+        "problems": [],
+    }
+    terminal.result(document, _render)
+    if unchanged:
+        raise CommandError(
+            f"Could not retry {count_with_noun(unchanged, NOUN)} that another session has locked or changed."
+        )
+
+
+def _render(terminal: Terminal, result: Document) -> None:
+    if result["dry_run"]:
+        terminal.line(f"Would retry {count_with_noun(result['matched'], NOUN)}. Nothing was changed.")
+    else:
+        terminal.line(f"Retried {count_with_noun(result['requeued'], NOUN)}.")

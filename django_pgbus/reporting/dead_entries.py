@@ -1,0 +1,109 @@
+"""Group the dead letters of streams by consumer group, exception class and failing line, as `errors.py` groups jobs."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import math
+import re
+import time
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Final
+
+from django_pgbus.jobs.stats import MAX_JOB_ID
+from django_pgbus.postgres.values import first_missing
+from django_pgbus.reporting import sql
+from django_pgbus.reporting.errors import message_in
+from django_pgbus.reporting.filters import JobFilter
+from django_pgbus.reporting.masking import Code, Contents, exception_class
+from django_pgbus.streams.consumers import consumer_of
+
+ROWS_PER_STATEMENT: Final = 5_000
+
+
+@dataclass(slots=True, kw_only=True)
+class EntryGroup:
+    """The dead letters of one consumer group that have the same error. `sample_id` is the one that failed last."""
+
+    id: str
+    stream: str
+    group: str
+    handler: str
+    exception: str
+    location: str
+    first: datetime
+    last: datetime
+    sample_id: int
+    ids: list[int] = field(default_factory=list)
+
+
+def is_group_id(text: str) -> bool:
+    """Return whether `text` has the form of an `EntryGroup`'s id."""
+    return re.fullmatch("stream-[0-9a-f]{16}", text) is not None
+
+
+def stream_names() -> set[str]:
+    """Return the names of all streams, and of their consumer groups as "stream/group"."""
+    return {row.name for row in sql.STREAM_NAMES.rows()}
+
+
+def entry_groups(filter: JobFilter, stream: str = "", *, deadline: float = math.inf) -> tuple[list[EntryGroup], bool]:
+    """
+    Return the matching groups, largest first, and whether all rows were read before the monotonic time `deadline`.
+
+    `stream` is "name" or "name/group". The filter's task selects a handler. Entries have no queue and record no worker.
+    """
+    if (
+        filter.queue
+        or filter.worker
+        or (filter.states and "dead" not in filter.states)
+        or (filter.error_group and not is_group_id(filter.error_group))
+        or first_missing(stream + filter.task + filter.exception) is not None
+    ):
+        return [], True
+    groups: dict[str, EntryGroup] = {}
+    below = MAX_JOB_ID
+    while True:
+        rows = sql.ENTRY_GROUPS.rows(
+            below=below,
+            limit=ROWS_PER_STATEMENT,
+            stream=stream,
+            handler=filter.task,
+            exception=filter.exception,
+            since=filter.since,
+            until=filter.until,
+        )
+        for row in rows:
+            digest = hashlib.sha256(json.dumps([row.stream, row.name, row.exception, row.location]).encode())
+            id = f"stream-{digest.hexdigest()[:16]}"
+            if not row.ids or filter.error_group not in {"", id}:
+                continue
+            if id not in groups:
+                groups[id] = EntryGroup(
+                    id=id,
+                    stream=row.stream,
+                    group=row.name,
+                    handler=row.handler,
+                    exception=exception_class(row.exception),
+                    location=row.location,
+                    first=row.first,
+                    last=row.last,
+                    sample_id=row.ids[0],
+                )
+            group = groups[id]
+            group.ids += row.ids
+            group.first = min(group.first, row.first)
+            group.last, group.sample_id = max((group.last, group.sample_id), (row.last, row.ids[0]))
+        below, complete = rows[0].edge, rows[0].scanned < ROWS_PER_STATEMENT
+        if complete or time.monotonic() >= deadline:
+            return sorted(groups.values(), key=lambda group: (-len(group.ids), group.id)), complete
+
+
+def sample_of(group: EntryGroup) -> tuple[int | None, str]:
+    """Return the position and the masked message of the entry that failed last, or (None, "") if it is gone."""
+    row = sql.ENTRY_SAMPLE.row(id=group.sample_id)
+    if row is None:
+        return None, ""
+    contents = Contents(Code("entry", consumer_of(group.stream, group.group, group.handler)), row.payload)
+    return row.position, message_in(contents.text(row.traceback), group.exception)

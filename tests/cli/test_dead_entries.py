@@ -1,0 +1,93 @@
+"""`pgbus errors` lists the dead letters of streams, and `pgbus retry` retries them."""
+
+from __future__ import annotations
+
+import pytest
+
+from django_pgbus import Stream, consume
+from django_pgbus.models import EntryException
+from django_pgbus.reporting import dead_entries
+from django_pgbus.testing import consume_stream
+from tests.cli.terminal import Keyboard, dead, document, listed, pgbus
+from tests.jobs import noop
+from tests.streams.following import empty_registries
+
+BROKEN: dict[int, type[Exception]] = {}
+
+
+def book(entry):
+    if error := BROKEN.get(entry.payload["n"]):
+        raise error(f"card {entry.payload['card']} was refused")
+
+
+@pytest.fixture(autouse=True)
+def _dead_letters(db, monkeypatch):
+    monkeypatch.setattr(dead_entries, "ROWS_PER_STATEMENT", 2)
+    BROKEN.update({1: ValueError, 2: OSError, 3: ValueError})
+    with empty_registries():
+        stream = Stream("payments")
+        stream.ensure()
+        consume(stream, group="books", max_attempts=1, sensitive=["card"])(book)
+        stream.append_many([{"n": n, "card": "4111-2222"} for n in range(1, 5)])
+        consume_stream(stream, raise_failures=False)
+        BROKEN.clear()
+        yield
+
+
+def counts(*arguments):
+    return [group["count"] for group in document("errors", *arguments)["streams"]]
+
+
+def test_errors_groups_them_and_masks_their_messages():
+    EntryException.objects.filter(position=2).update(traceback="OSError: stored before 4111-2222 was sensitive")
+    found = document("errors")
+    first, second = found["streams"]
+    assert (first["stream"], first["consumer_group"], first["count"], first["position"]) == ("payments", "books", 2, 3)
+    assert first["location"].endswith(" in book")
+    assert "stored before" in second["message"]
+    assert (found["groups"], found["streams_complete"]) == ([], True)
+    ran = pgbus("errors")
+    assert (ran.code, ran.err) == (0, "")
+    assert first["id"] in ran.out
+    assert "4111" not in ran.out
+
+
+def test_filters_and_bounds():
+    dead(noop)
+    assert counts("--error", "OSError") == [1]
+    assert counts("--task", f"{__name__}.book", "--since", "1h") == counts("--stream", "payments/books") == [2, 1]
+    Stream("other").ensure()
+    for excluding in ("--queue=default", "--state=delayed", "--until=1h", "--task=a.b", "--stream=other"):
+        assert counts(excluding) == []
+    assert document("errors", "--stream", "payments")["groups"] == []
+    assert counts("--limit", 1) == [2]
+    assert document("errors", "--limit", 1)["more"]
+    assert not document("errors", "--timeout", 0)["streams_complete"]
+
+
+def test_retry_changes_only_what_is_selected():
+    of_jobs = document("retry", "--all", "--yes")
+    job = dead(noop)
+    assert document("retry", "--stream", "payments", "--dry-run")["matched"] == 3
+    done = document("retry", "--group", document("errors")["streams"][0]["id"], "--yes")
+    assert done.keys() == of_jobs.keys()
+    assert done == {**of_jobs, "matched": 2, "requeued": 2}
+    assert counts() == [1]
+    assert pgbus("retry", "--stream", "payments", "--yes").code == 0
+    assert consume_stream("payments") == 3
+    assert not EntryException.objects.exists()
+    assert listed("--state", "dead") == [job]
+
+
+def test_retry_fails_for_an_entry_that_was_discarded_during_the_question(monkeypatch):
+    monkeypatch.setattr("sys.stdin", Keyboard("y\n", EntryException.objects.filter(position=1).delete))
+    done = document("retry", "--stream", "payments", code=1)
+    assert (done["requeued"], done["unchanged"]) == (2, 1)
+
+
+def test_invalid_or_unconfirmed_commands_change_nothing():
+    for extra in ("1", "--queue=a", "--search=a", "--state=delayed", "--group=a", "--stream=", "--stream=payments/x"):
+        assert pgbus("retry", "--stream=payments", extra, "--yes").code == 2, extra
+    assert pgbus("retry", "--stream=payments").code == 2
+    assert pgbus("cancel", "--group", document("errors")["streams"][0]["id"], "--yes").code == 2
+    assert counts() == [2, 1]
