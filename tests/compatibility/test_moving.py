@@ -111,7 +111,8 @@ Stream("late").ensure()
         old.sql("DELETE FROM handled")
         old.run("pg_restore", "--clean", "--exit-on-error", *options, "-d", "postgres", "backup")
         assert set(old.sql(INDEXES)) == {True}
-    assert drain(old) == [1, 2, 3, 4, 5]
+    old.sql("SELECT pgbus_append(name, '6') FROM pgbus_streams WHERE id = 1")
+    assert drain(old) == [1, 2, 3, 4, 5, 6]
 
 
 @pytest.mark.slow
@@ -132,7 +133,7 @@ def test_one_schema_is_restored_elsewhere_and_renamed(old, new):
     new.database["USER"] = "app"
     manage(new, "shell", "-c", "from django_pgbus import Stream; Stream('late').ensure()")
     assert set(new.sql(INDEXES)) == {True}
-    append(new, 4)
+    new.sql("SELECT pgbus_append(name, '4') FROM pgbus_streams WHERE id = 1")
     assert drain(new) == [1, 2, 3, 4]
 
 

@@ -137,11 +137,20 @@ def refused(text):
 def test_the_functions_refuse_a_role_that_may_only_read():
     log = made(partition_size=10)
     execute(f"GRANT SELECT ON ALL TABLES IN SCHEMA public TO {ROLE}")
+    assert refused("SELECT pgbus_append('ledger', '1')")
     assert refused(f"SELECT pgbus_create_log({log.id()})")
     assert refused(f"SELECT pgbus_attach_partition({log.id()}, 7)")
     assert refused(f"SELECT pgbus_detach_partition({log.id()}, 0)")
     assert refused(f"SELECT pgbus_drop_partition({log.id()}, 0)")
     assert numbers(log) == [0, 1, 2]
+
+
+def test_the_append_function_creates_partitions_for_the_role():
+    log = made(partition_size=1)
+    follow_the_doctor()
+    with as_role():
+        execute("SELECT pgbus_append('ledger', to_json(n)) FROM generate_series(1, 4) AS n")
+    assert payloads(log) == [1, 2, 3, 4]
 
 
 def test_the_functions_refuse_a_table_of_another_owner():
