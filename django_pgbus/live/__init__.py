@@ -11,6 +11,7 @@ client is sent, `responses.py` sends it, and `hub.py` shares the database connec
 
 from django_pgbus.live.jobs import job_response
 from django_pgbus.live.positions import aposition, position
+from django_pgbus.live.rendering import EventStreamRenderer
 from django_pgbus.live.streams import stream_response
 
-__all__ = ["aposition", "job_response", "position", "stream_response"]
+__all__ = ["EventStreamRenderer", "aposition", "job_response", "position", "stream_response"]

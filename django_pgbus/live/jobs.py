@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, field, replace
 from http import HTTPStatus
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, Protocol
 
 from asgiref.sync import sync_to_async
 from django.http import HttpRequest
@@ -17,6 +17,7 @@ from django_pgbus.batches import counts
 from django_pgbus.batches.batch import Batch
 from django_pgbus.jobs import operations
 from django_pgbus.live import hub, responses, sql
+from django_pgbus.live.rendering import ViewContext
 from django_pgbus.queues.stats import percent_done
 from django_pgbus.reporting import external
 from django_pgbus.tasks import results
@@ -25,19 +26,27 @@ from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult,
 from django_pgbus.workflows.chain_results import ChainResult, chain_status
 
 DONE: Final = "done"  # the name and the id of the last event
+FIELDS: Final = ("status", "percent", "done", "total", "failed", "message")
+
+
+class CeleryResult(Protocol):
+    """An `AsyncResult` or a `GroupResult`."""
+
+    def ready(self) -> bool:
+        """Return whether the tasks have ended."""
 
 
 def job_response(
     request: HttpRequest,
-    job_id: AnyTaskResult | ChainResult | Batch | str | int,
+    job_id: AnyTaskResult | ChainResult | Batch | CeleryResult | str | int,
     template: str | None = None,
     context: Mapping[str, Any] | None = None,
 ) -> HttpResponseBase:
     """
     Return a response that sends a job's status and progress as server-sent events, until the job ends.
 
-    `job_id` is a job's id or result, a Celery id, a `ChainResult` or a `Batch`. Each update is JSON, or else the rendered
-    `template`. Only a template can show the return value and the errors.
+    `job_id` is a job's id or result, a Celery id or result, a `ChainResult` or a `Batch`. Each update is JSON, or else the
+    rendered `template`. Only a template can show the return value and the errors.
     """
     last_id = request.headers.get("Last-Event-ID", "")
     client = JobClient(request, _subject(job_id), template and loader.get_template(template), context or {}, last_id)
@@ -50,7 +59,7 @@ class Subject(NamedTuple):
 
     jobs: tuple[int, ...] = ()
     batch: int | None = None
-    external_id: str = ""  # a Celery id, whose newest job is followed
+    followed: external.Followed | None = None  # a Celery task or canvas
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +73,10 @@ class State:
     failed: int = 0
     message: str = ""
     job_id: int | None = None
+    state: str = ""  # Celery's name for the status
+    info_text: str = ""  # stands for `info` in comparisons, which not every value supports
+    info: Any = field(default=None, compare=False, repr=False)
+    value: Any = field(default=None, compare=False, repr=False)
 
     @property
     def is_finished(self) -> bool:
@@ -77,23 +90,64 @@ def _subject(given: Any) -> Subject:
     if isinstance(given, TaskResult) and is_foreign(given):
         return Subject()
     if isinstance(given, str) and results.parsed_id(given) is None:
-        return Subject(external_id=given)
+        return Subject(followed=external.follow(given))
+    if not isinstance(given, str) and (followed := external.follow(given)):
+        return Subject(followed=followed)
     ids = map(results.job_id_of, given.job_ids if isinstance(given, ChainResult) else [given])
     return Subject(jobs=tuple(id for id in ids if id is not None))
 
 
 def read_states(subjects: Collection[Subject]) -> dict[Subject, State]:
     """Return the current states, using one query for all jobs and chains, and one for all batches."""
-    job_ids = sorted({id for subject in subjects for id in subject.jobs})
+    readings = external.read([one.followed for one in subjects if one.followed])
+    started = {
+        one.job_id for own in readings.values() for one in own.values() if one.job_id and one.status == "RUNNING"
+    }
+    job_ids = sorted(started.union(*(subject.jobs for subject in subjects)))
     jobs = {row.id: row for row in sql.JOB_STATES.rows(ids=job_ids)} if job_ids else {}
     batch_ids = {subject.batch for subject in subjects if subject.batch is not None}
     batches = {one.id: _batch_state(one) for one in counts.totals(batch_ids)} if batch_ids else {}
     states = {one: batches.get(one.batch or 0) or _chain_state(one.jobs, jobs) for one in subjects}
-    for one, state in states.items():
-        # An external id is looked up at first, and again when its job has ended, because another may have replaced it.
-        if state.is_finished and (newest := tuple(external.find_jobs(one.external_id)[:1])) and newest != one.jobs:
-            [states[one]] = read_states([Subject(newest)]).values()
+    for one in subjects:
+        if one.followed:
+            states[one] = _canvas_state(one.followed, readings[one.followed.source], jobs)
     return states
+
+
+def _task_state(task: external.Reading | None, jobs: Mapping[int, Any]) -> State:
+    """Return the state of a Celery task. Its progress comes from `report_progress()`, or else from `update_state()`."""
+    if task is None:
+        return State("READY", state="PENDING")
+    row = jobs.get(task.job_id or 0)
+    own = row if row and row.done is not None else task
+    percent = percent_done(own.done, own.total) if own.done is not None and own.total else task.percent
+    percent = 100 if task.status == "SUCCESSFUL" else percent and min(percent, 100)
+    state = State(task.status, percent, own.done, own.total, message=own.message or "", job_id=task.job_id)
+    return replace(state, state=task.state, info_text=repr(task.info), info=task.info, value=task.value)
+
+
+def _canvas_state(
+    canvas: external.Followed, readings: Mapping[str, external.Reading], jobs: Mapping[int, Any]
+) -> State:
+    """Return the state of a Celery task, or that of a canvas, whose `done` and `total` count tasks."""
+    if len(canvas.ids) == 1 and not canvas.is_group:
+        task = readings.get(canvas.ids[0])
+        return _task_state(task, jobs) if task or canvas.is_expected else State()
+    tasks = {id: _task_state(readings[id], jobs) for id in canvas.ids if id in readings}
+    total = len(canvas.ids)
+    if all(id in tasks and tasks[id].status == "SUCCESSFUL" for id in canvas.last):
+        values = [tasks[id].value for id in canvas.last]
+        end = State("SUCCESSFUL", 100, state="SUCCESS", value=values) if canvas.is_group else tasks[canvas.last[0]]
+        return replace(end, done=total, total=total)
+    failed = [one for one in tasks.values() if one.status == "FAILED"]
+    done = sum(one.is_finished for one in tasks.values())
+    if failed and done == len(tasks):  # Nothing is left that could send the other tasks.
+        current = next((one for one in failed if one.job_id), failed[0])
+    else:
+        between = State("RUNNING", state="STARTED") if done else State("READY", state="PENDING")
+        current = next((one for one in tasks.values() if one.status == "RUNNING"), between)
+    percent = sum(100 if one.is_finished else one.percent or 0 for one in tasks.values()) // total
+    return replace(current, percent=percent, done=done, total=total, failed=len(failed))
 
 
 def _job_state(row: Any) -> State:
@@ -150,6 +204,7 @@ class JobClient(responses.Client):
         self._request = request
         self._template = template
         self._context = context
+        self._view = ViewContext()
         self._last_id = last_id
         self._state: State | None = None
 
@@ -187,13 +242,12 @@ class JobClient(responses.Client):
         id = f"{zlib.crc32(ascii(state).encode()):08x}"
         update = b"" if id == self._last_id else responses.event(self._data(state), id=id)
         self._state, self._last_id, self.is_finished = state, id, state.is_finished
-        if self.subject.external_id and state.job_id:
-            self.subject = self.subject._replace(jobs=(state.job_id,))
         return update + responses.event(DONE, id=DONE, name=DONE) if state.is_finished else update
 
     def _data(self, state: State) -> Any:
-        data = asdict(state)
-        job_id = data.pop("job_id")
+        data, job_id = {name: getattr(state, name) for name in FIELDS}, state.job_id
+        if state.state:
+            data["state"] = state.state
         if not self._template:
             return data
 
@@ -203,10 +257,14 @@ class JobClient(responses.Client):
             return None if found is None else results.stored(found, DEFAULT_TASK_BACKEND_ALIAS)
 
         def return_value() -> Any:
+            if state.value is not None:
+                return state.value
             return found.return_value if state.status == "SUCCESSFUL" and (found := result()) else None
 
         def errors() -> list[Any]:
             return found.errors if (found := result()) else []
 
         extra = {"is_finished": state.is_finished, "return_value": return_value, "errors": errors}
-        return self._template.render({**self._context, **data, **extra}, self._request)
+        # The view's own `state` or `info` keeps its meaning.
+        celery = {"state": data.pop("state"), "info": state.info} if state.state else {}
+        return self._view.run(self._template.render, {**celery, **self._context, **data, **extra}, self._request)

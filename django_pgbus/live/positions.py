@@ -34,7 +34,7 @@ MAX_REPEATS: Final = 10_000
 OBSERVING_PAUSE_SECONDS: Final = 30.0  # After a longer pause, the process begins to observe again.
 # The identity of a cursor that no process can resume from. Its client is reset once its position is final.
 UNPROVEN: Final = "unproven"
-_CURSOR: Final = re.compile(r"([0-9]{1,18})(?:-([0-9a-z]{1,32}))?")
+_CURSOR: Final = re.compile(r"([0-9]{1,18})(?:-([0-9a-z]{1,12})([0-9a-z]{0,20}))?")
 
 
 @dataclass(slots=True)
@@ -50,19 +50,24 @@ _fences: dict[str, _Fence] = {}  # by stream name
 
 
 class Cursor(NamedTuple):
-    """A position, with the identity of the server and sequence that issued it. An empty identity matches any."""
+    """
+    A position, with the identity of the server and sequence that issued it. An empty identity matches any.
+
+    `anchor` identifies the newest entry up to the position, so that another server can tell whether it has that entry.
+    """
 
     position: int
     identity: str
+    anchor: str = ""
 
     def __str__(self) -> str:
-        return f"{self.position}-{self.identity}" if self.identity else str(self.position)
+        return f"{self.position}-{self.identity}{self.anchor}" if self.identity else str(self.position)
 
     @classmethod
     def parse(cls, text: str) -> Cursor | None:
         """Return the cursor that `str()` turned into this text, or None if the text is malformed."""
         found = _CURSOR.fullmatch(text)
-        return cls(int(found[1]), found[2] or "") if found else None
+        return cls(int(found[1]), found[2] or "", found[3] or "") if found else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +76,7 @@ class Page:
 
     end: Cursor
     entries: Sequence[Entry] = ()
+    ids: Sequence[Cursor] = ()  # one for each entry
     size: int = 0  # characters in the payloads
     has_more: bool = False
     is_reset: bool = False  # The reader may have missed entries before `end`.
@@ -104,8 +110,11 @@ def read_page(name: str, cursor: Cursor | None) -> Page:
         page = reader.read(cursor.position)
         if not page.entries and reader.state.head > cursor.position and reader.pass_gap(cursor.position):
             page = reader.read(cursor.position)
-        if cursor.identity in {"", page.end.identity} and not reader.has_lost(cursor.position, page):
-            return page
+        if not reader.has_lost(cursor.position, page):
+            if cursor.identity in {"", page.end.identity}:
+                return page
+            if cursor.identity != UNPROVEN and (is_intact := reader.is_intact(cursor)) is not False:
+                return page if is_intact else Page(cursor)
         start = reader.final_cursor()
         # While a long append hides the start, a page that reloads would only be reset again.
         waits_for = min(cursor.position, reader.state.head) if cursor.identity == UNPROVEN else 0
@@ -146,12 +155,13 @@ class _Reader:
             if fence.passable > after:  # The statement relied on what another server had proven.
                 return self.read(after, limit)
         if state.position is None:
-            return Page(Cursor(after, state.identity))
+            return Page(Cursor(after, state.identity, _anchor(*state.earlier) if state.earlier else ""))
         last = rows[-1].position
         if after <= self.fence.settled < last:
             self.fence.settled = last
         entries = [Entry(self._name, row.position, decode_value(row.payload), row.appended_at) for row in rows]
-        return Page(Cursor(last, state.identity), entries, sum(len(row.payload) for row in rows), state.head > last)
+        ids = [Cursor(row.position, state.identity, _anchor(row.position, row.appended_at)) for row in rows]
+        return Page(ids[-1], entries, ids, sum(len(row.payload) for row in rows), state.head > last)
 
     def pass_gap(self, after: int) -> bool:
         """Return whether another `read()` may get past the gap that stopped the last one."""
@@ -165,6 +175,20 @@ class _Reader:
         """Return whether `after` was never issued, or retention may have removed the entries that followed it."""
         is_final_gap = self.fence.passable > after and not (page.entries and page.entries[0].position == after + 1)
         return bool(after > self.state.head or (is_final_gap and self._may_have_expired(after)))
+
+    def is_intact(self, cursor: Cursor) -> bool | None:
+        """
+        Return whether this server has issued no position of another server's cursor again, or None if that is still open.
+
+        Call this after reading from the cursor.
+        """
+        identity = self.state.identity
+        if cursor.position > (self.state.earlier or [0])[0]:  # An open append may hold a position in between.
+            self._observe()
+            self.read(cursor.position, limit=0)
+            if self.fence.settled < cursor.position or self.state.identity != identity:
+                return None
+        return not self.state.earlier or _anchor(*self.state.earlier) == cursor.anchor
 
     def final_cursor(self) -> Cursor:
         """Return the highest position that is known to be final, or an UNPROVEN cursor if that knowledge is too old."""
@@ -180,7 +204,9 @@ class _Reader:
                     return Cursor(self.state.head, UNPROVEN)
                 break
             time.sleep(APPEND_POLL_SECONDS)
-        return Cursor(self.fence.settled, self.state.identity)
+        final = Cursor(self.fence.settled, self.state.identity)
+        anchored = self.read(final.position, limit=0).end
+        return anchored if anchored.identity == final.identity else final
 
     def _observe(self) -> bool:
         """Update the fence from the appends that are in progress. Return whether all positions up to the head are final."""
@@ -194,7 +220,11 @@ class _Reader:
 
     def _may_have_expired(self, after: int) -> bool:
         # Retention removes the oldest entries first. Otherwise its gaps look like those of rolled-back appends.
-        return not self.state.has_earlier and bool(after or self.state.outlived_retention)
+        return not self.state.earlier and bool(after or self.state.outlived_retention)
+
+
+def _anchor(position: int, appended_at: int) -> str:
+    return f"{(appended_at + position) % (1 << 40):x}"
 
 
 def _check_connection(state: Any) -> None:

@@ -50,7 +50,13 @@ READ_ENTRIES = LogStatement(
     ), stream AS MATERIALIZED (
         SELECT {_IDENTITY} AS identity, ({SERVER.sql}) AS server,
                coalesce(pg_sequence_last_value('pgbus_stream_0_position'), 0) AS head,
-               coalesce((SELECT min(position) FROM pgbus_stream_0) <= %(after)s::bigint, false) AS has_earlier,
+               (
+                   SELECT ARRAY[position, (extract(epoch FROM appended_at) * 1000000)::bigint]
+                   FROM pgbus_stream_0
+                   WHERE position <= %(after)s::bigint
+                   ORDER BY position DESC
+                   LIMIT 1
+               ) AS earlier,
                (
                    SELECT created_at + retention < statement_timestamp() FROM pgbus_streams WHERE id = %(stream)s::bigint
                ) IS TRUE AS outlived_retention,

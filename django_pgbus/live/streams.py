@@ -2,25 +2,33 @@
 
 from __future__ import annotations
 
-import operator
+import logging
+from collections import deque
 from collections.abc import Callable, Iterator
 from http import HTTPStatus
 from typing import Any, Final
 
+from django.db import Error as DatabaseError
 from django.http import HttpRequest
 from django.http.response import HttpResponseBase
 
 from django_pgbus.live import hub, responses
 from django_pgbus.live.positions import PAGE_BYTES, PAGE_ENTRIES, Cursor, Page, name_of, read_page
+from django_pgbus.live.rendering import ViewContext
+from django_pgbus.postgres import is_connection_loss
 from django_pgbus.reprs import short_repr
 from django_pgbus.streams import logs
 from django_pgbus.streams.entry import Entry
 from django_pgbus.streams.stream import Stream
 
+logger: Final = logging.getLogger("django_pgbus")
+
 # How much of a stream a process keeps in memory, in addition to the page that it read last.
 KEPT_ENTRIES: Final = 1000
 KEPT_CHARACTERS: Final = 16 << 20
 MAX_POLL_PAGES: Final = 10  # for one response under WSGI
+
+_logged: deque[tuple[str, Cursor, type]] = deque(maxlen=100)  # the latest errors of `render`, which all clients repeat
 
 
 def stream_response(
@@ -30,7 +38,7 @@ def stream_response(
     Return a response that sends each committed entry of a stream in order, as server-sent events.
 
     `render` returns an entry's data, or None to skip it. The default is the payload. It must not query the database or
-    change the entry, which other clients share.
+    change the entry, which other clients share. If it raises, the error is logged and the entry is skipped.
 
     The response starts after the `Last-Event-ID` header, or else the `after` query parameter, or else `position()`.
     """
@@ -42,7 +50,7 @@ def stream_response(
     if given and cursor is None:
         message = f"Expected an event's id or the result of live.position(), got {short_repr(given)}."
         return responses.refusal(HTTPStatus.BAD_REQUEST, message)
-    return responses.respond(request, StreamClient(name, cursor, render or operator.attrgetter("payload")))
+    return responses.respond(request, StreamClient(name, cursor, render))
 
 
 class StreamFeed(hub.Feed):
@@ -64,9 +72,9 @@ class StreamFeed(hub.Feed):
             return False
         if page is None:
             return False
-        if self.cursor is None or page.is_reset:
+        if self.cursor is None or page.is_reset or page.end.identity != self.cursor.identity:
             self._pages.clear()
-        elif page.entries:
+        if self.cursor and page.entries:
             self._trim()
             self._pages.append((self.cursor.position, page))
         self.cursor = page.end
@@ -99,11 +107,12 @@ class StreamFeed(hub.Feed):
 class StreamClient(responses.Client):
     """One browser's place in a stream."""
 
-    def __init__(self, name: str, cursor: Cursor | None, render: Callable[[Entry], Any]) -> None:
+    def __init__(self, name: str, cursor: Cursor | None, render: Callable[[Entry], Any] | None) -> None:
         self._name = name
         self._cursor = cursor
         self._last_id = cursor  # where the browser would resume
         self._render = render
+        self._view = None if render is None else ViewContext()
         self._has_caught_up = False
 
     def poll(self) -> Iterator[bytes]:
@@ -120,6 +129,8 @@ class StreamClient(responses.Client):
 
     async def receive(self, feed: StreamFeed) -> bytes:
         """Return the events of the next page, from the feed's memory if possible."""
+        if self._view:
+            await self._view.enter_event_loop()
         cursor, page = self._cursor, feed.page_after(self._cursor)
         if page is not None:
             self._has_caught_up |= not page.entries
@@ -147,15 +158,32 @@ class StreamClient(responses.Client):
             return self._event("reset", page.end, name="reset")
         if before is None:
             return self.bookmark()
+        if self._view and page.entries:
+            return self._view.run(self._entry_events, page, before)
+        return self._entry_events(page, before)
+
+    def _entry_events(self, page: Page, before: Cursor) -> bytes:
         events: list[bytes] = []
-        for entry in page.entries:
+        failures: list[tuple[Cursor, Exception]] = []
+        render, last_id = self._render, self._last_id
+        for entry, id in zip(page.entries, page.ids, strict=True):
+            if entry.position <= before.position:
+                continue
             try:
-                if entry.position > before.position and (data := self._render(entry)) is not None:
-                    events.append(self._event(data, Cursor(entry.position, page.end.identity)))
-            except Exception:
-                if not events:
+                if (data := entry.payload if render is None else render(entry)) is not None:
+                    events.append(self._event(data, id))
+            except Exception as error:
+                if isinstance(error, DatabaseError) and is_connection_loss(error):  # The entry is not at fault.
+                    self._cursor, self._last_id = before, last_id
                     raise
-                # Send the earlier entries first. The next call raises the error.
-                self._cursor = Cursor(entry.position - 1, page.end.identity)
-                break
+                failures.append((id, error))
+        if failures:
+            _log_skipped(self._name, len(failures), *failures[0])
         return b"".join(events)
+
+
+def _log_skipped(name: str, count: int, first: Cursor, error: Exception) -> None:
+    if (key := (name, first, type(error))) not in _logged.copy():  # Another thread may append meanwhile.
+        _logged.append(key)
+        message = "Skipped entry %d of stream %r, and %d more, in a live response, because rendering failed."
+        logger.error(message, first.position, name, count - 1, exc_info=error)

@@ -34,13 +34,29 @@ def in_tenant_schema(connection: Any) -> bool:
     return has_tenants(connection) and connection.schema_name != public_schema()
 
 
+def selection(connection: Any) -> tuple[Any, bool]:
+    """Return the connection's tenant, and whether the public schema is searched too."""
+    return connection.tenant, connection.include_public_schema
+
+
+@contextmanager
+def selected(connection: Any, wanted: tuple[Any, bool]) -> Iterator[None]:
+    """Apply a `selection()` inside the block."""
+    before = selection(connection)
+    connection.set_tenant(*wanted)
+    try:
+        yield
+    finally:
+        connection.set_tenant(*before)
+
+
 @contextmanager
 def outside_tenant(connection: Any) -> Iterator[None]:
     """Select the public schema inside the block, because PostgreSQL creates tables in the first schema of the path."""
     if not in_tenant_schema(connection):
         yield
         return
-    before = connection.tenant, connection.include_public_schema
+    before = selection(connection)
     connection.set_schema_to_public()
     try:
         yield

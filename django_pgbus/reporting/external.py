@@ -1,12 +1,13 @@
 """
 Jobs that another library has sent, and knows by its own id.
 
-A feature for such a library defines `describe(payload)` and `find_jobs(id, limit)` in its `display` module.
+A feature for such a library defines `describe(payload)`, `find_jobs(id, limit)` and `follow(given)` in its `display` module.
 """
 
 from __future__ import annotations
 
-from typing import Any, Final, NamedTuple
+from collections.abc import Collection
+from typing import Any, Final, NamedTuple, Protocol
 
 from django_pgbus import features
 from django_pgbus.postgres.keys import key_problem
@@ -21,6 +22,50 @@ class External(NamedTuple):
 
     id: str
     shown: dict[str, Any] | None
+
+
+class Reading(NamedTuple):
+    """What is known about one task of another library. `status` is in pgbus's terms, and `state` in the library's."""
+
+    status: str
+    state: str
+    job_id: int | None = None
+    done: int | None = None
+    total: int | None = None
+    percent: int | None = None
+    message: str = ""
+    info: Any = None  # what the running task has reported
+    value: Any = None
+
+
+class Source(Protocol):
+    """Where another library keeps its results. It is hashable."""
+
+    def read(self, ids: Collection[str]) -> dict[str, Reading]:
+        """Return the readings of the ids that are known."""
+
+
+class Followed(NamedTuple):
+    """The tasks behind a result of another library. Those in `last` produce its value."""
+
+    source: Source
+    ids: tuple[str, ...]
+    last: tuple[str, ...]
+    is_group: bool = False  # The value is a list.
+    is_expected: bool = True  # An unknown task may still be sent.
+
+
+def follow(given: object) -> Followed | None:
+    """Return the tasks behind another library's id or result, or None if no library knows it. This runs no query."""
+    return next(filter(None, (read(given) for read in features.attributes("display", "follow"))), None)
+
+
+def read(followed: Collection[Followed]) -> dict[Source, dict[str, Reading]]:
+    """Read all the tasks, asking each source once."""
+    ids: dict[Source, set[str]] = {}
+    for one in followed:
+        ids.setdefault(one.source, set()).update(id for id in one.ids if not (key_problem(id) or first_missing(id)))
+    return {source: source.read(own) if own else {} for source, own in ids.items()}
 
 
 def describe(payload: str) -> External | None:

@@ -10,7 +10,6 @@ import pytest
 from django.core.management import call_command
 from django.urls import reverse
 
-from django_pgbus import live
 from django_pgbus.observability.mcp.tools.jobs import pgbus_job
 from django_pgbus.observability.mcp.tools.why import pgbus_why
 from django_pgbus.queues.models import DeadLetter, Delayed, Message
@@ -19,7 +18,6 @@ from django_pgbus.reporting.search import JobFilter
 from django_pgbus.testing import enqueued, run_enqueued
 from tests.celery import tasks
 from tests.celery.send_tasks import log_in
-from tests.live.reading import Browser
 
 pytestmark = pytest.mark.django_db
 
@@ -96,18 +94,3 @@ def test_a_positional_argument_is_found_by_its_name_unless_it_is_hidden():
     first = min(int(job.id) for job in enqueued())
     for text in ("user=ada", "password=hunter2"):
         assert [job.id for job in search.find(JobFilter(text=text)).jobs] == [first]
-
-
-def test_live_updates_follow_the_newest_job_of_a_celery_id(django_assert_num_queries):
-    id = tasks.echo.delay().id
-    page = Browser(lambda request: live.job_response(request, id))
-    assert [update["status"] for update in page.data()] == ["READY"]
-    following = live.jobs.Subject((Message.objects.get().id,), external_id=id)
-    with django_assert_num_queries(1):
-        live.jobs.read_states([following])
-    run_enqueued()
-    tasks.echo.apply_async(task_id=id)
-    assert live.jobs.read_states([following])[following].status == "READY"
-    run_enqueued()
-    update, done = page.data()
-    assert (update["status"], done) == ("SUCCESSFUL", "done")

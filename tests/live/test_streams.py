@@ -187,6 +187,41 @@ def test_a_position_of_another_server_is_reset(orders, last_id):
     assert page.data() == [3]
 
 
+def change_identity(stream, head):
+    """Look like another server, on which the stream's sequence has reached `head`."""
+    execute(f"ALTER SEQUENCE pgbus_stream_{stream.id()}_position RESTART")
+    if head:
+        execute(f"SELECT setval('pgbus_stream_{stream.id()}_position', {head})")
+
+
+@pytest.mark.parametrize(("entries", "rollbacks", "jump"), [(0, 0, 0), (0, 1, 0), (2, 0, 0), (2, 0, 32), (2, 1, 32)])
+def test_another_server_that_has_lost_nothing_resets_nobody(orders, entries, rollbacks, jump):
+    orders.append_many(range(entries))
+    for _ in range(rollbacks):
+        roll_back_an_append(orders)
+    cached, page = live.position(orders), browser(orders, after="0")
+    page.data()
+    change_identity(orders, entries + rollbacks + jump)
+    assert browser(orders, after=cached).data() == []
+    orders.append(7)
+    assert page.data() == browser(orders, after=cached).data() == [7]
+
+
+@pytest.mark.parametrize(("end", "expected"), [("commit", ["reset"]), ("roll_back", [3])])
+def test_another_server_may_fill_a_gap_that_the_client_has_passed(orders, end, expected):
+    orders.append(1)
+    roll_back_an_append(orders)
+    page = browser(orders, after=live.position(orders))
+    change_identity(orders, 1)
+    with sessions() as slow:
+        slow.open()
+        slow.do(orders.append, 2)
+        orders.append(3)
+        assert page.data() == []
+        getattr(slow, end)()
+    assert page.data() == expected
+
+
 def test_a_restarted_sequence_resets_the_client(orders):
     orders.append(1)
     page = browser(orders, after=live.position(orders))
@@ -294,13 +329,25 @@ def test_json_contains_no_markup(orders):
     assert not set("<>&") & set(event.data)
 
 
-def test_an_error_in_render_skips_nothing(orders):
-    orders.append_many([2, 0, 1])
-    page = browser(orders, lambda entry: 2 // entry.payload, after="0")
-    assert page.data() == [1]
-    with pytest.raises(ZeroDivisionError):
-        page.data()
-    assert browser(orders, last_id=page.last_id).data() == [0, 1]
+@pytest.mark.parametrize("render", [lambda entry: 2 // entry.payload, lambda entry: [object(), 2, 1][entry.payload]])
+def test_an_entry_that_cannot_be_rendered_is_logged_once_and_passed(orders, render, caplog):
+    orders.append_many([2, 0, 1, 0])
+    for _ in range(2):
+        page = browser(orders, render, after="0")
+        assert page.data() == [1, 2]
+        assert number(page.last_id) == 4
+    assert [record.args for record in caplog.records if record.exc_info] == [(2, "orders", 1)]
+
+
+def test_a_connection_that_is_lost_in_render_skips_nothing(orders):
+    def render(entry):
+        return execute("SELECT pg_terminate_backend(pg_backend_pid())") if entry.payload == 2 else entry.payload
+
+    orders.append_many([1, 2, 3])
+    page = browser(orders, render, after="0")
+    received = page.data()
+    connection.close()
+    assert received + browser(orders, last_id=page.last_id, after="0").data() == [1, 2, 3]
 
 
 @pytest.mark.parametrize("after", ["-1", "x", "1-", "9" * 19, "1\n"])
@@ -394,14 +441,19 @@ def test_a_client_that_falls_behind_is_disconnected_and_resumes(orders, monkeypa
     async_to_sync(follow)()
 
 
-def test_an_open_response_is_reset_and_continues(orders):
-    sequence = f"pgbus_stream_{orders.id()}_position"
+def test_an_open_response_is_reset_only_after_a_loss_and_continues(orders):
+    def lose_the_second():
+        change_identity(orders, 9)
+        execute(f"DELETE FROM pgbus_stream_{orders.id()} WHERE position = 2")
 
     async def follow():
         async with browser(orders, after="0").connected() as events:
             await orders.aappend(1)
             assert await take(events, 1) == [1]
-            await sync_to_async(execute)(f"ALTER SEQUENCE {sequence} RESTART; SELECT setval('{sequence}', 9)")
+            await sync_to_async(transaction.atomic(change_identity))(orders, 1)
+            await orders.aappend(2)
+            assert await take(events, 1) == [2]
+            await sync_to_async(transaction.atomic(lose_the_second))()
             assert (await events.get()).name == "reset"
             await orders.aappend(10)
             assert await take(events, 1) == [10]

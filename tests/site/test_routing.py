@@ -84,6 +84,42 @@ def tenants(tenants_template):
         yield Project(name, "tenant_settings")
 
 
+def test_live_updates_are_rendered_in_the_tenant_of_the_view(tenants):
+    shown = tenants.shell("""
+        import asyncio, re
+        from asgiref.testing import ApplicationCommunicator
+        from django.core.handlers.asgi import ASGIHandler
+        from django.test import Client, override_settings
+        from django_tenants.utils import schema_context
+        from django_pgbus import Stream
+        from tests.site.routing.notes.models import Note
+
+        async def through_asgi(path, host):
+            scope = {"type": "http", "method": "GET", "path": path, "query_string": b"after=0"}
+            server, body = ApplicationCommunicator(ASGIHandler(), scope | {"headers": [(b"host", host.encode())]}), b""
+            await server.send_input({"type": "http.request"})
+            while b"data:" not in body:
+                body += (await server.receive_output(60)).get("body", b"")
+            await server.send_input({"type": "http.disconnect"})
+            await server.wait(60)
+            return body
+
+        options = {"loaders": [("django.template.loaders.locmem.Loader", {"note.html": "{{ notes.get.text }}"})]}
+        engine = {"BACKEND": "django.template.backends.django.DjangoTemplates", "OPTIONS": options}
+        override_settings(TEMPLATES=[engine]).enable()
+        (stream := Stream("notes")).ensure()
+        stream.append(1)
+        for name in ("globex", "acme"):
+            with schema_context(name):
+                Note.objects.create(text=name)
+            for path in ("/job/", "/async/", "/list/", "/other/"):
+                wsgi = b"".join(Client().get(path + "?after=0", headers={"host": f"{name}.localhost"}))
+                for body in wsgi, asyncio.run(through_asgi(path, f"{name}.localhost")):
+                    print(re.search("data: (.*)", body.decode())[1])
+    """)
+    assert shown.split() == ["globex"] * 8 + ["acme"] * 6 + ["globex"] * 2
+
+
 def test_each_job_runs_in_the_tenant_that_enqueued_it(tenants):
     tenants.shell("""
         from django.db import connection

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from django_pgbus.conf import get_settings
-from django_pgbus.contrib.celery import payloads, sql
+from django_pgbus.contrib.celery import payloads, results, sql
 from django_pgbus.jobs.document import options_in
 from django_pgbus.reporting.external import External
+
+follow = results.follow
 
 
 def describe(payload: str) -> External | None:

@@ -21,7 +21,7 @@ from celery import group, maybe_signature, states
 from celery.backends.redis import RedisBackend
 from celery.local import Proxy
 
-from django_pgbus.contrib.celery import requests, sending
+from django_pgbus.contrib.celery import requests, sending, sql
 from django_pgbus.contrib.celery.committing import Commit
 from django_pgbus.contrib.celery.errbacks import Errbacks, wrap_function
 from django_pgbus.jobs.outcomes import EXPECTED, DeadLettered, Success
@@ -112,7 +112,7 @@ class Ending:
         """Store the messages of replace(), and secure the lease, for an end that the backend was not told about."""
         if self.commit.held:
             is_done = state == states.IGNORED and self.state is None and not self.will_retry
-            self.commit.together(lambda: None, self._success() if is_done else None)
+            self.commit.together(lambda: None, self._success(sql.REPLACED) if is_done else None)
         elif self.state is None and state in {states.IGNORED, states.REJECTED}:
             self.commit.alone(lambda: None)
 
@@ -136,9 +136,9 @@ class Ending:
         self.commit.may_repeat = True
         self.succeed(context, value, count)
 
-    def _success(self) -> Success:
+    def _success(self, result: str = "null") -> Success:
         now = time.monotonic()
-        return Success(self._call.delivery, "null", now - self._call.began, now)
+        return Success(self._call.delivery, result, now - self._call.began, now)
 
     def _end(
         self, context: Any, state: str, report: Callable[[], None], outcome: Callable[[], Success | DeadLettered] | None

@@ -19,6 +19,38 @@ JOBS = Statement(
     """
 )
 
+# The result of a job whose task has called replace(). Its id passes to the last task of the replacement.
+REPLACED = '"pgbus:replaced"'
+
+# The status of each id's newest job, from one snapshot.
+NEWEST_JOBS = Statement(
+    sql=f"""
+    SELECT wanted.task_id, job.job_id, job.status
+    FROM unnest(%(task_ids)s::text[]) AS wanted (task_id)
+    CROSS JOIN LATERAL (
+        SELECT job_id, coalesce(
+            (
+                SELECT CASE WHEN leased_until IS NULL THEN 'READY' ELSE 'RUNNING' END
+                FROM pgbus_messages WHERE id = ids.job_id
+            ),
+            (
+                SELECT CASE WHEN outcome <> 'succeeded' THEN 'FAILED'
+                            WHEN result::text = '{REPLACED}' THEN 'REPLACED' ELSE 'SUCCESSFUL' END
+                FROM pgbus_archive WHERE id = ids.job_id
+            ),
+            (SELECT 'READY' FROM pgbus_delayed WHERE id = ids.job_id),
+            (SELECT 'READY' FROM pgbus_blocked_executions WHERE id = ids.job_id),
+            (SELECT 'FAILED' FROM pgbus_dead_letters WHERE id = ids.job_id)
+        ) AS status
+        FROM pgbus_celery_ids AS ids
+        WHERE ids.task_id = wanted.task_id
+        ORDER BY job_id DESC
+        LIMIT 1
+    ) AS job
+    WHERE job.status IS NOT NULL
+    """
+)
+
 _REVOKED = "EXISTS (SELECT FROM pgbus_celery_ids WHERE task_id = %(task_id)s::text AND job_id = 0)"
 IS_REVOKED = Statement(sql=f"SELECT {_REVOKED}")
 

@@ -1,8 +1,12 @@
+from django.db import connection
 from django.http import HttpResponse
 from django.urls import path
+from django_tenants.utils import schema_context
 
 import django_pgbus as pgbus
+from django_pgbus import live
 from tests.site.routing.notes import tasks
+from tests.site.routing.notes.models import Note
 
 
 def start(request):
@@ -17,4 +21,27 @@ def start(request):
     return HttpResponse()
 
 
-urlpatterns = [path("start/", start)]
+def job_events(request):
+    return live.job_response(request, 1, "note.html", {"notes": Note.objects})
+
+
+async def async_job_events(request):
+    return job_events(request)
+
+
+def other_job_events(request):
+    with schema_context("globex"):
+        return job_events(request)
+
+
+def list_events(request):
+    return live.stream_response(request, "notes", lambda entry: connection.schema_name)
+
+
+urlpatterns = [
+    path("start/", start),
+    path("job/", job_events),
+    path("async/", async_job_events),
+    path("other/", other_job_events),
+    path("list/", list_events),
+]

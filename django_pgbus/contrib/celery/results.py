@@ -1,0 +1,197 @@
+"""
+Read the state, progress and value of Celery tasks, from their jobs and the result backend together.
+
+Neither is enough alone. The backend says PENDING for a task that runs or ignores its result, and keeps the old state of one
+that runs again. A job knows nothing of `update_state()`, and the later tasks of a canvas have no job yet.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+import re
+import time
+from collections.abc import Callable, Collection, Iterator
+from contextlib import suppress
+from functools import lru_cache
+from typing import Any, Final, NamedTuple
+
+from celery import states
+from celery.backends.base import BaseKeyValueStoreBackend, DisabledBackend
+from celery.backends.rpc import RPCBackend
+from celery.result import AsyncResult, EagerResult, ResultSet
+from django.db import Error as DatabaseError
+from django.db import connections
+
+from django_pgbus.conf import database, get_settings
+from django_pgbus.contrib.celery import sql
+from django_pgbus.contrib.celery.lookup import configured_app
+from django_pgbus.postgres import is_connection_loss
+from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
+from django_pgbus.reporting.external import Followed, Reading
+
+logger: Final = logging.getLogger("django_pgbus")
+
+MAX_TASKS: Final = 10_000  # in one canvas
+PAUSE_SECONDS: Final = 10.0  # A backend that has failed is left alone for this long.
+PATIENCE_SECONDS: Final = 60.0  # Once it has failed for this long, the jobs alone decide.
+_UUID: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
+_STATUS: Final = {
+    states.PENDING: "READY",
+    states.RECEIVED: "READY",
+    states.RETRY: "READY",
+    states.SUCCESS: "SUCCESSFUL",
+    states.FAILURE: "FAILED",
+    states.REVOKED: "FAILED",
+}
+_STATE: Final = {
+    "READY": states.PENDING,
+    "RUNNING": states.STARTED,
+    "SUCCESSFUL": states.SUCCESS,
+    "FAILED": states.FAILURE,
+}
+
+_outages: dict[Any, tuple[float, float]] = {}  # the times of the first and the latest failure, by app and backend class
+
+
+class Source(NamedTuple):
+    """Where results are stored. Equal sources are read together."""
+
+    app: Any
+    backend: Any = None  # only if it is not the app's, of which each thread has its own
+    eager: tuple[Any, ...] = ()
+
+    def read(self, ids: Collection[str]) -> dict[str, Reading]:
+        """Return a reading for each id that has a job or a stored state."""
+        # The jobs come first, because a worker stores the result before it ends the job.
+        jobs = {row.task_id: row for row in sql.NEWEST_JOBS.rows(task_ids=sorted(ids))}
+        stored = self._stored(ids)
+        if stored is None:  # A success has to wait for its value.
+            return {id: _without_backend(jobs.get(id)) for id in ids}
+        found = ((id, _reading(jobs.get(id), *stored.get(id, (states.PENDING, None)))) for id in ids)
+        return {id: reading for id, reading in found if reading}
+
+    def _stored(self, ids: Collection[str]) -> dict[str, tuple[str, Any]] | None:
+        """Return the backend's states and values, or None if it is unavailable."""
+        if self.eager:
+            return {one.id: (one.state, one.result) for one in self.eager}
+        key, now = (self.app, type(self.backend)), time.monotonic()
+        first, latest = _outages.get(key, (now, -math.inf))
+        if now - latest >= PAUSE_SECONDS:
+            if (stored := self._ask_backend(ids)) is not None:
+                _outages.pop(key, None)
+                return stored
+            _outages[key] = first, time.monotonic()
+        return None if now - first < PATIENCE_SECONDS else {}
+
+    def _ask_backend(self, ids: Collection[str]) -> dict[str, tuple[str, Any]] | None:
+        try:
+            return {id: (state, value) for id, state, value in _fetch(self.backend or self.app.backend, list(ids))}
+        except Exception as error:
+            if isinstance(error, DatabaseError) and (
+                is_connection_loss(error) or sqlstate(error) == LOCK_NOT_AVAILABLE
+            ):
+                for other in connections.all(initialized_only=True):  # The caller replaces only pgbus's connection.
+                    if other.alias != database() and not other.in_atomic_block:
+                        other.close()
+                raise
+            logger.exception("Could not read Celery's result backend; trying again in %d seconds.", PAUSE_SECONDS)
+            return None
+
+
+def follow(given: object) -> Followed | None:
+    """Return the tasks of a Celery id, an `AsyncResult` or a `GroupResult`, or None for anything else. Run no query."""
+    if isinstance(given, str) and get_settings().CELERY_APP:
+        return Followed(Source(configured_app()), (given,), (given,), is_expected=bool(_UUID.fullmatch(given)))
+    if not isinstance(given, AsyncResult | ResultSet):
+        return None
+    tasks, last = _tasks(given, with_parents=True), _tasks(given, with_parents=False)
+    eager = tuple(one for one in tasks.values() if isinstance(one, EagerResult))
+    first = next(iter(last.values()), None)
+    if eager or first is None:
+        source = Source(None, eager=eager)
+    else:
+        source = Source(first.app, None if first.backend == first.app.backend else first.backend)
+    return Followed(source, tuple(tasks), tuple(last), is_group=isinstance(given, ResultSet))
+
+
+def _tasks(result: Any, *, with_parents: bool) -> dict[str, Any]:
+    """Return the results of the single tasks in a result, by id."""
+    found, seen, waiting = {}, set(), [result]
+    while waiting:
+        if (one := waiting.pop()) is None or id(one) in seen:
+            continue
+        seen.add(id(one))
+        if with_parents:
+            waiting.append(one.parent)
+        if isinstance(one, ResultSet):
+            waiting.extend(reversed(one.results or ()))
+        else:
+            found[str(one.id)] = one
+    if len(found) > MAX_TASKS:
+        raise ValueError(f"Expected a canvas of at most {MAX_TASKS} tasks, got {len(found)}. Pass its last task's id.")
+    return found
+
+
+def _fetch(backend: Any, ids: list[str]) -> Iterator[tuple[str, str, Any]]:
+    """Yield the id, state and value of the stored results, with one request if the backend allows that."""
+    if isinstance(backend, DisabledBackend | RPCBackend):  # Reading an RPC result would take it from its sender.
+        return
+    if hasattr(backend, "TaskModel"):  # django-celery-results
+        manager = backend.TaskModel.objects
+        # A replica could still lack the result of a job that has ended.
+        for row in manager.using(manager.connection_for_write().alias).filter(task_id__in=ids):
+            yield row.task_id, row.status, _decoded(row.task_id, backend.decode_content, row, row.result)
+        return
+    if isinstance(backend, BaseKeyValueStoreBackend):
+        with suppress(NotImplementedError):
+            values = backend.mget(keys := [backend.get_key_for_task(id) for id in ids])
+            for id, value in zip(ids, map(values.get, keys) if hasattr(values, "get") else values, strict=True):
+                if value and (meta := _decoded(id, backend.decode, value)):
+                    yield id, meta["status"], meta["result"]
+            return
+    for id in ids:
+        meta = backend.get_task_meta(id, cache=False)
+        yield id, meta["status"], meta.get("result")
+
+
+def _decoded(id: str, decode: Callable[..., Any], *args: Any) -> Any:
+    """Return None for a value that this process cannot decode, so that it does not hide the other results."""
+    try:
+        return decode(*args)
+    except Exception as error:
+        _log_undecodable(id, repr(error))
+        return None
+
+
+@lru_cache(maxsize=1000)  # Each poll reads the value again.
+def _log_undecodable(id: str, error: str) -> None:
+    logger.error("Could not decode the result of the Celery task %r: %s", id, error)
+
+
+def _without_backend(job: Any) -> Reading:
+    status = "READY" if job is None else job.status if job.status in {"READY", "FAILED"} else "RUNNING"
+    return Reading(status, _STATE[status], job and job.job_id)
+
+
+def _reading(job: Any, state: str, value: Any) -> Reading | None:
+    stored_status = _STATUS.get(state, "RUNNING")
+    if job is None and state == states.PENDING:
+        return None
+    if job is None or (job.status in {"SUCCESSFUL", "REPLACED"} and state in states.READY_STATES):
+        status = stored_status
+    else:
+        status = "RUNNING" if job.status == "REPLACED" else job.status
+    job_id = job.job_id if job and job.status != "REPLACED" else None
+    if status != stored_status:
+        return Reading(status, _STATE[status], job_id)
+    if status != "RUNNING":
+        return Reading(status, state, job_id, value=value if state == states.SUCCESS else None)
+    meta = value if isinstance(value, dict) else {}
+    message = next((meta[key] for key in ("message", "description", "status") if isinstance(meta.get(key), str)), "")
+    done, total, percent = _number(meta, "current", "done"), _number(meta, "total"), _number(meta, "percent")
+    return Reading(status, state, job_id, done, total, percent, message, info=value)
+
+
+def _number(meta: dict[Any, Any], *keys: str) -> int | None:
+    return next((int(one) for one in map(meta.get, keys) if isinstance(one, int | float) and 0 <= one < 1 << 63), None)
