@@ -151,7 +151,7 @@ class Settings:
         None, "Port of the worker's health endpoint. None disables it.", kind="count?", low=0
     )
     LIVE_MAX_CLIENTS: int = _setting(
-        2000, "Maximum number of open live responses in one ASGI process. More get status 503.", kind="count", low=1
+        2000, "Maximum number of open live responses in one ASGI process. More are told to retry.", kind="count", low=1
     )
     METRICS_TOKEN: str | None = _setting(None, "Bearer token for the metrics endpoint. None allows only staff users.")
     MCP_TOKEN: str | None = _setting(None, "Bearer token for the MCP server over HTTP. None disables HTTP access.")

@@ -56,7 +56,7 @@ AREAS = {
     "cleanup": Area(("tests/processes/test_connection_cleanup.py",), ("django_pgbus/isolation/",)),
     "consuming": Area(("tests/processes/test_streams.py",), ("django_pgbus/streams/consuming/",)),
     "demo": Area(("tests/processes/test_demo.py",), ("example_project/",)),
-    "live": Area(("tests/live/test_servers.py",), ("django_pgbus/live/",)),
+    "live": Area(("tests/live/test_servers.py", "tests/live/test_restarts.py"), ("django_pgbus/live/",)),
     "moving": Area(
         ("tests/compatibility/test_moving.py",),
         ("django_pgbus/streams/layout.py", "django_pgbus/streams/logs.py", "django_pgbus/streams/resuming.py"),

@@ -17,7 +17,7 @@ from collections.abc import Callable, Hashable
 from concurrent.futures import Future
 from typing import Any, Final, TypeVar
 
-from django_pgbus.live import sql
+from django_pgbus.live import listening, sql
 from django_pgbus.plugins.loops import ConnectedLoop, Loop
 from django_pgbus.postgres.own_connection import BY_INDEX
 from django_pgbus.postgres.retrying import LOCK_NOT_AVAILABLE, sqlstate
@@ -31,6 +31,8 @@ MIN_POLL_SECONDS: Final = 0.1
 IDLE_SECONDS = 10.0
 # An open response ends after this time at most, so that the client's next request is authorized again.
 MAX_RESPONSE_SECONDS = 60.0
+# The limit if the process cannot tell when its server stops, because the server would wait for the response.
+UNWATCHED_RESPONSE_SECONDS = 5.0
 KEEPALIVE_SECONDS = 15.0
 STALLED_SECONDS = 10.0  # A client that accepts no data for this long is disconnected.
 
@@ -79,7 +81,17 @@ class Hub:
         self._loop = asyncio.get_running_loop()
         self._reader = Reader()
         self._listener: ListenLoop | None = None
+        self._sockets: dict[int | None, list[int]] = {}  # the web server's listening sockets, by port
+        self.stopping: asyncio.Future[None] = self._loop.create_future()  # done once the web server begins to stop
+        self.next_reset_at = 0.0
         _start(self._reader)
+
+    def watch(self, port: int | None) -> bool:
+        """Set `stopping` when the web server stops listening on a port. Return False if its socket cannot be found."""
+        if port not in self._sockets:
+            self._sockets[port] = listening.find(port)
+            self._check_sockets(port)
+        return bool(self._sockets[port])
 
     def listen(self) -> None:
         """Poll a stream's feed whenever its producers send a notification."""
@@ -89,17 +101,35 @@ class Hub:
             _start(self._listener)
 
     async def call(self, function: Callable[..., T], *args: Hashable) -> T | None:
-        """Call a function on the reader's connection. Return None if the database is unreachable or a table is locked."""
-        result: T | None = await asyncio.wrap_future(self._reader.submit(function, args))
-        return result
+        """
+        Call a function on the reader's connection.
+
+        Return None if the database is unreachable, a table is locked, or the web server is stopping.
+        """
+        result: asyncio.Future[Any] = asyncio.wrap_future(self._reader.submit(function, args))
+        try:
+            await asyncio.wait([result, self.stopping], return_when=asyncio.FIRST_COMPLETED)
+            return result.result() if result.done() else None
+        finally:
+            result.cancel()
 
     def remove_idle_feeds(self, task: asyncio.Task[None]) -> None:
         """Forget the feeds that have ended. After the last one, close the connections."""
         self.feeds = {key: feed for key, feed in self.feeds.items() if not feed.task.done()}
-        if not self.feeds and _hubs.get(self._loop) is self:
-            del _hubs[self._loop]
+        if not self.feeds:
+            if _hubs.get(self._loop) is self:
+                del _hubs[self._loop]
             for loop in filter(None, (self._reader, self._listener)):
                 loop.stop()
+
+    def _check_sockets(self, port: int | None) -> None:
+        if self.stopping.done() or _hubs.get(self._loop) is not self:
+            return
+        if all(listening.is_listening(descriptor, port) for descriptor in self._sockets[port]):
+            self._loop.call_later(POLL_SECONDS, self._check_sockets, port, context=contextvars.Context())
+        else:
+            self.stopping.set_result(None)
+            del _hubs[self._loop]  # If the process goes on serving, later clients get a new hub.
 
     def _on_notifications(self, notifications: list[Any]) -> None:
         streams = [one[1] for one in notifications if isinstance(one, list) and len(one) == 2 and one[0] == "stream"]

@@ -8,12 +8,13 @@ thread. The browser then reconnects with the last event's id.
 from __future__ import annotations
 
 import asyncio
+import logging
+import math
 import random
 import re
 import time
 import weakref
 from collections.abc import AsyncIterator, Iterator
-from http import HTTPStatus
 from typing import Any, Final
 
 from asgiref.sync import sync_to_async
@@ -27,6 +28,8 @@ from django_pgbus.conf import database, get_settings
 from django_pgbus.live import hub
 from django_pgbus.postgres import is_connection_loss
 
+logger = logging.getLogger("django_pgbus")
+
 HEADERS: Final = {
     "Content-Type": "text/event-stream",
     "Cache-Control": "no-store, no-transform",
@@ -34,7 +37,12 @@ HEADERS: Final = {
     "Content-Encoding": "identity",  # So would GZipMiddleware, which skips a response with this header.
 }
 POLL_AGAIN: Final = b"retry: 1000\n"
-RETRY_AFTER_SECONDS: Final = 10
+RETRY_AFTER_SECONDS: Final = 10  # on average, for a client of a full process
+# Under ASGI each request takes its own database connection, so the clients of a process must not all return at once.
+RETURNS_A_SECOND: Final = 10
+MIN_SPREAD_SECONDS: Final = 2.0
+MAX_SPREAD_SECONDS: Final = 30.0
+WARNING_SECONDS: Final = 60.0  # between two warnings that the process is full
 SLICE_BYTES: Final = 1 << 16  # A client must accept this much within `hub.STALLED_SECONDS`.
 _LINE_BREAK: Final = re.compile(r"\r\n|[\r\n]")
 # htmx and Turbo insert an event's data as HTML, so JSON must not contain markup.
@@ -43,6 +51,7 @@ _JSON: Final = DjangoJSONEncoder()
 
 # The clients of the open responses. The set is weak, because a middleware can discard a response that was never sent.
 _open_clients: weakref.WeakSet[Client] = weakref.WeakSet()
+_warned_at = -math.inf
 
 
 class Client:
@@ -80,17 +89,14 @@ def respond(request: HttpRequest, client: Client) -> HttpResponseBase:
     if not hasattr(request, "scope"):
         return StreamingHttpResponse(_send_once(client), headers=HEADERS)
     if len(_open_clients) >= (limit := get_settings().LIVE_MAX_CLIENTS):
-        message = (
-            f"This process already has {limit} live clients, the limit in PGBUS['LIVE_MAX_CLIENTS']. Try again later."
-        )
-        return refusal(HTTPStatus.SERVICE_UNAVAILABLE, message, {"Retry-After": str(RETRY_AFTER_SECONDS)})
+        return _come_back_later(request, limit)
     _open_clients.add(client)
-    return StreamingHttpResponse(_keep_sending(client), headers=HEADERS)
+    return StreamingHttpResponse(_keep_sending(request, client), headers=HEADERS)
 
 
-def refusal(status: int, message: str = "", headers: dict[str, str] | None = None) -> HttpResponse:
+def refusal(status: int, message: str = "") -> HttpResponse:
     """Return a plain text response that is not cached."""
-    headers = {"Content-Type": "text/plain; charset=utf-8", "Cache-Control": "no-store", **(headers or {})}
+    headers = {"Content-Type": "text/plain; charset=utf-8", "Cache-Control": "no-store"}
     return HttpResponse(message, status=status, headers=headers)
 
 
@@ -102,6 +108,54 @@ def release_connections() -> bool:
     return not connections[database()].in_atomic_block
 
 
+def _come_back_later(request: HttpRequest, limit: int) -> HttpResponse:
+    """Answer a client of a full process. The status is 200, because an EventSource gives up after any other."""
+    global _warned_at
+    if time.monotonic() - _warned_at >= WARNING_SECONDS:
+        _warned_at = time.monotonic()
+        logger.warning(
+            "Told a live client to try again later, because this process already has %d clients. "
+            "Add processes, or raise PGBUS['LIVE_MAX_CLIENTS'].",
+            limit,
+        )
+    body = b": full\n" + _retry(request, RETRY_AFTER_SECONDS * 0.5, RETRY_AFTER_SECONDS * 1.5)
+    return HttpResponse(body, headers={**HEADERS, "Retry-After": str(RETRY_AFTER_SECONDS)})
+
+
+def _retry(request: HttpRequest, earliest: float, latest: float) -> bytes:
+    """Tell the browser to wait for a random number of seconds before it reconnects."""
+    field = b"retry: %d\n" % (random.uniform(earliest, latest) * 1000)  # noqa: S311
+    # htmx 4 obeys the field only as part of an event. Other clients may forget their last id at an event without one.
+    return field + b"event: retry\n\n" if "HX-Request" in request.headers else field
+
+
+def _spread_retry(request: HttpRequest, clients: int) -> bytes:
+    """Tell the browser when to reconnect, if this many clients lose their responses together."""
+    seconds = min(max(clients / RETURNS_A_SECOND, MIN_SPREAD_SECONDS), MAX_SPREAD_SECONDS)
+    return _retry(request, seconds / 4, seconds)
+
+
+async def _wait_for_turn_to_reset(shared: hub.Hub) -> None:
+    """Spread out the `reset` events. After a failover every client gets one, and reloads its page."""
+    now = time.monotonic()
+    seconds = max(shared.next_reset_at - now, 0)
+    if seconds < MAX_SPREAD_SECONDS:
+        shared.next_reset_at = now + seconds + 1 / RETURNS_A_SECOND
+    else:
+        seconds = random.uniform(0, MAX_SPREAD_SECONDS)  # noqa: S311
+    await asyncio.wait([shared.stopping], timeout=seconds)
+
+
+def _lifetime(request: Any, shared: hub.Hub) -> float:
+    """Return the seconds for which a response stays open. They are random, so that responses do not end together."""
+    seconds = hub.MAX_RESPONSE_SECONDS
+    _, port = request.scope.get("server") or (None, None)
+    # Only Django's test client, which has no server to stop, gives the port as a string.
+    if not isinstance(port, str) and not shared.watch(port):
+        seconds = min(seconds, hub.UNWATCHED_RESPONSE_SECONDS)
+    return seconds * random.uniform(0.75, 1)  # noqa: S311
+
+
 def _send_once(client: Client) -> Iterator[bytes]:
     try:
         yield from client.poll()
@@ -111,7 +165,7 @@ def _send_once(client: Client) -> Iterator[bytes]:
     yield client.bookmark() + POLL_AGAIN
 
 
-async def _keep_sending(client: Client) -> AsyncIterator[bytes]:
+async def _keep_sending(request: HttpRequest, client: Client) -> AsyncIterator[bytes]:
     feed: hub.Feed | None = None
     task = asyncio.current_task()
     assert task is not None
@@ -129,12 +183,17 @@ async def _keep_sending(client: Client) -> AsyncIterator[bytes]:
             return
         feed = client.feed()
         feed.clients.add(client)
-        # Random times keep the clients from reconnecting all at once.
-        sent_at, chunk = time.monotonic(), b"retry: %d\n" % random.randint(500, 2000)  # noqa: S311
-        ends_at = sent_at + hub.MAX_RESPONSE_SECONDS * random.uniform(0.75, 1)  # noqa: S311
+        sent_at, chunk, spread_again_at = time.monotonic(), b"", 0.0
+        ends_at, stopping = sent_at + _lifetime(request, feed.hub), feed.hub.stopping
         while True:
             now = time.monotonic()
-            is_last = client.is_finished or now >= ends_at
+            if is_last := client.is_finished or now >= ends_at:
+                chunk += _spread_retry(request, 1)
+            elif (clients := len(_open_clients)) >= spread_again_at:
+                # This is sent in advance, because the process may be killed.
+                chunk += _spread_retry(request, clients)
+                spread_again_at = 1.5 * max(clients, RETURNS_A_SECOND * MIN_SPREAD_SECONDS)
+            is_last = is_last or stopping.done()
             if is_last or now - sent_at >= hub.KEEPALIVE_SECONDS:
                 chunk += client.bookmark() + b": keep-alive\n"
             for start in range(0, len(chunk), SLICE_BYTES):
@@ -148,5 +207,9 @@ async def _keep_sending(client: Client) -> AsyncIterator[bytes]:
             if is_last:
                 return
             chunk = await client.receive(feed)
+            if chunk.startswith(b"event: reset\n"):
+                await _wait_for_turn_to_reset(feed.hub)
+                if stopping.done():  # The page could not reload now. The next process resets it.
+                    return
     finally:
         leave()

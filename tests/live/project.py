@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import json
 import sys
+from importlib import resources
 from typing import Any
 from wsgiref import simple_server
 
 import django
 from django.conf import settings
 from django.core.asgi import get_asgi_application
+from django.core.management import call_command
 from django.core.signals import setting_changed
 from django.core.wsgi import get_wsgi_application
 from django.http import HttpResponse
@@ -39,6 +41,47 @@ def stream_events(request, name):
     return live.stream_response(
         request, name, render=lambda entry: None if entry.payload == "hidden" else entry.payload
     )
+
+
+def script(request):
+    source = resources.files("django_pgbus") / "static/pgbus/live.js"
+    return HttpResponse(source.read_text(), content_type="text/javascript")
+
+
+def log_in(request):
+    from django.contrib import auth
+
+    auth.login(request, auth.get_user_model().objects.get_or_create(username="customer")[0])
+    return HttpResponse(request.session.session_key)
+
+
+def add_order(request):
+    """Store the next number and append it, in one transaction. Groups stand in for a model of orders."""
+    from django.contrib.auth.models import Group
+
+    from django_pgbus import Stream
+
+    order = Group.objects.create(name=str(Group.objects.count() + 1))
+    Stream("orders").append(int(order.name))
+    return HttpResponse(order.name)
+
+
+def order_list(request):
+    """Return the live list of the guide, with the guide's script."""
+    from django.contrib.auth.models import Group
+
+    from django_pgbus import live
+    from tests.docs.pages import blocks_of
+
+    (follow,) = [block.text for block in blocks_of("guides/live-updates.md") if '"#orders"' in block.text]
+    after = live.position("orders")
+    return HttpResponse(f"""<!doctype html><title>Orders</title><script src="/live.js"></script>
+        <ul id="orders" data-events="/events/streams/orders/?after={after}"></ul>
+        <script>
+          window.orders = {sorted(int(order.name) for order in Group.objects.all())};
+          const showOrder = (order) => orders.includes(order) || orders.push(order);
+          {follow}
+        </script>""")
 
 
 def configure(request):
@@ -88,21 +131,59 @@ def set_up(database: dict[str, Any], secret_key: str) -> None:
         path("", login_required(page)),
         path("events/jobs/<job_id>/", login_required(job_events)),
         path("events/streams/<name>/", login_required(stream_events)),
+        path("live.js", script),
+        path("login/", log_in),
+        path("orders/", login_required(order_list)),
+        path("orders/add/", add_order),
         path("configure/", configure),
     ]
 
 
-def serve(kind: str, port: int) -> None:
-    if kind == "wsgi":
+def migrate() -> None:
+    from django_pgbus import Stream
+
+    call_command("migrate", verbosity=0)
+    Stream("orders").ensure()
+
+
+def run_gunicorn(application: Any, **options: Any) -> None:
+    from gunicorn.app.base import BaseApplication
+
+    class Gunicorn(BaseApplication):
+        def load_config(self):
+            # With these timeouts, a test fails before gunicorn kills a worker that does not stop.
+            for name, value in {
+                "control_socket_disable": True,
+                "timeout": 600,
+                "graceful_timeout": 600,
+                **options,
+            }.items():
+                self.cfg.set(name, value)
+
+        def load(self):
+            return application
+
+    Gunicorn().run()
+
+
+def serve(kind: str, port: int, **options: Any) -> None:
+    if kind.startswith("gunicorn:"):
+        worker = kind.removeprefix("gunicorn:")
+        application = get_wsgi_application() if worker == "sync" else get_asgi_application()
+        run_gunicorn(application, bind=f"127.0.0.1:{port}", worker_class=worker, **options)
+    elif kind == "wsgi":
         simple_server.WSGIServer.request_queue_size = 64
         simple_server.make_server("127.0.0.1", port, get_wsgi_application()).serve_forever()  # It has one thread.
     else:
         import uvicorn
 
-        uvicorn.run(get_asgi_application(), host="127.0.0.1", port=port, lifespan="off", timeout_graceful_shutdown=1)
+        uvicorn.run(get_asgi_application(), host="127.0.0.1", port=port, lifespan="off", **options)
 
 
 if __name__ == "__main__":
     options = json.load(sys.stdin)
     set_up(options["database"], options["secret_key"])
-    serve(options["kind"], options["port"])
+    if options["kind"] == "migrate":
+        migrate()
+    else:
+        serve(options["kind"], options["port"], **options["server"])

@@ -23,6 +23,7 @@ from django.conf import settings
 from django.db import connection
 
 from django_pgbus import Stream
+from tests.compatibility import servers as postgres
 from tests.docs.pages import blocks_of
 from tests.live.sse import EventSource, Response
 from tests.processes.harness import ROOT, TIMEOUT_SECONDS, subprocess_database_settings, until
@@ -64,6 +65,7 @@ http {{
     }}
 }}
 """
+GUNICORN_ASGI = "gunicorn:uvicorn_worker.UvicornWorker"
 GUIDE_UPSTREAM = "127.0.0.1:8000"
 
 
@@ -99,6 +101,8 @@ class Server:
 
     def stop(self, number: int) -> None:
         """Send a signal and wait until the process has exited."""
+        if number == signal.SIGKILL and self._process.poll() is None:
+            os.killpg(self._process.pid, number)  # gunicorn's workers too
         self._process.send_signal(number)
         self._process.wait(TIMEOUT_SECONDS)
 
@@ -112,7 +116,7 @@ class Server:
         environment = {name: text for name, text in os.environ.items() if not name.startswith("DJANGO_")}
         with self._log.open("a") as log:
             self._process = subprocess.Popen(
-                command, cwd=ROOT, env=environment, stdin=subprocess.PIPE, stdout=log, stderr=log
+                command, cwd=ROOT, env=environment, stdin=subprocess.PIPE, stdout=log, stderr=log, process_group=0
             )
         with self._process.stdin as pipe:
             pipe.write(stdin.encode())
@@ -125,24 +129,47 @@ class Server:
 
 
 class WebServer(Server):
-    """The project under uvicorn ("asgi"), or under the standard library's single-threaded server ("wsgi")."""
+    """The project under uvicorn ("asgi"), a server with one thread ("wsgi"), or "gunicorn:" and a worker class."""
 
-    def __init__(self, kind: str = "asgi", database: dict[str, Any] | None = None) -> None:
+    def __init__(self, kind: str = "asgi", database: dict[str, Any] | None = None, **options: Any) -> None:
         super().__init__()
         self.kind = kind
+        self._options = options
         self._database = database or subprocess_database_settings({**connection.settings_dict, "OPTIONS": {}}, {})
 
     def start(self) -> None:
         options = {"kind": self.kind, "port": self.port, "database": self._database, "secret_key": settings.SECRET_KEY}
-        self._run([sys.executable, "-m", "tests.live.project"], json.dumps(options))
+        self._run([sys.executable, "-m", "tests.live.project"], json.dumps(options | {"server": self._options}))
         self.configure()
 
     def configure(self, **values: float) -> None:
         """Set these limits and intervals, and reset the others."""
+        self.post("/configure/", json.dumps(DEFAULTS | values))
+
+    def post(self, path: str, body: str = "") -> str:
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=TIMEOUT_SECONDS)) as client:
-            client.request("POST", "/configure/", json.dumps(DEFAULTS | values))
+            client.request("POST", path, body)
             with client.getresponse() as response:
                 assert response.status == 200, self.take_log()
+                return response.read().decode()
+
+
+@contextlib.contextmanager
+def own_postgres() -> Iterator[postgres.Server]:
+    """Yield a migrated PostgreSQL with the default connection limit, which a test may restart."""
+    with postgres.server() as server:
+        server.create().start()
+        server.database["ENGINE"] = "django.db.backends.postgresql"
+        options = {"kind": "migrate", "database": server.database, "secret_key": settings.SECRET_KEY}
+        command = [sys.executable, "-m", "tests.live.project"]
+        subprocess.run(command, input=json.dumps(options), text=True, cwd=ROOT, check=True)
+        yield server
+
+
+def restart(server: postgres.Server, mode: str) -> None:
+    """Restart PostgreSQL. The mode "immediate" is a crash."""
+    server.run("pg_ctl", "-D", server.data, "-m", mode, "stop")
+    server.start()
 
 
 class Nginx(Server):

@@ -54,7 +54,7 @@ def test_a_client_above_the_limit_keeps_trying_but_one_who_logged_out_stops(ngin
     first = visitor.get(nginx, path_of(orders))
     second = visitor.follow(nginx, path_of(orders))
     orders.append(1)
-    until(lambda: nginx.upstream_errors(503))
+    until(lambda: len(second.responses) > 1)
     assert second.events == []
     first.close()
     assert second.wait_for(1) == ["1"]

@@ -292,11 +292,12 @@ def test_one_wsgi_thread_serves_ten_clients_and_other_requests(wsgi, visitor):
 def is_admitted(visitor, server, path):
     """Return whether one more client is accepted. If so, it stays connected."""
     response = visitor.get(server, path)
-    if response.status != 200:
-        assert response.status == 503
-        assert int(response.headers["Retry-After"]) > 0
+    assert (response.status, response.headers.get_content_type()) == (200, "text/event-stream")
+    if is_full := "Retry-After" in response.headers:
+        assert list(response) == []
+        assert 5000 <= response.retry <= 15000
         response.close()
-    return response.status == 200
+    return not is_full
 
 
 def test_clients_above_the_limit_are_refused_until_others_leave(asgi, visitor):

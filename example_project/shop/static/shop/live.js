@@ -1,10 +1,10 @@
 // Keep a page's progress bar and its table of orders up to date.
 "use strict";
 
-// Call `update` with each event from the element's `data-url`. EventSource reconnects and resumes by itself.
+// Call `update` with each event from the element's `data-url`. The source reconnects and resumes by itself.
 function follow(element, update) {
   if (!element) return;
-  const source = new EventSource(element.dataset.url);
+  const source = new pgbus.EventSource(element.dataset.url);
   const reload = () => {
     source.close();
     location.reload();
@@ -12,9 +12,15 @@ function follow(element, update) {
   source.onmessage = (event) => update(element, JSON.parse(event.data));
   source.addEventListener("done", reload); // The job has ended, and the new page shows its outcome.
   source.addEventListener("reset", reload); // Entries may have been missed.
+  // Every response ends with an `error` event. A second one in a row means that the request failed, as after a logout.
+  const notice = document.querySelector("#stopped");
+  let errors = 0;
   source.onerror = () => {
-    // EventSource gives up if the server refuses the request, for example after a logout.
-    if (source.readyState === EventSource.CLOSED) document.querySelector("#stopped").hidden = false;
+    if (++errors > 1) notice.hidden = false;
+  };
+  source.onopen = () => {
+    errors = 0;
+    notice.hidden = true;
   };
 }
 
