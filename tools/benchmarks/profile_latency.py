@@ -27,7 +27,7 @@ from tools.benchmarks.server import Server
 from tools.benchmarks.systems import OURS, Worker
 
 STEPS: Final = (
-    ("commit to returned", "the rest of enqueue(): announcing the level, and NOTIFY with its commit"),
+    ("commit to returned", "the rest of enqueue(): NOTIFY with its commit, and the reply"),
     ("commit to heard", "until the listener has the note: NOTIFY, its commit, the signal to the session, a wake-up"),
     ("heard to woken", "the consumer's thread wakes"),
     ("woken to asked", "notes are read, what is due is moved, buffers are looked at"),

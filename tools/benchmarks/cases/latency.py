@@ -6,7 +6,9 @@ P4, latency: one idle worker process, from the commit to the start of the job, b
     delayed        how late tasks start that were sent with `run_after`
     unheard        jobs whose NOTIFY is lost; only the poll finds them
 
-The commit is the moment when the reply to the INSERT arrived; the wake-up may already have gone out by then.
+The commit is timed by the reply to the INSERT. If the notification is in the same message, an added statement reads the
+server's clock between the two instead, so the server must run on this machine.
+
 Peers are timed from the call, since their commit is not to be seen from outside; `call` is ours in the same way. They send
 a third as many, spaced ones only: their medians are comparable, their 99th percentiles are of few samples. PgQueuer, Oban,
 Procrastinate and refskip listen for notifications, Celery waits in a blocking read of Redis; django-tasks-db polls once a
