@@ -498,3 +498,25 @@ def test_a_job_starts_although_a_commit_takes_longer_than_a_token_is_valid(monke
     while (wait := delivery.start.spend()) != 0:
         assert wait or delivery.start.reserve()
         time.sleep(wait or 0)
+
+
+@pytest.mark.parametrize(("commit_seconds", "expected"), [(0.05, "on"), (2.0, "off")])
+def test_the_replacement_of_a_token_does_not_wait_for_a_commit_that_would_outlast_it(
+    monkeypatch, commit_seconds, expected
+):
+    enqueue(fast)
+    token = claim_waiting()[0].rate_token
+    monkeypatch.setattr(rate_state.clock, "_commit", commit_seconds)
+    monkeypatch.setattr(rate_state.clock, "_commits", [commit_seconds] * 8)
+    seen, commit = [], connection.connection.commit
+    monkeypatch.setattr(
+        connection.connection, "commit", lambda: (seen.extend(execute("SHOW synchronous_commit")), commit())
+    )
+    execute("SET synchronous_commit = on")
+    try:
+        for _ in range(10):
+            assert pacing.exchange(token, [], 1) is not None
+        assert execute("SHOW synchronous_commit") == [("on",)]
+    finally:
+        execute("RESET synchronous_commit")
+    assert set(seen) == {(expected,)}

@@ -248,11 +248,17 @@ def exchange(like: Token, expired: Sequence[Token], count: int) -> list[Token] |
 
     This needs a separate transaction. Return None, and change nothing, inside another or if the key stays locked.
 
+    If a durable commit would outlast the new tokens too, the transaction does not wait for one. A crash may then undo the
+    exchange, but the tokens of the jobs' claims stay counted.
+
     Locks: rate_limits.
     """
+    is_durable = not clock.commits_outlast_lead
 
     def transition(keys: Sequence[str], lock_timeout: str | None) -> tuple[list[Token], float]:
         set_lock_timeout(lock_timeout)
+        if not is_durable:
+            sql.COMMIT_WITHOUT_WAITING.tuples()
         state = tokens.lock(keys)[like.key]
         state.give_back(expired)
         fresh: list[Token] = []
@@ -268,7 +274,8 @@ def exchange(like: Token, expired: Sequence[Token], count: int) -> list[Token] |
     if (done := next(all_or_each([like.key], transition))[1]) is None:
         return None
     fresh, saved_at = done
-    clock.time_commit(time.monotonic() - saved_at)
+    if is_durable:
+        clock.time_commit(time.monotonic() - saved_at)
     return fresh
 
 

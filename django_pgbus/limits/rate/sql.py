@@ -46,6 +46,8 @@ LOCK_UNLESS_LOCKED = Statement(
     locks=("rate_limits",),
 )
 
+COMMIT_WITHOUT_WAITING = Statement(sql="SELECT set_config('synchronous_commit', 'off', true)")
+
 MARK_AWAITED = Statement(
     sql="""
     INSERT INTO pgbus_rate_limits AS rate (key, next_at, wake_at)

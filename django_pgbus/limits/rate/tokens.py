@@ -92,6 +92,11 @@ class _DatabaseClock:
         return min(self._round_trip * ROUND_TRIPS_UNTIL_START + self._commit * COMMITS_UNTIL_START, MAX_LEAD_SECONDS)
 
     @property
+    def commits_outlast_lead(self) -> bool:
+        """Return whether commits are so slow that a token may expire before its own commit has ended."""
+        return self._round_trip + self._commit * COMMITS_UNTIL_START > MAX_LEAD_SECONDS
+
+    @property
     def claim_ahead(self) -> float:
         """Return how many seconds before its token a waiting job is claimed."""
         return CLAIM_AHEAD_SECONDS + 2 * self.lead
