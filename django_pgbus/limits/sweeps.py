@@ -9,6 +9,7 @@ so that its next run can continue there.
 
 from __future__ import annotations
 
+import time
 from collections import defaultdict
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
@@ -28,6 +29,7 @@ from django_pgbus.limits.uniqueness.keys import reap_keys
 from django_pgbus.limits.uniqueness.policy import BoundKey
 from django_pgbus.queues.sweeps import Sweep, move_overdue
 from django_pgbus.queues.walking import JOB_TABLES, Walk
+from django_pgbus.releases import known
 
 IDS_PER_PAGE: Final = 500  # slots per statement
 KEYS_PER_PAGE: Final = 1000  # keys per statement
@@ -56,7 +58,9 @@ class PromotionSweep:
     """
 
     def __init__(self) -> None:
-        self._walks: dict[str, Walk[str]] = defaultdict(lambda: Walk("", RULE_TABLES))  # by `waits_for`
+        self._walks: dict[str, Walk[str]] = defaultdict(lambda: Walk("", RULE_TABLES, known.states))  # by `waits_for`
+        # This walk never rests, because a key's reservation or lease expires without a write.
+        self._walks[BoundKey.waits_for] = Walk("", RULE_TABLES, time.monotonic)
 
     def sweep(self) -> int:
         """

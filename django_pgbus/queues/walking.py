@@ -8,7 +8,7 @@ are only a hint, so a resting walk still moves on slowly.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final, Generic, TypeVar
 
 from django_pgbus.postgres import sql
@@ -30,14 +30,14 @@ class Walk(Generic[Key]):
     The position of a sweep in rows that are sorted by a key.
 
     `start` sorts before every key. `tables` names, without their prefix, the tables whose changes can call for a repair.
-    A walk whose rows fit on one page never rests.
+    So can a change in the result of `watch`. A walk whose rows fit on one page never rests.
     """
 
-    def __init__(self, start: Key, tables: Sequence[str]) -> None:
+    def __init__(self, start: Key, tables: Sequence[str], watch: Callable[[], object] = lambda: None) -> None:
         self.after = self._start = start
-        self._tables = tables
+        self._tables, self._watch = tables, watch
         self._is_long = False
-        self._writes: int | None = None
+        self._seen: object = None
         self._passes_left = 0
         self._rested = 0
 
@@ -59,8 +59,9 @@ class Walk(Generic[Key]):
         self.after = keys[-1] if len(keys) == size else self._start
 
     def _may_rest(self) -> bool:
-        """Return whether every row has been checked since the last write."""
-        before, self._writes = self._writes, rows_written(self._tables)
-        if self._writes is None or self._writes != before:
+        """Return whether every row has been checked since the last change."""
+        writes = rows_written(self._tables)
+        before, self._seen = self._seen, (writes, self._watch())
+        if writes is None or self._seen != before:
             self._passes_left = 1 if self.after == self._start else 2
         return self._passes_left <= 0

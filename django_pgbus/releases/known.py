@@ -127,6 +127,11 @@ def view(*, fresh: bool = False) -> View:
     return _Cache.view
 
 
+def states() -> set[tuple[str, State]]:
+    """Return a value that changes when a deploy may have changed the terms that apply. Locks: none."""
+    return {(release.fingerprint, release.state) for release in view().releases}
+
+
 def is_worker() -> bool:
     """Return whether this process is a worker that has stored its release."""
     return _Cache.first_seen_at is not None

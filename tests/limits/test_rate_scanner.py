@@ -10,7 +10,7 @@ from django.utils import timezone
 
 from django_pgbus import enqueue_many, set_rate_limit
 from django_pgbus.jobs import operations
-from django_pgbus.limits.rate import pacing, scanner
+from django_pgbus.limits.rate import pacing, scanner, tokens
 from django_pgbus.limits.rate.backlog import Backlog
 from django_pgbus.releases import known
 from tests.limits.test_rates import claim_waiting, hourly, let_pass
@@ -131,3 +131,13 @@ def test_a_failed_read_is_repeated(process, monkeypatch):
 def test_the_patrol_finds_a_key_whose_wake_time_is_wrong(process):
     execute("UPDATE pgbus_rate_limits SET next_at = now() - interval '1 minute' WHERE key = %s", [LAST])
     assert [process.tick() for _ in KEYS[::2]][-1] == {LAST}
+
+
+def test_an_override_that_left_no_other_trace_is_found_before_the_patrol_reaches_it(process, monkeypatch):
+    monkeypatch.setattr(tokens, "wake_now", lambda keys: None)  # as in 0.3.0
+    let_pass(10)
+    set_rate_limit(LAST, 1000, per=1)
+    execute("SELECT pg_stat_force_next_flush()")
+    assert process.tick() == set()
+    process.scanner._next_count = 0.0
+    assert process.tick() == {LAST}

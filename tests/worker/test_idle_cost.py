@@ -15,6 +15,7 @@ from django_pgbus.models import Archived, Schedule
 from django_pgbus.postgres.own_connection import IN_INDEX_ORDER
 from django_pgbus.queues import purging, walking
 from django_pgbus.queues.sweeps import purge_archive
+from django_pgbus.releases import known
 from django_pgbus.schedules import loop
 from django_pgbus.streams import logs
 from django_pgbus.streams.consuming import group_runner
@@ -25,7 +26,7 @@ from django_pgbus.workflows.compensations import Unsettled
 from tests.queueing import COMMITTED, state
 from tests.running import a_plan
 from tests.sessions import execute, sessions
-from tests.worker.waiting_rows import BEHIND_A_RETRY, EXPIRED, SCHEDULES, WAITING, entries_read, fill
+from tests.worker.waiting_rows import BEHIND_A_RETRY, EXPIRED, SCHEDULES, WAITING, entries_read, fill, parked, rows
 
 pytestmark = pytest.mark.django_db
 
@@ -143,6 +144,29 @@ def test_a_write_ends_the_rest():
     assert [sweep() for _ in range(3)] == [0, 0, 0]
     execute("DELETE FROM pgbus_semaphore_slots WHERE key = 'k9'")
     execute("SELECT pg_stat_force_next_flush()")
+    assert (sweep(), state(-9)) == (1, "ready")
+
+
+@pytest.mark.usefixtures("small_pages", "no_writes")
+def test_a_reservation_that_expires_without_a_write_is_passed_on():
+    ready = rows("messages", "id, queue, task, payload", "n, 'unserved', 't', '1'")
+    reserved = rows("uniqueness_keys", "key, message_id, strategy, queue", "'k' || n, n, 'while_executing', 'unserved'")
+    fill([ready, reserved, parked("key")], 25)
+    sweep = limit_sweeps.PromotionSweep().sweep
+    assert [sweep() for _ in range(3)] == [0, 0, 0]
+    execute("UPDATE pgbus_uniqueness_keys SET created_at = '2020-01-01' WHERE key = 'k9'")
+    assert (sweep(), state(-9)) == (1, "ready")
+
+
+@pytest.mark.usefixtures("small_pages", "no_writes")
+def test_a_deploy_ends_the_rest(monkeypatch):
+    fill(WAITING["parked jobs"], 25)
+    sweep = limit_sweeps.PromotionSweep().sweep
+    assert [sweep() for _ in range(3)] == [0, 0, 0]
+    execute("DELETE FROM pgbus_semaphore_slots WHERE key = 'k9'")
+    assert sweep() == 0
+    release = known.Release("old", (), {}, known.State.RECENT, timezone.now())
+    monkeypatch.setattr(known, "view", lambda: known.View((release,), timezone.now()))
     assert (sweep(), state(-9)) == (1, "ready")
 
 

@@ -20,6 +20,7 @@ from django_pgbus.limits.rate import pacing, sql, tokens
 from django_pgbus.limits.rate.backlog import KEYS_PER_PAGE, NEVER, Backlog
 from django_pgbus.limits.rate.pacing import Head
 from django_pgbus.limits.rate.policy import BoundRate
+from django_pgbus.queues.walking import rows_written
 from django_pgbus.releases import known
 
 PATROL_SECONDS: Final = 1.0
@@ -29,6 +30,9 @@ PAUSE_FACTOR: Final = 10  # after a look, pause for this many times its duration
 MAX_ROWS_PER_LOOK: Final = 200_000  # a look that would read more leads to a scan
 MAX_SECONDS_BETWEEN_LOOKS: Final = 60.0  # so does a longer gap
 SLACK_SECONDS: Final = 1.0  # a statement may read the clock this long before its transaction gets an id
+# An override or a short pause may leave no trace but a notification, which can be lost. The writes to their tables are
+# counted this often, and a change leads to a scan.
+COUNT_SECONDS: Final = 600.0
 
 
 class Changes:
@@ -81,7 +85,9 @@ class Scanner:
         self._unseen: set[str] = set()  # known keys that it has not listed yet
         self._began = self._scanned_at = 0.0  # when it began, and when the last complete one did
         self._paused: set[str] = set()
-        self._releases: set[tuple[str, known.State]] | None = None
+        self._terms: object = None  # the last result of `_read_terms()`
+        self._writes: object = None
+        self._next_count = 0.0
 
     def on_poll(self, *, any_waiting: bool, paused: Collection[str] = ()) -> None:
         """Record whether a poll has found any job that waits for a rate limit, and which queues are paused."""
@@ -147,16 +153,23 @@ class Scanner:
             self._began, self._unseen = time.monotonic(), self._known_keys()
         keys = parked.awaited_keys(BoundRate.waits_for, self._after, limit)
         if len(keys) >= KEYS_PER_PATROL:  # With fewer keys, the patrol applies the limits of a deploy as soon.
-            releases = {(release.fingerprint, release.state) for release in known.view().releases}
+            terms = self._read_terms()
             starts_scan = self._is_scanning and not self._after
-            self._wants_scan |= releases != self._releases and not starts_scan
-            self._releases = releases
+            self._wants_scan |= terms != self._terms and not starts_scan
+            self._terms = terms
         self._unread.update(keys)
         self._unseen.difference_update(keys)
         self._after = keys[-1] if len(keys) == limit else ""
         if not self._after:
             self._unread |= self._unseen
             self._scanned_at, self._is_scanning = self._began, False
+
+    def _read_terms(self) -> object:
+        """Return a value that changes when a deploy or an operator may have changed which jobs can start."""
+        if (now := time.monotonic()) >= self._next_count:
+            written = rows_written(("limit_overrides", "queue_states"))
+            self._writes, self._next_count = object() if written is None else written, now + COUNT_SECONDS
+        return known.states(), self._writes
 
     def _read_page(self) -> None:
         keys = [self._unread.pop() for _ in range(min(len(self._unread), KEYS_PER_PAGE))]
