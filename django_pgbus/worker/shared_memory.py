@@ -10,6 +10,7 @@ import tempfile
 import threading
 import time
 import weakref
+from array import array
 from collections.abc import Callable, Sequence
 from multiprocessing import reduction
 from typing import Any, Final, Literal, NamedTuple
@@ -78,8 +79,12 @@ _IN_USE: Final = 0  # index of the flag that shows whether every running job is 
 class Scoreboard:
     """An array in shared memory whose cells each hold a running job's id or 0. A cell has one writer at a time."""
 
-    def __init__(self, cells: Any) -> None:
+    def __init__(self, cells: SharedArray | memoryview) -> None:
         self._cells = cells
+
+    @property
+    def _view(self) -> memoryview:
+        return self._cells.view if isinstance(self._cells, SharedArray) else self._cells
 
     @classmethod
     def shared(cls, thread_counts: Sequence[int]) -> Scoreboard:
@@ -89,7 +94,7 @@ class Scoreboard:
     @classmethod
     def private(cls, thread_counts: Sequence[int]) -> Scoreboard:
         """Return a scoreboard in ordinary memory, for a process without a supervisor."""
-        return cls([0] * (1 + sum(map(cells_for, thread_counts))))
+        return cls(memoryview(array("q", [0]) * (1 + sum(map(cells_for, thread_counts)))))
 
     def open(self) -> None:
         """Mark the scoreboard as reliable: from now on every running job is recorded."""
@@ -101,17 +106,13 @@ class Scoreboard:
 
     def writer(self, first: int, count: int) -> Callable[[int, int], None]:
         """Return a function `write(number, id)` for the `count` cells that start at `first`. An id of 0 clears a cell."""
-        cells, start = self._cells, 1 + first
+        cells, start = self._view, 1 + first
         assert start + count <= len(cells)
-
-        def write(number: int, id: int) -> None:
-            cells[start + number] = id
-
-        return write
+        return cells[start : start + count].__setitem__  # Every job writes twice, so this avoids Python calls.
 
     def running(self) -> frozenset[int] | None:
         """Return the ids of the running jobs, or None if some running jobs may not have been recorded."""
-        cells: list[int] = list(self._cells)
+        cells: list[int] = self._view.tolist()
         return frozenset(cells[1:]) - {0} if cells[_IN_USE] else None
 
 

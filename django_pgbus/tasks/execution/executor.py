@@ -243,7 +243,7 @@ class Executor:
                 if is_server_trouble(delivery.not_picked_up):
                     return self.snooze_unstarted(run, "pick-up", delivery.not_picked_up)
                 raise delivery.not_picked_up
-            if (outcome := self._open(run)) is not None:
+            if (outcome := self._open(run, runnable)) is not None:
                 return outcome
             if (runnable.rules or delivery.constraints is not None) and (outcome := self._bind_late(run, runnable)):
                 return outcome
@@ -259,9 +259,8 @@ class Executor:
         delivery.started = call.started = True
         return run
 
-    def _open(self, run: JobRun) -> Outcome | None:
+    def _open(self, run: JobRun, runnable: Runnable) -> Outcome | None:
         """Decode the job's arguments. Return an outcome if the job must wait for another release."""
-        runnable = run.runnable
         try:
             runnable.open(run.call, self._worker)
         except Exception as error:
