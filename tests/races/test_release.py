@@ -119,8 +119,9 @@ def test_an_acquisition_waits_for_a_release_that_leaves_its_slot():
 
 
 @fails_if(without("LOCK_LEASED", (SAME_HELD, "true"), ("message.leased_until IS NOT NULL", "true")))
-def test_an_acquisition_that_waited_for_its_eviction_is_superseded():
+def test_an_acquisition_that_waited_for_its_eviction_is_superseded(monkeypatch):
     """The sterner text: the claimed job goes back into the line under a raised number, and its pick-up comes too late."""
+    monkeypatch.setattr("django_pgbus.postgres.timeouts.BATCH_LOCK_TIMEOUT", "20s")
     id = enqueue(one, "a")
     delivery = claim_one()
     with sessions(2) as (person, worker):
