@@ -9,7 +9,6 @@ from functools import partial
 from typing import Any, Final
 
 from django.contrib import admin
-from django.contrib.admin.utils import quote
 from django.db.models import QuerySet
 from django.db.models.functions import Left
 from django.http import HttpRequest
@@ -22,16 +21,16 @@ from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin, timestamp_field
 from django_pgbus.admin.common.lists import ChoiceFilter
 from django_pgbus.admin.jobs.base import MAX_DESCRIPTION_CHARACTERS
-from django_pgbus.admin.jobs.labels import MODELS, last_error
+from django_pgbus.admin.timeline.chart import Row, chart
+from django_pgbus.admin.timeline.members import batch_rows
 from django_pgbus.batches import stats
 from django_pgbus.batches.stats import MAX_MEMBERS, BatchStats, Places
 from django_pgbus.limits.concurrency.models import Semaphore
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.queues.stats import Count
 from django_pgbus.reporting import job_status
-from django_pgbus.reporting.formatting import MAX_CHARACTERS, dead_letter_summary, path_html, status_html
+from django_pgbus.reporting.formatting import MAX_CHARACTERS, path_html, status_html
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, Text
-from django_pgbus.reporting.masking import listed_contents
 from django_pgbus.tasks.results import parsed_id
 
 MAX_CALLBACKS: Final = 20  # The most callbacks that a batch's page lists. Only a manually edited batch has more.
@@ -164,6 +163,15 @@ class BatchAdmin(PgbusAdmin):
         batch: Any = context["original"]
         places = stats.member_counts(batch.pk)
         locks = self.link(request, Semaphore, q=batch.key) if batch.key and not batch.finished_at else ""
+        now = batch.situation.pauses.now
+        whole = Row(
+            text=gettext("Batch %(id)s") % {"id": batch.pk},
+            start=batch.created_at,
+            end=batch.finished_at or now,
+            kind=batch.standing.kind.value,
+            state=batch.standing.state,
+            children=batch_rows(self, request, [batch.pk], MAX_MEMBERS, batch.situation)[batch.pk],
+        )
         context |= {
             "title": gettext("Batch %(id)s") % {"id": batch.pk},
             "subtitle": formatting.shortened(batch.description, MAX_DESCRIPTION_CHARACTERS),
@@ -173,11 +181,8 @@ class BatchAdmin(PgbusAdmin):
                 "progress": self.progress(batch),
                 "cards": list(self._cards(request, batch, places)),
                 "callbacks": list(callbacks(self, request, batch)),
-                "outstanding": self._outstanding(request, batch),
-                "failed": self._failed(request, batch),
-                "missing": missing_members_notice(batch.stats, places),
-                "most": formatting.number(MAX_MEMBERS),
             },
+            "pgbus_timeline": chart([whole], now, [missing_members_notice(batch.stats, places)]),
         }
 
     @admin.display(description=_("description"))
@@ -229,41 +234,6 @@ class BatchAdmin(PgbusAdmin):
             "number": formatting.count(failed),
             "alarm": bool(failed),
         }
-
-    def _outstanding(self, request: HttpRequest, batch: Any) -> dict[str, Any]:
-        members = stats.outstanding(batch.pk, MAX_MEMBERS + 1)
-        situation = batch.situation.with_waits(members)
-        rows = [
-            {
-                "job": str(member.id),
-                "url": self.link(request, MODELS[member.place], "change", quote(member.id)),
-                "path": path_html(member.task),
-                "queue": formatting.printable(member.queue),
-                "standing": job_status.describe_job(member, situation),
-                "due": formatting.clock(situation.due_at(member)),
-                "attempts": formatting.number(member.attempts),
-            }
-            for member in members[:MAX_MEMBERS]
-        ]
-        return {"rows": rows, "more": len(members) > MAX_MEMBERS}
-
-    def _failed(self, request: HttpRequest, batch: Any) -> dict[str, Any]:
-        members = stats.dead(batch.pk, MAX_MEMBERS + 1)
-        # Load the failed jobs' last errors only for users who may view dead letters.
-        contents = listed_contents(members) if self.link(request, DeadLetter) else {}
-        rows = [
-            {
-                "job": str(member.id),
-                "url": self.link(request, DeadLetter, "change", quote(member.id)),
-                "path": path_html(member.task),
-                "queue": formatting.printable(member.queue),
-                "error": last_error(contents[member.id]) if contents else "",
-                "end": dead_letter_summary(member.reason, member.attempts),
-                "died": formatting.timestamp(member.died_at),
-            }
-            for member in members[:MAX_MEMBERS]
-        ]
-        return {"rows": rows, "more": len(members) > MAX_MEMBERS}
 
 
 def standing(batch: Any) -> DisplayStatus:

@@ -350,54 +350,24 @@ MEMBER_COUNTS = Statement(
     """
 )
 
-OUTSTANDING = Statement(
-    sql="""
-    SELECT member.place, member.id, member.task, member.queue, member.attempts, member.suspect,
-           member.discard_requested, member.leased_until, member.worker, member.due_at, member.reason, member.waits_for,
-           member.key
-    FROM (
-        (
-            SELECT 'line' AS place, message.id, message.task, message.queue, message.attempts, message.suspect,
-                   message.discard_requested, message.leased_until, message.worker, NULL::timestamptz AS due_at,
-                   '' AS reason, '' AS waits_for, '' AS key
-            FROM pgbus_messages AS message
-            WHERE message.batch_id BETWEEN %(id)s::bigint AND %(id)s::bigint
-            ORDER BY message.batch_id, message.id
-            LIMIT %(most)s::int
-        )
-        UNION ALL
-        (
-            SELECT 'delayed', delayed.id, delayed.task, delayed.queue, delayed.attempts, false,
-                   false, NULL, NULL, delayed.due_at,
-                   delayed.reason, '', ''
-            FROM pgbus_delayed AS delayed
-            WHERE delayed.batch_id BETWEEN %(id)s::bigint AND %(id)s::bigint
-            ORDER BY delayed.batch_id, delayed.id
-            LIMIT %(most)s::int
-        )
-        UNION ALL
-        (
-            SELECT 'parked', blocked.id, blocked.task, blocked.queue, blocked.attempts, blocked.suspect,
-                   false, NULL, NULL, blocked.due_at,
-                   '', blocked.waits_for, blocked.key
-            FROM pgbus_blocked_executions AS blocked
-            WHERE blocked.batch_id BETWEEN %(id)s::bigint AND %(id)s::bigint
-            ORDER BY blocked.batch_id, blocked.id
-            LIMIT %(most)s::int
-        )
-    ) AS member
-    ORDER BY member.id
-    LIMIT %(most)s::int
-    """
+_FIRST_MEMBERS = " UNION ALL ".join(
+    f"""(SELECT {rank} AS rank, job.id FROM {table} AS job WHERE job.batch_id BETWEEN batch.id AND batch.id
+         ORDER BY job.batch_id, job.id LIMIT %(most)s::int)"""
+    for rank, table in (
+        (1, "pgbus_dead_letters"),
+        (2, "pgbus_messages"),
+        (2, "pgbus_delayed"),
+        (2, "pgbus_blocked_executions"),
+        (3, "pgbus_archive"),
+    )
 )
-
-DEAD = Statement(
-    sql="""
-    SELECT letter.id, letter.task, letter.queue, letter.attempts, letter.reason, letter.died_at
-    FROM pgbus_dead_letters AS letter
-    WHERE letter.batch_id BETWEEN %(id)s::bigint AND %(id)s::bigint
-    ORDER BY letter.batch_id, letter.id
-    LIMIT %(most)s::int
+FIRST_MEMBERS = Statement(
+    sql=f"""
+    SELECT batch.id, (array_agg(member.id ORDER BY member.id))[1:%(most)s::int] AS ids
+    FROM unnest(%(ids)s::bigint[]) AS batch (id)
+    CROSS JOIN LATERAL ({_FIRST_MEMBERS}) AS member
+    GROUP BY batch.id, member.rank
+    ORDER BY batch.id, member.rank
     """
 )
 

@@ -11,7 +11,6 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
-from uuid import UUID
 
 from django_pgbus.batches import sql
 from django_pgbus.queues.stats import MAX_COUNT, Count, percent_done
@@ -64,47 +63,6 @@ class Places:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Member:
-    """
-    An unfinished job of a batch, with the fields needed to show its status.
-
-    `place` is "line" (ready or running), "delayed" or "parked" (waiting for a rule, under `key`). Fields
-    that do not apply to that state are empty.
-    """
-
-    place: str
-    id: int
-    task: str
-    queue: str
-    attempts: int
-    suspect: bool
-    discard_requested: bool
-    leased_until: datetime | None
-    worker: UUID | None
-    due_at: datetime | None
-    reason: str
-    waits_for: str
-    key: str
-
-    @property
-    def state(self) -> str:
-        """Return "ready", "running", "delayed" or "parked"."""
-        return self.place if self.place != "line" else "running" if self.leased_until else "ready"
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DeadMember:
-    """A job of a batch that failed permanently and is still in the dead-letter table."""
-
-    id: int
-    task: str
-    queue: str
-    attempts: int
-    reason: str
-    died_at: datetime
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class Unfinished:
     """The number of unfinished batches, and the age of the oldest one in seconds."""
 
@@ -153,14 +111,9 @@ def member_counts(id: int) -> Places:
     )
 
 
-def outstanding(id: int, most: int = MAX_MEMBERS) -> list[Member]:
-    """Return up to `most` unfinished jobs of a batch, ordered by id."""
-    return [Member(**row._asdict()) for row in sql.OUTSTANDING.rows(id=id, most=most)]
-
-
-def dead(id: int, most: int = MAX_MEMBERS) -> list[DeadMember]:
-    """Return up to `most` jobs of a batch that are dead letters, ordered by id."""
-    return [DeadMember(**row._asdict()) for row in sql.DEAD.rows(id=id, most=most)]
+def first_members(ids: Iterable[int], most: int) -> list[tuple[int, list[int]]]:
+    """Return (batch id, the lowest `most` job ids) for the dead, the unfinished and the finished jobs of each batch."""
+    return [(row.id, row.ids) for row in sql.FIRST_MEMBERS.rows(ids=sorted(ids), most=most)]
 
 
 def _batch_stats(row: Any) -> BatchStats:

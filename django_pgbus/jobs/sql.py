@@ -728,7 +728,8 @@ JOBS = Statement(
            CASE WHEN message.leased_until IS NOT NULL THEN message.worker END AS worker,
            message.errors -> -1 ->> 'exception' AS exception,
            right(message.errors -> -1 ->> 'traceback', 2000) AS traceback,
-           NULL::text AS own_max_attempts
+           NULL::text AS own_max_attempts,
+           CASE WHEN message.leased_until IS NOT NULL THEN message.claimed_at END AS started_at
     FROM pgbus_messages AS message
     WHERE message.id = ANY (%(ids)s::bigint[])
       AND 'line' = ANY (%(places)s::text[])
@@ -738,7 +739,7 @@ JOBS = Statement(
            NULL, delayed.due_at, delayed.reason, '', '', NULL,
            false, false, NULL, NULL,
            delayed.errors -> -1 ->> 'exception', right(delayed.errors -> -1 ->> 'traceback', 2000),
-           delayed.errors -> -1 ->> 'max_attempts'
+           delayed.errors -> -1 ->> 'max_attempts', NULL
     FROM pgbus_delayed AS delayed
     WHERE delayed.id = ANY (%(ids)s::bigint[])
       AND 'delayed' = ANY (%(places)s::text[])
@@ -747,7 +748,7 @@ JOBS = Statement(
            parked.batch_id, parked.event_id, parked.topic, parked.enqueued_at,
            parked.parked_at, parked.due_at, '', parked.waits_for, parked.key, parked.constraints::text,
            parked.suspect, false, NULL, NULL,
-           parked.errors -> -1 ->> 'exception', right(parked.errors -> -1 ->> 'traceback', 2000), NULL
+           parked.errors -> -1 ->> 'exception', right(parked.errors -> -1 ->> 'traceback', 2000), NULL, NULL
     FROM pgbus_blocked_executions AS parked
     WHERE parked.id = ANY (%(ids)s::bigint[])
       AND 'parked' = ANY (%(places)s::text[])
@@ -755,7 +756,7 @@ JOBS = Statement(
     SELECT archived.id, 'done', archived.outcome, archived.queue, archived.priority, archived.task, archived.attempts,
            archived.batch_id, archived.event_id, archived.topic, archived.enqueued_at,
            archived.finished_at, NULL, archived.note, '', '', NULL,
-           false, false, NULL, archived.worker, NULL, NULL, NULL
+           false, false, NULL, archived.worker, NULL, NULL, NULL, archived.started_at
     FROM pgbus_archive AS archived
     WHERE archived.id = ANY (%(ids)s::bigint[])
       AND 'done' = ANY (%(places)s::text[])
@@ -764,7 +765,7 @@ JOBS = Statement(
            letter.batch_id, letter.event_id, letter.topic, letter.enqueued_at,
            letter.died_at, NULL, letter.reason, '', '', letter.constraints::text,
            false, false, NULL, letter.worker,
-           letter.errors -> -1 ->> 'exception', right(letter.errors -> -1 ->> 'traceback', 2000), NULL
+           letter.errors -> -1 ->> 'exception', right(letter.errors -> -1 ->> 'traceback', 2000), NULL, letter.started_at
     FROM pgbus_dead_letters AS letter
     WHERE letter.id = ANY (%(ids)s::bigint[])
       AND 'dead' = ANY (%(places)s::text[])

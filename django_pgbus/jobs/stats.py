@@ -89,6 +89,7 @@ class ListedJob(JobRow):
     exception: str | None
     traceback: str | None = field(repr=False)
     own_max_attempts: str | None = None
+    started_at: datetime | None = None  # of the current run, or of the last run of a job that has ended
 
     def __str__(self) -> str:
         return f"{self.task} #{self.id}"

@@ -9,6 +9,7 @@ of these are hidden. `masking.py` has the rules for the payload and the errors.
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -43,6 +44,7 @@ from django_pgbus.workflows import links, stats
 from django_pgbus.workflows.children_sql import STORED_LINKS
 
 PAGE_SIZE: Final = 50
+STEP_GROUPS: Final = 20
 # A page leaves out larger values instead of cutting them, because a secret that is cut in two might not be recognized.
 MAX_LISTED_BYTES: Final = 2_000
 MAX_SECRET_BYTES: Final = 256 * 1024  # the most bytes of sensitive step values that are searched for in other values
@@ -188,6 +190,18 @@ class JobView(Contents):
             awaited=[step for row, step in shown if row.awaited][:PAGE_SIZE],
             secrets=of_steps,
         )
+
+    def step_groups(self, until: datetime) -> list[stats.StepGroup]:
+        """Return the steps that `steps` leaves out, in about `STEP_GROUPS` groups. Unfinished ones last until `until`."""
+        page = self.steps
+        if len(page.steps) == page.total:
+            return []
+        size = PAGE_SIZE * math.ceil(page.total / (PAGE_SIZE * STEP_GROUPS))
+        groups = stats.groups(
+            self.job.id, first=page.steps[0].number, last=page.steps[-1].number, size=size, until=until
+        )
+        mask = None if self.secrets is None or page.secrets is None else key_masker([*self.secrets, *page.secrets])
+        return [replace(group, name=mask(group.name) if mask else MASK) for group in groups]
 
     def chain(self) -> tuple[list[ShownLink], int]:
         """Return the links around the job and the length of its chain. There are none if the chain is malformed."""

@@ -46,6 +46,20 @@ class ListedStep:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class StepGroup:
+    """The steps at positions `first` to `last`. `longest`, `name` and `seconds` describe the one that took longest."""
+
+    first: int
+    last: int
+    started_at: datetime
+    finished_at: datetime
+    failed: int
+    longest: int
+    name: str = field(repr=False)
+    seconds: float
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class WorkflowCounts:
     """The suspended jobs by kind of step, the unread messages, and those with under a tenth of their lifetime left."""
 
@@ -89,6 +103,13 @@ def page(job: int, *, start: int | None, limit: int, max_bytes: int) -> list[Lis
     most = max(get_settings().MAX_WORKFLOW_STEPS, MIN_STEPS_READ)
     rows = stats_sql.PAGE.rows(job=job, start=start, limit=limit, most=most, max_bytes=max_bytes)
     return [ListedStep(**row._asdict()) for row in rows]
+
+
+def groups(job: int, *, first: int, last: int, size: int, until: datetime) -> list[StepGroup]:
+    """Return the steps outside positions `first` to `last` in groups of `size`. Unfinished steps last until `until`."""
+    most = max(get_settings().MAX_WORKFLOW_STEPS, MIN_STEPS_READ)
+    rows = stats_sql.GROUPS.rows(job=job, first=first, last=last, size=size, until=until, most=most)
+    return [StepGroup(**row._asdict()) for row in rows]
 
 
 def values(job: int, *, names: Sequence[str], prefixes: Sequence[str], max_bytes: int) -> list[str] | None:

@@ -48,6 +48,24 @@ PAGE = Statement(
     """
 )
 
+# Summarizes the steps before position `first` and after `last`, in groups of up to `size` consecutive steps.
+GROUPS = Statement(
+    sql="""
+    SELECT min(position) AS first, max(position) AS last, min(started_at) AS started_at, max(ended_at) AS finished_at,
+           count(*) FILTER (WHERE state = 'failed') AS failed,
+           (array_agg(position ORDER BY ended_at - started_at DESC, position))[1] AS longest,
+           (array_agg(name ORDER BY ended_at - started_at DESC, position))[1] AS name,
+           extract(epoch FROM max(ended_at - started_at))::float8 AS seconds
+    FROM (
+        SELECT name, state, started_at, coalesce(finished_at, %(until)s::timestamptz) AS ended_at,
+               row_number() OVER (ORDER BY number, name) AS position
+        FROM (SELECT * FROM pgbus_steps WHERE job_id = %(job)s::bigint LIMIT %(most)s::bigint) AS step
+    ) AS numbered
+    WHERE position NOT BETWEEN %(first)s::bigint AND %(last)s::bigint
+    GROUP BY (position - 1) / %(size)s::bigint, position > %(last)s::bigint
+    """
+)
+
 # Reads the values of the finished steps with these names or prefixes. All are NULL if together they exceed `max_bytes`.
 VALUES_BY_NAME = Statement(
     sql="""

@@ -362,7 +362,7 @@ def test_an_action_requires_the_view_permission_too(places: Places, login: Login
 
 def steps(client: Client, job: Any) -> list[tuple[str, str]]:
     response = client.get(reverse(f"admin:pgbus_{job._meta.model_name}_change", args=[job.pk]))
-    return [(str(step["text"]), step["detail"]) for step in response.context["pgbus_timeline"]]
+    return [(str(step["text"]), step["detail"]) for step in response.context["pgbus_timeline"]["rows"]]
 
 
 def test_the_job_page_lists_the_history_in_order(admin_client: Client) -> None:
@@ -377,8 +377,9 @@ def test_the_job_page_lists_the_history_in_order(admin_client: Client) -> None:
         )
         for attempt in (1, 2)
     ]
-    said = "after 2.0\xa0s on shop-1: BrokenRow: line 1043: placed_on '1997-02-30' is not a date"
-    past = [("Enqueued", ""), ("Attempt 1 failed", said), ("Attempt 2 failed", said)]
+    said = "on shop-1: BrokenRow: line 1043: placed_on '1997-02-30' is not a date"
+    wait = ("Waiting for the next attempt", "")
+    past = [("Enqueued", ""), ("Attempt 1 failed", said), wait, ("Attempt 2 failed", said), wait]
     history = {"enqueued_at": hour_ago, "errors": failed, "attempts": 2}
     assert steps(admin_client, rows.a_delayed(reason="retry", **history)) == [
         *past,
@@ -392,7 +393,7 @@ def test_the_job_page_lists_the_history_in_order(admin_client: Client) -> None:
     ]
     assert steps(admin_client, rows.a_parked("printer", **history)) == [*past, ("Parked", "waiting for key printer")]
     assert steps(admin_client, rows.a_dead_letter(worker=worker.id, **history)) == [
-        *past,
+        *past[:-1],
         ("Last run started", "on shop-1"),
         ("Became a dead letter", "no attempts left"),
     ]

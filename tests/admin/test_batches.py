@@ -54,6 +54,10 @@ def context(client: Client, batch: Any) -> dict[str, Any]:
     return client.get(change(batch)).context["pgbus_batch"]
 
 
+def member_rows(client: Client, batch: Any) -> list[dict[str, Any]]:
+    return client.get(change(batch)).context["pgbus_timeline"]["rows"][1:]
+
+
 def cards(client: Client, batch: Any) -> dict[str, str]:
     return {str(card["label"]): card["number"] for card in context(client, batch)["cards"]}
 
@@ -194,15 +198,14 @@ def test_the_first_members_are_listed_with_their_status(admin_client: Client) ->
     rows.a_worker()
     batch = rows.a_batch(6, 1, 1)
     members = a_member_everywhere(batch)
-    shown = context(admin_client, batch)
-    outstanding = {str(row["standing"].state): row["job"] for row in shown["outstanding"]["rows"]}
-    assert outstanding == {state: str(members[state].pk) for state in outstanding}
-    assert set(outstanding) == {"ready", "running", "scheduled", "waiting for a slot"}
-    (failed,) = shown["failed"]["rows"]
-    assert failed["job"] == str(members["dead"].pk)
-    assert "is not a date" in failed["error"]
-    assert "5 attempts" in failed["end"]
-    for row in (*shown["outstanding"]["rows"], failed):
+    failed, *others = member_rows(admin_client, batch)
+    assert failed["anchor"] == f"job-{members.pop('dead').pk}"
+    assert {str(row["state"]): row["anchor"] for row in others} == {
+        state: f"job-{job.pk}" for state, job in members.items()
+    }
+    assert "is not a date" in failed["detail"]
+    assert "5 attempts" in failed["detail"]
+    for row in (*others, failed):
         assert admin_client.get(row["url"]).status_code == 200
 
 
@@ -211,13 +214,11 @@ def test_the_member_list_is_cut_at_the_limit_with_a_notice(admin_client: Client)
     for _ in range(50):
         rows.a_message(batch_id=batch.pk)
         rows.a_dead_letter(batch_id=batch.pk)
-    note = "Only the first 50 by ID are shown. The counts above link to the full lists."
-    assert note not in page(admin_client, batch)
+    assert len(member_rows(admin_client, batch)) == 100
     first = rows.a_delayed(batch_id=batch.pk, id=1)
-    shown = context(admin_client, batch)
-    assert len(shown["outstanding"]["rows"]) == len(shown["failed"]["rows"]) == 50
-    assert shown["outstanding"]["rows"][0]["job"] == str(first.pk)
-    assert page(admin_client, batch).count(note) == 1
+    *shown, more = member_rows(admin_client, batch)
+    assert (len(shown), shown[50]["anchor"]) == (100, f"job-{first.pk}")
+    assert more["url"].endswith(f"batch={batch.pk}")
 
 
 def test_members_are_counted_to_the_limit(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -374,13 +375,13 @@ def test_members_are_found_through_the_batch_index_in_large_tables() -> None:
         "pgbus_messages": (work, member),
         "pgbus_delayed": (f"{work}, due_at", f"{member}, now()"),
         "pgbus_blocked_executions": (f"{work}, waits_for, key", f"{member}, 'key', 'k'"),
+        "pgbus_archive": (f"{work}, outcome", f"{member}, 'succeeded'"),
         "pgbus_dead_letters": (f"{work}, reason", f"{member}, 'exhausted'"),
     }
     asked = [
         (sql.PROGRESS, {"ids": [left.pk, most.pk], "each": 1000}),
         (sql.MEMBER_COUNTS, {"id": left.pk, "limit": 100}),
-        (sql.OUTSTANDING, {"id": left.pk, "most": 50}),
-        (sql.DEAD, {"id": left.pk, "most": 50}),
+        (sql.FIRST_MEMBERS, {"ids": [left.pk], "most": 50}),
     ]
     with connection.cursor() as cursor:
         for table, (columns, values) in filled.items():

@@ -61,7 +61,7 @@ def test_an_invalid_call_shows_the_form_again_without_touching_the_queue(given, 
 def test_a_message_is_sent_once_to_a_secret_key_that_no_page_shows(admin_client):
     id = fulfil.enqueue(7, CARD).id
     run_enqueued()
-    (step,) = admin_client.get(f"/admin/pgbus/delayed/{id}/change/").context["pgbus_steps"]["awaited"]
+    (step,) = admin_client.get(f"/admin/pgbus/delayed/{id}/change/").context["pgbus_awaited"]
     page = admin_client.get(step["send_url"])
     form = {**dict(page.context["hidden"]), "post": "yes", "value": '"pin-1234"'}
     admin_client.post(step["send_url"], form)

@@ -25,6 +25,10 @@ def page(client, id):
     return client.get(reverse("admin:pgbus_message_change", args=[id]), follow=True)
 
 
+def links(response):
+    return [row for row in response.context["pgbus_timeline"]["rows"] if row["depth"] == 0]
+
+
 @pytest.fixture
 def views(admin_client, settings):
     """Return a function that returns a job as the admin, the command line and the MCP tool show it."""
@@ -42,12 +46,12 @@ def test_the_job_page_lists_the_links_before_and_after_the_job(admin_client):
     run_enqueued()
     execute("DELETE FROM pgbus_archive WHERE id = %s", [result.id])
     response = page(admin_client, result.job_ids[1])
-    rows = response.context["pgbus_chain"]["rows"]
-    assert [row.get("id") for row in rows] == [None, *result.job_ids[1:3], None]
-    assert [row["is_current"] for row in rows] == [False, True, False, False]
+    rows = links(response)
+    assert [row["anchor"].removeprefix("job-") for row in rows] == ["", *result.job_ids[1:3], ""]
+    assert [row["current"] for row in rows] == [False, True, False, False]
     assert rows[0]["state"] != rows[3]["state"]
     assert admin_client.get(rows[2]["url"]).context["original"].pk == int(result.job_ids[2])
-    assert rows[3]["task"] == echo.module_path
+    assert echo.module_path in rows[3]["text"]
     assert "<script>" not in response.content.decode()
 
 
@@ -55,7 +59,7 @@ def test_the_page_of_a_long_chain_is_bounded(admin_client):
     result = chain(*[add] * 200).enqueue(0)
     with CaptureQueriesContext(connection) as queries:
         response = page(admin_client, result.id)
-    assert len(response.context["pgbus_chain"]["rows"]) == MAX_NEIGHBOURS + 1
+    assert len(links(response)) == MAX_NEIGHBOURS + 1
     assert len(queries) <= 25
 
 

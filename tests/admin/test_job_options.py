@@ -52,5 +52,5 @@ def test_the_filter_and_the_timeline_tell_cancelled_from_expired(admin_client):
     for outcome, result in jobs.items():
         assert listed(outcome) == {result.id}
         page = admin_client.get(reverse("admin:pgbus_archived_change", args=[result.id]))
-        assert page.context["pgbus_timeline"][-1]["text"] == outcome
+        assert page.context["pgbus_timeline"]["rows"][-1]["text"] == outcome
     assert listed("discarded") == {jobs["expired"].id, jobs["cancelled"].id}

@@ -202,9 +202,9 @@ def test_many_steps_are_paged(admin_client):
     StoredStep.objects.bulk_create(StoredStep(name=f"s{n}", number=n, value="1", **common) for n in range(2, 121))
 
     def numbers(**query):
-        shown = page(admin_client, id, **query).context["pgbus_steps"]
-        assert [step["name"] for step in shown["awaited"]] == ["cool-off"]
-        return [int(row["number"]) for row in shown["rows"]]
+        shown = page(admin_client, id, **query).context
+        assert [step["name"] for step in shown["pgbus_awaited"]] == ["cool-off"]
+        return [int(row["anchor"].removeprefix("step-")) for row in shown["pgbus_timeline"]["rows"] if row["anchor"]]
 
     assert numbers(step=21) == [*range(21, 71)]
     assert numbers(step=101) == [*range(101, 121)]
@@ -254,7 +254,7 @@ def test_a_sensitive_step_needs_the_prefix_and_a_name(entry):
 def test_every_concurrent_wait_is_shown(admin_client):
     id = started(races)
     shown = page(admin_client, id)
-    assert {step["name"] for step in shown.context["pgbus_steps"]["awaited"]} == {"paid", "signed", "remind"}
+    assert {step["name"] for step in shown.context["pgbus_awaited"]} == {"paid", "signed", "remind"}
     assert shown.content.decode().count('class="pgbus-awaited"') == 3
     assert {step["name"] for step in document("show", id)["awaited_steps"]} == {"paid", "signed", "remind"}
     assert all(name in pgbus("show", id).out.partition("Queue")[0] for name in ("paid", "signed", "remind"))

@@ -34,7 +34,7 @@ def test_steps_are_accessible_and_a_large_value_opens(url, strict, opened, compl
     keep(page, "workflow")
     assert layout_faults(page) + violations(page) == []
     page.locator(".pgbus-step-value a").click()
-    page.locator(".pgbus-steps details[open]").get_by_text("end-of-invoice").wait_for()
+    page.locator(".pgbus-timeline details[open]").get_by_text("end-of-invoice").wait_for()
     page.set_viewport_size(NARROW)
     keep(page, "narrow-workflow")
     assert layout_faults(page) == []

@@ -26,7 +26,9 @@ from django_pgbus.admin.common.base import timestamp_field
 from django_pgbus.admin.jobs import by_hand
 from django_pgbus.admin.jobs.event_copies import EventCopiesAdmin
 from django_pgbus.admin.jobs.labels import TABLES, is_event_copy, progress_bar
-from django_pgbus.admin.jobs.sections import STEP_PARAMETER, chain_context, lock_rows, steps_context, timeline
+from django_pgbus.admin.jobs.sections import lock_rows
+from django_pgbus.admin.timeline.job import job_timeline
+from django_pgbus.admin.timeline.steps import STEP_PARAMETER, awaited_steps
 from django_pgbus.batches.models import Batch
 from django_pgbus.conf import database
 from django_pgbus.events.models import Subscription
@@ -107,12 +109,11 @@ class BaseJobAdmin(EventCopiesAdmin):
             "pgbus_progress": progress_bar(job.pk, progress, job.standing, job.view),
             "pgbus_buttons": self.buttons(request, job.pk, job),
             "pgbus_attempts": self._attempts(job),
-            "pgbus_steps": steps_context(self, request, job),
-            "pgbus_timeline": timeline(job),
+            "pgbus_awaited": awaited_steps(self, request, job),
+            "pgbus_timeline": job_timeline(self, request, job),
             "pgbus_held": lock_rows(self, request, job) if unfinished else [],
             "pgbus_now": formatting.clock(job.situation.pauses.now) if unfinished else "",
             "pgbus_waits": isinstance(job, BlockedExecution),
-            "pgbus_chain": chain_context(self, request, job),
         }
 
     def _attempts(self, job: Any) -> list[dict[str, Any]]:
