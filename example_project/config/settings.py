@@ -73,6 +73,8 @@ DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
 
 TASKS = {"default": {"BACKEND": "django_pgbus.PgbusBackend", "QUEUES": []}}
 PGBUS = {"VISIBILITY_TIMEOUT": 10}  # If a worker stops responding, its jobs are requeued after ten seconds.
+# A job's page shows what the job has logged, as far as these levels let it through.
+LOGGING = {"version": 1, "disable_existing_loggers": False, "loggers": {"shop": {"level": "INFO"}}}
 
 _MAIL_BACKEND = "django.core.mail.backends.filebased.EmailBackend"
 _MAIL_FOLDER = str(SHOP_HOME / "var" / "mail")

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import http.client
 import json
+import logging
 from decimal import Decimal
 from urllib.parse import urlsplit
 
 from django.conf import settings
 
 from shop.models import Customer, Order, Payment
+
+logger = logging.getLogger(__name__)
 
 
 class GatewayError(Exception):
@@ -44,8 +47,10 @@ def _request(path: str, body: dict[str, int], field: str) -> str:
     address = urlsplit(settings.SHOP_GATEWAY_URL)
     connection = http.client.HTTPConnection(address.netloc, timeout=10)
     try:
+        logger.info("Posting %s to the gateway at %s.", body, path)
         connection.request("POST", path, json.dumps(body), {"Content-Type": "application/json"})
         response = connection.getresponse()
+        logger.info("The gateway answered %s %s.", response.status, response.reason)
         answer = json.loads(response.read())
         if response.status == http.HTTPStatus.OK:
             return str(answer[field])

@@ -16,6 +16,7 @@ The rows of a file form a batch (`importing.py`). When all its `import_order` jo
 
 from __future__ import annotations
 
+import logging
 from datetime import timedelta
 from typing import Any, Final
 
@@ -24,6 +25,8 @@ from django.conf import settings
 from django_pgbus import ensures_uniqueness, limits_concurrency, limits_rate, task, workflows
 from shop import carrier, events, orders, payments, receipts, reports, rows, runs, streams, warehouse
 from shop.models import Cancellation, Order
+
+logger = logging.getLogger(__name__)
 
 MAX_GATEWAY_CALLS: Final = 4  # The gateway's limit on concurrent requests.
 GATEWAY_CALLS_PER_SECOND: Final = 200
@@ -45,8 +48,10 @@ def short_backoff(error: BaseException, result: Any) -> float:
 @task(queue_name="imports", transactional=True, backoff=backoff_unless_invalid)
 def import_order(row: dict[str, Any], line: int | None = None) -> dict[str, Any]:
     """Validate one row of the file and enqueue `write_order` for it."""
+    logger.info("Validating the row %r.", row)
     try:
         order = rows.validate(row)
+        logger.info("Checking that order %s was not imported with other values.", order.order_id)
         orders.check_unchanged(order)  # `write_order` checks this too, but its failures are not counted in the batch.
     except rows.BrokenRowError as error:
         raise rows.BrokenRowError(f"line {line}: {error}" if line else str(error)) from None
@@ -93,6 +98,7 @@ def undo_order(order_id: int) -> None:
     order = Order.objects.get(pk=order_id)
     # Ask the gateway even without a recorded payment: the cancellation may have interrupted the charge.
     refunded = payments.request_refund(order)
+    logger.info("The gateway refunded %s. Restocking %s items.", refunded, order.quantity)
     Cancellation.objects.get_or_create(order=order, defaults={"restocked": order.quantity, "refunded": refunded})
 
 

@@ -1016,6 +1016,7 @@ class Files(SimpleTestCase):
         assert len(asked.orders) == 400
         assert sum(kinds.total() for kinds in asked.orders.values()) == 402
         assert asked.broken == 7
+        assert min(asked.orders) == 900_001
 
     @pytest.mark.skipif(not REAL.exists(), reason=f"{REAL} is not here")
     def test_the_real_file_is_all_orders(self) -> None:
@@ -1023,6 +1024,7 @@ class Files(SimpleTestCase):
         assert asked.broken == 0
         found = [order for kinds in asked.orders.values() for order in kinds.elements()]
         assert len(found) == len(asked.orders) == 6919
+        assert not asked.orders.keys() & closing.expected(SAMPLE).orders.keys()
         assert len({order.customer_id for order in found}) == 2357
         assert sum(order.amount for order in found) == Decimal("244091.94")
         assert sum(order.quantity for order in found) == 16479
