@@ -12,7 +12,7 @@ This is the only list of problems: `pgbus status`, the MCP server and the admin'
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from enum import StrEnum
 from typing import Any, Final
@@ -206,11 +206,23 @@ PARTS: Final[dict[str, Part]] = {
 }
 
 
-def health_report() -> HealthReport:
-    """Return the health report in English. The number of queries is fixed, and a failed one does not prevent the others."""
+def health_report(dead_within: timedelta | None = None) -> HealthReport:
+    """
+    Return the health report in English. The number of queries is fixed, and a failed one does not prevent the others.
+
+    With `dead_within`, older dead letters of jobs and streams are no problem. A key that one of them halts still is.
+    """
+    parts = dict(PARTS)
+    if dead_within is not None:
+        seconds = dead_within.total_seconds()
+        parts["dead"] = Part(_("dead letters"), lambda: queue_stats.recent_dead_letters(seconds), ())
+        parts["died"] = replace(
+            parts["died"], ask=lambda: queue_stats.recent_dead_letters(min(seconds, formatting.HOUR))
+        )
+        parts["alarms"] = replace(parts["alarms"], ask=lambda: stream_stats.alarms(dead_within))
     found: dict[str, Any] = {}
     failed = []
-    for name, part in PARTS.items():
+    for name, part in parts.items():
         try:
             with transaction.atomic(using=database()):  # A savepoint, so that the caller's transaction survives.
                 found[name] = part.ask()
@@ -333,7 +345,7 @@ def _queue_problems(view: QueueView, workers: Sequence[WorkerStats]) -> Iterator
 
 def _job_problems(found: Mapping[str, Any]) -> Iterator[Problem]:
     queues, died = found.get("queues") or (), found.get("died")
-    if dead := queue_stats.totals(queues).dead:
+    if dead := found.get("dead", queue_stats.totals(queues).dead):
         text = ngettext(
             "%(number)s dead letter needs attention.", "%(number)s dead letters need attention.", dead.number
         )

@@ -286,9 +286,11 @@ class Alarms:
     backing_off: tuple[str, ...] = ()
 
 
-def alarms() -> Alarms:
-    """Return the problems of all streams that need attention, using one query."""
-    rows = stats_sql.ALARMS.rows(fence=FENCE_VERSION, most=MAX_GROUPS, limit=OVERVIEW_COUNT_LIMIT)
+def alarms(dead_within: timedelta | None = None) -> Alarms:
+    """Return the problems of all streams that need attention, using one query. `dead_within` omits older dead letters."""
+    rows = stats_sql.ALARMS.rows(
+        dead_within=dead_within, fence=FENCE_VERSION, most=MAX_GROUPS, limit=OVERVIEW_COUNT_LIMIT
+    )
     return Alarms(
         refusing=tuple(f"{row.stream}/{row.group}" for row in rows if row.refuses),
         paused=tuple(f"{row.stream}/{row.group}" for row in rows if row.is_paused),

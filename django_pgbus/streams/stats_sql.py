@@ -277,6 +277,7 @@ ALARMS = Statement(
             FROM pgbus_stream_exceptions AS exception
             WHERE exception.group_id = groups.id
               AND exception.status = 'dead'
+              AND (exception.failed_at < statement_timestamp() - %(dead_within)s::interval) IS NOT TRUE
             ORDER BY exception.due_at
             LIMIT %(limit)s::int + 1
         ) AS counted

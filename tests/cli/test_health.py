@@ -24,7 +24,7 @@ from django_pgbus.reporting import health
 from django_pgbus.schedules.history import MAX_RUNS
 from django_pgbus.testing import run_enqueued
 from tests import queueing
-from tests.admin import rows
+from tests.admin import rows, stream_rows
 from tests.cli.terminal import document, listed, pgbus
 from tests.insights.rows import a_row
 from tests.schedules.support import HOURLY, at, clock, fire, plain  # noqa: F401
@@ -66,6 +66,21 @@ def test_on_call_get_an_alert_without_prometheus():
     assert document("status", "--check", code=1)["health"] == "DEGRADED"
     assert pgbus("status").code == 0
     assert pgbus("status", "--check", "--watch").code == 2
+
+
+@pytest.mark.usefixtures("well")
+@pytest.mark.parametrize("of_stream", [False, True])
+def test_the_check_can_ignore_old_dead_letters(of_stream):
+    then = rows.now() - timedelta(hours=3)
+    if of_stream:
+        stream_rows.a_dead(stream_rows.a_group(stream_rows.a_stream()), 1, failed_at=then)
+    else:
+        rows.a_dead_letter(died_at=then)
+    check = ("status", "--check", "--ignore-dead-older-than")
+    assert [pgbus(*check, age).code for age in ("2h", "4h", "soon", "")] == [0, 1, 2, 2]
+    assert pgbus("status", "--check").code == 1
+    Election.objects.all().delete()
+    assert pgbus(*check, "2h").code == 1
 
 
 @pytest.mark.usefixtures("well")

@@ -6,6 +6,7 @@ import time
 from argparse import ArgumentParser
 from collections.abc import Mapping
 from contextlib import suppress
+from datetime import timedelta
 from typing import Final
 
 from django.core.management.base import CommandError
@@ -18,6 +19,7 @@ from django_pgbus.management.cli.base import Document, Options, Subcommand, Usag
 from django_pgbus.management.cli.console import Terminal
 from django_pgbus.postgres.retrying import CONNECTION_ERRORS
 from django_pgbus.queues import stats as queue_stats
+from django_pgbus.reporting import inputs
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.health import health_report
 from django_pgbus.reporting.queues import QueueView, queue_views
@@ -36,41 +38,47 @@ def _declare(parser: ArgumentParser) -> None:
         help=f"Refresh until Ctrl-C, every {WATCH_SECONDS} seconds unless a number is given.",
     )
     parser.add_argument("--check", action="store_true", help="Exit with status 1 if anything needs attention.")
+    parser.add_argument(
+        "--ignore-dead-older-than",
+        metavar="AGE",
+        help="Do not report dead letters that failed more than `30m`, `24h` or `7d` ago as a problem.",
+    )
 
 
 def _run(terminal: Terminal, options: Options) -> None:
     watch = options["watch"]
+    dead_within = shared.parsed(options, "ignore_dead_older_than", inputs.parse_duration)
     if watch is None or watch is False:
-        terminal.result(status := _read(), _render)
+        terminal.result(status := _read(dead_within), _render)
         if options["check"] and status["reasons"]:
             raise CommandError(f"{status['health']}: {status['reasons'][0]}")
         return
     if options["check"]:
         raise UsageError("Expected --check or --watch, got both.")
     seconds = WATCH_SECONDS if watch is True else shared.integer(watch, "--watch", 1, MAX_WATCH_SECONDS)
-    document: Document | None = _read()  # If the first read fails, the settings are probably wrong, so give up.
+    document: Document | None = _read(dead_within)  # If the first read fails, the settings are probably wrong.
     with suppress(KeyboardInterrupt):  # Ctrl-C is the normal way to stop watching.
         while True:
             if document is not None:
                 terminal.clear()
                 terminal.result(document, _render)
             time.sleep(seconds)
-            document = _read_or_report(terminal)
+            document = _read_or_report(terminal, dead_within)
 
 
-def _read_or_report(terminal: Terminal) -> Document | None:
+def _read_or_report(terminal: Terminal, dead_within: timedelta | None) -> Document | None:
     """Return the status, or None during an outage. An operator keeps watching through a restart or a failover."""
     try:
-        return _read()
+        return _read(dead_within)
     except CONNECTION_ERRORS as error:
         terminal.note(f"Cannot read the status ({' '.join(str(error).split())}); retrying.")
         connections[database()].close()
         return None
 
 
-def _read() -> Document:
+def _read(dead_within: timedelta | None) -> Document:
     now = queue_stats.pauses().now  # Unlike the health report, this raises an error if the tables are missing.
-    report = health_report()
+    report = health_report(dead_within)
     workers = report.workers or ()
     totals, rates = report.totals, report.rates or {}
     return {
