@@ -6,6 +6,7 @@ from django_pgbus.batches.models import Batch, BatchCount
 from django_pgbus.brokers.models import InboxState, ReceivedMessage
 from django_pgbus.events.models import EventCount, ProcessedEvent, Subscription, Unbinding
 from django_pgbus.insights.models import RunCount
+from django_pgbus.joblogs.models import StoredLog
 from django_pgbus.limits.concurrency.models import Semaphore, Slot
 from django_pgbus.limits.overrides.models import LimitOverride
 from django_pgbus.limits.rate.models import RateLimit
@@ -67,6 +68,7 @@ __all__ = [
     "ScheduleVersion",
     "Semaphore",
     "Slot",
+    "StoredLog",
     "StoredProgress",
     "StoredStep",
     "StreamLog",

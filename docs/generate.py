@@ -700,6 +700,17 @@ COLUMNS = {
         "min, and above.",
         "wait": "A histogram of times in the queue, with the same bounds.",
     },
+    "pgbus_job_logs": {
+        "id": "The row's id.",
+        "job_id": "The job's id.",
+        "delivery": "The delivery number of the run that wrote the log.",
+        "attempt": "The attempt that the run belongs to.",
+        "head": "The first lines, with sensitive values masked.",
+        "cut": "The number of records left out between `head` and `tail`.",
+        "tail": "The last lines, if any were left out before them.",
+        "updated_at": "When the worker last stored the log.",
+        "check_at": "When a sweep next checks whether the job still exists.",
+    },
     "pgbus_progress": {
         "job_id": "The job that reported the progress.",
         "delivery": "The job's delivery number at that time. The row is ignored once the job is claimed again.",

@@ -36,6 +36,7 @@ LOCK_ORDER: Final = {
     "event_counts": "A sweep merges these event counts in separate transactions.",
     "run_counts": "A sweep merges these run counts in separate transactions.",
     "progress": "Workers store the progress of jobs, and a sweep purges it, in separate transactions.",
+    "job_logs": "Workers store the logs of jobs, and a sweep purges them, in separate transactions.",
     "subscriptions": "Workers update the event subscriptions in separate transactions, one worker at a time.",
     "unbindings": "These rows are written after the subscriptions of their handler are locked.",
     "streams": "A stream's row is locked while its partitions are created or dropped.",

@@ -134,6 +134,8 @@ class Message(Work):
             ("force_cancel_job", _("Can force running jobs to stop")),
             ("send_message", _("Can send messages to workflows")),
             ("enqueue_task", _("Can enqueue tasks by hand")),
+            ("view_job_log", _("Can view the logs of jobs")),
+            ("rerun_job", _("Can run finished jobs again")),
         ]
         # Do not index the lease, delivery or attempts columns: a claim would no longer be a heap-only (HOT) update.
         indexes = [
