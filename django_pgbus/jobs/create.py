@@ -92,6 +92,7 @@ LINK        = Source(joins_batch=False, merges=False, drops=False, signal="later
 CALLBACK    = Source(joins_batch=False, merges=False, drops=False, signal="later")  # the end of a batch
 PLACEHOLDER = Source(joins_batch=False, merges=False, drops=False, signal="never")  # keeps a batch open for on_commit hooks
 REDRIVE     = Source(joins_batch=False, merges=False, drops=False, signal="never")
+RERUN       = Source(joins_batch=False, merges=False, drops=False, signal="later")  # must not replace a newer call
 # fmt: on
 
 
@@ -423,6 +424,18 @@ def redrive(ids: Iterable[int], *, bulk: bool | None = None) -> Redriven:
     redriven, ready = atomically(transition)
     notify_ready(ready)
     return redriven
+
+
+def copy_of(finished: Any) -> NewJob:
+    """Describe a new job with a finished job's payload. Like a redriven job, it has current rules and no batch or deadline."""
+    return NewJob(
+        task=finished.task,
+        payload=document.without_expiry(finished.payload),
+        queue=finished.queue,
+        priority=finished.priority,
+        backend=finished.backend,
+        constraints=_rules_now(finished, task_at(finished.task)),
+    )
 
 
 def _with_rules(letter: StoredJobRow, task: AnyTask | None) -> NewJob | None:

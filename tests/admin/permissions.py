@@ -29,6 +29,7 @@ DECISIONS: Final = {
     ("delayed", "run_now"): "run_job_now",
     ("delayed", "discard"): "discard_job",
     ("archived", "discard"): "discard_job",
+    ("archived", "rerun"): "rerun_job",
     ("deadletter", "redrive"): "redrive_dead_letter",
     ("deadletter", "discard"): "discard_dead_letter",
     ("error", "retry"): "redrive_dead_letter",

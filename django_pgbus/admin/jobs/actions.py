@@ -15,6 +15,7 @@ from django.urls import URLPattern
 from django.utils.translation import gettext_lazy as _
 
 from django_pgbus.actions.jobs import ACTIONS, CANCEL, CANCEL_SERIES, RETRY, RUN_NOW, JobAction
+from django_pgbus.actions.rerun import RERUN
 from django_pgbus.admin.common.base import PgbusAdmin, with_statement_timeout
 from django_pgbus.admin.jobs.labels import TABLES
 from django_pgbus.admin.jobs.search_form import JobSearch
@@ -68,13 +69,16 @@ class JobActionAdmin(PgbusAdmin):
     def buttons(self, request: HttpRequest, pk: Any, row: Any) -> list[dict[str, Any]]:
         """Return a button for each action that applies to the row and that the user may run."""
         running = getattr(row, "leased_until", None) is not None
-        return [
+        buttons = [
             {"label": action.label, "url": self.url(action.name, quote(pk)), "destroys": action.destroys}
             for action in self.job_actions()
             if (running or list(action.permissions) != ["running"])
             and self.may(request, action)
             and not action.objection(row)
         ]
+        if self.place == stats.DONE and row.topic is None and self.has_all(request, *RERUN.permissions):
+            buttons.append({"label": RERUN.label, "url": self.url(RERUN.name, quote(pk)), "destroys": False})
+        return buttons
 
     def menu(self, request: HttpRequest) -> list[tuple[str, Text]]:
         """Return the name and label of each action that the user may run on ticked jobs."""

@@ -1,4 +1,4 @@
-"""The pages that enqueue a task and send a waiting workflow its message."""
+"""The pages that enqueue a task, run a finished job again, and send a waiting workflow its message."""
 
 from __future__ import annotations
 
@@ -8,15 +8,17 @@ from django.urls import URLPattern
 from django.views.decorators.debug import sensitive_post_parameters, sensitive_variables
 
 from django_pgbus.actions.enqueue import ENQUEUE
+from django_pgbus.actions.rerun import RERUN
 from django_pgbus.actions.workflows import SEND
 from django_pgbus.admin.common.base import PgbusAdmin, viewing
 from django_pgbus.admin.common.objects import action_view
+from django_pgbus.admin.jobs.actions import JobActionAdmin
 from django_pgbus.conf import get_settings
-from django_pgbus.queues.models import BlockedExecution, Delayed, Message
+from django_pgbus.queues.models import Archived, BlockedExecution, Delayed, Message
 from django_pgbus.tasks.results import parsed_id
 
 
-def routes(admin: PgbusAdmin) -> list[URLPattern]:
+def routes(admin: JobActionAdmin) -> list[URLPattern]:
     """Return the routes that belong to the page of one job table. Error reports show neither arguments nor values."""
 
     @sensitive_variables()
@@ -30,6 +32,14 @@ def routes(admin: PgbusAdmin) -> list[URLPattern]:
     def send(request: HttpRequest, object_id: str) -> HttpResponse:
         return _send_view(admin, request, object_id)
 
+    def rerun(request: HttpRequest, object_id: str) -> HttpResponse:
+        query, back = {"job": parsed_id(object_id)}, admin.url("change", quote(object_id))
+        return action_view(
+            admin, request, RERUN, query, back, lambda job: admin.current_url(request, job["id"]) or back
+        )
+
+    if admin.model is Archived:
+        return [admin.route(RERUN.name, "<path:object_id>/rerun/", rerun)]
     if admin.model in {Delayed, BlockedExecution}:
         return [admin.route("send", "<path:object_id>/send/", send)]
     return [admin.route("enqueue", "enqueue/", enqueue)] if admin.model is Message else []

@@ -43,6 +43,7 @@ SUBCOMMANDS: Final = {
         show.SHOW,
         errors.ERRORS,
         enqueue.ENQUEUE,
+        enqueue.RERUN,
         enqueue.SEND,
         changes.RETRY,
         changes.RUN,
