@@ -427,7 +427,7 @@ def redrive(ids: Iterable[int], *, bulk: bool | None = None) -> Redriven:
 
 
 def copy_of(finished: Any) -> NewJob:
-    """Describe a new job with a finished job's payload. Like a redriven job, it has current rules and no batch or deadline."""
+    """Describe a new job with a finished job's payload. As in a redrive, it loses its batch and deadline."""
     return NewJob(
         task=finished.task,
         payload=document.without_expiry(finished.payload),

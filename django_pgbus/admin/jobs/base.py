@@ -26,6 +26,7 @@ from django_pgbus.admin.common.base import timestamp_field
 from django_pgbus.admin.jobs import by_hand
 from django_pgbus.admin.jobs.event_copies import EventCopiesAdmin
 from django_pgbus.admin.jobs.labels import TABLES, is_event_copy, progress_bar
+from django_pgbus.admin.jobs.log import log_rows
 from django_pgbus.admin.jobs.sections import lock_rows
 from django_pgbus.admin.timeline.job import job_timeline
 from django_pgbus.admin.timeline.steps import STEP_PARAMETER, awaited_steps
@@ -108,6 +109,7 @@ class BaseJobAdmin(EventCopiesAdmin):
             "pgbus_standing": job.standing,
             "pgbus_progress": progress_bar(job.pk, progress, job.standing, job.view),
             "pgbus_buttons": self.buttons(request, job.pk, job),
+            "pgbus_logs": log_rows(self, request, job.view),
             "pgbus_attempts": self._attempts(job),
             "pgbus_awaited": awaited_steps(self, request, job),
             "pgbus_timeline": job_timeline(self, request, job),

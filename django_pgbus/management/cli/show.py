@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from argparse import ArgumentParser
+from dataclasses import asdict
 from functools import partial
 from typing import Final
 
@@ -21,6 +22,7 @@ from django_pgbus.management.cli.jobs import summary
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.health import count_with_noun
 from django_pgbus.reporting.job import JobView, ShownStep, read_job
+from django_pgbus.reporting.job_log import shown_logs
 from django_pgbus.reporting.masking import as_json
 from django_pgbus.tasks.lookup import autodiscover
 
@@ -30,6 +32,7 @@ MAX_CELL_COLUMNS: Final = 100
 def _declare(parser: ArgumentParser) -> None:
     parser.add_argument("id", metavar="ID", help="The id of the job, or its Celery id.")
     parser.add_argument("--all-errors", action="store_true", help="Print every traceback, not only the latest.")
+    parser.add_argument("--all-logs", action="store_true", help="Print the log of every run, not only the latest.")
     parser.add_argument(
         "--step", type=int, metavar="N", help="List a workflow's steps from number N, with the whole value of step N."
     )
@@ -66,8 +69,11 @@ def _run(terminal: Terminal, options: Options) -> None:
             {"attempt": one.number, "exception": one.exception, "failed_at": one.failed_at, "traceback": one.traceback}
             for one in view.attempts
         ],
+        "logs": [asdict(log) for log in shown_logs(view)],
     }
-    terminal.result(document, partial(_render, all_errors=options["all_errors"], start=start))
+    terminal.result(
+        document, partial(_render, all_errors=options["all_errors"], all_logs=options["all_logs"], start=start)
+    )
 
 
 def _key_fields() -> dict[str, type[constraints.Bound]]:
@@ -83,7 +89,7 @@ def _blockers(job: JobDetails) -> list[int]:
     return [lock.message] if lock and not lock.of_batch else []
 
 
-def _render(terminal: Terminal, job: Document, *, all_errors: bool, start: int | None) -> None:
+def _render(terminal: Terminal, job: Document, *, all_errors: bool, all_logs: bool, start: int | None) -> None:
     terminal.line(f"Job {job['id']}: {job['task']} ({job['status']})")
     terminal.line(job["reason"])
     if not job["importable"]:
@@ -113,6 +119,12 @@ def _render(terminal: Terminal, job: Document, *, all_errors: bool, start: int |
     for name, value in facts.items():
         terminal.line(f"{name:<{size}}  {value}")
     _render_steps(terminal, job, start)
+    for log in job["logs"] if all_logs else job["logs"][:1]:
+        terminal.line()
+        terminal.line(f"Log of attempt {log['attempt']}, as of {timestamp(log['updated_at'])}:")
+        terminal.block(log["text"])
+    if not all_logs and (earlier := len(job["logs"][1:])):
+        terminal.note(f"Pass --all-logs to see {count_with_noun(earlier, 'earlier log')}.")
     for error in job["errors"] if all_errors else job["errors"][:1]:
         terminal.line()
         attempt = "An attempt" if error["attempt"] is None else f"Attempt {error['attempt']}"
@@ -181,5 +193,8 @@ def _detail(step: Document) -> str:
 
 
 SHOW: Final = Subcommand(
-    name="show", help="Show one job: why it waits, its arguments, result and traceback.", declare=_declare, run=_run
+    name="show",
+    help="Show one job: why it waits, its arguments, result, log and traceback.",
+    declare=_declare,
+    run=_run,
 )

@@ -22,6 +22,7 @@ from django_pgbus.observability.mcp.payloads import REDACTED
 from django_pgbus.progress import reporting as progress
 from django_pgbus.reporting import external, job_status
 from django_pgbus.reporting.job import JobView, ShownStep, StepFields, read_job
+from django_pgbus.reporting.job_log import ShownLog, shown_logs
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import AttemptInfo
 from django_pgbus.reporting.search import JobFilter, find, parse_time
@@ -161,6 +162,8 @@ class JobInfo(JobFields):
     `max_attempts` is null if this process cannot import `task`. `in_line_since` is when the job entered its queue. The
     uniqueness, concurrency and rate keys and `limit` are those that the job was enqueued with.
 
+    `logs` has what the job logged: the latest run first, then the ends of earlier runs. It is redacted like `payload`.
+
     `steps` lists up to 50 of a workflow's `step_count` steps, by default the last ones. `waiting_in` is the step that
     the job is suspended in. `parent` is the workflow that gathers this job. `external_id` is a Celery task's id.
 
@@ -185,6 +188,7 @@ class JobInfo(JobFields):
     payload: str
     result: str | None
     failed_attempts: list[AttemptInfo]
+    logs: list[ShownLog]
     redaction: str
     parent: int | None
     step_count: int
@@ -279,7 +283,7 @@ def pgbus_dead_letters(
 
 
 def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False, step: Step = None) -> JobInfo:
-    """Describe one job in any state: status, times, attempts, errors, workflow steps and payload (redacted by default)."""
+    """Describe one job in any state: status, times, errors, logs, workflow steps and payload (redacted by default)."""
     view = found(id, step)
     job, steps, bound = view.job, view.steps, view.keys
     show = payloads.may_show(include_payload)
@@ -312,6 +316,7 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False, 
             )
             for one in view.attempts[:MAX_ATTEMPTS_SHOWN]
         ],
+        logs=[_log(view, log, show=show, whole=index == 0) for index, log in enumerate(shown_logs(view))],
         redaction=payloads.why_redacted(include_payload),
         progress=_progress(view.progress, show_message=show),
         parent=view.parent,
@@ -357,6 +362,14 @@ def _common_fields(job: Any, situation: SystemSnapshot) -> dict[str, Any]:
 def _time(name: str, given: str) -> datetime | None:
     refusal = f"Invalid `{name}`: expected an age such as 30m, 1h or 7d, or an ISO 8601 time."
     return inputs.parsed(parse_time, given, refusal) if given else None
+
+
+def _log(view: JobView, log: ShownLog, *, show: bool, whole: bool) -> ShownLog:
+    """Redact a log unless `show` is true. Unless `whole` is true, keep only its end, where the run failed."""
+    text = view.text(log.text) if show else REDACTED
+    if not whole and len(text) > formatting.MAX_TEXT_CHARACTERS:
+        text = f"(truncated; {len(text):,} characters in total) …{text[-formatting.MAX_TEXT_CHARACTERS :]}"
+    return replace(log, text=text, updated_at=formatting.known_utc(log.updated_at))
 
 
 def _progress(reported: progress.JobProgress | None, *, show_message: bool) -> ProgressInfo | None:

@@ -1,0 +1,65 @@
+"""The masked log of one job, which the admin, the command line and the MCP tools only render."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from django.utils.translation import ngettext
+
+from django_pgbus.joblogs.reading import RunLog, logs_of
+from django_pgbus.reporting import formatting
+from django_pgbus.reporting.job import JobView, step_secrets
+from django_pgbus.tasks.masking import MASK
+from django_pgbus.tasks.payload import decode_result
+from django_pgbus.tasks.policy import SensitiveSteps
+from django_pgbus.tasks.scrubbing import Scrubber
+from django_pgbus.workflows import links
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ShownLog:
+    """What one run has logged. Several runs can share an attempt. `cut` records were left out of the middle of `text`."""
+
+    attempt: int
+    delivery: int
+    updated_at: datetime
+    cut: int
+    text: str = field(repr=False)
+
+
+def shown_logs(view: JobView) -> list[ShownLog]:
+    """Return the logs of a job's runs, latest first."""
+    if not (logs := logs_of(view.job.id)):
+        return []
+    scrub = _scrubber(view)
+    return [
+        ShownLog(
+            attempt=log.attempt, delivery=log.delivery, updated_at=log.updated_at, cut=log.cut, text=scrub(_text(log))
+        )
+        for log in reversed(logs)
+    ]
+
+
+def _scrubber(view: JobView) -> Callable[[str], str]:
+    """
+    Return a function that masks a log again, because a value may have become a secret after it was logged.
+
+    Without the job's code, a log stays as the worker masked it, as a traceback does.
+    """
+    if not view.code.importable:
+        return str
+    of_steps = step_secrets(view.job.id, SensitiveSteps.of(view.code.sensitive))
+    if view.secrets is None or of_steps is None:
+        return lambda text: MASK
+    result = getattr(view.job, "result", None)
+    passed_on = [decode_result(result)] if result and links.hides_result(view.job.payload) else []
+    return Scrubber([*view.secrets, *of_steps, *passed_on])
+
+
+def _text(log: RunLog) -> str:
+    gap = ngettext("… %(number)s record left out …", "… %(number)s records left out …", log.cut)
+    return "\n".join(
+        filter(None, (log.head, gap % {"number": formatting.number(log.cut)} if log.cut else "", log.tail))
+    )

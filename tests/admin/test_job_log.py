@@ -1,0 +1,100 @@
+"""A job's log in the admin, on the command line and through MCP."""
+
+from __future__ import annotations
+
+import pytest
+from django.urls import reverse
+
+from django_pgbus import task, workflows
+from django_pgbus.models import StoredLog
+from django_pgbus.observability.mcp.payloads import REDACTED
+from django_pgbus.observability.mcp.tools.jobs import pgbus_job
+from django_pgbus.testing import run_enqueued
+from tests.admin import rows, tasks
+from tests.cli.terminal import document, pgbus
+
+pytestmark = pytest.mark.django_db
+
+SECRET = "tok-4111111111"
+
+
+@task(sensitive=("step:token",))
+def log_in():
+    workflows.step("token", lambda: SECRET)
+
+
+@task
+def issue_token():
+    return SECRET
+
+
+@task(sensitive=("token",))
+def use_token(token):
+    pass
+
+
+def a_log(id, head, attempt=1, cut=0, tail=""):
+    times = {"updated_at": rows.now(), "check_at": rows.now()}
+    StoredLog.objects.create(job_id=id, delivery=attempt, attempt=attempt, head=head, cut=cut, tail=tail, **times)
+
+
+def page(client, id):
+    return client.get(reverse("admin:pgbus_archived_change", args=[id]), follow=True).text
+
+
+@pytest.fixture
+def everywhere(admin_client, settings):
+    settings.PGBUS = {"MCP_PAYLOADS": True}
+    return lambda id: [
+        page(admin_client, id),
+        pgbus("show", id, "--all-logs").out,
+        "".join(log.text for log in pgbus_job(id, include_payload=True).logs),
+    ]
+
+
+def test_the_latest_attempt_comes_first_with_its_start_gap_and_end(everywhere):
+    id = rows.a_dead_letter().id
+    a_log(id, "x" * 30_000 + "first-try")
+    a_log(id, "the-start", attempt=2, cut=12_345, tail="x" * 20_000 + "the-end")
+    for text in everywhere(id):
+        assert text.index("the-start") < text.index("12,345") < text.index("the-end") < text.index("first-try")
+    assert [(log["attempt"], log["cut"]) for log in document("show", id)["logs"]] == [(2, 12_345), (1, 0)]
+    assert [word in pgbus("show", id).out for word in ("the-end", "first-try")] == [True, False]
+
+
+SECRETS = {
+    "argument": lambda: tasks.charge.enqueue(1, SECRET).id,
+    "step": lambda: log_in.enqueue().id,
+    "result": lambda: workflows.chain(issue_token, use_token).enqueue().job_ids[0],
+}
+
+
+@pytest.mark.parametrize("kind", SECRETS)
+def test_a_secret_that_the_worker_did_not_know_is_masked(kind, everywhere):
+    id = int(SECRETS[kind]())
+    run_enqueued()
+    a_log(id, f"signing-with {SECRET}")
+    for text in everywhere(id):
+        assert ("signing-with" in text, SECRET in text) == (True, False)
+
+
+def test_text_stays_text(admin_client):
+    id = rows.a_running().id
+    a_log(id, "<b>bold</b>\x1b[2J\x9b\r\u202e\nResult  forged")
+    html, printed = page(admin_client, id), pgbus("show", id).out
+    assert "&lt;b&gt;bold" in html
+    assert "\n  Result  forged" in printed
+    assert not set("\x1b\x9b\r\u202e") & set(html + printed + pgbus("show", id, "--json").out)
+
+
+def test_a_log_needs_its_own_permission(login):
+    a_log(id := rows.an_archived().id, "the-line")
+    assert "the-line" not in page(login("view_archived"), id)
+    assert "the-line" in page(login("view_archived", "view_job_log", username="reader"), id)
+
+
+@pytest.mark.parametrize("allowed", [False, True])
+def test_mcp_needs_both_the_setting_and_the_request(settings, allowed):
+    settings.PGBUS = {"MCP_PAYLOADS": allowed}
+    a_log(id := rows.an_archived().id, "the-line")
+    assert [log.text for log in pgbus_job(id, include_payload=not allowed).logs] == [REDACTED]
