@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import zlib
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
@@ -9,6 +10,7 @@ from http import HTTPStatus
 from typing import Any, Final, NamedTuple, Protocol
 
 from asgiref.sync import sync_to_async
+from django.db import Error as DatabaseError
 from django.http import HttpRequest
 from django.http.response import HttpResponseBase
 from django.template import loader
@@ -18,12 +20,15 @@ from django_pgbus.batches.batch import Batch
 from django_pgbus.jobs import operations
 from django_pgbus.live import hub, responses, sql
 from django_pgbus.live.rendering import ViewContext
+from django_pgbus.postgres import is_connection_loss
 from django_pgbus.queues.stats import percent_done
 from django_pgbus.reporting import external
 from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.tasks.compat import DEFAULT_TASK_BACKEND_ALIAS, AnyTaskResult, TaskResult, TaskResultStatus
 from django_pgbus.workflows.chain_results import ChainResult, chain_status
+
+logger: Final = logging.getLogger("django_pgbus")
 
 DONE: Final = "done"  # the name and the id of the last event
 FIELDS: Final = ("status", "percent", "done", "total", "failed", "message")
@@ -114,10 +119,8 @@ def read_states(subjects: Collection[Subject]) -> dict[Subject, State]:
     return states
 
 
-def _task_state(task: external.Reading | None, jobs: Mapping[int, Any]) -> State:
+def _task_state(task: external.Reading, jobs: Mapping[int, Any]) -> State:
     """Return the state of a Celery task. Its progress comes from `report_progress()`, or else from `update_state()`."""
-    if task is None:
-        return State("READY", state="PENDING")
     row = jobs.get(task.job_id or 0)
     own = row if row and row.done is not None else task
     percent = percent_done(own.done, own.total) if own.done is not None and own.total else task.percent
@@ -130,9 +133,10 @@ def _canvas_state(
     canvas: external.Followed, readings: Mapping[str, external.Reading], jobs: Mapping[int, Any]
 ) -> State:
     """Return the state of a Celery task, or that of a canvas, whose `done` and `total` count tasks."""
+    if canvas.ids and readings.keys().isdisjoint(canvas.ids):
+        return State()
     if len(canvas.ids) == 1 and not canvas.is_group:
-        task = readings.get(canvas.ids[0])
-        return _task_state(task, jobs) if task or canvas.is_expected else State()
+        return _task_state(readings[canvas.ids[0]], jobs)
     tasks = {id: _task_state(readings[id], jobs) for id in canvas.ids if id in readings}
     total = len(canvas.ids)
     if all(id in tasks and tasks[id].status == "SUCCESSFUL" for id in canvas.last):
@@ -240,9 +244,18 @@ class JobClient(responses.Client):
     def _events(self, state: State) -> bytes:
         # The id is a checksum of the state, so any process can tell whether the browser has seen it.
         id = f"{zlib.crc32(ascii(state).encode()):08x}"
-        update = b"" if id == self._last_id else responses.event(self._data(state), id=id)
+        update = b"" if id == self._last_id else self._update(state, id)
         self._state, self._last_id, self.is_finished = state, id, state.is_finished
         return update + responses.event(DONE, id=DONE, name=DONE) if state.is_finished else update
+
+    def _update(self, state: State, id: str) -> bytes:
+        try:
+            return responses.event(self._data(state), id=id)
+        except Exception as error:
+            if isinstance(error, DatabaseError) and is_connection_loss(error):  # The template is not at fault.
+                raise
+            logger.exception("Skipped a live update of job %s, because rendering failed.", state.job_id)
+            return responses.event("position", id=id, name="position")  # The browser must not ask for it again.
 
     def _data(self, state: State) -> Any:
         data, job_id = {name: getattr(state, name) for name in FIELDS}, state.job_id

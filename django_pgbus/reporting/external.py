@@ -44,6 +44,9 @@ class Source(Protocol):
     def read(self, ids: Collection[str]) -> dict[str, Reading]:
         """Return the readings of the ids that are known."""
 
+    def read_unsent(self, ids: Collection[str]) -> dict[str, Reading]:
+        """Return the readings of those unknown ids that may still be sent."""
+
 
 class Followed(NamedTuple):
     """The tasks behind a result of another library. Those in `last` produce its value."""
@@ -61,11 +64,18 @@ def follow(given: object) -> Followed | None:
 
 
 def read(followed: Collection[Followed]) -> dict[Source, dict[str, Reading]]:
-    """Read all the tasks, asking each source once."""
+    """Read all the tasks, asking each source for its ids together."""
     ids: dict[Source, set[str]] = {}
     for one in followed:
         ids.setdefault(one.source, set()).update(id for id in one.ids if not (key_problem(id) or first_missing(id)))
-    return {source: source.read(own) if own else {} for source, own in ids.items()}
+    found = {source: source.read(own) if own else {} for source, own in ids.items()}
+    unknown: dict[Source, set[str]] = {}
+    for one in followed:
+        if one.is_expected and found[one.source].keys().isdisjoint(one.ids):
+            unknown.setdefault(one.source, set()).update(ids[one.source].intersection(one.last[:1]))
+    for source, own in unknown.items():
+        found[source] |= source.read_unsent(own)
+    return found
 
 
 def describe(payload: str) -> External | None:

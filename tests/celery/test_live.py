@@ -1,5 +1,8 @@
 """`job_response()` for Celery's tasks and canvases."""
 
+import threading
+from uuid import uuid4
+
 import pytest
 from asgiref.sync import async_to_sync, sync_to_async
 from celery import Celery, chord, group
@@ -161,3 +164,37 @@ def test_an_open_response_follows_a_chain():
             assert (seen[0], *seen[-2:]) == ("PENDING  None", "SUCCESS  8", "done")
 
     async_to_sync(follow)()
+
+
+@pytest.mark.parametrize("options", [{}, {"countdown": 60}])
+def test_only_an_id_that_a_job_may_send_is_waiting(options):
+    expired = (add.s(1, 1) | add.s(1)).delay()
+    run_enqueued()
+    execute("DELETE FROM pgbus_archive")
+    execute("DELETE FROM django_celery_results_taskresult")
+    waiting = (add.s(1, 1).set(**options) | add.s(1)).delay()
+    assert state(waiting.id) == "READY"
+    assert state(expired) == state(expired.id) == state(str(uuid4())) == "UNKNOWN"
+
+
+@pytest.mark.parametrize("limit", ["SEARCHED_JOBS", "SEARCHED_BYTES", None])
+def test_an_unknown_id_waits_for_jobs_that_cannot_be_searched(limit, monkeypatch):
+    if limit:
+        monkeypatch.setattr(results, limit, 1)
+    add.delay(1, 1 if limit else float("nan"))
+    assert state(str(uuid4())) == "READY"
+
+
+def test_a_backend_that_hangs_is_abandoned_and_asked_only_once(monkeypatch):
+    other = Celery(backend="cache+memory://", set_as_current=False)
+    result = other.AsyncResult(add.delay(1, 1).id)
+    answer, requests = threading.Event(), []
+    monkeypatch.setattr(other.backend, "mget", lambda keys: requests.append(answer.wait(10)) or {})
+    monkeypatch.setattr(results, "ANSWER_SECONDS", 0.01)
+    monkeypatch.setattr(results, "PAUSE_SECONDS", 0)
+    assert state(result) == state(result) == "READY"
+    threads = [one for one in threading.enumerate() if one.name == "pgbus-results"]
+    answer.set()
+    for thread in threads:
+        thread.join()
+    assert requests == [True]

@@ -43,6 +43,7 @@ def _quickly(monkeypatch, settings):
     monkeypatch.setattr(hub, "MIN_POLL_SECONDS", 0.01)
     templates = {
         "bar.html": "{{ title }} {{ percent }} {{ message }}",
+        "broken.html": "{% include 'missing.html' %}",
         "end.html": "{{ is_finished }} {{ return_value.url }} {{ errors.0.exception_class_path }}",
     }
     loaders = [("django.template.loaders.locmem.Loader", templates)]
@@ -208,3 +209,12 @@ def test_clients_above_the_limit_are_refused_until_one_leaves(settings):
         assert "Retry-After" not in page.request(AsyncRequestFactory)
 
     async_to_sync(follow)()
+
+
+@COMMITTED
+def test_an_update_that_cannot_be_rendered_is_logged_once_and_passed(caplog):
+    page = browser(quick.enqueue(), "broken.html")
+    assert page.data() == page.data() == []
+    assert sum(bool(record.exc_info) for record in caplog.records) == 1
+    run_burst()
+    assert page.data() == ["done"]

@@ -7,11 +7,14 @@ that runs again. A job knows nothing of `update_state()`, and the later tasks of
 
 from __future__ import annotations
 
+import contextvars
 import logging
 import math
 import re
+import threading
 import time
 from collections.abc import Callable, Collection, Iterator
+from concurrent.futures import Future, wait
 from contextlib import suppress
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
@@ -35,6 +38,11 @@ logger: Final = logging.getLogger("django_pgbus")
 MAX_TASKS: Final = 10_000  # in one canvas
 PAUSE_SECONDS: Final = 10.0  # A backend that has failed is left alone for this long.
 PATIENCE_SECONDS: Final = 60.0  # Once it has failed for this long, the jobs alone decide.
+ANSWER_SECONDS: Final = 2.0  # A backend that is silent for this long has failed.
+# The limits of the search for a canvas that names an unknown id, and the time for which a match is remembered.
+SEARCHED_JOBS: Final = 1000
+SEARCHED_BYTES: Final = 8192  # of one stored payload
+SEARCH_SECONDS: Final = 10.0
 _UUID: Final = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _STATUS: Final = {
     states.PENDING: "READY",
@@ -52,6 +60,7 @@ _STATE: Final = {
 }
 
 _outages: dict[Any, tuple[float, float]] = {}  # the times of the first and the latest failure, by app and backend class
+_unanswered: dict[Any, Future[None]] = {}  # the latest request that was abandoned, by app and backend class
 
 
 class Source(NamedTuple):
@@ -71,6 +80,18 @@ class Source(NamedTuple):
         found = ((id, _reading(jobs.get(id), *stored.get(id, (states.PENDING, None)))) for id in ids)
         return {id: reading for id, reading in found if reading}
 
+    def read_unsent(self, ids: Collection[str]) -> dict[str, Reading]:
+        """Return a reading for each of these unknown ids that may still be sent."""
+        awaited = set(ids)
+        if get_settings().CELERY_APP and self.app == configured_app():  # Another app may have another broker.
+            known = _awaited_ids(time.monotonic() // SEARCH_SECONDS)
+            if new := sorted(awaited - known):
+                rows = sql.AWAITED_IDS.rows(task_ids=new, limit=SEARCHED_JOBS, bytes=SEARCHED_BYTES)
+                known.update([row.task_id for row in rows])
+            awaited &= known
+        others = set(ids) - awaited  # One of them may have been sent, and have ended, since the first read.
+        return dict.fromkeys(awaited, Reading("READY", states.PENDING)) | (self.read(others) if others else {})
+
     def _stored(self, ids: Collection[str]) -> dict[str, tuple[str, Any]] | None:
         """Return the backend's states and values, or None if it is unavailable."""
         if self.eager:
@@ -86,7 +107,8 @@ class Source(NamedTuple):
 
     def _ask_backend(self, ids: Collection[str]) -> dict[str, tuple[str, Any]] | None:
         try:
-            return {id: (state, value) for id, state, value in _fetch(self.backend or self.app.backend, list(ids))}
+            found = _fetch_in_time(self.backend or self.app.backend, list(ids))
+            return {id: (state, value) for id, state, value in found}
         except Exception as error:
             if isinstance(error, DatabaseError) and (
                 is_connection_loss(error) or sqlstate(error) == LOCK_NOT_AVAILABLE
@@ -130,6 +152,43 @@ def _tasks(result: Any, *, with_parents: bool) -> dict[str, Any]:
             found[str(one.id)] = one
     if len(found) > MAX_TASKS:
         raise ValueError(f"Expected a canvas of at most {MAX_TASKS} tasks, got {len(found)}. Pass its last task's id.")
+    return found
+
+
+@lru_cache(maxsize=1)
+def _awaited_ids(period: float) -> set[str]:
+    """Return the ids that a search has found in this period. The caller adds to the set."""
+    return set()
+
+
+def _fetch_in_time(backend: Any, ids: list[str]) -> list[tuple[str, str, Any]]:
+    """Call `_fetch()`, and raise TimeoutError if the backend hangs. Other live updates may be waiting."""
+    if hasattr(backend, "TaskModel") or hasattr(backend, "cache_backend"):  # These use the thread's Django connections.
+        return list(_fetch(backend, ids))
+    key = (backend.app, type(backend))
+    if key in _unanswered and not _unanswered[key].done():
+        raise TimeoutError("The result backend has still not answered an earlier request.")
+    found: list[tuple[str, str, Any]] = []
+    request: Future[None] = Future()
+
+    def fetch() -> None:
+        try:
+            found.extend(_fetch(backend, ids))
+            request.set_result(None)
+        except Exception as error:
+            request.set_exception(error)
+        finally:
+            connections.close_all()
+
+    # An executor would wait for a hanging thread when the process exits.
+    threading.Thread(target=contextvars.copy_context().run, args=[fetch], name="pgbus-results", daemon=True).start()
+    count = 0
+    while not wait([request], ANSWER_SECONDS).done:
+        if count == len(found):
+            _unanswered[key] = request
+            raise TimeoutError(f"The result backend has not answered for {ANSWER_SECONDS:g} seconds.")
+        count = len(found)
+    request.result()
     return found
 
 

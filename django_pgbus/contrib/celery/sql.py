@@ -51,6 +51,30 @@ NEWEST_JOBS = Statement(
     """
 )
 
+# The ids that an unfinished job may still send, because its canvas names them. All ids are returned if there are too many
+# jobs to search, or a Celery message is large or opaque.
+AWAITED_IDS = Statement(
+    sql=f"""
+    WITH unfinished AS MATERIALIZED (
+        (SELECT task, constraints, payload FROM pgbus_messages ORDER BY id DESC LIMIT %(limit)s::int)
+        UNION ALL
+        (SELECT task, constraints, payload FROM pgbus_delayed ORDER BY id DESC LIMIT %(limit)s::int)
+        UNION ALL
+        (SELECT task, constraints, payload FROM pgbus_blocked_executions ORDER BY id DESC LIMIT %(limit)s::int)
+        LIMIT %(limit)s::int
+    ), message AS MATERIALIZED (
+        SELECT CASE WHEN pg_column_size(payload) > %(bytes)s::int THEN NULL
+                    WHEN strpos(payload::text, '"embed":') > 0 THEN payload::text END AS readable
+        FROM unfinished
+        WHERE {_HAS_MESSAGE}
+    )
+    SELECT task_id
+    FROM unnest(%(task_ids)s::text[]) AS wanted (task_id)
+    WHERE (SELECT count(*) FROM unfinished) = %(limit)s::int
+       OR EXISTS (SELECT FROM message WHERE readable IS NULL OR strpos(readable, task_id) > 0)
+    """
+)
+
 _REVOKED = "EXISTS (SELECT FROM pgbus_celery_ids WHERE task_id = %(task_id)s::text AND job_id = 0)"
 IS_REVOKED = Statement(sql=f"SELECT {_REVOKED}")
 
