@@ -103,6 +103,12 @@ STATEMENTS: Final = (
            {SECONDS_AGO} - interval '3 s', {SECONDS_AGO} - interval '1 s', {SECONDS_AGO}
     {_each("rows")}
     """,
+    # Only a job whose arguments fit its task can run again.
+    """
+    UPDATE pgbus_archive
+    SET task = %(task)s::text, payload = json_build_object('args', json_build_array(1), 'kwargs', json_build_object())
+    WHERE id = (SELECT min(id) FROM pgbus_archive)
+    """,
     f"""
     INSERT INTO pgbus_messages (queue, priority, task, payload, constraints, enqueued_at, ready_at)
     SELECT {WORK}, {UNIQUE.format(kind="'r'")}, {SECONDS_AGO}, {SECONDS_AGO}
