@@ -15,7 +15,7 @@ SCROLLING_TABLES = """() => [...document.querySelectorAll(".pgbus-scroll, .resul
   .filter(one => one.scrollWidth > one.clientWidth)
   .map(one => `table ${one.getAttribute("aria-labelledby")} needs ${one.scrollWidth}px of ${one.clientWidth}px`)"""
 HIDDEN_SIDEWAYS = """() => [...document.querySelectorAll(
-  "#content :is(.button, button, input, select, .object-tools a, .pgbus-error, pre)"
+  "#content :is(.button, button, input, select, .pgbus-tools a, .pgbus-error, pre)"
 )].filter(one => one.checkVisibility()).filter(one => {
   const box = one.getBoundingClientRect();
   const frame = (one.closest(".pgbus-scroll, .results") ?? document.documentElement).getBoundingClientRect();

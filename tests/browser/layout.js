@@ -8,7 +8,7 @@
     :is(.pgbus-facts, .pgbus-attempts):not(.pgbus-job-top > *), .pgbus-job-top,
     .pgbus-standing, .pgbus-warnings, .pgbus-charts`;
   // Blocks that have no other block beside them in their column.
-  const STACKED = `${WIDE}, h1, #content > h2, .actions, .paginator, .pgbus-pager, .pgbus-note, .pgbus-empty,
+  const STACKED = `${WIDE}, h1, .pgbus-titles h2, .actions, .paginator, .pgbus-pager, .pgbus-note, .pgbus-empty,
     .pgbus-search, .pgbus-jump, .pgbus-refresh, .pgbus-choice, .pgbus-confirm > p, #change-history`;
   const COLUMNS = ".pgbus-chart, .pgbus-main, .pgbus-all-pages, #changelist-filter, .pgbus-job-top > *";
   const SLACK = 1; // pixels, for rounding
@@ -39,13 +39,13 @@
     if (box(one).width < SHARE * room) faults.push(`${name(one)} takes ${Math.round(box(one).width)}px of ${Math.round(room)}px`);
   }
 
-  const lastTool = all(".object-tools a").at(-1);
+  const lastTool = all(".pgbus-tools a").at(-1);
   if (lastTool && innerWidth > 1024 && box(lastTool).right < SHARE * box(content).right) {
     faults.push("the object tools are not at the end of the title's row");
   }
 
   // A table may be larger than the block that scrolls it, so that block stands for it.
-  const blocks = all(`${STACKED}, ${COLUMNS}, .object-tools a`).filter((one) => one.localName !== "table");
+  const blocks = all(`${STACKED}, ${COLUMNS}, .pgbus-tools a`).filter((one) => one.localName !== "table");
   blocks.forEach((a, index) => {
     if (box(a).right > box(content).right + SLACK) faults.push(`${name(a)} extends beyond the content`);
     for (const b of blocks.slice(index + 1)) {

@@ -117,7 +117,7 @@ class PgbusAdmin(ModelAdmin):
     view_on_site = False
 
     class Media:
-        css: ClassVar[dict[str, Sequence[str]]] = {"all": ["pgbus/admin.css"]}
+        css: ClassVar[dict[str, Sequence[str]]] = {"all": ["pgbus/base.css", "pgbus/admin.css"]}
 
     def __init__(self, model: Any, admin_site: admin.AdminSite) -> None:
         super().__init__(model, admin_site)
@@ -179,6 +179,7 @@ class PgbusAdmin(ModelAdmin):
         """Render the detail page of one row."""
         response = super().change_view(request, object_id, form_url, extra_context)
         if isinstance(response, TemplateResponse) and "original" in (context := response.context_data or {}):
+            context["pgbus_has_new_markup"] = NEW_ADMIN_MARKUP
             self.extend_detail_context(request, context)
         return response
 

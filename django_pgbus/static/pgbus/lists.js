@@ -1,22 +1,26 @@
-/* Keep a job list usable after refresh.js has replaced its rows. */
+/*
+ * Select the rows of a job list. Admin themes replace Django's actions.js with versions that need their own markup, so the
+ * list does not use it. The listener is on the document because refresh.js replaces the rows.
+ */
 (() => {
   "use strict";
 
-  let bound = true;
+  let previous = null;
 
-  /*
-   * Django's actions.js binds to the checkboxes that exist when it is called, and its listeners on the document keep them
-   * alive. Calling it only when the user turns to the list keeps a page that refreshes all night from growing.
-   */
-  function bind(event) {
-    if (bound || !event.target.closest?.("#changelist-form")) return;
-    bound = true;
-    const boxes = document.querySelectorAll("tr input.action-select");
-    if (boxes.length && window.Actions) window.Actions(boxes);
-  }
+  document.addEventListener("click", ({ target, shiftKey }) => {
+    if (!target.matches("#action-toggle, input.action-select")) return;
+    const toggle = document.getElementById("action-toggle");
+    const boxes = [...document.querySelectorAll("input.action-select")];
+    const ends = [target, shiftKey && boxes.includes(previous) ? previous : target].map((box) => boxes.indexOf(box));
+    for (const box of target === toggle ? boxes : boxes.slice(Math.min(...ends), Math.max(...ends) + 1)) {
+      box.checked = target.checked;
+      box.closest("tr").classList.toggle("selected", box.checked);
+    }
+    previous = target;
 
-  document.addEventListener("click", bind, true);
-  document.addEventListener("pgbus:replaced", (event) => {
-    if (event.target.querySelector("#result_list")) bound = false;
+    const sel = boxes.filter((box) => box.checked).length;
+    toggle.checked = sel > 0 && sel === boxes.length;
+    const text = ngettext("%(sel)s of %(cnt)s selected", "%(sel)s of %(cnt)s selected", sel); // Django translates this.
+    document.querySelector(".action-counter").textContent = interpolate(text, { sel, cnt: boxes.length }, true);
   });
 })();

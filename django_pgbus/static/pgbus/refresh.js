@@ -127,10 +127,10 @@
     if (scrollX !== left || scrollY !== top) scrollTo({ left, top, behavior: "instant" });
   }
 
-  /* Update the parts of a job's page that Django renders: its buttons, and the breadcrumbs that name its table. */
+  /* Update the parts of a job's page outside its regions: its buttons, and the breadcrumbs that name its table. */
   function follow(fresh, url) {
     history.replaceState(history.state, "", url + location.hash);
-    for (const selector of [".object-tools", ".breadcrumbs"]) {
+    for (const selector of [".pgbus-tools", ".breadcrumbs"]) {
       const [shown, next] = [document, fresh].map((page) => page.querySelector(selector));
       if (shown && next && !next.isEqualNode(shown)) replace(shown, next);
     }
@@ -163,7 +163,6 @@
     region.querySelectorAll(SCROLLING).forEach((one, nth) => {
       if (scrolled[nth]) [one.scrollLeft, one.scrollTop] = scrolled[nth];
     });
-    region.dispatchEvent(new Event("pgbus:replaced", { bubbles: true }));
     if (focus) found(region, focus)?.focus({ preventScroll: true });
   }
 
