@@ -218,7 +218,9 @@ def test_the_member_list_is_cut_at_the_limit_with_a_notice(admin_client: Client)
     first = rows.a_delayed(batch_id=batch.pk, id=1)
     *shown, more = member_rows(admin_client, batch)
     assert (len(shown), shown[50]["anchor"]) == (100, f"job-{first.pk}")
-    assert more["url"].endswith(f"batch={batch.pk}")
+    last = rows.a_parked(batch_id=batch.pk)
+    rows.a_message()
+    assert listed_ids(admin_client, more["url"])[0] == last.pk
 
 
 def test_members_are_counted_to_the_limit(admin_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:

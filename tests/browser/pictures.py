@@ -7,6 +7,7 @@ This is a script that borrows the browser tests' fixtures. It is not part of the
 from __future__ import annotations
 
 from collections.abc import Callable
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +17,7 @@ from shop import uploads
 
 from django_pgbus.models import BlockedExecution, DeadLetter, Message, Semaphore, Slot, UniquenessKey
 from tests.admin import rows
+from tests.admin.histories import a_clock, a_fulfilled_order
 from tests.browser.batched import some_batches
 from tests.browser.checks import NARROW
 from tests.browser.incident import an_incident
@@ -57,12 +59,17 @@ def jobs() -> str:
     return reverse("admin:pgbus_message_changelist")
 
 
-def retried_job() -> str:
-    return reverse("admin:pgbus_delayed_change", args=[a_busy_shop().retrying.pk])
+def workflow() -> str:
+    return reverse("admin:pgbus_archived_change", args=[a_fulfilled_order().pk])
 
 
 def dead_letter() -> str:
-    return reverse("admin:pgbus_deadletter_change", args=[a_busy_shop().dead.pk])
+    letter, at = a_busy_shop().dead, a_clock()
+    for number, error in enumerate(letter.errors, 1):
+        error |= {"started_at": at(3 * 2**number).isoformat(), "failed_at": at(3 * 2**number + 2).isoformat()}
+    letter.enqueued_at, letter.started_at, letter.died_at = at(0), at(96), at(98)
+    letter.save()
+    return reverse("admin:pgbus_deadletter_change", args=[letter.pk])
 
 
 def errors() -> str:
@@ -95,7 +102,12 @@ def events() -> str:
 
 
 def batch() -> str:
-    return reverse("admin:pgbus_batch_change", args=[some_batches().failed.pk])
+    failed = some_batches().failed
+    for number, letter in enumerate(DeadLetter.objects.filter(batch_id=failed.pk).order_by("pk"), 1):
+        letter.enqueued_at, letter.died_at = failed.created_at, failed.created_at + timedelta(seconds=40 * number)
+        letter.started_at = letter.died_at - timedelta(seconds=9)
+        letter.save()
+    return reverse("admin:pgbus_batch_change", args=[failed.pk])
 
 
 PICTURES: dict[str, tuple[Callable[[], str], str]] = {
@@ -103,7 +115,7 @@ PICTURES: dict[str, tuple[Callable[[], str], str]] = {
     "overview-dark": (overview, "dark"),
     "insights": (insights, "light"),
     "jobs": (jobs, "light"),
-    "job": (retried_job, "light"),
+    "job": (workflow, "light"),
     "dead-letter": (dead_letter, "light"),
     "errors": (errors, "light"),
     "phone": (errors, "light"),

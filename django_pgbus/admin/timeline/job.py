@@ -30,7 +30,7 @@ def job_timeline(page: PgbusAdmin, request: HttpRequest, job: Any) -> dict[str, 
     members, position = _chain(page, request, job)
     if job.pk not in members:
         return chart([*own, *members.values()], now, notes)
-    members[job.pk] = replace(members[job.pk], current=True, url="", children=own)
+    members[job.pk] = replace(members[job.pk], current=True, url="", detail="", children=own)
     return chart(list(members.values()), now, [position, *notes])
 
 

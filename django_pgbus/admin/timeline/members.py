@@ -11,6 +11,7 @@ from django.utils.translation import gettext, ngettext
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.admin.jobs.labels import MODELS, last_error
+from django_pgbus.admin.jobs.search_form import ALL_STATES
 from django_pgbus.admin.timeline.chart import Row
 from django_pgbus.batches import stats as batch_stats
 from django_pgbus.jobs import stats
@@ -31,6 +32,8 @@ def job_rows(page: PgbusAdmin, request: HttpRequest, ids: Sequence[int], situati
         status, due = describe_job(job, situation), formatting.clock(situation.due_at(job))
         url = page.link(request, MODELS[job.place], "change", quote(job.id))
         attempts = ngettext("%(number)s attempt", "%(number)s attempts", job.attempts) % {"number": job.attempts}
+        if job.place == stats.DEAD:
+            attempts = formatting.dead_letter_summary(job.reason, job.attempts)
         details = (
             gettext("Job %(id)s") % {"id": job.id},
             gettext("in queue %(queue)s") % {"queue": formatting.printable(job.queue)},
@@ -64,5 +67,7 @@ def batch_rows(
     for batch, ids in groups:
         rows[batch] += [jobs[id] for id in ids if id in jobs]
         if len(ids) > most:
-            rows[batch].append(Row(text=gettext("and more"), url=page.link(request, Message, batch=batch)))
+            rows[batch].append(
+                Row(text=gettext("and more"), url=page.link(request, Message, batch=batch, state=ALL_STATES))
+            )
     return rows
