@@ -1,12 +1,13 @@
 """
 Jobs that another library has sent, and knows by its own id.
 
-A feature for such a library defines `describe(payload)`, `find_jobs(id, limit)` and `follow(given)` in its `display` module.
+A feature for such a library defines `describe(payload)`, `find_jobs(id, limit)`, `canvas_jobs(ids, limit)`,
+`result_of(id, payload)` and `follow(given)` in its `display` module.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import Any, Final, NamedTuple, Protocol
 
 from django_pgbus import features
@@ -15,6 +16,8 @@ from django_pgbus.postgres.values import first_missing
 from django_pgbus.tasks.results import parsed_id
 
 MAX_JOBS: Final = 100  # the most jobs that one external id finds
+MAX_CANVAS_JOBS: Final = 10_000  # the most jobs of a canvas that are searched, or checked for a failure
+MAX_MEMBERS: Final = 1_000  # the most that a job's page shows
 
 
 class External(NamedTuple):
@@ -22,6 +25,7 @@ class External(NamedTuple):
 
     id: str
     shown: dict[str, Any] | None
+    canvases: Sequence[str] = ()  # the ids of the chains and groups that it is part of
 
 
 class Reading(NamedTuple):
@@ -85,6 +89,17 @@ def describe(payload: str) -> External | None:
 
 def find_jobs(id: object) -> list[int]:
     """Return the ids of the jobs with this external id, newest first, using an index. A number is always a job id."""
-    if not isinstance(id, str) or parsed_id(id.removeprefix("#")) or key_problem(id) or first_missing(id):
+    if not _is_external(id):
         return []
     return [job for find in features.attributes("display", "find_jobs") for job in find(id, MAX_JOBS)]
+
+
+def canvas_jobs(*ids: object) -> list[int]:
+    """Return the ids of the jobs in the chains and groups with these external ids, newest first, using an index."""
+    valid = list(filter(_is_external, ids))
+    finders = features.attributes("display", "canvas_jobs") if valid else ()
+    return [job for find in finders for job in find(valid, MAX_CANVAS_JOBS)]
+
+
+def _is_external(id: object) -> bool:
+    return isinstance(id, str) and not (parsed_id(id.removeprefix("#")) or key_problem(id) or first_missing(id))

@@ -153,6 +153,17 @@ class JobView(Contents):
         sent = external.describe(self.job.payload)
         return sent and sent.id
 
+    @cached_property
+    def _canvas_jobs(self) -> list[int]:
+        sent = external.describe(self.job.payload)
+        return external.canvas_jobs(sent.id, *sent.canvases) if sent else []
+
+    @cached_property
+    def canvas(self) -> list[int]:
+        """Return the ids of the jobs of this job's Celery canvas, oldest first. Of a large one, return the nearest."""
+        nearest = sorted({self.job.id, *self._canvas_jobs}, key=lambda id: abs(id - self.job.id))
+        return sorted(nearest[: external.MAX_MEMBERS]) if self._canvas_jobs else []
+
     @property
     def parent(self) -> int | None:
         """Return the id of the workflow that gathers this job, if any."""

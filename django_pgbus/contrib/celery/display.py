@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from django_pgbus.conf import get_settings
-from django_pgbus.contrib.celery import payloads, results, sql
+from django_pgbus.contrib.celery import canvases, payloads, results, sql
 from django_pgbus.jobs.document import options_in
 from django_pgbus.reporting.external import External
 
 follow = results.follow
+canvas_jobs = canvases.jobs_of
 
 
 def describe(payload: str) -> External | None:
@@ -16,10 +17,11 @@ def describe(payload: str) -> External | None:
         return None
     try:
         kept = payloads.envelope(payload)
-        id, reprs = str(kept["headers"]["id"]), {name: kept["headers"].get(name) for name in ("argsrepr", "kwargsrepr")}
+        id = payloads.id_text(kept["headers"]["id"])
+        reprs = {name: kept["headers"].get(name) for name in ("argsrepr", "kwargsrepr")}
     except (LookupError, TypeError, ValueError, RecursionError):
         return None
-    return External(id, reprs if "body" in kept or options_in(payload).sensitive else None)
+    return External(id, reprs if "body" in kept or options_in(payload).sensitive else None, canvases.ids_in(payload))
 
 
 def find_jobs(id: str, limit: int) -> list[int]:

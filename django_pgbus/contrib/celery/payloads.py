@@ -4,7 +4,7 @@ Convert between a kombu message and a job's payload.
     {"args":[1],"kwargs":{},"celery":{"headers":{},"properties":{},"content-type":"application/json","embed":{}}}
 
 `embed` is the canvas. A body that is not storable JSON is kept in Base64 as "body" instead, with empty arguments. Only
-`decode()` deserialises it, and only a worker may call that.
+`decode()` deserialises it, and only a worker may call that. "canvas" then has the ids that `canvases.py` needs.
 """
 
 from __future__ import annotations
@@ -66,8 +66,12 @@ def envelope(payload: str) -> dict[str, Any]:
 
 
 def task_id(payload: str) -> str:
-    """Return the message's Celery id as text. The sender may have given a UUID, which is stored with its type."""
-    found = envelope(payload)["headers"]["id"]
+    """Return the message's Celery id as text."""
+    return id_text(envelope(payload)["headers"]["id"])
+
+
+def id_text(found: Any) -> str:
+    """Return a stored id as text. The sender may have given a UUID, which is stored with its type."""
     return str(_shared_type(found) if isinstance(found, dict) else found)
 
 

@@ -18,7 +18,16 @@ from celery.utils.saferepr import saferepr
 from django.db import connections
 
 from django_pgbus.conf import get_settings
-from django_pgbus.contrib.celery import FEATURE, caller, connecting, data_migrations, payloads, storing, waiting
+from django_pgbus.contrib.celery import (
+    FEATURE,
+    caller,
+    canvases,
+    connecting,
+    data_migrations,
+    payloads,
+    storing,
+    waiting,
+)
 from django_pgbus.contrib.celery.caller import sends_at_once as sends_at_once
 from django_pgbus.contrib.celery.lookup import rate_of
 from django_pgbus.contrib.celery.storing import store as store
@@ -39,6 +48,8 @@ from django_pgbus.tasks.task import PgbusTask
 REQUIRED: Final = Constraints(requires=frozenset({FEATURE}))
 MAX_NAME_CHARACTERS: Final = 255  # of a task name or id, as in Celery's result backends
 _default_reprs: Final[ContextVar[tuple[str, str] | None]] = ContextVar("pgbus_celery_reprs", default=None)
+# The id of the message that is being sent, and those of its canvas. A pickled body does not reveal them later.
+_canvas: Final[ContextVar[tuple[Any, list[str]]]] = ContextVar("pgbus_celery_canvas")
 _find_app: Final = cache(find_app)
 # A function that is offered each job and its Celery headers before the job is stored. It returns True to take the job.
 intercept: Final[ContextVar[Callable[[NewJob, dict[str, Any]], bool] | None]] = ContextVar("pgbus_celery", default=None)
@@ -78,6 +89,8 @@ def send(queue: str, message: dict[str, Any], priority: int, sender: caller.Call
         options |= {"due_at": expires.timestamp(), "expires": 1e-6}
     if native and rules.keeps_order(native) and (eta or priority) and not headers.get("retries"):
         raise InvalidTask(f"{task} is ordered, so it must be sent without countdown, eta and priority.")
+    if message["content-type"] != "application/json" and (noted := _canvas.get(None)) and noted[0] == headers["id"]:
+        message = message | {"canvas": noted[1]}
     context = middleware.capture() if get_settings().MIDDLEWARE else ""
     about = tracing.Sending(operation="send", destination=queue, task=task)
     with tracing.sending(about):
@@ -156,6 +169,8 @@ def close_broken_connections(**kwargs: Any) -> None:
 def _note_default_reprs(body: Any, **kwargs: Any) -> None:
     """Repeat Celery's reprs while the arguments are still objects. Nothing else tells whether the caller has set them."""
     if isinstance(body, tuple):
+        if any(body[2].values()):
+            _canvas.set((kwargs["headers"]["id"], canvases.ids_of(kwargs["headers"], body[2])))
         app = caller.find().app
         amqp, levels = app.amqp, app.conf.get("task_repr_maxlevels", 3)
         _default_reprs.set(

@@ -17,6 +17,43 @@ REGISTER = Statement(
 SEND = Statement(sql=send_with_new_id(REGISTER.sql))
 SEND_LATER = Statement(sql=send_later_with_new_id(REGISTER.sql))
 
+# The same for a member of a canvas. It gets a further row for each id of the canvas, which the sweep treats like its own.
+_CANVAS = "'pgbus:canvas:'"
+REGISTER_MEMBER = Statement(
+    sql=f"""
+    INSERT INTO pgbus_celery_ids (task_id, job_id, check_at)
+    SELECT task_id, (SELECT nextval('pgbus_task_id')),
+           date_trunc('second', statement_timestamp() + %(keep)s::interval) + %(mark)s::interval
+    FROM (
+        SELECT %(task_id)s::text UNION SELECT {_CANVAS} || json_array_elements_text(%(canvas)s::json)
+    ) AS ids (task_id)
+    RETURNING job_id AS id
+    """
+)
+_REGISTERED = f"registered AS ({REGISTER_MEMBER.sql}), "
+_ONE_ID = "SELECT min(id) AS id FROM registered"
+SEND_MEMBER = Statement(sql=send_with_new_id(_ONE_ID).replace("WITH ", f"WITH {_REGISTERED}", 1))
+SEND_MEMBER_LATER = Statement(sql=send_later_with_new_id(_ONE_ID).replace("WITH ", f"WITH {_REGISTERED}", 1))
+
+# The jobs that are registered under these ids of canvases, and those that have such an id as their own.
+CANVAS_JOBS = Statement(
+    sql=f"""
+    SELECT job.job_id, bool_or(prefix <> '') AS is_registered
+    FROM unnest(%(ids)s::text[]) AS id
+    CROSS JOIN (VALUES (''), ({_CANVAS})) AS prefixes (prefix)
+    CROSS JOIN LATERAL (
+        SELECT job_id
+        FROM pgbus_celery_ids
+        WHERE task_id = prefix || id AND job_id > 0
+        ORDER BY job_id DESC
+        LIMIT %(limit)s::int
+    ) AS job
+    GROUP BY job.job_id
+    ORDER BY job.job_id DESC
+    LIMIT %(limit)s::int
+    """
+)
+
 # Finds the job of a send whose reply was lost, even if it has ended since. The Celery id alone would not do, because
 # several jobs can have it.
 FIND_SENT = Statement(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import secrets
 import time
 from collections.abc import Iterator
@@ -14,7 +15,7 @@ from django.db import Error, transaction
 
 from django_pgbus.batches import finish
 from django_pgbus.conf import database, get_settings
-from django_pgbus.contrib.celery import connecting
+from django_pgbus.contrib.celery import canvases, connecting
 from django_pgbus.contrib.celery import sending_sql as sql
 from django_pgbus.jobs import create
 from django_pgbus.jobs.outcomes import AdmissionResult, Enqueued, NewJob
@@ -32,11 +33,15 @@ KEY_TIMEOUT: Final = "5s"
 def store(job: NewJob, task_id: str, source: create.Source = SENT, mark: timedelta = NO_MARK) -> AdmissionResult:
     """Create a job under its Celery id on this thread's connection, and set `job.id`."""
     params: dict[str, Any] = {"task_id": task_id, "keep": _keep()}
+    register, send, send_later = sql.REGISTER, sql.SEND, sql.SEND_LATER
+    if canvas := canvases.ids_in(job.payload):
+        register, send, send_later = sql.REGISTER_MEMBER, sql.SEND_MEMBER, sql.SEND_MEMBER_LATER
+        params["canvas"] = json.dumps(canvas, ensure_ascii=False)
     if create.is_plain(job, source):
-        [outcome] = create.create([job], source, create.Allocation(sql.SEND, sql.SEND_LATER, params | {"mark": mark}))
+        [outcome] = create.create([job], source, create.Allocation(send, send_later, params | {"mark": mark}))
         job.id = outcome.id if isinstance(outcome, Enqueued) else None
         return outcome
-    [(job.id,)] = sql.REGISTER.tuples(**params, mark=NO_MARK)  # A mark says that the job exists.
+    [(job.id,), *_] = register.tuples(**params, mark=NO_MARK)  # A mark says that the job exists.
     with transaction.atomic(using=database()) if job.batch else nullcontext():
         if job.batch and not finish.reopen(job.batch):  # The member that sends it has lost its lease.
             job.batch = None

@@ -119,7 +119,7 @@ def main():
         if workers.process and workers.process.poll() is None:
             workers.kill()
     jobs = apps.get_model("pgbus_celery.CeleryId").objects.values_list("job_id", "task_id") if SIDE == "pgbus" else ()
-    groups = by_program(journal.read(), jobs)
+    groups = by_program(journal.read(), [job for job in jobs if not job[1].startswith("pgbus:canvas:")])
     lines = {name: [*(entry["line"] for entry in group), *states(group)] for name, group in groups.items() if name}
     lines["worker_signals"] = [one["line"] for one in groups["worker_signals"] if one["role"] == "second"]
     report = {"lines": lines, "unfinished": unfinished, "exit code": code, "other": groups[None]}
