@@ -28,6 +28,7 @@ EVENT_QUEUE = "@"  # the prefix of event queue names
 ANY_EVENT_QUEUE = EVENT_QUEUE + ANY_QUEUE
 EVERYTHING = f"{ANY_QUEUE}, {ANY_EVENT_QUEUE}"
 THREAD, PROCESS = POOLS = ("thread", "process")  # where a sync job can run
+KEEP_LOG_CHOICES = ("failed", "always", "never")
 
 _FLAGS = dict.fromkeys(("true", "yes", "on", "1"), True) | dict.fromkeys(("false", "no", "off", "0"), False)
 
@@ -95,6 +96,9 @@ class Settings:
     BACKOFF_CAP: float = _setting(300.0, "Longest delay between two attempts.", unit="s", kind="duration", low=0)
     BACKOFF_JITTER: float = _setting(
         0.15, "Fraction by which each retry delay is varied at random.", kind="share", low=0
+    )
+    KEEP_LOG: str = _setting(
+        "failed", "Which attempts keep what they have logged, unless the task sets `keep_log`.", kind="keep_log"
     )
     ARCHIVE_RETENTION: float = _setting(
         7 * 86400.0, "How long finished jobs and their results are kept.", unit="s", kind="duration", low=0
@@ -276,9 +280,9 @@ def _read(setting: Any, value: Any) -> Any:
     kind = kind.rstrip("?")
     if isinstance(value, str) and not value.strip():
         return setting.default
-    if kind == "pool":
-        if value not in POOLS:
-            raise ValueError(f"must be {THREAD!r} or {PROCESS!r}, not {short_repr(value)}.")
+    if choices := {"pool": POOLS, "keep_log": KEEP_LOG_CHOICES}.get(kind):
+        if value not in choices:
+            raise ValueError(f"must be {' or '.join(map(repr, choices))}, not {short_repr(value)}.")
         return value
     if isinstance(value, str):
         value = _parse(value, kind)

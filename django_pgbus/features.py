@@ -23,6 +23,7 @@ FEATURES: Final = (
     "batches",
     "workflows",
     "progress",
+    "joblogs",
     "insights",
     "schedules",
     "streams",

@@ -41,6 +41,7 @@ ACCEPTS = {
     "share": "number",
     "text": "string",
     "flag": "True or False",
+    "keep_log": "`failed`, `always` or `never`",
     "pool": "`thread` or `process`",
     "paths": "list of dotted paths",
     "sections": "dict of dicts",

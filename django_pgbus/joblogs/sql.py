@@ -20,3 +20,59 @@ READ = Statement(
     ORDER BY log.delivery
     """
 )
+
+# Deletes the log of each given run, and those of its job's other runs except the first one and the `latest` ones.
+MAKE_ROOM = Statement(
+    sql="""
+    DELETE FROM pgbus_job_logs
+    WHERE id = ANY (ARRAY(
+        SELECT log.id
+        FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(latest)s::int[]) AS run (id, delivery, latest)
+        CROSS JOIN LATERAL (
+            SELECT id, delivery, min(delivery) OVER () AS earliest,
+                   row_number() OVER (ORDER BY delivery = run.delivery, delivery DESC) AS place
+            FROM pgbus_job_logs
+            WHERE job_id = run.id
+        ) AS log
+        WHERE log.delivery = run.delivery
+           OR (log.place > run.latest AND log.delivery > log.earliest)
+    ))
+    """,
+    locks=("job_logs",),
+)
+
+# Each run has a row of its own, so a run that has lost its lease may still store its log.
+STORE = Statement(
+    sql="""
+    INSERT INTO pgbus_job_logs (job_id, delivery, attempt, head, cut, tail, updated_at, check_at)
+    SELECT run.id, run.delivery, run.attempt, run.head, run.cut, run.tail, statement_timestamp(),
+           statement_timestamp() + interval '1 hour'
+    FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(attempts)s::int[], %(heads)s::text[], %(cuts)s::bigint[],
+                %(tails)s::text[]) AS run (id, delivery, attempt, head, cut, tail)
+    ON CONFLICT (job_id, delivery) DO NOTHING
+    """
+)
+
+# Deletes the due logs whose jobs are gone, whichever release deleted them, and postpones the check of the others.
+PURGE = Statement(
+    sql=f"""
+    WITH due AS MATERIALIZED (
+        SELECT log.id, log.check_at, {_JOB_EXISTS} AS is_readable
+        FROM pgbus_job_logs AS log
+        WHERE log.check_at <= statement_timestamp()
+          AND log.check_at >= to_timestamp(%(after)s::float8)
+        ORDER BY log.check_at
+        LIMIT (SELECT %(limit)s::int)
+        FOR UPDATE OF log SKIP LOCKED
+    ), postponed AS (
+        UPDATE pgbus_job_logs
+        SET check_at = statement_timestamp() + interval '1 day'
+        WHERE id = ANY (ARRAY(SELECT id FROM due WHERE is_readable))
+    ), deleted AS (
+        DELETE FROM pgbus_job_logs
+        WHERE id = ANY (ARRAY(SELECT id FROM due WHERE NOT is_readable))
+    )
+    SELECT extract(epoch FROM check_at)::float8 AS reached FROM due
+    """,
+    locks=("job_logs",),
+)

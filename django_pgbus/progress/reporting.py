@@ -28,8 +28,7 @@ from django_pgbus.tasks import results
 from django_pgbus.tasks.backend import is_foreign
 from django_pgbus.tasks.compat import AnyTaskResult, TaskResult
 from django_pgbus.tasks.execution import threads
-from django_pgbus.tasks.execution.runnable import Call, known
-from django_pgbus.tasks.masking import MASK
+from django_pgbus.tasks.execution.runnable import without_secrets
 
 MAX_COUNT: Final = 2**63 - 1
 MAX_MESSAGE_LENGTH: Final = 500
@@ -94,26 +93,9 @@ def store_reports(deliveries: Iterable[Delivery]) -> None:
 
 def storable_report(delivery: Delivery, report: ProgressReport) -> ProgressReport:
     """Return a copy of a job's report whose message is masked and shortened."""
-    message = storable(_without_secrets(delivery, report.message[:MAX_SCRUBBED_LENGTH]))
+    message = storable(without_secrets(delivery, report.message[:MAX_SCRUBBED_LENGTH]))
     message = message if len(message) <= MAX_MESSAGE_LENGTH else f"{message[: MAX_MESSAGE_LENGTH - 3]}..."
     return ProgressReport(report.done, report.total, message)
-
-
-def _without_secrets(delivery: Delivery, message: str) -> str:
-    """Mask the job's sensitive arguments in the message. Mask the whole message if they cannot be determined."""
-    if not message:
-        return message
-    if (runnable := known(delivery)) is None:
-        return MASK
-    if not runnable.policy.sensitive:
-        return message
-    # Decode the arguments again, because the task may be changing its own copy in another thread.
-    call = Call(delivery, runnable, 0.0)
-    try:
-        runnable.open(call, "")
-        return runnable.scrubbed(message, call)
-    except Exception:
-        return MASK
 
 
 def _checked_count(name: str, value: Any) -> int:

@@ -114,6 +114,7 @@ class Delivery:
     too_late: bool = False  # the job would expire before its limits let it start, so it must not run
     claim_sent_at: float = float("inf")  # the original `confirmed_at`, which the first lease renewal saves here
     progress: ProgressReport | None = None  # what this run last passed to report_progress()
+    log: Any = field(default=None, repr=False)  # the `joblogs.buffer.Buffer`, once this run has logged something
     draining: bool = False  # the process is stopping, so a workflow is to be requeued before its next step
     has_programs: bool = False  # this run has started a subprocess
     at_most_once: bool = (

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from django_pgbus.conf import EVENT_QUEUE, POOLS, PROCESS, THREAD, get_settings
+from django_pgbus.conf import EVENT_QUEUE, KEEP_LOG_CHOICES, POOLS, PROCESS, THREAD, get_settings
 from django_pgbus.durations import as_seconds
 from django_pgbus.exceptions import ChildFailed, GiveUp, InvalidHandler, InvalidQueue, ReceiveTimeout, WorkflowError
 from django_pgbus.queues.queue import check_name
@@ -45,6 +45,7 @@ class Policy:
     retry_on: tuple[type[BaseException], ...] | None = None  # None retries every exception
     no_retry_on: tuple[type[BaseException], ...] | None = None
     pool: str | None = None  # None leaves the choice to the worker
+    keep_log: str | None = None  # None leaves the choice to the setting
     # Only a feature's own `Runnable` sets these, for a sync function.
     soft_timeout: tuple[float, type[Exception]] | None = None  # seconds and an exception that the job may survive
     aborts: bool = False  # whether a timeout, a forced cancellation or a lost lease raises `timeouts.Aborted`
@@ -72,6 +73,7 @@ def policy_of(task: AnyTask) -> Policy:
         retry_on=getattr(task, "retry_on", None),
         no_retry_on=getattr(task, "no_retry_on", None),
         pool=getattr(task, "pool", None),
+        keep_log=getattr(task, "keep_log", None),
     )
 
 
@@ -167,6 +169,13 @@ def checked_transactional(value: object, func: Callable[..., Any]) -> bool:
         raise InvalidTask(f"transactional must be True or False, got {short_repr(value)}.")
     if value and inspect.iscoroutinefunction(func):
         raise InvalidTask("An async function cannot be transactional: Django's transactions are synchronous.")
+    return value
+
+
+def checked_keep_log(value: str | None) -> str | None:
+    """Validate `keep_log`. None means that the setting applies."""
+    if value is not None and value not in KEEP_LOG_CHOICES:
+        raise InvalidTask(f"keep_log must be 'failed', 'always' or 'never', got {short_repr(value)}.")
     return value
 
 

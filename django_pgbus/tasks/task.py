@@ -53,6 +53,7 @@ from django_pgbus.tasks.policy import (
     checked_backoff,
     checked_exceptions,
     checked_expires,
+    checked_keep_log,
     checked_max_attempts,
     checked_pool,
     checked_sensitive,
@@ -101,6 +102,7 @@ class PgbusTask(AnyTask, patching.Patchable):
     timeout: float | timedelta | None = None
     transactional: bool = False
     pool: str | None = None
+    keep_log: str | None = None
     sensitive: Iterable[str] = ()
     unique: Unique | None = None
     limit: Limit | None = None
@@ -121,6 +123,7 @@ class PgbusTask(AnyTask, patching.Patchable):
             "timeout": checked_timeout(self.timeout),
             "transactional": checked_transactional(self.transactional, self.func),
             "pool": checked_pool(self.pool, self.func),
+            "keep_log": checked_keep_log(self.keep_log),
             "sensitive": checked_sensitive(self.sensitive, self.func),
         }.items():
             object.__setattr__(self, name, value)
@@ -400,6 +403,7 @@ def task(
     timeout: float | timedelta | None = ...,
     transactional: bool = ...,
     pool: Literal["thread", "process"] | None = ...,
+    keep_log: Literal["failed", "always", "never"] | None = ...,
     sensitive: Iterable[str] = ...,
     unique: Unique | None = ...,
     rate: Rate | None = ...,
@@ -424,6 +428,7 @@ def task(
     timeout: float | timedelta | None = ...,
     transactional: bool = ...,
     pool: Literal["thread", "process"] | None = ...,
+    keep_log: Literal["failed", "always", "never"] | None = ...,
     sensitive: Iterable[str] = ...,
     unique: Unique | None = ...,
     rate: Rate | None = ...,
@@ -457,6 +462,7 @@ def task(
     - `transactional`: if True, the function runs in the same transaction that marks the job as finished.
     - `pool`: "process" runs each job of a sync function in a child process, and "thread" in a thread. Defaults to the
       worker's `--pool`.
+    - `keep_log`: which attempts keep their log: "failed", "always" or "never". Defaults to the `KEEP_LOG` setting.
     - `sensitive`: the names of arguments to mask in logs, tracebacks and the admin.
     - `unique`, `limit`: a `Unique` or a `Limit`, as an alternative to `ensures_uniqueness` and `limits_concurrency`.
     - `rate`: a `Rate`, as an alternative to `limits_rate`.

@@ -18,6 +18,8 @@ from psycopg.pq import TransactionStatus
 
 from django_pgbus.batches import counts, finish
 from django_pgbus.conf import ANY_QUEUE, EVENT_QUEUE, database, get_settings
+from django_pgbus.joblogs import capturing
+from django_pgbus.joblogs.storing import LogWriter
 from django_pgbus.jobs import claim, end, operations, outcomes, recover
 from django_pgbus.jobs.hooks import promote
 from django_pgbus.jobs.sql import FIND_DUE_QUEUES
@@ -226,6 +228,7 @@ class _InlineExecutor(Executor):
     def __init__(self) -> None:
         self.worker = requirements.UNREGISTERED_WORKER
         super().__init__(worker=str(self.worker), watch=TimeoutWatch())
+        capturing.install()
         self._raised: BaseException | None = None
 
     def run_and_settle(self, delivery: Delivery) -> BaseException | None:
@@ -245,6 +248,7 @@ class _InlineExecutor(Executor):
             # Discard the job again: the first request used the job's connection, so the job may have rolled it back.
             operations.cancel([delivery.id])
         store_reports([delivery])
+        LogWriter().write_ended([outcome])
         if isinstance(outcome, Requeued):
             recover.requeue([delivery.token])
         elif isinstance(outcome, outcomes.StoredOutcome):

@@ -25,6 +25,7 @@ from django_pgbus.conf import PROCESS, get_settings
 from django_pgbus.events import names as event_names
 from django_pgbus.events import subscriptions
 from django_pgbus.isolation import kept_sessions
+from django_pgbus.joblogs import capturing
 from django_pgbus.jobs.outcomes import Rescheduled
 from django_pgbus.plugins.loops import Loop, Outage
 from django_pgbus.postgres.listen import Calm
@@ -132,6 +133,7 @@ class WorkerProcess:
         self._reporter = Reporter(reports, self._held)
         self._completer = Completer(self._held, self._reporter, self._on_settled, plan.beat)
         self._completer.prompt = plan.burst
+        capturing.install()
         executor = Executor(worker=str(worker), watch=self._watch, armed=self._wake_deadline_loop)
         scoreboard = (reports and reports.scoreboard) or Scoreboard.private(plan.pool_sizes)
         first_cells = accumulate(map(cells_for, plan.pool_sizes), initial=0)

@@ -344,3 +344,9 @@ def replaced_by_group(self):
 @task
 def batch_done(batch):
     seen.append((batch["succeeded"], batch["failed"]))
+
+
+@app.task
+def logs_and_fails(token):
+    get_task_logger(__name__).warning("with %s", token)
+    raise ValueError

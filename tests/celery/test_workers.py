@@ -15,6 +15,7 @@ from celery import chord
 from celery.exceptions import TimeLimitExceeded, WorkerLostError
 
 from django_pgbus import cancel
+from django_pgbus.joblogs.reading import logs_of
 from django_pgbus.jobs import create, operations
 from django_pgbus.reporting.health import health_report
 from django_pgbus.worker.supervisor.supervisor import SHUTDOWN_MARGIN_SECONDS
@@ -241,3 +242,12 @@ def test_the_supervisor_waits_for_a_task_until_the_second_signal(celery_worker, 
     celery_worker()
     assert isinstance(ended(result), WorkerLostError)
     assert runs("long") == 1
+
+
+def test_a_failed_task_keeps_its_log_without_hidden_arguments(celery_worker):
+    celery_worker("--threads=1")
+    result = tasks.logs_and_fails.apply_async(
+        ("hunter2-hunter2",), argsrepr="hidden", link_error=tasks.record_error.s()
+    )
+    [log] = until(lambda: logs_of(job_of(result).id))
+    assert log.head.endswith("run_tasks: with ********")

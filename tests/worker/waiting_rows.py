@@ -79,6 +79,13 @@ EXPIRED = {  # by the name of the sweep
             "progress", "job_id, delivery, done, total, message, updated_at, check_at", f"n, 1, 1, 1, '', now(), {OLD}"
         )
     ],
+    "purge job logs": [
+        rows(
+            "job_logs",
+            "job_id, delivery, attempt, head, cut, tail, updated_at, check_at",
+            f"n, 1, 1, '', 0, '', now(), {OLD}",
+        )
+    ],
     "purge failed entries": [
         *GROUP,
         rows("stream_exceptions", "group_id, position, status, payload, failed_at", f"0, n, 'dead', '1', {OLD}"),

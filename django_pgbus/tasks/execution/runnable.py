@@ -46,7 +46,7 @@ from django_pgbus.tasks.compat import (
 )
 from django_pgbus.tasks.listeners import has_effect, only_django_listens
 from django_pgbus.tasks.lookup import find_task
-from django_pgbus.tasks.masking import secrets_of, without
+from django_pgbus.tasks.masking import MASK, secrets_of, without
 from django_pgbus.tasks.policy import Policy, SensitiveSteps, policy_of
 from django_pgbus.tasks.rules import Rule, rules_of
 from django_pgbus.tasks.scrubbing import Scrubber
@@ -384,6 +384,24 @@ def scrubber_of(delivery: Delivery) -> Scrubber | None:
     call = Call(delivery, runnable, 0.0)
     runnable.open(call, "")  # Decode the arguments again, because the task may have changed its own copy.
     return Scrubber(runnable.secrets(call))
+
+
+def without_secrets(delivery: Delivery, message: str) -> str:
+    """Mask the job's sensitive arguments in the message. Mask the whole message if they cannot be determined."""
+    if not message:
+        return message
+    if (runnable := known(delivery)) is None:
+        return MASK
+    if not runnable.policy.sensitive:
+        return message
+    # Decode the arguments again, because the task may be changing its own copy in another thread. `open()` may set
+    # the delivery's flags.
+    call = Call(replace(delivery), runnable, 0.0)
+    try:
+        runnable.open(call, "")
+        return runnable.scrubbed(message, call)
+    except Exception:
+        return MASK
 
 
 def load_path(path: str, kind: str) -> Runnable:

@@ -19,7 +19,7 @@ from typing import Any, Final, TypeVar
 
 from django_pgbus import signals
 from django_pgbus.postgres import cancelling
-from django_pgbus.queues.message import Delivery, current_job
+from django_pgbus.queues.message import Delivery, current_job, handler_job
 from django_pgbus.tasks.execution import programs
 
 T = TypeVar("T")
@@ -41,6 +41,7 @@ class Scope:
         self.threads = {thread: time.monotonic()} if thread else {}  # the job's threads, and when each joined it
         # The running job, for threads that it starts, which do not inherit `current_job`.
         self.job: Delivery | None = None
+        self.handler: Delivery | None = None  # the same for `handler_job`
         self.programs: dict[int, float] = {}
         # Maps each database session to a unique object that identifies the statement it is running.
         self.statements: dict[Any, object] = {}
@@ -157,6 +158,7 @@ class OnlyJob:
     """The job of a child of the process pool. All of the child's threads work for it."""
 
     running: Delivery | None = None
+    task_or_handler: Delivery | None = None
 
 
 thread_state: Final = _ThreadState()
@@ -203,6 +205,7 @@ def current() -> Scope | None:
         scope = thread_state.scope = Scope(threading.current_thread())
     if scope is not None and scope.job is None and not scope.closed:
         scope.job = current_job.get()
+        scope.handler = scope.handler or handler_job.get()
     return scope
 
 

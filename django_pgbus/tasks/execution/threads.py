@@ -26,7 +26,7 @@ from types import MethodType
 from typing import Any, Final, NamedTuple
 
 from django_pgbus import patches
-from django_pgbus.queues.message import Delivery, Token, current_job
+from django_pgbus.queues.message import Delivery, Token, current_job, handler_job
 from django_pgbus.tasks.execution import scope
 
 
@@ -143,6 +143,14 @@ def calling_job() -> Delivery | None:
     if origin.in_daemon and job not in _running and (_running or job.token not in list(_last_ended)):
         return None
     return job
+
+
+def running_task_or_handler() -> Delivery | None:
+    """Return the job of any kind that the caller works for, or None if there is none or it has ended."""
+    job = scope.OnlyJob.task_or_handler or calling_job() or handler_job.get()
+    if job is None and (within := scope.of_async_job.get() or scope.thread_state.scope):
+        job = within.handler
+    return job if job in _running else None
 
 
 def current_pool_call() -> PoolCall | None:

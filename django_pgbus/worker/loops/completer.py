@@ -10,6 +10,7 @@ from typing import Any, Final
 from django_pgbus import signals
 from django_pgbus.insights.counting import Counter
 from django_pgbus.insights.recording import RunOutcome
+from django_pgbus.joblogs.storing import LogWriter
 from django_pgbus.jobs import end, recover
 from django_pgbus.jobs.outcomes import EXPECTED, EXPIRED, Cancelled, DeadLettered, Rescheduled, StoredOutcome, Success
 from django_pgbus.plugins.loops import ConnectedLoop
@@ -64,6 +65,7 @@ class Completer(ConnectedLoop):
         self._tries = 0
         self._counter = Counter(beat)
         self._progress = ProgressWriter(held)
+        self._logs = LogWriter()
         self.done = 0
         self.failed = 0
         self.superseded = 0
@@ -105,8 +107,8 @@ class Completer(ConnectedLoop):
         PIN_PLANS.hold()
 
     def work(self) -> float:
-        """Store the outcomes of finished jobs. Also store the run statistics and job progress when they are due."""
-        return min(self._write_outcomes(), self._progress.write_if_due())
+        """Store the outcomes of finished jobs. Also store the run statistics, progress and logs when they are due."""
+        return min(self._write_outcomes(), self._progress.write_if_due(), self._logs.write_if_due(self._held))
 
     def _write_outcomes(self) -> float:
         if not self._outcomes and self._due == float("inf"):
@@ -204,6 +206,7 @@ class Completer(ConnectedLoop):
         # Store each job's last progress report before its outcome, so that the report can be read as soon as the job has
         # finished.
         self._progress.write([outcome.delivery for outcome in batch if outcome.delivery.progress is not None])
+        self._logs.write_ended(batch)
         by_transition: defaultdict[end.Transition, list[StoredOutcome]] = defaultdict(list)
         for kind in (Success, Rescheduled, DeadLettered, Cancelled):
             for stored in by_type[kind]:

@@ -32,6 +32,8 @@ from django_pgbus import patches, signals
 from django_pgbus.conf import get_settings
 from django_pgbus.isolation import kept_sessions
 from django_pgbus.isolation.cleanup import JobContext, adopt_thread, reset_thread
+from django_pgbus.joblogs import capturing
+from django_pgbus.joblogs.buffer import Excerpt
 from django_pgbus.jobs.outcomes import DeadLettered
 from django_pgbus.progress.reporting import storable_report
 from django_pgbus.queues.message import Delivery, ProgressReport, StartGate, Token
@@ -77,6 +79,7 @@ class State(NamedTuple):
     refusals: list[tuple[shortages.Shortage, bool]]
     check_at: float  # when the job is next to be interrupted
     times_out_at: float
+    log: Excerpt | None  # if it has changed
 
 
 class End(NamedTuple):
@@ -146,6 +149,7 @@ class _Server:
         shortages.listeners.append(lambda shortage, is_first: self._refusals.append((shortage, is_first)))
 
     def serve(self) -> None:
+        capturing.install()
         threading.Thread(target=self._answer_checks, name="pgbus-checks", daemon=True).start()
         context = adopt_thread(contextvars.copy_context())  # Jobs see what the settings and the hooks have set.
         self._send("ready", None)
@@ -158,8 +162,8 @@ class _Server:
             reason = reason_to_recycle(self._plan, jobs=done, memory=memory, age=0.0)
             is_last = bool(reason or is_stopped or StopSignal.received)
             with self._sending:
-                self._job = scope.OnlyJob.running = None
-                state = self._state(job, END_FIELDS if job.payload is payload else (*END_FIELDS, "payload"))
+                self._job = scope.OnlyJob.running = scope.OnlyJob.task_or_handler = None
+                state = self._state(job, END_FIELDS if job.payload is payload else (*END_FIELDS, "payload"), outcome)
                 self._jobs.send(("ended", End(state, with_delivery(outcome, None), is_last, is_stopped)))
             if is_stopped:  # Do not wait for the job's threads.
                 stages.enter("child_stopped", self._name)
@@ -192,7 +196,7 @@ class _Server:
             job.start = cast(StartGate, gate)
         if not known.is_worker():
             known.note_own(job.release_seen_at)
-        self._job = job
+        self._job = scope.OnlyJob.task_or_handler = job
         prepared = self._executor.prepare(job)
         if not isinstance(prepared, JobRun):
             return prepared
@@ -219,14 +223,15 @@ class _Server:
         with self._sending:
             self._jobs.send((kind, self._job and self._state(self._job)))
 
-    def _state(self, job: Delivery, more: tuple[str, ...] = ()) -> State:
+    def _state(self, job: Delivery, more: tuple[str, ...] = (), outcome: Outcome | None = None) -> State:
         progress = None
         if (report := job.progress) is not None and not report.stored:
             # Mask it here, because only this process knows the values of a workflow's sensitive steps.
             progress, report.stored = storable_report(job, report), True
         refusals = [self._refusals.popleft() for _ in range(len(self._refusals))]
         fields = fields_of(job, CHILD_FLAGS, CHILD_FIELDS + more)
-        return State(fields, progress, refusals, self._watch.next_deadline(), self._watch.times_out_at())
+        log = job.log and (capturing.latest(job) if outcome is None else capturing.final(outcome))
+        return State(fields, progress, refusals, self._watch.next_deadline(), self._watch.times_out_at(), log)
 
     def _send(self, kind: str, content: object) -> None:
         with self._sending:

@@ -21,6 +21,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from django_pgbus.exceptions import TaskTimeout, WorkerLost
+from django_pgbus.joblogs import capturing
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution import shortages, timeouts
 from django_pgbus.tasks.execution.outcomes import Outcome
@@ -176,6 +177,8 @@ class Child:
 def _apply(state: protocol.State, job: Delivery) -> None:
     protocol.update(job, state.fields)
     job.progress = state.progress or job.progress
+    if state.log:
+        capturing.relay(job, state.log)
     for shortage, is_first in state.refusals:
         shortages.announce(shortage, is_first=is_first)
 

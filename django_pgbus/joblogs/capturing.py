@@ -1,0 +1,141 @@
+"""
+Copy the records that a job logs into its buffer.
+
+This uses the record factory of `logging`. A handler on the root logger would miss loggers that do not propagate, and
+would turn off `logging.lastResort` and `basicConfig()`.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import threading
+import time
+import traceback
+from typing import Any, Final
+
+from django_pgbus.conf import get_settings
+from django_pgbus.joblogs.buffer import MAX_HEAD, MAX_TAIL, Buffer, Excerpt, text_of
+from django_pgbus.jobs.outcomes import Rescheduled, Success
+from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks.execution import threads
+from django_pgbus.tasks.execution.outcomes import Committed, Outcome
+from django_pgbus.tasks.execution.runnable import known, without_secrets
+
+# These report a job's start and end, which its page already shows.
+_IGNORED_LOGGERS: Final = frozenset({"django_pgbus", "django.tasks", "django_tasks", "celery.app.trace"})
+# The modules of the exceptions that interrupt a job at any point, such as a timeout.
+_INTERRUPTING: Final = ("django_pgbus.exceptions", "billiard.exceptions")
+# Masking is slow, so a running job's next excerpt waits for this many times as long as the last one took.
+_PAUSE_FACTOR: Final = 50
+
+
+class _Process:
+    factory: object = None
+    lock = threading.RLock()  # reentrant, because a signal handler or a finalizer may log
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=lambda: setattr(_Process, "lock", threading.RLock()))
+
+
+def install() -> None:
+    """Start capturing. The project's own record factory still creates the records."""
+    if (create := logging.getLogRecordFactory()) is _Process.factory:
+        return
+
+    def factory(*args: Any, **kwargs: Any) -> logging.LogRecord:
+        record = create(*args, **kwargs)
+        # makeLogRecord() creates a record without a name. An earlier factory of ours may be inside `create`.
+        is_wanted = record.name and record.name not in _IGNORED_LOGGERS and factory is _Process.factory
+        if is_wanted and (job := threads.running_task_or_handler()) and (log := _buffer_of(job)).keep != "never":
+            parts = _formatted(record)
+            with _Process.lock:
+                log.settle()
+                log.pending.append((record, *parts))
+                log.has_news = True
+        return record
+
+    _Process.factory = factory
+    logging.setLogRecordFactory(factory)
+
+
+def _buffer_of(job: Delivery) -> Buffer:
+    if job.log is None:
+        runnable = known(job)
+        with _Process.lock:
+            job.log = job.log or Buffer((runnable.policy.keep_log if runnable else None) or get_settings().KEEP_LOG)
+    log: Buffer = job.log
+    return log
+
+
+def _formatted(record: logging.LogRecord) -> tuple[str, str, str]:
+    """Return the prefix, message and traceback, before the arguments change. `logging.Formatter` would modify the record."""
+    try:
+        if isinstance(record.msg, dict) and "event" in record.msg:  # structlog leaves these to its formatter.
+            fields = dict(record.msg)
+            event, trace = fields.pop("event"), fields.pop("exception", None)
+            text = " ".join([str(event), *(f"{name}={value!r}" for name, value in fields.items())])
+        else:
+            text, trace = record.getMessage(), None
+        if not trace and record.exc_info and record.exc_info[1] is not None:
+            trace = "".join(traceback.format_exception(*record.exc_info)).rstrip()
+        rest = "".join(f"\n{part}" for part in (trace, record.stack_info) if part)
+        when = time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime(record.created))
+        return f"{when}.{int(record.msecs):03}Z {record.levelname} {record.name}: ", text, rest
+    except Exception as error:
+        if type(error).__module__ in _INTERRUPTING:
+            raise
+        return (
+            "",
+            f"The record from {record.pathname}:{record.lineno} could not be formatted: {type(error).__name__}.",
+            "",
+        )
+
+
+def latest(job: Delivery) -> Excerpt | None:
+    """Return the log of a running job if it has new records."""
+    if job.log is None or not job.log.has_news or time.monotonic() < job.log.next_excerpt_at:
+        return None
+    began = time.thread_time()
+    excerpt = _excerpt(job)
+    job.log.next_excerpt_at = time.monotonic() + (time.thread_time() - began) * _PAUSE_FACTOR
+    return excerpt
+
+
+def final(outcome: Outcome) -> Excerpt | None:
+    """Return the log of a run that has ended, or None if there is nothing to keep."""
+    job = outcome.delivery
+    if job.log is None or not (job.log.head or job.log.pending or job.log.relayed):
+        return None
+    went_well = isinstance(outcome, (Success, Committed)) or (isinstance(outcome, Rescheduled) and not outcome.error)
+    return None if went_well and not _is_kept(job) else _excerpt(job, has_ended=True)
+
+
+def relay(job: Delivery, excerpt: Excerpt) -> None:
+    """Take over the log that a child of the process pool has sent."""
+    log = _buffer_of(job)
+    log.relayed, log.has_news = excerpt, True
+
+
+def _is_kept(job: Delivery) -> bool:
+    if job.log.relayed:
+        return bool(job.log.relayed.is_kept)
+    # A workflow snoozes to retry a failed step.
+    return job.log.keep == "always" or bool(job.workflow and job.workflow.has_failed_step)
+
+
+def _excerpt(job: Delivery, *, has_ended: bool = False) -> Excerpt:
+    log: Buffer = job.log
+    with _Process.lock:
+        log.settle(has_ended=has_ended)
+        head, cut, tail, log.has_news = list(log.head), log.cut, list(log.tail), bool(log.pending)
+    if log.relayed:
+        return log.relayed
+
+    def scrub(text: str) -> str:
+        return without_secrets(job, text)
+
+    if not cut:
+        return Excerpt(text_of(head + tail, scrub, MAX_HEAD + MAX_TAIL), 0, "", _is_kept(job))
+    return Excerpt(text_of(head, scrub, MAX_HEAD), cut, text_of(tail, scrub, MAX_TAIL), _is_kept(job))

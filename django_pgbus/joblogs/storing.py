@@ -1,0 +1,88 @@
+"""Store the logs of this process's jobs."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Mapping
+from typing import Final
+
+from django.db import connections, transaction
+
+from django_pgbus import signals
+from django_pgbus.conf import database
+from django_pgbus.joblogs import capturing, sql
+from django_pgbus.joblogs.buffer import Excerpt
+from django_pgbus.postgres import is_connection_loss
+from django_pgbus.postgres.timeouts import BATCH_LOCK_TIMEOUT, set_lock_timeout
+from django_pgbus.postgres.values import numbers, texts
+from django_pgbus.queues.heartbeat import HeldDeliveries
+from django_pgbus.queues.message import Delivery
+from django_pgbus.tasks.execution.outcomes import Outcome
+
+PART: Final = "storing of logs"
+LIVE_AFTER_SECONDS: Final = 3.0  # how long a job runs before its log is first stored
+INTERVAL_SECONDS: Final = 1.0
+MAX_LIVE_LOGS: Final = 50  # per interval, so that outcomes do not wait long
+MAX_RUNS: Final = 10  # per job: the first and the latest ones
+REPORT_ERRORS_SECONDS: Final = 60.0  # the shortest time between two logged errors
+
+
+class LogWriter:
+    """Stores logs on the connection that stores outcomes, so that a job's rollback does not undo them."""
+
+    def __init__(self) -> None:
+        self._due = self._quiet_until = 0.0
+
+    def write_if_due(self, held: HeldDeliveries) -> float:
+        """Store the new lines of long-running jobs if it is time, and return the seconds until the next write."""
+        now = time.monotonic()
+        if now >= self._due:
+            self._due, long_ago = now + INTERVAL_SECONDS, now - LIVE_AFTER_SECONDS
+            jobs = [job for job in held.all() if job.log and job.log.has_news and job.started_at <= long_ago]
+            jobs.sort(key=lambda job: job.log.next_excerpt_at)
+            self._write((job, log) for job in jobs[:MAX_LIVE_LOGS] if (log := capturing.latest(job)))
+        return self._due - now
+
+    def write_ended(self, outcomes: Iterable[Outcome]) -> None:
+        """Store the logs that these runs keep, and delete those that were stored only while they ran."""
+        self._write((one.delivery, capturing.final(one)) for one in outcomes if one.delivery.log is not None)
+
+    def _write(self, logs: Iterable[tuple[Delivery, Excerpt | None]]) -> None:
+        """Re-raise a lost connection, and only report any other error."""
+        changes = {}
+        try:
+            if changes := {job: log for job, log in logs if log or job.log.is_stored}:
+                write(changes)
+        except Exception as error:
+            for job in changes:  # A job that hangs logs nothing more that would cause another try.
+                job.log.has_news = True
+            if is_connection_loss(error):
+                raise
+            if (now := time.monotonic()) >= self._quiet_until:
+                self._quiet_until = now + REPORT_ERRORS_SECONDS
+                signals.loop_failed.send_robust(sender=type(self), part=PART, exception=error)
+
+
+def write(logs: Mapping[Delivery, Excerpt | None]) -> None:
+    """Replace the stored log of each run, or delete it for None. Locks: job_logs."""
+    kept = {job: log for job, log in logs.items() if log}
+    # Inside a test's transaction, leave `lock_timeout` unchanged.
+    lock_timeout = None if connections[database()].in_atomic_block else BATCH_LOCK_TIMEOUT
+    with transaction.atomic(using=database()):
+        set_lock_timeout(lock_timeout)
+        sql.MAKE_ROOM.count(
+            ids=numbers([job.id for job in logs]),
+            deliveries=numbers([job.delivery for job in logs]),
+            latest=numbers([MAX_RUNS - 2 if log else MAX_RUNS for log in logs.values()]),
+        )
+        if kept:
+            sql.STORE.count(
+                ids=numbers([job.id for job in kept]),
+                deliveries=numbers([job.delivery for job in kept]),
+                attempts=numbers([job.attempts for job in kept]),
+                heads=texts([log.head for log in kept.values()]),
+                cuts=numbers([log.cut for log in kept.values()]),
+                tails=texts([log.tail for log in kept.values()]),
+            )
+        for job in kept:  # Before the commit, whose reply may be lost.
+            job.log.is_stored = True

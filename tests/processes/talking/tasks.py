@@ -1,0 +1,21 @@
+"""Tasks that log."""
+
+import logging
+import os
+import time
+
+from django_pgbus import task, workflows
+
+logger = logging.getLogger("shop.quiet")
+
+
+@task(max_attempts=1, sensitive=["step:login"], backoff=lambda error, result: 0)
+def workflow():
+    token = workflows.step("login", lambda: "hunter2-hunter2")
+    workflows.step("pay", lambda: logger.warning("with %s", token) or 1 / 0, max_attempts=2)
+
+
+@task(max_attempts=1)
+def hangs():
+    logger.warning(os.getpid())
+    time.sleep(600)

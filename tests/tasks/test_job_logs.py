@@ -1,0 +1,239 @@
+"""Capturing, storing and purging what jobs log."""
+
+from __future__ import annotations
+
+import asyncio
+import io
+import logging
+import re
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
+
+import pytest
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+
+from django_pgbus import conf, signals, task
+from django_pgbus.exceptions import TaskTimeout
+from django_pgbus.joblogs import buffer, capturing, storing, sweeps
+from django_pgbus.joblogs.reading import logs_of
+from django_pgbus.models import StoredLog
+from django_pgbus.tasks.compat import InvalidTask
+from django_pgbus.tasks.scrubbing import Scrubber
+from django_pgbus.testing import run_enqueued
+from tests.queueing import COMMITTED, claim_one, complete, dead_letter, fail, put
+from tests.running import a_worker, run_burst
+from tests.sessions import TIMEOUT_SECONDS, execute, until
+
+pytestmark = pytest.mark.django_db
+
+logger = logging.getLogger("shop.quiet")
+logger.propagate = False
+logger.setLevel(logging.INFO)
+may_finish = threading.Event()
+actions = []
+SECRET = "QZXJ-QZXJ-QZXJ-QZXJ-QZXJ"
+
+
+def messages(job):
+    return [re.findall(r"shop\.quiet: (.*)", f"{log.head}\n{log.tail}") for log in logs_of(int(job.id))]
+
+
+def log_from_threads(name):
+    thread = threading.Thread(target=logger.info, args=(f"{name} thread",))
+    thread.start()
+    thread.join()
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(logger.info, f"{name} pool")
+
+
+@task(max_attempts=1)
+def says(fails):
+    logger.debug("below the level")
+    logger.info("hello %s", "there")
+    assert not fails
+
+
+@task(keep_log="always", sensitive=["token"], max_attempts=1)
+def acts(token):
+    actions.pop()()
+
+
+@task(keep_log="always")
+def uses_threads(name):
+    log_from_threads(name)
+
+
+@task(keep_log="always")
+async def awaits(name):
+    logger.info(name)
+    await asyncio.to_thread(logger.info, f"{name} thread")
+
+
+@task(transactional=True, max_attempts=1)
+def hangs(fails):
+    logger.info("waiting")
+    assert may_finish.wait(TIMEOUT_SECONDS)
+    logger.info("done")
+    assert not fails
+
+
+def run(action):
+    actions.append(action)
+    job = acts.enqueue(SECRET)
+    run_enqueued(raise_failures=False)
+    job.refresh()
+    return job
+
+
+def store(job):
+    job.log = buffer.Buffer("always")
+    job.log.add("text")
+    storing.write({job: capturing.latest(job)})
+
+
+@pytest.mark.parametrize(("keep", "kept"), [("failed", [0, 1]), ("always", [1, 1]), ("never", [0, 0])])
+def test_the_setting_chooses_the_attempts_and_the_option_overrides_it(settings, keep, kept):
+    settings.PGBUS = {"KEEP_LOG": keep}
+    jobs = [says.enqueue(fails=False), says.enqueue(fails=True)]
+    assert messages(run(lambda: logger.info("own"))) == [["own"]]
+    assert [messages(job) for job in jobs] == [[["hello there"]] * count for count in kept]
+
+
+def test_other_choices_are_refused():
+    assert list(conf.problems({"KEEP_LOG": True}))
+    with pytest.raises(InvalidTask):
+        task(keep_log=True)(says.func)
+
+
+def test_a_quick_success_costs_no_statement():
+    says.enqueue(fails=False)
+    with CaptureQueriesContext(connection) as queries:
+        assert run_enqueued()
+    assert not [query for query in queries if "pgbus_job_logs" in query["sql"]]
+
+
+def test_the_last_resort_and_the_projects_factory_still_work(monkeypatch, capsys):
+    capturing.install()
+    ours = logging.getLogRecordFactory()
+    logging.setLogRecordFactory(theirs := mock.Mock(wraps=ours))
+    with monkeypatch.context() as patch:
+        patch.setattr(logging.root, "handlers", [])
+        patch.setattr(logger, "handlers", [])
+        try:
+            assert messages(run(lambda: logger.warning("alone"))) == [["alone"]]
+        finally:
+            logging.setLogRecordFactory(ours)
+        assert not logging.root.handlers  # Otherwise basicConfig() would do nothing.
+    assert theirs.called
+    assert "alone\n" in capsys.readouterr().err
+
+
+def test_a_message_is_stored_as_the_projects_filter_has_redacted_it(monkeypatch):
+    handler = logging.StreamHandler(io.StringIO())
+    handler.addFilter(lambda record: setattr(record, "args", ("hidden",)) or True)
+    monkeypatch.setattr(logger, "handlers", [handler])
+    assert messages(run(lambda: [logger.info("card %s", number) for number in (41, 42)])) == [["card hidden"] * 2]
+
+
+def test_structlog():
+    structlog = pytest.importorskip("structlog")
+    log = structlog.wrap_logger(logger, [structlog.stdlib.ProcessorFormatter.wrap_for_formatter])
+    assert messages(run(lambda: log.info("paid", order=7, card=SECRET))) == [["paid order=7 card='********'"]]
+
+
+@pytest.mark.parametrize("count", [2000, pytest.param(1_000_000, marks=pytest.mark.slow)])
+def test_a_long_log_keeps_its_start_and_end(count, monkeypatch):
+    monkeypatch.setattr(logger, "handlers", [])
+    job = run(lambda: any(logger.info(number) for number in range(count)))
+    (log,), (lines,) = logs_of(int(job.id)), messages(job)
+    assert (lines[0], lines[-1], len(lines) + log.cut) == ("0", str(count - 1), count)
+    assert len(log.head + log.tail) <= 32_000
+
+
+def test_no_cut_exposes_a_part_of_a_secret():
+    for shift in range(len(SECRET)):
+        log = buffer.Buffer("always")
+        log.add("." * shift + f"{SECRET} " * 1000 + "." * shift)
+        text = buffer.text_of(log.head, Scrubber([SECRET]), buffer.MAX_HEAD)
+        assert "********" in text
+        assert not set(text) & set(SECRET)
+
+
+def test_odd_records_are_stored_within_the_limit(monkeypatch):
+    def log():
+        logger.info("a\x00b\ud800")
+        logger.info("%d", "no number")
+        for _ in range(3):
+            logger.info("\ud800" * 100_000)
+        logger.info("caught", exc_info=ValueError(SECRET))
+
+    monkeypatch.setattr(logger, "handlers", [])
+    job = run(log)
+    (stored,) = logs_of(int(job.id))
+    assert (job.status, messages(job)[0][0]) == ("SUCCESSFUL", r"a\x00b\ud800")
+    assert stored.head.endswith("ValueError: ********")
+    assert len(stored.head) <= 32_000
+
+
+def test_a_timeout_during_formatting_reaches_the_job(monkeypatch):
+    monkeypatch.setattr(logger, "handlers", [])
+    slow = mock.MagicMock(**{"__str__.side_effect": TaskTimeout("late")})
+    assert run(lambda: logger.info(slow)).status == "FAILED"
+
+
+def test_a_job_keeps_its_first_and_latest_runs():
+    put()
+    job = claim_one()
+    for number in [*range(1, 15), 14]:
+        job.delivery = number
+        store(job)
+    assert [log.delivery for log in logs_of(job.id)] == [1, *range(6, 15)]
+
+
+def test_a_log_goes_with_its_job():
+    _running, delayed, archived, dead, gone = jobs = [claim_one(limit=1) for _ in put(5)]
+    for job in jobs:
+        store(job)
+    fail(delayed, delay=60)
+    complete(archived, gone)
+    dead_letter(dead)
+    execute("DELETE FROM pgbus_archive WHERE id = %s", [gone.id])
+    assert [len(logs_of(job.id)) for job in jobs] == [1, 1, 1, 1, 0]
+    execute("UPDATE pgbus_job_logs SET check_at = statement_timestamp()")
+    assert (sweeps.purge(), sweeps.purge()) == (5, 0)
+    assert {row.job_id for row in StoredLog.objects.all()} == {job.id for job in jobs[:4]}
+
+
+class TestInAWorker:
+    pytestmark = COMMITTED
+
+    def test_each_job_gets_the_lines_of_its_own_threads(self):
+        jobs = [one.enqueue(name) for one in (uses_threads, awaits) for name in "ab"]
+        run_burst()
+        expected = [["a thread", "a pool"], ["b thread", "b pool"], ["a", "a thread"], ["b", "b thread"]]
+        assert [messages(job)[0] for job in jobs] == expected
+
+    def test_a_running_job_shows_its_lines_and_keeps_them_after_a_rollback(self, monkeypatch):
+        monkeypatch.setattr(storing, "INTERVAL_SECONDS", 0.02)
+        monkeypatch.setattr(storing, "LIVE_AFTER_SECONDS", 0)
+        may_finish.clear()
+        good, bad = hangs.enqueue(fails=False), hangs.enqueue(fails=True)
+        with a_worker():
+            try:
+                until(lambda: messages(good) == messages(bad) == [["waiting"]])
+            finally:
+                may_finish.set()
+        assert (messages(good), messages(bad)) == ([], [["waiting", "done"]])
+
+    def test_a_failing_write_is_reported_and_does_not_harm_the_job(self):
+        job = uses_threads.enqueue("a")
+        with (
+            mock.patch.object(storing, "set_lock_timeout", side_effect=lambda _: execute("SELECT 1 / 0")),
+            mock.patch.object(signals.loop_failed, "send_robust") as reported,
+        ):
+            assert run_burst() == 0
+        job.refresh()
+        assert (job.status, job.attempts) == ("SUCCESSFUL", 1)
+        assert [call.kwargs["part"] for call in reported.call_args_list] == [storing.PART]
