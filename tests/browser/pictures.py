@@ -7,7 +7,7 @@ This is a script that borrows the browser tests' fixtures. It is not part of the
 from __future__ import annotations
 
 from collections.abc import Callable
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -15,6 +15,7 @@ import pytest
 from django.urls import reverse
 from shop import uploads
 
+from django_pgbus.joblogs.models import StoredLog
 from django_pgbus.models import BlockedExecution, DeadLetter, Message, Semaphore, Slot, UniquenessKey
 from tests.admin import rows
 from tests.admin.histories import a_clock, a_fulfilled_order
@@ -60,7 +61,14 @@ def jobs() -> str:
 
 
 def workflow() -> str:
-    return reverse("admin:pgbus_archived_change", args=[a_fulfilled_order().pk])
+    job = a_fulfilled_order()
+    start, end = (datetime.fromisoformat(job.errors[0][name]) for name in ("started_at", "failed_at"))
+    log = (
+        f"{start:%Y-%m-%d %H:%M:%S}.012Z INFO shop.carrier: Asking for the rates of order 1043.\n"
+        f"{end:%Y-%m-%d %H:%M:%S}.015Z WARNING shop.carrier: No answer after 10 seconds."
+    )
+    StoredLog.objects.create(job_id=job.pk, delivery=3, attempt=1, head=log, cut=0, updated_at=end, check_at=end)
+    return reverse("admin:pgbus_archived_change", args=[job.pk])
 
 
 def dead_letter() -> str:
@@ -138,8 +146,11 @@ def test_take(name: str, admin_user: Any, opened: Any, page: Any) -> None:
     shown = opened(address, scheme)
     shown.evaluate(REMOVE_SIDEBAR)
     height = shown.evaluate("() => document.documentElement.scrollHeight")
+    height = min(height, MAX_HEIGHT_PIXELS)
+    if (timeline := shown.locator(".pgbus-timeline")).count():
+        height = timeline.evaluate("node => node.getBoundingClientRect().bottom + 16")
     FOLDER.mkdir(exist_ok=True)
-    box = {"x": 0, "y": 0, "width": page.viewport_size["width"], "height": min(height, MAX_HEIGHT_PIXELS)}
+    box = {"x": 0, "y": 0, "width": page.viewport_size["width"], "height": height}
     shown.screenshot(path=FOLDER / f"{name}.png", full_page=True, clip=box)
 
 
