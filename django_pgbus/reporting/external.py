@@ -2,7 +2,7 @@
 Jobs that another library has sent, and knows by its own id.
 
 A feature for such a library defines `describe(payload)`, `find_jobs(id, limit)`, `canvas_jobs(ids, limit)`,
-`result_of(id, payload)` and `follow(given)` in its `display` module.
+`result_of(job)` and `follow(given)` in its `display` module.
 """
 
 from __future__ import annotations
@@ -26,6 +26,13 @@ class External(NamedTuple):
     id: str
     shown: dict[str, Any] | None
     canvases: Sequence[str] = ()  # the ids of the chains and groups that it is part of
+
+
+class Result(NamedTuple):
+    """A job's return value as unmasked JSON, or else a sentence that says why there is none to show."""
+
+    stored: str | None
+    note: str = ""
 
 
 class Reading(NamedTuple):
@@ -85,6 +92,12 @@ def read(followed: Collection[Followed]) -> dict[Source, dict[str, Reading]]:
 def describe(payload: str) -> External | None:
     """Return what another library has stored in a payload, or None for a job of pgbus's own."""
     return next(filter(None, (read(payload) for read in features.attributes("display", "describe"))), None)
+
+
+def result_of(job: Any) -> Result:
+    """Return a finished job's result, from the other library if that stores it."""
+    found = (read(job) for read in features.attributes("display", "result_of"))
+    return next(filter(None, found), Result(job.result))
 
 
 def find_jobs(id: object) -> list[int]:

@@ -16,6 +16,8 @@ from datetime import datetime
 from functools import cached_property
 from typing import Any, Final
 
+from django.utils.translation import gettext
+
 from django_pgbus.batches import stats as batch_stats
 from django_pgbus.batches.stats import BatchStats
 from django_pgbus.events.stats import Copy
@@ -36,7 +38,7 @@ from django_pgbus.reporting.masking import (
     code_at,
     masked_event,
 )
-from django_pgbus.tasks.masking import MASK, value_without
+from django_pgbus.tasks.masking import MASK, has_injected_arguments, value_without
 from django_pgbus.tasks.payload import RESULT_SEPARATOR, decode_result
 from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.tasks.scrubbing import Scrubber, key_masker
@@ -165,6 +167,14 @@ class JobView(Contents):
         return sorted(nearest[: external.MAX_MEMBERS]) if self._canvas_jobs else []
 
     @property
+    def named_arguments(self) -> list[tuple[str, Any]]:
+        """Return a task's masked arguments with their names. Those that have no known name come together as "*args"."""
+        args, kwargs = self.document["args"], self.document["kwargs"]
+        names = [] if has_injected_arguments(self.code.found, args, kwargs) else self.code.parameters
+        rest = args[len(names) :]
+        return [*zip(names, args, strict=False), *([("*args", rest)] if rest else []), *kwargs.items()]
+
+    @property
     def parent(self) -> int | None:
         """Return the id of the workflow that gathers this job, if any."""
         return None if self.job.batch_id is None else stats.parent_of(self.job.batch_id)
@@ -175,14 +185,23 @@ class JobView(Contents):
         reported = reporting.read([self.job.id]).get(self.job.id)
         return reported and replace(reported, message=self.text(reported.message))
 
+    @cached_property
+    def _result(self) -> external.Result:
+        return external.result_of(self.job)
+
+    @property
+    def result_note(self) -> str:
+        """Return why the result that another library keeps cannot be shown, or ""."""
+        return self._result.note
+
     @property
     def result(self) -> Any:
         """Return the job's return value as a JSON value, or None if none is stored."""
-        if self.job.result is None:
+        if self._result.stored is None:
             return None
         if self.hidden or self.steps.secrets is None or links.hides_result(self.job.payload):
             return MASK
-        return _masked_value(self.job.result, Scrubber([*(self.secrets or ()), *self.steps.secrets]))
+        return _masked_value(self._result.stored, Scrubber([*(self.secrets or ()), *self.steps.secrets]))
 
     @cached_property
     def steps(self) -> JobSteps:
@@ -214,16 +233,39 @@ class JobView(Contents):
         mask = None if self.secrets is None or page.secrets is None else key_masker([*self.secrets, *page.secrets])
         return [replace(group, name=mask(group.name) if mask else MASK) for group in groups]
 
+    @cached_property
+    def _chain(self) -> links.StoredChain | None:
+        try:
+            return links.chain_in(self.job.payload) if self.code.kind == "task" else None
+        except InvalidPayload:
+            return None
+
+    @cached_property
+    def _members(self) -> list[Any]:
+        ids = list(self._chain.ids) if self._chain else self._canvas_jobs
+        return STORED_LINKS.rows(ids=ids) if ids else []
+
+    @property
+    def failed_member(self) -> int | None:
+        """Return the id of the job at which this job's chain or canvas has failed, unless that is this job."""
+        failed = _first_failed(self._members)
+        return None if failed == self.job.id else failed
+
+    @property
+    def failure_note(self) -> str:
+        """Return a sentence that names `failed_member`, or ""."""
+        if (failed := self.failed_member) is None:
+            return ""
+        if self._chain:
+            return gettext("Its chain has failed at job %(id)s.") % {"id": failed}
+        return gettext("Its Celery canvas has failed at job %(id)s.") % {"id": failed}
+
     def chain(self) -> tuple[list[ShownLink], int]:
         """Return the links around the job and the length of its chain. There are none if the chain is malformed."""
-        try:
-            chain = links.chain_in(self.job.payload) if self.code.kind == "task" else None
-        except InvalidPayload:
-            chain = None
-        if chain is None:
+        if (chain := self._chain) is None:
             return [], 0
         here = chain.position
-        stored = {row.id: row for row in STORED_LINKS.rows(ids=list(chain.ids))}
+        stored = {row.id: row for row in self._members}
         furthest = max((index for index, id in enumerate(chain.ids) if id in stored), default=here)
         shown = []
         for index in range(max(0, here - MAX_NEIGHBOURS), min(len(chain.ids), here + MAX_NEIGHBOURS + 1)):
@@ -244,6 +286,21 @@ def read_job(id: int, step: int | None = None) -> JobView | None:
     """Return the view of the job with this id, or None if there is no such job."""
     job = job_stats.job(id)
     return None if job is None else JobView(masked_jobs([job])[0], step)
+
+
+def job_to_show(external_id: object) -> int | None:
+    """Return the newest job with an external id. For a canvas without such a job, return its failed or newest member."""
+    if own := external.find_jobs(external_id):
+        return own[0]
+    ids = external.canvas_jobs(external_id)
+    members = STORED_LINKS.rows(ids=ids) if ids else []
+    return _first_failed(members) or max((row.id for row in members), default=None)
+
+
+def _first_failed(members: Sequence[Any]) -> int | None:
+    """Prefer a dead letter, because other members may have been discarded as a consequence."""
+    failed = [(row.state != "dead", row.id) for row in members if row.state in {"dead", "discarded", "skipped"}]
+    return min(failed)[1] if failed else None
 
 
 def published_event(copies: Sequence[Copy]) -> Any:

@@ -79,7 +79,8 @@ class Scan:
         self.before = before
         self.scanned = 0
         self.covered_to: datetime | None = None
-        self._named = external.find_jobs(filter.text)  # If the text is an external id, only its jobs match.
+        # If the text is an external id, only its jobs match.
+        self._named = sorted(external.canvas_jobs(filter.text) or external.find_jobs(filter.text))
         self.matcher = Matcher(filter.text, phrase=filter.phrase) if filter.text and not self._named else None
         self.states = list(filter.states or STATES)
         if filter.worker is not None:  # Jobs that wait have no worker.
@@ -132,9 +133,7 @@ class Scan:
 
     def _step(self, wanted: int) -> list[int]:
         """Cover the next range of ids, or the part of it that holds `wanted` matches."""
-        if self._named:
-            return self._named_jobs(wanted)
-        among = self._indexed_ids()
+        among = dict.fromkeys(self.places, self._named) if self._named else self._indexed_ids()
         started, reach = monotonic(), self._reach
         ids = self._restrictions(among, reach)
         # The window must end where the ids passed to it end, even if it is not full because some of those jobs are gone.
@@ -163,15 +162,6 @@ class Scan:
         affordable = int(window.number * STEP_SECONDS / max(monotonic() - started, 1e-6))
         self._reach = min(max(affordable, reach // 4, MIN_STEP_ROWS), reach * 8, MAX_STEP_ROWS)
         return found
-
-    def _named_jobs(self, wanted: int) -> list[int]:
-        """Cover the jobs of the external id, or as many of them as hold `wanted` matches."""
-        ids, anywhere = [id for id in self._named if self.floor <= id < self.before], self._restrictions({}, 0)
-        found = [row.id for id in ids for row in self._in_error_group(self._candidates(id, id + 1, 1, anywhere))]
-        self.scanned += len(ids)
-        self.complete = len(found) <= wanted
-        self.before = 0 if self.complete else found[wanted - 1]
-        return found[:wanted]
 
     def _in_error_group(self, rows: list[Any]) -> list[Any]:
         """Return the rows that belong to the filter's error group, or all rows if it names none."""

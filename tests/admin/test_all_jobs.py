@@ -147,6 +147,20 @@ def test_tabs_link_to_each_state_and_show_its_count(places: Places, admin_client
             assert len(response.context["rows"]) == int(tab["number"])
 
 
+def test_tabs_keep_the_search_and_the_search_keeps_the_tab(admin_client: Client) -> None:
+    wanted = rows.a_delayed(queue="mail")
+    rows.a_delayed(queue="other")
+    response = page(admin_client, queue="mail", state="dead")
+    assert '<input type="hidden" name="state" value="dead">' in response.text
+    assert '<select name="state"' not in response.text
+    tabs = {str(tab["label"]): tab for tab in response.context["tabs"]}
+    for label in ("All", "Delayed"):
+        shown = admin_client.get(tabs[label]["url"])
+        assert (len(shown.context["rows"]), f"/{wanted.pk}/change/" in shown.text) == (1, True)
+        assert [str(tab["label"]) for tab in shown.context["tabs"] if tab["current"]] == [label]
+    assert '<option value="skipped" selected>' in page(admin_client, state="skipped").text
+
+
 def test_only_jobs_that_the_user_may_view_are_listed(places: Places, login: Login) -> None:
     client = login("view_message", "view_deadletter")
     assert found(client) == sorted([places.ready.pk, places.running.pk, places.dead.pk], reverse=True)

@@ -8,6 +8,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.urls import reverse
 
+from django_pgbus.queues.models import DeadLetter
 from django_pgbus.reporting.job import MAX_NEIGHBOURS
 from django_pgbus.reporting.search import JobFilter, find
 from django_pgbus.testing import run_enqueued
@@ -53,6 +54,17 @@ def test_the_job_page_lists_the_links_before_and_after_the_job(admin_client):
     assert admin_client.get(rows[2]["url"]).context["original"].pk == int(result.job_ids[2])
     assert echo.module_path in rows[3]["text"]
     assert "<script>" not in response.content.decode()
+
+
+def test_a_link_of_a_failed_chain_names_the_job_that_failed(admin_client, login, views):
+    result = chain(echo, add, add).enqueue("text")
+    assert page(admin_client, result.id).context["pgbus_standing"].kind != "lost"
+    run_enqueued(include_delayed=True, raise_failures=False)
+    failed = DeadLetter.objects.get().id
+    assert all(f"at job {failed}" in view for view in views(result.id))
+    for client, is_linked in ((admin_client, True), (login("view_message", "view_archived"), False)):
+        top = page(client, result.id).context["pgbus_standing"]
+        assert (top.kind, f"/deadletter/{failed}/change/" in top.reason) == ("lost", is_linked)
 
 
 def test_the_page_of_a_long_chain_is_bounded(admin_client):

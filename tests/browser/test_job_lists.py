@@ -43,6 +43,8 @@ def test_a_job_page_follows_the_job_until_it_has_ended(opened, strict):
     expect(state).to_have_text("running")
     assert page.url.endswith(reverse("admin:pgbus_message_change", args=[running.pk]))
     expect(page.locator(".pgbus-tools a[href$='/hand_back/']")).to_be_visible()
+    expect(page.locator(".field-delivery")).to_be_hidden()
+    page.locator("#pgbus-details summary").click()
     expect(page.locator(".field-delivery .pgbus-help")).to_be_visible()
 
     toggle.click()

@@ -156,7 +156,7 @@ class AllJobsAdmin(BaseJobAdmin):
             wanted = search.job_filter(places if search.is_active else unsearched, snapshot)
             if request.GET.get("export") == "csv":
                 return _download(request, wanted)
-            tab_links = tabs(self, request, tab_of(search), url)
+            tab_links = tabs(self, request, tab_of(search), url, search)
             if not search.is_active:
                 found, wanted = _newest(unsearched, below or stats.MAX_JOB_ID), None
             elif wanted:
@@ -180,7 +180,6 @@ class AllJobsAdmin(BaseJobAdmin):
             "tabs": tab_links,
             "form": search.form(
                 url,
-                places,
                 tasks=(job.task for job in found.jobs),
                 queues=queue_stats.names(MAX_SUGGESTED_QUEUES),
                 exceptions=(job.exception for job in found.jobs),
@@ -237,7 +236,7 @@ class AllJobsAdmin(BaseJobAdmin):
         ids = {*page.key.jobs}
         if (pk := parsed_id(text)) is not None:
             ids.add(pk)
-        if (event := parse_event_id(text)) is not None and not external.find_jobs(text):
+        if (event := parse_event_id(text)) is not None and not (external.find_jobs(text) or external.canvas_jobs(text)):
             ids.update(copy.id for copy in event_stats.copies(event, PER_PAGE))
             if url := self.link(request, Subscription, q=event):
                 page.notes.append({"text": _("This is an event ID. View the status of the event."), "url": url})

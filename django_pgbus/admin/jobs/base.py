@@ -7,6 +7,7 @@ finished jobs and dead letters.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any, Final
 from uuid import UUID
 
@@ -39,7 +40,7 @@ from django_pgbus.progress import reporting
 from django_pgbus.queues.models import Archived, BlockedExecution, DeadLetter, Delayed, Message
 from django_pgbus.reporting import keys
 from django_pgbus.reporting.job import JobView
-from django_pgbus.reporting.job_status import DisplayStatus, Text
+from django_pgbus.reporting.job_status import DisplayStatus, StatusKind, Text
 from django_pgbus.tasks.results import parsed_id
 from django_pgbus.worker.models import Worker
 from django_pgbus.workflows import stats as step_stats
@@ -53,6 +54,7 @@ MOVED_MESSAGES: Final[dict[type[Model], Text]] = {
     Archived: _("Job %(id)s is finished."),
     DeadLetter: _("Job %(id)s is a dead letter."),
 }
+FOLDED: Final = ("priority", "delivery", "lease", "suspicion")  # fields that few readers need
 HELP_TEXTS: Final = {
     "attempts": _("Runs that count towards the job's limit on attempts."),
     "delivery": _("How often a worker has claimed the job, including runs that did not count as an attempt."),
@@ -106,7 +108,7 @@ class BaseJobAdmin(EventCopiesAdmin):
             "title": gettext("Job %(id)s") % {"id": job.pk},
             "subtitle": formatting.printable(job.task if job.topic is None else f"{job.topic} → {job.task}"),
             "pgbus_is_job": True,
-            "pgbus_standing": job.standing,
+            "pgbus_standing": self._overall_standing(request, job),
             "pgbus_progress": progress_bar(job.pk, progress, job.standing, job.view),
             "pgbus_buttons": self.buttons(request, job.pk, job),
             "pgbus_logs": log_rows(self, request, job.view),
@@ -117,6 +119,16 @@ class BaseJobAdmin(EventCopiesAdmin):
             "pgbus_now": formatting.clock(job.situation.pauses.now) if unfinished else "",
             "pgbus_waits": isinstance(job, BlockedExecution),
         }
+
+    def _overall_standing(self, request: HttpRequest, job: Any) -> DisplayStatus:
+        """Return the job's status, marked as a problem if its chain or canvas has failed."""
+        own: DisplayStatus = job.standing
+        if (failed := job.view.failed_member) is None:
+            return own
+        link = formatting.link(self.current_url(request, failed), job.view.failure_note)
+        reason = format_html("<strong>{}</strong> {}", link, own.reason)
+        state = gettext("%(state)s, but another job failed") % {"state": own.state}
+        return replace(own, kind=StatusKind.LOST, state=own.state if self.place == stats.DEAD else state, reason=reason)
 
     def _attempts(self, job: Any) -> list[dict[str, Any]]:
         return [
@@ -138,17 +150,12 @@ class BaseJobAdmin(EventCopiesAdmin):
         if obj is None:
             return found
         if is_event_copy(obj):
-            return self.event_fieldsets(found, obj)
+            return _folded(self.event_fieldsets(found, obj))
         (name, task), *others = found
         optional = {"external_id": obj.view.external_id, "child_of": obj.parent_id, "member_of": obj.batch_shown}
         found = [(name, {**task, "fields": (*task["fields"], *filter(optional.get, optional))}), *others]
         fields = tuple(map(_rule_field, obj.view.keys.rules))
-        return [*found, (_("Constraints"), {"fields": fields})] if fields else found
-
-    @admin.display(description=_("task"))
-    def task_path(self, obj: Any) -> SafeString:
-        """Return the task's path, with a warning if it cannot be imported."""
-        return self.handler_path(obj)
+        return _folded([*found, (_("Constraints"), {"fields": fields})] if fields else found)
 
     @admin.display(description=_("external ID"))
     def external_id(self, obj: Any) -> str:
@@ -167,7 +174,7 @@ class BaseJobAdmin(EventCopiesAdmin):
 
     @admin.display(description=_("arguments"))
     def arguments(self, obj: Any) -> SafeString:
-        """Return the arguments, sensitive ones masked."""
+        """Return the arguments by name, sensitive ones masked."""
         text = formatting.pretty(obj.view.document)
         if not obj.code.importable:
             return format_html(
@@ -175,7 +182,10 @@ class BaseJobAdmin(EventCopiesAdmin):
                 text,
                 _("hidden: the task cannot be imported here"),
             )
-        return format_html("<pre>{}</pre>", text)
+        if obj.code.kind == "task" and not obj.view.hidden:
+            lines = (f"{name} = {formatting.pretty(value)}" for name, value in obj.view.named_arguments)
+            text = formatting.printable("\n".join(lines), formatting.MAX_CHARACTERS)
+        return format_html("<pre>{}</pre>", text or self.get_empty_value_display())
 
     @admin.display(description=_("worker"))
     def worker_name(self, obj: Any) -> str:
@@ -216,6 +226,13 @@ class BaseJobAdmin(EventCopiesAdmin):
             return HttpResponseRedirect(url + (f"?{request.GET.urlencode()}" if request.GET else ""))
         missing: HttpResponse = super()._get_obj_does_not_exist_redirect(request, opts, object_id)  # type: ignore[misc]
         return missing
+
+
+def _folded(fieldsets: list[Any]) -> list[Any]:
+    """Move the `FOLDED` fields to a last fieldset, which is closed."""
+    folded = [field for _name, one in fieldsets for field in one["fields"] if field in FOLDED]
+    kept = [(name, {"fields": [field for field in one["fields"] if field not in FOLDED]}) for name, one in fieldsets]
+    return [*kept, (_("Technical details"), {"fields": folded, "classes": ["collapse"]})]
 
 
 def _worker_link(job: Any, worker: UUID | str) -> str:

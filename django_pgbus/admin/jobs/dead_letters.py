@@ -20,7 +20,7 @@ class DeadLetterAdmin(AllJobsAdmin):
 
     place = DEAD
     fieldsets = (
-        (_("Task"), {"fields": ("task_path", "arguments")}),
+        (_("Task"), {"fields": ("arguments",)}),
         (_("Failure"), {"fields": ("died", "reason_text", "attempts", "delivery")}),
         (
             pgettext_lazy("noun: the execution of a job", "Run"),

@@ -23,7 +23,7 @@ from django_pgbus.queues.models import Archived, Delayed
 from django_pgbus.reporting import job_status
 from django_pgbus.reporting.job_status import DisplayStatus, StatusKind
 
-TASK_FIELDSET: Final[Any] = (_("Task"), {"fields": ("task_path", "arguments")})
+TASK_FIELDSET: Final[Any] = (_("Task"), {"fields": ("arguments",)})
 
 
 class MessageAdmin(AllJobsAdmin):
@@ -170,4 +170,6 @@ class ArchivedAdmin(AllJobsAdmin):
         """Return the task's return value, with the values of sensitive arguments removed."""
         if obj.outcome != Archived.Outcome.SUCCEEDED:
             return self.get_empty_value_display()
+        if obj.view.result_note:
+            return format_html('<span class="pgbus-quiet">{}</span>', obj.view.result_note)
         return format_html("<pre>{}</pre>", "" if obj.result is None else formatting.pretty(obj.view.result))

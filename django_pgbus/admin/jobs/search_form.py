@@ -77,6 +77,7 @@ STATE_GROUPS: Final[dict[str, tuple[str, ...]]] = {
     FINISHED: tuple(state for state, place in stats.STATES.items() if place == stats.DONE),
     **{state: (state,) for state in stats.STATES},
 }
+OUTCOMES: Final[dict[str, Text]] = {FINISHED: _("All"), **{one: STATE_LABELS[one] for one in STATE_GROUPS[FINISHED]}}
 PRESETS: Final[dict[str, Text]] = {
     "15m": _("Last 15 minutes"),
     "1h": _("Last hour"),
@@ -188,7 +189,6 @@ class JobSearch:
     def form(
         self,
         url: str,
-        places: Sequence[str],
         *,
         tasks: Iterable[str],
         queues: Iterable[str],
@@ -197,12 +197,7 @@ class JobSearch:
     ) -> dict[str, Any]:
         """Return the context of `job_search.html`. The keyword arguments are the values that the fields suggest."""
         chosen = self.values.get("state", ALL_STATES)
-        states = {
-            name: label
-            for name, label in STATE_LABELS.items()
-            if any(stats.STATES[state] in places for state in STATE_GROUPS[name])
-        }
-        states.setdefault(chosen, ", ".join(str(STATE_LABELS.get(name, name)) for name in chosen.split(",")))
+        states = {chosen: ", ".join(str(STATE_LABELS.get(name, name)) for name in chosen.split(","))}
         fields: Sequence[tuple[str, Text, Sequence[tuple[str, Text]]]] = (
             ("task", _("Task"), _suggestions(tasks)),
             ("queue", _("Queue"), _suggestions(queues)),
@@ -214,7 +209,8 @@ class JobSearch:
         return {
             "url": url,
             "text": self.text,
-            "states": [{"name": name, "label": label, "chosen": name == chosen} for name, label in states.items()],
+            "state": chosen,
+            "outcomes": OUTCOMES.items() if chosen in OUTCOMES else (),
             "kinds": KIND_LABELS.items(),
             "kind": self.values.get("kind", ""),
             "fields": [

@@ -2,10 +2,20 @@
 
 from __future__ import annotations
 
-from django_pgbus.conf import get_settings
+import json
+from typing import Any
+
+from celery import states
+from django.db import Error, transaction
+from django.utils.translation import gettext
+
+from django_pgbus.conf import database, get_settings
 from django_pgbus.contrib.celery import canvases, payloads, results, sql
+from django_pgbus.contrib.celery.lookup import configured_app
 from django_pgbus.jobs.document import options_in
-from django_pgbus.reporting.external import External
+from django_pgbus.reporting.external import External, Result
+from django_pgbus.reporting.masking import code_at
+from django_pgbus.tasks.masking import MASK
 
 follow = results.follow
 canvas_jobs = canvases.jobs_of
@@ -27,3 +37,50 @@ def describe(payload: str) -> External | None:
 def find_jobs(id: str, limit: int) -> list[int]:
     """Return the ids of the jobs with this Celery id, newest first."""
     return [row.job_id for row in sql.JOBS.rows(task_ids=[id], limit=limit)] if get_settings().CELERY_APP else []
+
+
+def result_of(job: Any) -> Result | None:
+    """Return a finished Celery job's result from the backend, or None if the job has its own."""
+    if job.result not in {"null", sql.REPLACED} or (sent := describe(job.payload)) is None:
+        return None
+    # The value may contain the other job's secrets, which this job cannot mask.
+    if later := [id for id in find_jobs(sent.id, 1) if id > job.id]:
+        return Result(None, gettext("Job %(id)s has taken over this job's Celery ID and result.") % {"id": later[0]})
+    if (found := _stored(sent.id)) is None:
+        return Result(None, gettext("Celery's result backend is unavailable."))
+    if found[0] != states.SUCCESS:
+        return Result(None, gettext("Celery has no result for this job: it was not stored, or it has expired."))
+    try:
+        return Result(json.dumps(MASK if _hides_result(job) else found[1], default=str))
+    except canvases.MALFORMED:
+        return Result(json.dumps(MASK))
+
+
+def _stored(id: str) -> tuple[str, Any] | None:
+    if not get_settings().CELERY_APP:
+        return None
+    try:
+        with transaction.atomic(using=database()):  # A query of the backend that fails must not break the page.
+            found = results.Source(configured_app()).stored(id)
+            transaction.set_rollback(found is None, using=database())
+    except Error:
+        return None
+    return found
+
+
+def _hides_result(job: Any) -> bool:
+    """Return whether the job has secrets that only a worker can decode, or passes its result to a task that has secrets."""
+    kept = payloads.envelope(job.payload)
+    if "body" in kept:
+        return bool(options_in(job.payload).sensitive or code_at(job.task, None, None).sensitive or kept.get("canvas"))
+    embed = kept["embed"]
+    return _has_secrets([(embed.get("chain") or [])[-1:], embed.get("chord"), embed.get("callbacks")])
+
+
+def _has_secrets(signatures: Any) -> bool:
+    if not isinstance(signatures, dict):
+        return any(map(_has_secrets, signatures or ()))
+    if signatures.get("subtask_type"):
+        return _has_secrets([signatures["kwargs"].get(part) for part in ("tasks", "header")])
+    hides = signatures["options"].get("argsrepr") or code_at(signatures["task"], None, None).sensitive
+    return bool(hides) and not signatures.get("immutable")

@@ -92,6 +92,11 @@ class Source(NamedTuple):
         others = set(ids) - awaited  # One of them may have been sent, and have ended, since the first read.
         return dict.fromkeys(awaited, Reading("READY", states.PENDING)) | (self.read(others) if others else {})
 
+    def stored(self, id: str) -> tuple[str, Any] | None:
+        """Return the backend's own state and value of one task, or None if the backend is unavailable."""
+        found = self._stored([id]) or {}
+        return None if (self.app, type(self.backend)) in _outages else found.get(id, (states.PENDING, None))
+
     def _stored(self, ids: Collection[str]) -> dict[str, tuple[str, Any]] | None:
         """Return the backend's states and values, or None if it is unavailable."""
         if self.eager:

@@ -21,7 +21,7 @@ from django_pgbus.management.cli.console import Terminal
 from django_pgbus.management.cli.jobs import summary
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.health import count_with_noun
-from django_pgbus.reporting.job import JobView, ShownStep, read_job
+from django_pgbus.reporting.job import JobView, ShownStep, job_to_show, read_job
 from django_pgbus.reporting.job_log import shown_logs
 from django_pgbus.reporting.masking import as_json
 from django_pgbus.tasks.lookup import autodiscover
@@ -39,7 +39,7 @@ def _declare(parser: ArgumentParser) -> None:
 
 
 def _run(terminal: Terminal, options: Options) -> None:
-    id = shared.job_id(options["id"])
+    id = job_to_show(options["id"]) or shared.job_id(options["id"])
     if (start := options["step"]) is not None and start < 1:
         raise UsageError(f"--step must be at least 1, got {start}.")
     if (view := read_job(id, start)) is None:
@@ -65,6 +65,8 @@ def _run(terminal: Terminal, options: Options) -> None:
         "awaited_steps": [_step(step) for step in steps.awaited],
         "arguments": view.document,
         "result": view.result,
+        "result_note": view.result_note,
+        "failed_member": view.failed_member,
         "errors": [
             {"attempt": one.number, "exception": one.exception, "failed_at": one.failed_at, "traceback": one.traceback}
             for one in view.attempts
@@ -91,6 +93,8 @@ def _blockers(job: JobDetails) -> list[int]:
 
 def _render(terminal: Terminal, job: Document, *, all_errors: bool, all_logs: bool, start: int | None) -> None:
     terminal.line(f"Job {job['id']}: {job['task']} ({job['status']})")
+    if job["failed_member"]:
+        terminal.line(f"Its chain or canvas has failed at job {job['failed_member']}.")
     terminal.line(job["reason"])
     if not job["importable"]:
         terminal.line("This process cannot import the job's code, so its arguments and result are masked.")
@@ -100,7 +104,7 @@ def _render(terminal: Terminal, job: Document, *, all_errors: bool, all_logs: bo
     facts = {
         "Arguments": as_json(job["arguments"]),
         "External id": job["external_id"],
-        "Result": "" if job["result"] is None else as_json(job["result"]),
+        "Result": job["result_note"] if job["result"] is None else as_json(job["result"]),
         "Waiting in": "; ".join(awaited),
         "Blocked by job": ", ".join(map(str, job["blocked_by"])),
         **{field.replace("unique", "uniqueness").replace("_", " ").capitalize(): job[field] for field in _key_fields()},

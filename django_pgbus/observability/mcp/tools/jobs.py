@@ -20,8 +20,8 @@ from django_pgbus.observability.mcp import formatting, inputs, payloads
 from django_pgbus.observability.mcp.formatting import Refused
 from django_pgbus.observability.mcp.payloads import REDACTED
 from django_pgbus.progress import reporting as progress
-from django_pgbus.reporting import external, job_status
-from django_pgbus.reporting.job import JobView, ShownStep, StepFields, read_job
+from django_pgbus.reporting import job_status
+from django_pgbus.reporting.job import JobView, ShownStep, StepFields, job_to_show, read_job
 from django_pgbus.reporting.job_log import ShownLog, shown_logs
 from django_pgbus.reporting.job_status import SystemSnapshot
 from django_pgbus.reporting.masking import AttemptInfo
@@ -289,8 +289,10 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False, 
     show = payloads.may_show(include_payload)
     unique, limit, rate = bound.get(BoundKey), bound.get(BoundLimit), bound.get(BoundRate)
     result = MASK if view.hidden else json.dumps(view.result, ensure_ascii=False)
+    common = _common_fields(job, view.snapshot)
+    common["reason"] = " ".join(filter(None, [view.failure_note, common["reason"], view.result_note]))
     return JobInfo(
-        **_common_fields(job, view.snapshot),
+        **common,
         code=f"{KINDS[view.code.kind]}; {'cannot' if view.code.found is None else 'can'} be imported here",
         external_id=view.external_id and formatting.name(view.external_id),
         max_attempts=view.max_attempts,
@@ -306,7 +308,7 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False, 
         limit=limit.to if limit else None,
         rate_key=formatting.name(rate.label) if rate else "",
         payload=payloads.document(view, job.payload, show=show),
-        result=None if job.result is None else payloads.text(result, show=show),
+        result=None if job.result is None or view.result_note else payloads.text(result, show=show),
         failed_attempts=[
             replace(
                 one,
@@ -328,7 +330,7 @@ def pgbus_job(id: inputs.Id, *, include_payload: inputs.IncludePayload = False, 
 
 def found(given: Any, step: int | None = None) -> JobView:
     """Return the view of the job with this id. Raise `Refused` if there is no such job."""
-    if (view := read_job(next(iter(external.find_jobs(given)), None) or inputs.known_id(given), step)) is None:
+    if (view := read_job(job_to_show(given) or inputs.known_id(given), step)) is None:
         raise Refused(
             "There is no job with this id. Either it was never committed, or it has finished and was deleted "
             "(ARCHIVE_RETENTION, DEAD_LETTER_RETENTION)."

@@ -120,6 +120,7 @@ def _answer(context: JobFacts) -> Iterator[str]:
     """Yield the sentences that explain a job's state, starting with the reason for its status."""
     job, status = context.job, context.view.status
     yield str(status.reason)
+    yield context.view.failure_note
     if status.command:
         yield f"Start a worker: {status.command}"
     yield from _times(context)
