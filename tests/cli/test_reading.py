@@ -155,7 +155,7 @@ def test_a_table_fits_the_terminal_and_aligns_wide_characters():
 
 
 def test_watch_outlasts_an_outage_and_ends_with_ctrl_c():
-    report = status._read()
+    report = status._read(None)
     with (
         mock.patch.object(status, "_read", side_effect=[report, OperationalError("down"), report, KeyboardInterrupt]),
         mock.patch.object(status, "time"),
