@@ -24,7 +24,9 @@ from django_pgbus.jobs import create, document, operations, stats
 from django_pgbus.jobs.outcomes import Enqueued
 from django_pgbus.jobs.stats import JobDetails
 from django_pgbus.reporting import external
+from django_pgbus.reporting.job import JobView
 from django_pgbus.reporting.job_status import Text
+from django_pgbus.reprs import escaped
 from django_pgbus.tasks.calls import check_arguments
 from django_pgbus.tasks.lookup import task_at
 from django_pgbus.tasks.payload import decode
@@ -51,7 +53,7 @@ class Rerun(Action):
         """Return the confirmation."""
         return Confirmation(
             title=gettext("Run job %(id)s again?") % {"id": found.id},
-            key=found.task,
+            stands=f"{escaped(found.task)}({JobView(found).preview})",
             warning=_(
                 "This enqueues a new job with the same arguments, so its effects will happen again. A workflow repeats "
                 "all its steps. The new job belongs to no batch or parent job."
