@@ -137,7 +137,8 @@ PICTURES: dict[str, tuple[Callable[[], str], str]] = {
 
 
 @pytest.mark.parametrize("name", PICTURES)
-def test_take(name: str, admin_user: Any, opened: Any, page: Any) -> None:
+def test_take(name: str, admin_user: Any, opened: Any, page: Any, settings: Any) -> None:
+    settings.TIME_ZONE = "UTC"  # as in the lines of a job's log
     fill, scheme = PICTURES[name]
     address = fill()
     _delete_escaping_fixtures()
