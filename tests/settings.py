@@ -7,7 +7,7 @@ Settings for the test project, also used by mypy and Sphinx. These environment v
     PGBUS_EMBEDDED=0                  Start no server, for tools that do not need a database.
     PGBUS_TEST_SUFFIX                 Suffix for the test database names, so that several runs can share a server.
     PGBUS_TEST_XID_EPOCH=N            Start a new embedded server as if N * 2^32 transactions had run.
-    PGBUS_TEST_UNFOLD=1               Add django-unfold to the installed apps.
+    PGBUS_TEST_THEME                  An admin theme to install: unfold, jazzmin or grappelli.
     PGBUS_TEST_SERVER_SIDE_BINDING=1  Enable psycopg's server-side parameter binding.
     PGBUS_TEST_POOL=1                 Enable psycopg's connection pool.
     PGBUS_TEST_ORDERS                 Path to the file of 6,919 real orders, for a slow test of the demo.
@@ -115,10 +115,10 @@ if env("PGBUS_TEST_DIRECT_URL", default=""):
         pooled["DISABLE_SERVER_SIDE_CURSORS"] = True
     DATABASES["direct"] = {**env.db("PGBUS_TEST_DIRECT_URL"), "TEST": {"MIRROR": "default"}}
 
-with_unfold = env.bool("PGBUS_TEST_UNFOLD", default=False)
+ADMIN_THEME = env.str("PGBUS_TEST_THEME", default="")
 CELERY_APPS = ["django_pgbus.contrib.celery", "django_celery_results"]
 INSTALLED_APPS = [
-    *(["unfold"] if with_unfold else []),
+    *([ADMIN_THEME] if ADMIN_THEME else []),
     "django.contrib.admin",
     "django.contrib.auth",
     "django.contrib.contenttypes",
@@ -141,7 +141,7 @@ MIDDLEWARE = [
     "django.contrib.messages.middleware.MessageMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
 ]
-if django.VERSION >= (6,) and not with_unfold:  # the strictest policy: no inline script or style anywhere
+if django.VERSION >= (6,) and not ADMIN_THEME:  # the strictest policy: no inline script or style anywhere
     MIDDLEWARE.insert(1, "django.middleware.csp.ContentSecurityPolicyMiddleware")
     SECURE_CSP = {"default-src": ["'self'"]}
 TEMPLATES = [

@@ -1,17 +1,13 @@
 """
-Every page in Chromium: by default, in German, narrow and dark, on a custom site, and with django-unfold.
+Every page in Chromium: by default, in German, narrow and dark, and on a custom site.
 
 The pages are read from the URL patterns (`tools/scale/pages.py`), so a new page is covered automatically.
 """
 
 from __future__ import annotations
 
-import os
-import subprocess
-import sys
 import threading
 from collections.abc import Callable, Iterator
-from importlib.util import find_spec
 from itertools import islice
 from typing import Any
 from wsgiref.simple_server import WSGIRequestHandler, WSGIServer
@@ -34,7 +30,6 @@ pytestmark = [
     pytest.mark.django_db(transaction=True, databases="__all__"),
 ]
 
-WITH_UNFOLD = "PGBUS_TEST_UNFOLD"  # read by tests/settings.py
 ROWS = 200
 PARTS = 3  # so that xdist can spread the pages over its processes
 PREFIX = "/tools"
@@ -218,36 +213,3 @@ class served_below:  # noqa: N801  (reads like a function)
 class Quiet(WSGIRequestHandler):
     def log_message(self, *args: Any) -> None:
         pass
-
-
-@pytest.mark.skipif(not find_spec("unfold"), reason="django-unfold is not installed")
-@pytest.mark.slow
-def test_the_page_tests_pass_in_a_process_with_the_unfold_app() -> None:
-    """In a process of its own: unfold takes over the admin when its app is loaded."""
-    command = [sys.executable, "-m", "pytest", __file__, "-q", "-p", "no:cacheprovider", "-k", "with_unfold"]
-    command += ["--all", "-m", "slow"]
-    suffix = f"{os.environ.get('PGBUS_TEST_SUFFIX', '')}_unfold"
-    env = {**os.environ, WITH_UNFOLD: "1", "PGBUS_TEST_SUFFIX": suffix}
-    for name in [name for name in env if name.startswith("PYTEST_")]:
-        del env[name]
-    ended = subprocess.run(command, env=env, capture_output=True, text=True, check=False)
-    assert ended.returncode == 0, ended.stdout[-5000:] + ended.stderr[-2000:]
-    assert "1 passed" in ended.stdout
-
-
-@pytest.mark.skipif(WITH_UNFOLD not in os.environ, reason="django-unfold is not among the apps of this process")
-@pytest.mark.slow
-def test_every_page_works_with_unfold(each: Iterator[Page], opened: Any, page: Any) -> None:
-    """Its own scripts and styles are its own matter; our pages are whole in its frame, and what they do works."""
-    broken: list[str] = []
-    page.on("pageerror", lambda error: broken.append(str(error)))
-
-    def visit(which: Page) -> list[str]:
-        shown = opened(which.address)
-        keep(shown, f"unfold-{name_of(which)}")
-        heard = list(broken)
-        broken.clear()
-        has_content = shown.inner_text("body").strip() and "Server Error" not in shown.inner_text("body")
-        return [*heard, *([] if has_content else ["nothing is shown"])]
-
-    assert gathered(each, visit) == {}
