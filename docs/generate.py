@@ -702,7 +702,6 @@ COLUMNS = {
         "wait": "A histogram of times in the queue, with the same bounds.",
     },
     "pgbus_job_logs": {
-        "id": "The row's id.",
         "job_id": "The job's id.",
         "delivery": "The delivery number of the run that wrote the log.",
         "attempt": "The attempt that the run belongs to.",

@@ -8,7 +8,7 @@ from django.db import models
 class StoredLog(models.Model):
     """The start and the end of what one run of a job has logged."""
 
-    id = models.BigAutoField(primary_key=True)
+    pk = models.CompositePrimaryKey("job_id", "delivery")
     job_id = models.BigIntegerField()  # not a foreign key, because a job moves between tables
     delivery = models.IntegerField()
     attempt = models.IntegerField()
@@ -21,7 +21,6 @@ class StoredLog(models.Model):
     class Meta:
         db_table = "pgbus_job_logs"
         default_permissions = ()
-        constraints = [models.UniqueConstraint(fields=["job_id", "delivery"], name="pgbus_job_logs_run")]
         indexes = [models.Index(fields=["check_at"], name="pgbus_job_logs_check")]
 
     def __str__(self) -> str:

@@ -25,18 +25,19 @@ READ = Statement(
 MAKE_ROOM = Statement(
     sql="""
     DELETE FROM pgbus_job_logs
-    WHERE id = ANY (ARRAY(
-        SELECT log.id
+    WHERE job_id = ANY (%(ids)s::bigint[])
+      AND (job_id, delivery) IN (
+        SELECT run.id, log.delivery
         FROM unnest(%(ids)s::bigint[], %(deliveries)s::int[], %(latest)s::int[]) AS run (id, delivery, latest)
         CROSS JOIN LATERAL (
-            SELECT id, delivery, min(delivery) OVER () AS earliest,
+            SELECT delivery, min(delivery) OVER () AS earliest,
                    row_number() OVER (ORDER BY delivery = run.delivery, delivery DESC) AS place
             FROM pgbus_job_logs
             WHERE job_id = run.id
         ) AS log
         WHERE log.delivery = run.delivery
            OR (log.place > run.latest AND log.delivery > log.earliest)
-    ))
+    )
     """,
     locks=("job_logs",),
 )
@@ -57,7 +58,7 @@ STORE = Statement(
 PURGE = Statement(
     sql=f"""
     WITH due AS MATERIALIZED (
-        SELECT log.id, log.check_at, {_JOB_EXISTS} AS is_readable
+        SELECT log.ctid AS address, log.check_at, {_JOB_EXISTS} AS is_readable
         FROM pgbus_job_logs AS log
         WHERE log.check_at <= statement_timestamp()
           AND log.check_at >= to_timestamp(%(after)s::float8)
@@ -67,10 +68,10 @@ PURGE = Statement(
     ), postponed AS (
         UPDATE pgbus_job_logs
         SET check_at = statement_timestamp() + interval '1 day'
-        WHERE id = ANY (ARRAY(SELECT id FROM due WHERE is_readable))
+        WHERE ctid = ANY (ARRAY(SELECT address FROM due WHERE is_readable))
     ), deleted AS (
         DELETE FROM pgbus_job_logs
-        WHERE id = ANY (ARRAY(SELECT id FROM due WHERE NOT is_readable))
+        WHERE ctid = ANY (ARRAY(SELECT address FROM due WHERE NOT is_readable))
     )
     SELECT extract(epoch FROM check_at)::float8 AS reached FROM due
     """,

@@ -14,7 +14,12 @@ class Migration(OnlineMigration):
         migrations.CreateModel(
             name="StoredLog",
             fields=[
-                ("id", models.BigAutoField(primary_key=True, serialize=False)),
+                (
+                    "pk",
+                    models.CompositePrimaryKey(
+                        "job_id", "delivery", blank=True, editable=False, primary_key=True, serialize=False
+                    ),
+                ),
                 ("job_id", models.BigIntegerField()),
                 ("delivery", models.IntegerField()),
                 ("attempt", models.IntegerField()),
@@ -27,7 +32,6 @@ class Migration(OnlineMigration):
             options={
                 "db_table": "pgbus_job_logs",
                 "default_permissions": (),
-                "constraints": [models.UniqueConstraint(fields=("job_id", "delivery"), name="pgbus_job_logs_run")],
                 "indexes": [models.Index(fields=["check_at"], name="pgbus_job_logs_check")],
             },
         ),
