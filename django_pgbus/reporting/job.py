@@ -35,6 +35,7 @@ from django_pgbus.reporting.masking import (
     ELLIPSIS,
     UNREADABLE,
     Contents,
+    arguments_of,
     code_at,
     masked_event,
 )
@@ -169,7 +170,7 @@ class JobView(Contents):
     @property
     def named_arguments(self) -> list[tuple[str, Any]]:
         """Return a task's masked arguments with their names. Those that have no known name come together as "*args"."""
-        args, kwargs = self.document["args"], self.document["kwargs"]
+        args, kwargs = arguments_of(self.code, self._shown) if self._shown else ([], {})
         names = [] if has_injected_arguments(self.code.found, args, kwargs) else self.code.parameters
         rest = args[len(names) :]
         return [*zip(names, args, strict=False), *([("*args", rest)] if rest else []), *kwargs.items()]

@@ -102,3 +102,12 @@ def test_a_missing_result_is_explained(admin_client, monkeypatch, backend):
     assert (note := pgbus("show", id)["result_note"])
     assert ("unavailable" in note) == (backend == "down")
     assert pgbus_job(id).result is None
+
+
+@pytest.mark.parametrize("operand", [2, "a"])
+def test_a_replaced_job_has_no_result_of_its_own(monkeypatch, operand):
+    monkeypatch.setitem(vars(echo), "run", lambda: echo.replace(add.si(1, operand) | add.s(3)))
+    echo.delay()
+    run_enqueued(raise_failures=False)
+    view = read_job(Archived.objects.earliest("id").id)
+    assert (view.result, bool(view.result_note), bool(view.failed_member)) == (None, True, operand == "a")

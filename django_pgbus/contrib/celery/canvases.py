@@ -22,7 +22,7 @@ MALFORMED: Final = (AttributeError, LookupError, TypeError, ValueError, Recursio
 
 
 def ids_in(payload: str) -> list[str]:
-    """Return the ids of the canvases that a job is part of. A last task has none, because its own id is that of the canvas."""
+    """Return the ids of the canvases that a job is part of. A last task has none, because the canvas has its id."""
     if payload.endswith('"chain":null,"chord":null}}}') and '"group":null,"group_index":null' in payload:
         return []  # This spares a plain send the parsing.
     with suppress(*MALFORMED):
