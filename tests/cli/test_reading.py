@@ -22,6 +22,7 @@ from django_pgbus.management.cli import console, status
 from django_pgbus.management.commands.pgbus import SUBCOMMANDS
 from django_pgbus.models import Worker
 from tests import jobs, queueing
+from tests.admin.rows import an_archived
 from tests.cli.terminal import dead, document, listed, pgbus
 from tests.events import sample_handlers
 from tests.limits import constrained
@@ -219,6 +220,7 @@ def test_the_guide_lists_every_json_field(django_capture_on_commit_callbacks):
     arguments["release"] = [document("locks")["concurrency"][0]["reference"], "--kind", "concurrency", "--dry-run"]
     arguments |= {"send": ["approval", "true"], "run": ["--all", "--dry-run"], "requeue": ["--all", "--dry-run"]}
     arguments["limit"] = ["rate", "paused", "pause", "--force"]
+    arguments["rerun"] = [an_archived().id]
     django_pgbus.set_concurrency_limit("paused", 0)
     guide = (ROOT / "docs/reference/json-output.md").read_text(encoding="utf-8")
     for name in [name for name in SUBCOMMANDS if name != "celery-check"]:  # See tests/celery/test_readiness.py.
