@@ -77,7 +77,7 @@ def test_every_page_works(each: Iterator[Page], offline: None, opened: Any, comp
         keep(page, f"{THEME}-{name_of(which)}")
         found = [*complaints, *page.evaluate(UNSTYLED)]
         complaints.clear()
-        is_ours = "history" not in which.name
+        is_ours = which.name != "index" and "history" not in which.name
         return found if page.is_visible(".pgbus-content h1" if is_ours else "body") else [*found, "no title"]
 
     assert gathered(each, visit) == {}
