@@ -1078,22 +1078,22 @@ id to Django's `SILENCED_SYSTEM_CHECKS`."""
 
 DECLARING_INTRO = """# Uniqueness and limit options
 
-[The guide](../guides/uniqueness-and-limits.md) explains these features and their guarantees. A task can have one uniqueness
+[The guide](../../guides/uniqueness-and-limits.md) explains these features and their guarantees. A task can have one uniqueness
 rule and one concurrency limit. An invalid option raises `InvalidTask` when the task is declared."""
 
 BATCHES_INTRO = """# Batch API
 
-[The guide](../guides/batches.md) explains batches and their guarantees. Import the names below from `django_pgbus`, except
+[The guide](../../guides/batches.md) explains batches and their guarantees. Import the names below from `django_pgbus`, except
 `Progress`, which `progress()` returns, and Django's `InvalidTask`."""
 
 SCHEDULES_INTRO = """# Schedule API
 
 A schedule enqueues a task repeatedly. A *slot* is one of the times at which it is due.
-[The guide](../guides/schedules.md) explains schedules and their guarantees. Import the names below from `django_pgbus`."""
+[The guide](../../guides/schedules.md) explains schedules and their guarantees. Import the names below from `django_pgbus`."""
 
 STREAMS_INTRO = """# Stream API
 
-[The guide](../guides/streams.md) explains streams and their guarantees. Import `Stream`, `consume`, `Entry` and the errors
+[The guide](../../guides/streams.md) explains streams and their guarantees. Import `Stream`, `consume`, `Entry` and the errors
 from `django_pgbus`."""
 
 MCP_INTRO = """# MCP tools
@@ -1170,13 +1170,13 @@ PAGES: dict[str, tuple[str, Callable[[], str]]] = {
     "reference/settings.md": ("django_pgbus/conf.py", lambda: f"{SETTINGS_INTRO}\n\n{settings()}"),
     "reference/signals.md": ("django_pgbus/signals.py and log/", _signals_page),
     "reference/commands.md": ("django_pgbus/management/commands", lambda: f"{COMMANDS_INTRO}\n\n{commands()}"),
-    "reference/declaring.md": (
+    "reference/api/declaring.md": (
         "django_pgbus/limits/uniqueness/policy.py and limits/concurrency/policy.py",
         lambda: f"{DECLARING_INTRO}\n\n{declaring()}",
     ),
-    "reference/batches.md": ("django_pgbus/batches/batch.py", lambda: f"{BATCHES_INTRO}\n\n{batches()}"),
-    "reference/schedules.md": ("django_pgbus/schedules", lambda: f"{SCHEDULES_INTRO}\n\n{schedules()}"),
-    "reference/streams.md": ("django_pgbus/streams", lambda: f"{STREAMS_INTRO}\n\n{streams()}"),
+    "reference/api/batches.md": ("django_pgbus/batches/batch.py", lambda: f"{BATCHES_INTRO}\n\n{batches()}"),
+    "reference/api/schedules.md": ("django_pgbus/schedules", lambda: f"{SCHEDULES_INTRO}\n\n{schedules()}"),
+    "reference/api/streams.md": ("django_pgbus/streams", lambda: f"{STREAMS_INTRO}\n\n{streams()}"),
     "reference/metrics.md": ("django_pgbus/observability", lambda: f"{METRICS_INTRO}\n\n{metrics()}"),
     "reference/checks.md": ("django_pgbus/checks.py", lambda: f"{CHECKS_INTRO}\n\n{checks()}"),
     "reference/mcp.md": ("django_pgbus/observability/mcp/tools", lambda: f"{MCP_INTRO}\n\n{mcp()}"),
