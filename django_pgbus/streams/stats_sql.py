@@ -290,16 +290,22 @@ ALARMS = Statement(
 # transaction, but gets NULL for its age.
 OLDEST_APPENDERS = Statement(
     sql=f"""{WITH_APPENDERS}
-    SELECT DISTINCT ON (asked.stream) asked.stream, appender.xid, appender.pid, coalesce(prepared.gid, '') AS gid,
+    SELECT asked.stream, appender.xid, appender.pid, coalesce(prepared.gid, '') AS gid,
            current_database()::text AS database, coalesce(prepared.owner, activity.usename)::text AS role,
            coalesce(activity.application_name, '') AS application,
            CASE WHEN prepared.gid IS NULL THEN activity.state ELSE 'prepared' END AS state,
            extract(epoch FROM statement_timestamp() - coalesce(prepared.prepared, activity.xact_start))::float8 AS seconds
     FROM unnest(%(streams)s::bigint[]) AS asked (stream)
-    JOIN appender ON appender.sequence = to_regclass('pgbus_stream_' || asked.stream || '_position')
+    CROSS JOIN LATERAL (
+        SELECT xid, pid, transactionid
+        FROM appender
+        WHERE sequence = to_regclass('pgbus_stream_' || asked.stream || '_position')
+        ORDER BY xid
+        LIMIT 1
+    ) AS appender
     LEFT JOIN pg_stat_activity AS activity ON activity.pid = appender.pid
     LEFT JOIN pg_prepared_xacts AS prepared ON prepared.transaction = appender.transactionid
-    ORDER BY asked.stream, appender.xid
+    ORDER BY asked.stream
     """
 )
 

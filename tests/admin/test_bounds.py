@@ -189,7 +189,7 @@ def test_every_count_query_has_a_limit(admin_client: Client) -> None:
         for sql in sent:
             if re.search(r"count\(\*\)", sql, re.IGNORECASE):
                 assert "LIMIT" in sql, address
-            assert "DISTINCT" not in sql, address
+            assert "DISTINCT" not in sql.replace("IS DISTINCT FROM", ""), address
 
 
 def slow(*args: Any, **kwargs: Any) -> Any:
