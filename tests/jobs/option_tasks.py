@@ -56,7 +56,7 @@ def transactional(value):
     return run(value)
 
 
-@task(pool="process")
+@task(pool="process", keep_log="always")
 def in_child(value):
     return run(value)
 

@@ -326,7 +326,7 @@ MUST_BE_EMPTY = (
 
 def assert_applies(task, way, id):
     found, result = operations.find(id), result_of(id)
-    for name in ("queue_name", "priority", "max_attempts", "timeout", "backoff", "no_retry_on"):
+    for name in ("queue_name", "priority", "max_attempts", "timeout", "backoff", "no_retry_on", "keep_log"):
         assert getattr(result.task, name) == getattr(task, name)
     # A redriven job has no deadline, and is due at once.
     expires = 0 if way == "redrive" else task.expires or 0

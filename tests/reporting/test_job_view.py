@@ -88,7 +88,11 @@ def test_the_payload_and_the_traceback_are_masked(case, render):
     assert (view.document, view.attempts[0].traceback) == (masked, traceback)
 
     page, shown, answer = render(job)
-    assert formatting.pretty(masked if masked == MASK else masked.get("payload", masked)) in page
+    if "args" in masked:
+        named = dict(zip(("order", "token"), masked["args"], strict=False)) | masked["kwargs"]
+        assert "\n".join(f"{name} = {formatting.pretty(value)}" for name, value in named.items()) in page
+    else:
+        assert formatting.pretty(masked if masked == MASK else masked["payload"]) in page
     assert traceback in page
     assert (shown["arguments"], shown["errors"][0]["traceback"]) == (masked, traceback)
     assert answer.payload == (MASK if masked == MASK else json.dumps(masked))
