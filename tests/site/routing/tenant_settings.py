@@ -1,4 +1,4 @@
-"""The quick start of django-tenants, and the setup in docs/guides/multiple-databases.md."""
+"""The quick start of django-tenants, and the setup in docs/guides/routing.md."""
 
 from tests.site.routing.settings import *  # noqa: F403
 from tests.site.routing.settings import DATABASES, INSTALLED_APPS
