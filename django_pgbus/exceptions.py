@@ -40,7 +40,7 @@ class InvalidQueue(PgbusError, ValueError):
 
 
 class InvalidKey(PgbusError, ValueError):
-    """A job's uniqueness or concurrency key cannot be computed or stored."""
+    """A key, such as a job's uniqueness, concurrency or rate key, cannot be computed or stored."""
 
 
 class InvalidTopic(PgbusError, ValueError):
@@ -153,15 +153,21 @@ class ReceiveTimeout(PgbusError):
 
 
 class FailedChild(NamedTuple):
-    """A child job that did not succeed, as listed in `ChildFailed.failures`."""
+    """
+    A child job that did not succeed, as listed in `ChildFailed.failures`.
 
-    position: int | None  # its index in the calls; None for a job that a child added to the batch
+    position: its index in the calls, or None for a job that a child added to the batch.
+    id: the job's id.
+    task: the task's import path, or None if the job is missing.
+    state: "dead" (a dead letter), "cancelled", "expired", "timed_out" (late for the gather) or "missing" (deleted).
+    error: the import path of its last exception's class, if it raised one.
+    """
+
+    position: int | None
     id: str
-    task: str | None  # the task's import path; None if the job is missing
-    state: (
-        str  # "dead" (a dead letter), "cancelled", "expired", "timed_out" (late for the gather) or "missing" (deleted)
-    )
-    error: str | None  # the import path of its last exception's class, if it raised one
+    task: str | None
+    state: str
+    error: str | None
 
 
 class ChildFailed(PgbusError):

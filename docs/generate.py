@@ -20,11 +20,12 @@ import sys
 import tomllib
 from argparse import SUPPRESS, Action, ArgumentParser, _SubParsersAction
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import MISSING, fields
-from datetime import timedelta
+from dataclasses import fields
 from functools import partial
 from pathlib import Path
-from typing import Any, Literal, get_args, get_origin, get_type_hints
+from typing import Any
+
+import api_reference
 
 DOCS = Path(__file__).resolve().parent
 ROOT = DOCS.parent
@@ -176,11 +177,10 @@ def _commands() -> Iterator[str]:
 
 def _option(action: Action) -> tuple[str, str]:
     metavar = action.metavar or action.dest.upper() if action.nargs != 0 else ""
-    names = ", ".join(f"`{name}`" for name in action.option_strings) or f"`{action.dest}`"
-    if not action.option_strings and action.metavar:
-        names = ""
-    default = "" if action.default in (None, False, SUPPRESS) else f" Default: `{action.default}`."
-    return f"{names}{f' *{metavar}*' if metavar else ''}".strip(), f"{action.help or ''}{default}"
+    names = ", ".join(f"`{name}`" for name in action.option_strings)
+    choices = f" One of {', '.join(f'`{choice}`' for choice in action.choices)}." if action.choices else ""
+    default = "" if action.default in (None, False, SUPPRESS, []) else f" Default: `{action.default}`."
+    return f"{names}{f' *{metavar}*' if metavar else ''}".strip(), f"{action.help or ''}{choices}{default}"
 
 
 # --- checks -------------------------------------------------------------------------------------------
@@ -239,316 +239,6 @@ def _finding_level(id: str, given: dict[str | None, ast.expr]) -> str:
 
 def _quoted(message: str, hint: str) -> str:
     return f"> {message}" + (f"\n>\n> *{hint}*" if hint else "")
-
-
-# --- uniqueness and limits -----------------------------------------------------------------------------
-
-
-def declaring() -> str:
-    """Return the options of `Unique` and `Limit`, from their fields and docstrings."""
-    from django_pgbus.breakers.policy import CircuitBreaker
-    from django_pgbus.limits.concurrency.policy import Limit
-    from django_pgbus.limits.debounce.policy import Debounce
-    from django_pgbus.limits.rate.policy import Rate
-    from django_pgbus.limits.uniqueness.policy import Unique
-
-    parts = []
-    for declared, decorator, option in (
-        (Unique, "ensures_uniqueness", "unique"),
-        (Limit, "limits_concurrency", "limit"),
-        (Rate, "limits_rate", "rate"),
-        (Debounce, "debounce", "debounce"),
-        (CircuitBreaker, "circuit_breaker", "breaker"),
-    ):
-        first, _, more = inspect.cleandoc(declared.__doc__ or "").partition("\n\n")
-        meanings = _meanings(more)
-        rows = [
-            (
-                f"`{field.name}`",
-                "required" if field.default is MISSING else _declared_default(field.default),
-                _accepted(get_type_hints(declared)[field.name]),
-                meanings.get(field.name, first),
-            )
-            for field in fields(declared)
-        ]
-        parts.append(
-            f"## {decorator}\n\n{first} Put `@{decorator}(...)` above or below `@task`, or use "
-            f"`task({option}={declared.__name__}(...))`.\n\n"
-            + _table(("Option", "Default", "Accepts", "Meaning"), rows)
-        )
-    return "\n\n".join(parts)
-
-
-def _meanings(text: str) -> dict[str, str]:
-    """Return {option: description} from the `option: description` entries of a docstring."""
-    entries = re.findall(r"^(\w+): (.*(?:\n +.*)*)", text, re.MULTILINE)
-    return {name: _sentence(" ".join(description.split())) for name, description in entries}
-
-
-def _declared_default(value: Any) -> str:
-    if isinstance(value, timedelta):
-        return f"{_span(value.total_seconds())}"
-    return f"`{value!r}`"
-
-
-def _accepted(hint: Any) -> str:
-    if get_origin(hint) is Literal:
-        return ", ".join(f"`{value!r}`" for value in get_args(hint))
-    if type[BaseException] in get_args(hint):
-        return "exception class or tuple of them"
-    if hint is int:
-        return "integer, at least 1"
-    return (
-        "seconds or timedelta"
-        if timedelta in get_args(hint)
-        else "function of the task's arguments that returns a string, or None"
-    )
-
-
-# --- batches ------------------------------------------------------------------------------------------
-
-# Descriptions that the signatures and docstrings do not provide.
-BATCH_ARGUMENTS = {
-    "description": "A label for the batch, available to callbacks and shown in the admin.",
-    "properties": "A JSON-serializable dict of at most `MAX_PAYLOAD_BYTES`, available to the callbacks.",
-    "on_finish": "A task to enqueue when the batch's last job has ended.",
-    "on_success": "A task to enqueue when the batch finishes, if no job failed.",
-    "on_failure": "A task to enqueue when the batch finishes, if any job failed.",
-    "key": "A uniqueness key that the batch holds until it finishes.",
-    "on_conflict": "What happens to the batch if its key is already held: `reject`, `discard` or `log`.",
-}
-BATCH_ATTRIBUTES = {
-    "id": "The batch's id. None if the batch is not stored yet, was dropped, or its `with` block raised an exception.",
-    "description": "The `description` argument.",
-    "properties": "The `properties` argument after a JSON round trip.",
-    "refused": "The `JobNotUnique` error if the batch was dropped under `discard` or `log`, otherwise None.",
-}
-PROGRESS_ATTRIBUTES = {
-    "total": "The number of jobs in the batch.",
-    "succeeded": "The number of jobs that succeeded.",
-    "failed": "The number of jobs that became dead letters or were discarded.",
-    "finished_at": "When the batch finished, or None.",
-}
-
-
-def batches() -> str:
-    """Return the reference for `Batch`, `Progress`, `current_batch` and the batch errors."""
-    import django_pgbus
-    from django_pgbus.batches.batch import Batch, Progress
-
-    given = inspect.signature(Batch).parameters.values()
-    methods = [(_with_async(name, getattr(Batch, name)), _first(getattr(Batch, name))) for name in BATCH_METHODS]
-    functions = [(_with_async("current_batch", django_pgbus.current_batch), _first(django_pgbus.current_batch))]
-    errors = [(f"`{name}`", _first(getattr(django_pgbus, name))) for name in BATCH_ERRORS]
-    counted = [field.name for field in fields(Progress)]
-    return "\n\n".join(
-        (
-            "## Batch",
-            inspect.cleandoc(Batch.__doc__ or "").partition("\n\n")[2],
-            _table(
-                ("Argument", "Default", "Meaning"),
-                [(f"`{a.name}`", f"`{a.default!r}`", BATCH_ARGUMENTS[a.name]) for a in given],
-            ),
-            _table(
-                ("Attribute", "Meaning"),
-                [*_described(BATCH_ATTRIBUTES, BATCH_ATTRIBUTES), *_properties(Batch, ["is_open"])],
-            ),
-            _table(("Method", "What it does"), methods),
-            f"## Progress\n\n{_first(Progress)}",
-            _table(
-                ("Attribute", "Meaning"),
-                [*_described(counted, PROGRESS_ATTRIBUTES), *_properties(Progress, vars(Progress))],
-            ),
-            "## In a running task",
-            _table(("Function", "What it does"), functions),
-            "## Errors\n\n`BatchError` is the base class of the other two, and a subclass of `PgbusError`.",
-            _table(("Error", "Meaning"), errors),
-        )
-    )
-
-
-BATCH_METHODS = ("get", "add", "progress")
-BATCH_ERRORS = ("BatchError", "BatchFinished", "BatchDoesNotExist")
-
-
-def _first(documented: Any) -> str:
-    return _first_paragraph(documented.__doc__)
-
-
-def _with_async(name: str, function: Any) -> str:
-    taken = {"VAR_POSITIONAL": "*", "VAR_KEYWORD": "**"}
-    parameters = [p for p in inspect.signature(function).parameters.values() if p.name != "self"]
-    arguments = ", ".join(taken.get(p.kind.name, "") + p.name for p in parameters)
-    return f"`{name}({arguments})`, `a{name}`"
-
-
-def _described(names: Iterable[str], meanings: dict[str, str]) -> list[tuple[str, str]]:
-    return [(f"`{name}`", meanings[name]) for name in names]
-
-
-def _properties(documented: type, names: Iterable[str]) -> list[tuple[str, str]]:
-    """Return a table row for each of these names that is a property, described by its docstring."""
-    found = [(name, getattr(documented, name)) for name in names]
-    return [
-        (f"`{name}`", _sentence(_first(value).removeprefix("Return ")))
-        for name, value in found
-        if isinstance(value, property)
-    ]
-
-
-# --- streams ------------------------------------------------------------------------------------------
-
-STREAM_ARGUMENTS = {
-    "name": "1 to 100 characters: letters, digits and `_ - . :`",
-    "retention": "How long to keep entries that every consumer group has handled, in seconds or as a timedelta. None keeps "
-    "them forever. The most recent declaration applies.",
-    "partition_size": "The number of positions per partition. Retention drops whole partitions. The size cannot be changed "
-    "after the stream is created.",
-}
-STREAM_DEFAULTS = {"retention": "None", "partition_size": "10,000,000"}
-CONSUME_ARGUMENTS = {
-    "stream": "The stream or its name. The stream is created if it does not exist.",
-    "group": "The consumer group's name: 1 to 100 printable characters, without a slash. Each group has its own cursor.",
-    "batch_size": "Pass the handler a list of up to this many entries (at most 100,000). With None, the handler gets one "
-    "entry per call, and the worker claims 100 at a time.",
-    "start": 'Where a new group begins: `"beginning"`, `"end"`, a position (1 or higher), or an aware datetime.',
-    "key": "A function that returns an entry's key. Entries with the same key are handled in order. Entries without a key "
-    "may be handled in any order.",
-    "route_to": "Turn each entry into a job in this queue. May also be a function that takes an entry and returns a queue "
-    "or None. Cannot be combined with `batch_size`, `key` or `transactional`.",
-    "transactional": "Run the handler in the transaction that records the group's progress. Not for async handlers.",
-    "max_attempts": 'The number of attempts before an entry becomes a dead letter. None uses `PGBUS["MAX_ATTEMPTS"]`.',
-    "backoff": "`backoff(exception, entry)` returns the seconds until the next attempt, or None to dead-letter the entry.",
-    "timeout": "The time limit for one handler call, in seconds or as a timedelta. With `batch_size`, it covers the list.",
-    "sensitive": "Payload keys, at any depth, whose values are masked wherever they are shown.",
-}
-ENTRY_ATTRIBUTES = {
-    "payload": "The appended value.",
-    "position": "The entry's position in the stream. Positions increase, and can have gaps.",
-    "attempt": "The number of this attempt, starting at 1.",
-    "stream": "The stream's name.",
-}
-LAG_ATTRIBUTES = {
-    "entries": "The distance from the group's oldest unfinished position to the end of the stream. While a failed entry "
-    "waits for a retry, later entries count even if they were handled. Rolled-back positions count until the group "
-    "passes them.",
-    "seconds": "How long the oldest of these entries has been waiting.",
-}
-STREAM_METHODS = ("append", "append_many", "read", "head", "lag", "ensure")
-STREAM_ERRORS = ("InvalidStream", "StreamDoesNotExist", "ConsumeRefused")
-
-
-def streams() -> str:
-    """Return the reference for `Stream`, `consume`, `Entry`, `Lag` and the stream errors."""
-    import django_pgbus
-    from django_pgbus.streams import groups
-    from django_pgbus.streams.stream import Lag, Stream
-
-    declared = inspect.signature(django_pgbus.consume).parameters.values()
-    methods = [(_with_async(name, getattr(Stream, name)), _first(getattr(Stream, name))) for name in STREAM_METHODS]
-    operations = [
-        (_signature(name, getattr(groups, name)), _first(getattr(groups, name)).split(" Locks: ")[0])
-        for name in ("pause", "resume", "rewind", "repair")
-    ]
-    return "\n\n".join(
-        (
-            f"## Stream\n\n{_first(Stream)}",
-            _table(
-                ("Argument", "Default", "Meaning"),
-                [
-                    (f"`{a}`", "required" if a == "name" else STREAM_DEFAULTS[a], STREAM_ARGUMENTS[a])
-                    for a in inspect.signature(Stream).parameters
-                ],
-            ),
-            _table(("Method", "What it does"), [*methods, ("`id()`", _first(Stream.id))]),
-            f"## consume\n\n{_first(django_pgbus.consume)}",
-            _table(
-                ("Argument", "Default", "Meaning"),
-                [
-                    (
-                        f"`{a.name}`",
-                        "required" if a.default is inspect.Parameter.empty else f"`{a.default!r}`",
-                        CONSUME_ARGUMENTS[a.name],
-                    )
-                    for a in declared
-                ],
-            ),
-            f"## Entry\n\n{_first(django_pgbus.Entry)}",
-            _table(
-                ("Attribute", "Meaning"),
-                [*_described(ENTRY_ATTRIBUTES, ENTRY_ATTRIBUTES), *_properties(django_pgbus.Entry, ["appended_at"])],
-            ),
-            f"## Lag\n\n{_first(Lag)}",
-            _table(("Attribute", "Meaning"), _described([field.name for field in fields(Lag)], LAG_ATTRIBUTES)),
-            "## Controlling consumer groups\n\nImport these from `django_pgbus.streams.groups`. The admin offers them too.",
-            _table(("Function", "What it does"), operations),
-            "## Errors\n\nAll are subclasses of `PgbusError`. In addition, an invalid consumer raises `InvalidHandler`, "
-            "and a payload that cannot be stored raises `InvalidPayload`.",
-            _table(
-                ("Error", "Meaning"), [(f"`{name}`", _first(getattr(django_pgbus, name))) for name in STREAM_ERRORS]
-            ),
-        )
-    )
-
-
-def _signature(name: str, function: Any) -> str:
-    return f"`{name}({', '.join(inspect.signature(function).parameters)})`"
-
-
-# --- schedules ----------------------------------------------------------------------------------------
-
-SCHEDULE_ARGUMENTS = {
-    "cron": "A five-field cron expression. Give exactly one of `cron` and `every`.",
-    "every": "An interval, in seconds or as a timedelta.",
-    "timezone": "The time zone of the cron expression, as a name or a tzinfo. None uses `TIME_ZONE`.",
-    "name": "The name that identifies the schedule across deploys. None uses the task's dotted path.",
-    "args": "Positional arguments for the task.",
-    "kwargs": "Keyword arguments for the task.",
-    "missed": "Which slots to enqueue if they passed while no worker ran: `latest` (the most recent one), `skip` (none "
-    "that is more than a minute late) or `all`.",
-    "max_missed": 'With `missed="all"`, the maximum number of missed slots to enqueue. The most recent ones are chosen.',
-    "overlap": "`skip` skips a slot while any job of the schedule is unfinished. `allow` enqueues a job anyway.",
-}
-SCHEDULED_ATTRIBUTES = {
-    "name": "The schedule's name.",
-    "created": "True if this call created the schedule.",
-    "paused": "Whether the schedule is paused.",
-    "next_slot": "The next slot, in UTC. It has no effect while the schedule is paused.",
-}
-SCHEDULE_FUNCTIONS = ("schedule", "unschedule", "pause_schedule", "resume_schedule", "run_schedule")
-SCHEDULE_ERRORS = ("InvalidSchedule", "ScheduleDoesNotExist")
-
-
-def schedules() -> str:
-    """Return the reference for `recurring`, the run-time functions, `current_slot` and the schedule errors."""
-    import django_pgbus
-    from django_pgbus.schedules.operations import Scheduled
-
-    declared = inspect.signature(django_pgbus.recurring).parameters.values()
-    functions = [(name, getattr(django_pgbus, name)) for name in SCHEDULE_FUNCTIONS]
-    return "\n\n".join(
-        (
-            f"## recurring\n\n{_first(django_pgbus.recurring)}",
-            _table(
-                ("Argument", "Default", "Meaning"),
-                [(f"`{a.name}`", f"`{a.default!r}`", SCHEDULE_ARGUMENTS[a.name]) for a in declared],
-            ),
-            "## Changing schedules at run time\n\nThese functions work in the caller's transaction. `schedule()` takes a "
-            "name, a task and the arguments above. A schedule declared with `@recurring` can be paused, resumed and run, "
-            "but not changed or deleted.",
-            _table(
-                ("Function", "What it does"),
-                [(_with_async(name, function), _first(function).split(" Locks: ")[0]) for name, function in functions],
-            ),
-            "`schedule()` returns an object with these attributes:",
-            _table(("Attribute", "Meaning"), _described([f.name for f in fields(Scheduled)], SCHEDULED_ATTRIBUTES)),
-            f"## current_slot\n\n{inspect.cleandoc(django_pgbus.current_slot.__doc__ or '')}",
-            "## Errors\n\nBoth are subclasses of `PgbusError`. Task arguments that cannot be stored raise `InvalidPayload`.",
-            _table(
-                ("Error", "Meaning"), [(f"`{name}`", _first(getattr(django_pgbus, name))) for name in SCHEDULE_ERRORS]
-            ),
-        )
-    )
 
 
 # --- the tools of the MCP server ----------------------------------------------------------------------
@@ -1036,11 +726,6 @@ def _first_sentence(text: str) -> str:
     return text.split(" Locks:")[0].split(". ")[0].rstrip(".") + "."
 
 
-def _sentence(text: str) -> str:
-    text = text.strip().rstrip(".")
-    return f"{text[:1].upper()}{text[1:]}." if text else ""
-
-
 def _table(head: tuple[str, ...], rows: Iterable[tuple[str, ...]]) -> str:
     lines = [head, tuple("---" for _ in head), *rows]
     return "\n".join(f"| {' | '.join(cell.replace('|', chr(92) + '|') for cell in line)} |" for line in lines)
@@ -1075,26 +760,6 @@ CHECKS_INTRO = """# System checks
 `manage.py check` and `pgbus_doctor` run these checks. `pgbus.E013` and `pgbus.W010` query the database, so they need
 `manage.py check --database default`. In the messages below, “…” marks a value from your project. To silence a check, add its
 id to Django's `SILENCED_SYSTEM_CHECKS`."""
-
-DECLARING_INTRO = """# Uniqueness and limit options
-
-[The guide](../../guides/uniqueness-and-limits.md) explains these features and their guarantees. A task can have one uniqueness
-rule and one concurrency limit. An invalid option raises `InvalidTask` when the task is declared."""
-
-BATCHES_INTRO = """# Batch API
-
-[The guide](../../guides/batches.md) explains batches and their guarantees. Import the names below from `django_pgbus`, except
-`Progress`, which `progress()` returns, and Django's `InvalidTask`."""
-
-SCHEDULES_INTRO = """# Schedule API
-
-A schedule enqueues a task repeatedly. A *slot* is one of the times at which it is due.
-[The guide](../../guides/schedules.md) explains schedules and their guarantees. Import the names below from `django_pgbus`."""
-
-STREAMS_INTRO = """# Stream API
-
-[The guide](../../guides/streams.md) explains streams and their guarantees. Import `Stream`, `consume`, `Entry` and the errors
-from `django_pgbus`."""
 
 MCP_INTRO = """# MCP tools
 
@@ -1170,13 +835,11 @@ PAGES: dict[str, tuple[str, Callable[[], str]]] = {
     "reference/settings.md": ("django_pgbus/conf.py", lambda: f"{SETTINGS_INTRO}\n\n{settings()}"),
     "reference/signals.md": ("django_pgbus/signals.py and log/", _signals_page),
     "reference/commands.md": ("django_pgbus/management/commands", lambda: f"{COMMANDS_INTRO}\n\n{commands()}"),
-    "reference/api/declaring.md": (
-        "django_pgbus/limits/uniqueness/policy.py and limits/concurrency/policy.py",
-        lambda: f"{DECLARING_INTRO}\n\n{declaring()}",
-    ),
-    "reference/api/batches.md": ("django_pgbus/batches/batch.py", lambda: f"{BATCHES_INTRO}\n\n{batches()}"),
-    "reference/api/schedules.md": ("django_pgbus/schedules", lambda: f"{SCHEDULES_INTRO}\n\n{schedules()}"),
-    "reference/api/streams.md": ("django_pgbus/streams", lambda: f"{STREAMS_INTRO}\n\n{streams()}"),
+    "reference/api/index.md": ("docs/api_contents.py", api_reference.index),
+    **{
+        f"reference/api/{slug}.md": ("the docstrings and docs/api_contents.py", partial(api_reference.page, slug))
+        for slug in api_reference.PAGES
+    },
     "reference/metrics.md": ("django_pgbus/observability", lambda: f"{METRICS_INTRO}\n\n{metrics()}"),
     "reference/checks.md": ("django_pgbus/checks.py", lambda: f"{CHECKS_INTRO}\n\n{checks()}"),
     "reference/mcp.md": ("django_pgbus/observability/mcp/tools", lambda: f"{MCP_INTRO}\n\n{mcp()}"),
@@ -1195,12 +858,12 @@ def page(name: str) -> str:
 
 
 def _set_up() -> None:
-    """Set up Django with only the pgbus app. No database is needed."""
+    """Set up Django with pgbus and the admin. No database is needed."""
     import django
     from django.conf import settings
 
     settings.configure(
-        INSTALLED_APPS=["django_pgbus"],
+        INSTALLED_APPS=["django.contrib.admin", "django.contrib.auth", "django.contrib.contenttypes", "django_pgbus"],
         DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "none"}},
         TASKS={"default": {"BACKEND": "django_pgbus.PgbusBackend"}},
     )

@@ -89,7 +89,7 @@ PAGES: Final = _Pages()
 
 
 def register(site: AdminSite) -> None:
-    """Register every page with a site."""
+    """Register the pgbus pages with a custom `AdminSite`. Django's default site has them already."""
     for model, page in PAGES.items():
         site.register(model, page)
 

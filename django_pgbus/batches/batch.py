@@ -50,7 +50,14 @@ R = TypeVar("R")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Progress:
-    """The job counts of a batch at one point in time: `total = outstanding + succeeded + failed`."""
+    """
+    The job counts of a batch at one point in time: `total = outstanding + succeeded + failed`.
+
+    total: the number of jobs in the batch.
+    succeeded: the number of jobs that succeeded.
+    failed: the number of jobs that became dead letters or were discarded.
+    finished_at: when the batch finished, or None.
+    """
 
     total: int
     succeeded: int
@@ -77,18 +84,29 @@ class Batch:
     """
     A group of jobs with callbacks that run when all of them have ended.
 
-    Every job enqueued inside `with Batch(...):` becomes a member of the batch, including jobs from `enqueue_many()` and
-    from `on_commit` hooks. A batch without members finishes immediately.
+    Every job enqueued inside `with Batch(...):` or `async with Batch(...):` becomes a member of the batch, including jobs
+    from `enqueue_many()` and from `on_commit` hooks. A batch without members finishes immediately.
 
-    The callbacks are tasks, and each is enqueued at most once: `on_finish` when the last member has ended, `on_success` if
-    no member failed, and `on_failure` if any failed. A callback receives one dict with the keys `id`, `description`,
-    `properties`, `total`, `succeeded` and `failed`.
+    description: a label for the batch, which the callbacks receive and the admin shows.
+    properties: a JSON-serializable dict of at most `MAX_PAYLOAD_BYTES`, which the callbacks receive.
+    on_finish: a task to enqueue when the last member has ended.
+    on_success: a task to enqueue at that time if no member failed.
+    on_failure: a task to enqueue at that time if any member failed.
+    key: a uniqueness key that the batch holds until it finishes.
+    on_conflict: what happens if the key is already held. "reject" raises JobNotUnique, while "discard" and "log" drop the
+        batch and every job enqueued in its block.
 
-    `key` is a uniqueness key that the batch holds until it finishes. If the key is already held, `on_conflict="reject"`
-    raises JobNotUnique, while `"discard"` and `"log"` drop the batch and every job enqueued in its block.
+    Each callback is enqueued at most once. It receives one dict with the keys `id`, `description`, `properties`, `total`,
+    `succeeded` and `failed`.
 
     Invalid arguments raise InvalidPayload, InvalidTask, InvalidKey, TypeError or ValueError before any SQL. Nesting one
     batch's block inside another raises BatchError.
+
+    A batch has these attributes:
+
+    id: the batch's id. It is None if the batch is not stored yet, was dropped, or its block raised an exception.
+    description, properties: the arguments, with `properties` after a JSON round trip.
+    refused: the JobNotUnique error if the batch was dropped under "discard" or "log", and otherwise None.
     """
 
     def __init__(

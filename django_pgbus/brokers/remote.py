@@ -59,7 +59,12 @@ _encode: Final = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).enc
 
 
 class RemoteJob(NamedTuple):
-    """Where a job was addressed. The sender gets no `TaskResult`, because the job's id and result stay there."""
+    """
+    Where a job was addressed. The sender gets no `TaskResult`, because the job's id and result stay there.
+
+    database: the `ORIGIN` of the receiving database.
+    shard: the number of the shard that was chosen for the job.
+    """
 
     database: str
     shard: int
@@ -67,11 +72,11 @@ class RemoteJob(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RemoteTask:
-    """A task whose jobs run in another database. `remote()` returns it. `task` is None if only the path is known."""
+    """A task whose jobs run in another database. `remote()` returns it."""
 
     path: str
     to: str
-    task: AnyTask | None = field(repr=False)
+    task: AnyTask | None = field(repr=False)  # None if only the path is known
     key: ShardKey | None = field(repr=False)
     options: Mapping[str, Any]
 

@@ -19,7 +19,11 @@ __all__ = ["TenantMiddleware"]
 
 
 class TenantMiddleware(TenantAware):
-    """Runs a job in the tenant that was selected when it was enqueued, or in the public schema if there was none."""
+    """
+    Runs a job in the tenant that was selected when it was enqueued, or in the public schema if there was none.
+
+    It requires django-tenants. If the tenant no longer exists, the job fails without a retry.
+    """
 
     name = "django_tenants"
 

@@ -29,14 +29,14 @@ CAUSE: Final = "causation_id"
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Event:
     """
-    An event, as it is passed to a handler.
+    An event, as it is passed to a handler. The repr omits the payload and the headers to keep them out of logs.
 
-    id: the event's id, which is the same for all handlers and all attempts.
-    published_at: the database time at which the event was published.
+    To call a handler directly in a test, create one yourself: `Event(topic="orders.created", payload={"order": 42})`.
+
+    topic, payload, headers: the values that were published.
+    id: the event's id, which is the same for all handlers and all attempts. It defaults to a new UUID.
+    published_at: the database time at which the event was published. It defaults to now.
     attempt: the number of this handler's current attempt, starting at 1.
-
-    The defaults let you call a handler directly, for example in a test: `audit(Event(topic="orders.created",
-    payload={"order": 42}))`. The repr omits the payload and the headers to keep them out of logs.
     """
 
     topic: str

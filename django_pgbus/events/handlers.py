@@ -98,10 +98,11 @@ def subscribe(
     """
     Register a function, or a class with a `handle` method, as a handler for events whose topic matches a pattern.
 
-    The handler is called with one `Event`.
+    The handler is called with one `Event`. In a pattern, `*` matches one word of the topic, and `#` zero or more.
 
     name: a name that stays the same when the handler is renamed or moved. It defaults to the handler's dotted path.
     queue_name: the event queue to use. Several handlers can share a queue. Event queues are displayed as `@name`.
+    priority: the priority of the handler's jobs, from -100 to 100, unless publish() sets one.
     idempotent: if True, the handler completes at most once per event id, even if the event is published again.
     max_attempts, retry_on, no_retry_on, timeout, transactional: the same as for tasks.
     backoff: a function `backoff(exception, event)` that returns the delay before the next attempt, or None to stop

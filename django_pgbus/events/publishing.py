@@ -91,7 +91,7 @@ async def apublish(
     delay: float | timedelta | None = None,
     event_id: UUID | None = None,
 ) -> int:
-    """Publish an event from async code. See `publish()`."""
+    """See publish()."""
     return await sync_to_async(publish, thread_sensitive=True)(
         topic,
         payload,
@@ -112,7 +112,7 @@ async def apublish_many(
     delay: float | timedelta | None = None,
     event_ids: Sequence[UUID] | None = None,
 ) -> list[int]:
-    """Publish several events from async code. See `publish_many()`."""
+    """See publish_many()."""
     return await sync_to_async(publish_many, thread_sensitive=True)(
         events, headers=headers, correlation_id=correlation_id, priority=priority, delay=delay, event_ids=event_ids
     )

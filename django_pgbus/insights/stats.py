@@ -47,7 +47,7 @@ ORDERS: Final = ("run_seconds", "slowest", "failures", "number")
 
 
 class Window(StrEnum):
-    """A period that ends now: the last hour, day or week. It is divided into steps of equal length."""
+    """A period that ends now: `Window.HOUR`, `Window.DAY` or `Window.WEEK`. It is divided into steps of equal length."""
 
     HOUR = "1h"
     DAY = "24h"
@@ -71,11 +71,15 @@ class Runs:
 
     task, queue: empty if the result covers all tasks or all queues. Both are also empty for the runs that a worker
         counted together because it ran more than 500 different (task, queue) pairs between two writes.
+    event: whether `task` is an event handler.
+    succeeded, snoozed: runs that succeeded or were postponed.
     failed: attempts that failed and were scheduled for a retry.
     dead: final attempts that failed, and jobs that were dead-lettered without running because no attempt was left.
     superseded, handed_back: runs that lost their lease or were requeued. They are not included in any duration.
-    run, wait: histograms with one count per bucket of `BOUNDS`, plus one for longer durations. The wait is the time from
-        when a job became ready until its run started.
+    run_seconds, wait_seconds: the total run time and wait. A job waits from when it becomes ready until its run starts.
+    longest: the longest run, in seconds.
+    run, wait: histograms with the bounds 5, 10, 25, 50, 100, 250 and 500 ms, 1, 2.5, 5, 10 and 30 s, and 1, 5 and 30 min.
+        A last count is for longer durations.
     """
 
     task: str
@@ -118,13 +122,19 @@ class Runs:
         return percentile(self.run, q, self.longest)
 
     def wait_percentile(self, q: float) -> float | None:
-        """Return an estimated percentile (`q` from 0 to 1) of the queue wait in seconds, capped at the last of `BOUNDS`."""
+        """Return an estimated percentile (`q` from 0 to 1) of the queue wait in seconds, capped at 30 minutes."""
         return percentile(self.wait, q)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Point:
-    """The outcomes and 95th-percentile durations of the runs in one step of a window. `at` is the start of the step."""
+    """
+    The runs in one step of a window.
+
+    at: the start of the step.
+    succeeded, failed, dead: the counts, as in `Runs`.
+    run_p95, wait_p95: the estimated 95th percentiles of the run time and the wait in seconds, or None if nothing ran.
+    """
 
     at: datetime
     succeeded: int

@@ -70,8 +70,8 @@ def cancel(ids: Iterable[int], *, force: bool = False, children: bool = True) ->
     """
     Archive waiting jobs as discarded, ask running jobs to stop, and report what happened to each.
 
-    A running job's worker is notified after the commit, and with `force` it also interrupts a sync task. It then stores
-    the outcome `Cancelled`. The children of a workflow are cancelled after the commit, unless `children` is False.
+    A running job's worker is notified after the commit, and with `force` it also interrupts a sync task. The children
+    of a workflow are cancelled after the commit, unless `children` is False.
 
     A job that has restarted stands for the latest job of its series, which is reported under its own id.
 

@@ -51,7 +51,7 @@ def job_response(
     Return a response that sends a job's status and progress as server-sent events, until the job ends.
 
     `job_id` is a job's id or result, a Celery id or result, a `ChainResult` or a `Batch`. Each update is JSON, or else the
-    rendered `template`. Only a template can show the return value and the errors.
+    rendered `template`, to which `context` adds variables. Only a template can show the return value and the errors.
     """
     last_id = request.headers.get("Last-Event-ID", "")
     client = JobClient(request, _subject(job_id), template and loader.get_template(template), context or {}, last_id)

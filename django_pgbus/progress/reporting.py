@@ -54,7 +54,7 @@ def report_progress(done: int, total: int, message: str = "") -> None:
 
 
 async def areport_progress(done: int, total: int, message: str = "") -> None:
-    """See report_progress(), which never blocks and is also safe to call from async code."""
+    """See report_progress(). The sync function never blocks, so async code may call either."""
     report_progress(done, total, message)
 
 
@@ -159,7 +159,12 @@ class ProgressWriter:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobProgress:
-    """The progress that a job last reported. `updated_at` is when the worker stored it, by the database's clock."""
+    """
+    The progress that a job last reported.
+
+    done, total, message: the arguments of report_progress().
+    updated_at: when the worker stored the report, by the database's clock.
+    """
 
     done: int
     total: int

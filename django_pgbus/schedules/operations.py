@@ -37,7 +37,14 @@ from django_pgbus.tasks.compat import AnyTask, AnyTaskResult
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scheduled:
-    """The result of schedule(). `next_slot` is the next run time in UTC, and has no effect while the schedule is paused."""
+    """
+    The result of schedule().
+
+    name: the schedule's name.
+    created: whether this call created the schedule.
+    paused: whether the schedule is paused.
+    next_slot: the next run time, in UTC. It has no effect while the schedule is paused.
+    """
 
     name: str
     created: bool
@@ -64,10 +71,11 @@ def schedule(
     A paused schedule stays paused. If the timing changes, the next run time (slot) is computed from now.
 
     cron, every: a five-field cron expression, or an interval as a timedelta or in seconds. Give exactly one.
-    timezone: the zone of the cron expression; TIME_ZONE by default.
-    missed: what happens to slots that passed while no worker ran. "latest" enqueues the most recent one, "skip" none, and
-        "all" the most recent `max_missed`.
-    overlap: with "skip", a slot is skipped while any job of the schedule is unfinished.
+    timezone: the time zone of the cron expression, as a name or a tzinfo. It defaults to TIME_ZONE.
+    args, kwargs: the arguments for the task.
+    missed: what happens to slots that passed while no worker ran. "latest" enqueues the most recent one, "skip" none that
+        is more than a minute late, and "all" the most recent `max_missed`.
+    overlap: with "skip", a slot is skipped while any job of the schedule is unfinished. "allow" enqueues a job anyway.
 
     Raises InvalidSchedule, InvalidTask or InvalidPayload before any SQL, and InvalidSchedule if @recurring declares the
     name. Locks: schedules, unless nothing changes.

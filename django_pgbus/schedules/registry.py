@@ -79,7 +79,7 @@ def recurring(
     """
     Run the decorated task on a cron expression or at an interval. Put it above @task; it can be repeated.
 
-    `name` identifies the schedule across deploys and defaults to the task's first path. The other arguments are those
+    `name` identifies the schedule across deploys and defaults to the task's dotted path. The other arguments are those
     of `schedule()`. Raises InvalidSchedule or InvalidPayload at import time.
     """
     if isinstance(cron, Task) or callable(cron):

@@ -126,18 +126,24 @@ def consume(
     """
     Register the decorated function as the handler of one consumer group. Each group keeps its own position in the stream.
 
-    - `stream`: a `Stream` or its name.
-    - `batch_size`: pass the handler a list of up to this many entries. By default it receives one `Entry` per call.
-    - `start`: where a new group starts reading: "beginning", "end", a position, or a datetime.
-    - `key`: a function that returns the key of an entry. Entries with the same key are handled in order. Entries whose
-      key is None are not ordered.
-    - `route_to`: a queue name, or a function that returns one for each entry (or None to skip the entry). The handler
-      then runs as a job in that queue, once for each entry.
-    - `transactional`: run the handler in the same transaction that records its entries as handled.
-    - `max_attempts`, `backoff(exception, entry)` and `timeout`: the same as for tasks.
-    - `sensitive`: the payload keys whose values are masked wherever pgbus shows them.
+    stream: a `Stream` or its name. The stream is created if it does not exist.
+    group: the group's name, of 1 to 100 printable characters without a slash.
+    batch_size: pass the handler a list of up to this many entries, at most 100,000. By default it receives one `Entry`
+        per call, and the worker claims 100 at a time.
+    start: where a new group starts reading: "beginning", "end", a position (1 or higher), or an aware datetime.
+    key: a function that returns the key of an entry. Entries with the same key are handled in order. Entries whose key is
+        None are not ordered.
+    route_to: a queue name, or a function that returns one for each entry (or None to skip the entry). The handler then
+        runs as a job in that queue, once for each entry. It cannot be combined with `batch_size`, `key` or
+        `transactional`.
+    transactional: run the handler in the same transaction that records its entries as handled. The handler must be sync.
+    max_attempts: the number of attempts before an entry becomes a dead letter. It defaults to the `MAX_ATTEMPTS` setting.
+    backoff: a function `backoff(exception, entry)` that returns the seconds until the next attempt, or None to make the
+        entry a dead letter.
+    timeout: the time limit for one call, in seconds or as a timedelta. With `batch_size`, it covers the whole list.
+    sensitive: the payload keys, at any depth, whose values are masked wherever pgbus shows them.
 
-    Raises InvalidHandler or InvalidStream.
+    Invalid arguments raise InvalidHandler or InvalidStream.
     """
     stream_name = stream.name if isinstance(stream, Stream) else check_stream_name(stream)
     name = _checked_group(group)

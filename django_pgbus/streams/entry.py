@@ -10,10 +10,12 @@ from django_pgbus.postgres.values import from_microseconds
 
 class Entry:
     """
-    One entry of a stream.
+    One entry of a stream. To call a handler directly in a test, create one yourself: `Entry(payload={"order": 7})`.
 
-    `payload` is the value that was appended, `position` is the entry's number in the stream, and `attempt` counts from
-    1. To call a handler directly in a test, create an entry yourself: `Entry(payload={"order": 7})`.
+    stream: the stream's name.
+    position: the entry's position in the stream. Positions increase, and can have gaps.
+    payload: the value that was appended.
+    attempt: the number of this attempt, starting at 1.
     """
 
     # Workers create tens of thousands of entries per second, so the timestamp stays an integer until `appended_at` is

@@ -203,7 +203,11 @@ def set_retention(name: str, retention: timedelta | None) -> bool:
 
 
 def drop(stream: int) -> None:
-    """Drop the table of a stream with all its entries. The caller is responsible for the row in pgbus_streams."""
+    """
+    Drop the table of a stream with all its entries. This cannot be undone.
+
+    `stream` is the id of the stream's `StreamLog` row. Delete that row in the same transaction.
+    """
     detached = [row.number for row in logs_sql.DETACHED.rows(log=log_table(stream))]
     _drop([log_table(stream), *(partitions.partition(stream, number) for number in detached)])
 

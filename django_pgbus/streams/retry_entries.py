@@ -246,8 +246,8 @@ def redrive(ids: Iterable[int], *, by: str = "") -> int:
     """
     Make these dead letters ready to run again with their attempt count reset, and return how many were redriven.
 
-    A redriven entry runs out of order: later entries with the same key may already have been handled. Locks:
-    stream_exceptions (skipping).
+    `ids` are primary keys of the model `EntryException`. A redriven entry runs out of order: later entries with the same
+    key may already have been handled. Locks: stream_exceptions (skipping).
     """
     count = len(sql.REDRIVE.tuples(ids=list(ids)))
     if count:
@@ -259,7 +259,7 @@ def discard(ids: Iterable[int], *, by: str = "") -> int:
     """
     Delete these retry entries or dead letters without handling them, and return how many were deleted.
 
-    An entry that is currently running is not deleted. Locks: stream_exceptions (skipping).
+    `ids` are as for redrive(). An entry that is currently running is not deleted. Locks: stream_exceptions (skipping).
     """
     count = len(sql.DISCARD.tuples(ids=list(ids)))
     if count:

@@ -59,7 +59,12 @@ class Declared:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Lag:
-    """How far a group is behind: the number of unfinished positions, and the age of the oldest unfinished entry."""
+    """
+    How far a consumer group is behind.
+
+    entries: the distance from the group's oldest unfinished position to the end of the stream.
+    seconds: how long the oldest of these entries has been waiting.
+    """
 
     entries: int
     seconds: float
@@ -73,13 +78,14 @@ class Stream:
     """
     An ordered, append-only log of entries that any number of consumer groups can read.
 
-    `retention` is how long entries are kept, in seconds or as a timedelta. The default, None, keeps them forever.
-    Entries that a group has not handled are kept longer. You can change the retention later.
+    name: 1 to 100 ASCII letters, digits or the characters `_-.:`.
+    retention: how long entries are kept, in seconds or as a timedelta. None, the default of a new stream, keeps them
+        forever. Entries that a group has not handled are kept longer. You can change the retention later, and the most
+        recent declaration applies.
+    partition_size: the number of positions in each partition, by default 10,000,000. Retention drops whole partitions.
+        The size is fixed when the stream is created.
 
-    `partition_size` is the number of positions in each partition (default 10,000,000). Retention drops whole
-    partitions. The size is fixed when the stream is created.
-
-    Raises InvalidStream.
+    Invalid arguments raise InvalidStream.
     """
 
     def __init__(self, name: str, *, retention: float | timedelta | None = UNSET, partition_size: int = UNSET) -> None:

@@ -48,7 +48,7 @@ MAX_CACHED_TASKS: Final = 1000  # size of the cache of validated tasks; each usi
 
 class PgbusBackend(BaseTaskBackend):
     """
-    A Django task backend that stores jobs in PostgreSQL.
+    A Django task backend that stores jobs in PostgreSQL. Name it as the `BACKEND` of an entry in the `TASKS` setting.
 
     It imports no models and makes no queries until a job is enqueued or looked up, because `@task` creates the backend
     while modules are still being imported.

@@ -33,8 +33,12 @@ class JobInfo:
     """
     A running job, as `current_job()` returns it and middleware receives it.
 
-    `path` is the dotted path of its function, and `attempt` starts at 1. `args` and `kwargs` are the unmasked arguments,
-    without a task's context. A handler's one argument is its event or entry.
+    id: the job's id, as an integer.
+    kind: "task" or "handler".
+    path: the dotted path of the job's function.
+    queue: the name of the job's queue.
+    attempt: the number of this attempt, starting at 1.
+    args, kwargs: the unmasked arguments, without a task's context. A handler's one argument is its event or entry.
     """
 
     id: int
@@ -62,9 +66,12 @@ OutcomeState = Literal["succeeded", "failed", "expired", "cancelled", "retrying"
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobOutcome:
     """
-    How one run of a job has ended. `delay` is the seconds until a retrying or snoozed job is due again.
+    How one run of a job has ended. The repr omits the value and the error, which may quote sensitive arguments.
 
-    The repr omits the value and the error, which may quote sensitive arguments.
+    state: "succeeded", "failed", "expired", "cancelled", "retrying", "snoozed" or "interrupted".
+    return_value: the value that a successful job returned.
+    error: the exception of a run that failed or was cancelled, if there is one.
+    delay: the seconds until a retrying or snoozed job is due again.
     """
 
     state: OutcomeState

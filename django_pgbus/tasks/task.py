@@ -87,11 +87,7 @@ RULE_OPTIONS: Final = ("unique", "limit", "rate", "debounce", "breaker")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PgbusTask(AnyTask, patching.Patchable):
-    """
-    A Django task with options for retries, timeouts, transactions, masking, uniqueness and concurrency.
-
-    See `task()` for the options. `using()` can change `max_attempts`, `timeout` and `expires`.
-    """
+    """The subclass of Django's `Task` that `@task` returns. See `task()` for its options."""
 
     max_attempts: int | None = None
     backoff: Backoff | None = None
@@ -166,7 +162,11 @@ class PgbusTask(AnyTask, patching.Patchable):
         expires: float | timedelta | None = None,
         **unknown: NoReturn,
     ) -> PgbusTask:
-        """Return a copy of the task whose jobs are stored with these options. None leaves an option unchanged."""
+        """
+        Return a copy of the task whose jobs are stored with these options. None leaves an option unchanged.
+
+        `run_after` delays the job until a datetime, or by a timedelta. The other options are those of `task()`.
+        """
         if unknown:
             raise TypeError(calls.unknown_job_option(next(iter(unknown))))
         own = {"max_attempts": max_attempts, "timeout": timeout, "expires": expires}
@@ -176,7 +176,7 @@ class PgbusTask(AnyTask, patching.Patchable):
         return replace(self, overridden=overridden, **changes)
 
     def enqueue(self, /, *args: Any, **kwargs: Any) -> Any:
-        """Store a job in the caller's transaction, and return its result."""
+        """Store a job in the caller's transaction, and return its `TaskResult`. See PgbusBackend.enqueue() for errors."""
         if patching.patched and (replacement := patching.shared(self, "enqueue")) is not None:
             return replacement(*args, **kwargs)
         try:

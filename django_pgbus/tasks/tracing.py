@@ -51,14 +51,14 @@ class Running:
     """
 
     task: str  # the function's dotted path
-    queue: str = ""
+    queue: str = ""  # the job's queue
     topic: str = ""  # the event's topic, or the stream's name
     group: str = ""  # the consumer group, for a stream handler
-    message: str = ""  # the id that publish() or enqueue() returned: the event's id, or else the job's
+    message: str = ""  # the event's id, or else the job's
     id: int = 0  # the job's id
-    attempt: int = 1
-    delivery: int = 1
-    batch: int | None = None
+    attempt: int = 1  # the number of this attempt, starting at 1
+    delivery: int = 1  # the job's delivery number, which increases with every claim
+    batch: int | None = None  # the id of the job's batch, if it has one
     waited: float | None = None  # seconds from becoming ready to the start of the run
     count: int = 1  # the number of entries, for a stream handler
     headers: Mapping[str, str] = field(default_factory=dict)
@@ -71,7 +71,12 @@ class Running:
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
 class Hook:
-    """A pair of context manager factories: `sends` wraps each enqueue or publish, and `runs` wraps each run."""
+    """
+    A pair of functions that return context managers.
+
+    sends: takes a `Sending`, and wraps each enqueue or publish.
+    runs: takes a `Running`, and wraps each run.
+    """
 
     sends: Callable[[Sending], AbstractContextManager[Any]] | None = None
     runs: Callable[[Running], AbstractContextManager[Any]] | None = None

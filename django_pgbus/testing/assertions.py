@@ -62,7 +62,15 @@ def assert_not_enqueued(
 
 
 class PgbusTestMixin:
-    """Offer the test helpers as methods of a TestCase or TransactionTestCase."""
+    """
+    A mixin that offers the test helpers as methods of a TestCase or TransactionTestCase.
+
+    These keep their names: run_enqueued(), enqueued(), run_workflow(), fire_schedules(), deliver_published(),
+    published(), consume_stream(), enqueued_remotely(), run_relays(), deliver_relayed() and receive_message().
+
+    The assertions are assertEnqueued(), assertNotEnqueued(), assertPublished(), assertNotPublished(),
+    assertEnqueuedRemotely() and assertNotEnqueuedRemotely().
+    """
 
     run_enqueued = staticmethod(run_enqueued)
     run_workflow = staticmethod(run_workflow)

@@ -35,7 +35,13 @@ from django_pgbus.testing.streams import consume_stream
 
 @dataclass(frozen=True, slots=True)
 class WaitingRemoteJob:
-    """A remote job that its relay has not sent yet. The repr omits the arguments, which may be sensitive."""
+    """
+    A remote job that its relay has not sent yet. The repr omits the arguments, which may be sensitive.
+
+    task: the task's dotted path.
+    args, kwargs: the job's arguments.
+    database, shard: where the job is addressed, as in `RemoteJob`.
+    """
 
     task: str
     args: list[Any] = field(repr=False)

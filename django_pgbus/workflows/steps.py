@@ -371,9 +371,10 @@ class Step:
     """
     A step of a workflow that has finished or is waiting. The repr omits the value, which may be sensitive.
 
+    name: the name that the workflow gave the step.
     kind: "step", "sleep", "receive", "gather" or "on_cancel".
-    value: None while the step waits, and if it failed.
-    finished_at: None while the workflow waits at this step.
+    value: the stored value. It is None while the step waits, and if it failed.
+    started_at, finished_at: when the step began and ended. The end is None while the workflow waits at this step.
     timed_out: whether a receive ended without a message.
     failed: whether a step's error was stored, or a child of a gather did not succeed.
     """

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import importlib.util
 import re
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 from types import ModuleType
 from typing import NamedTuple
+from unittest.mock import patch
 
 ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "docs"
@@ -47,5 +49,6 @@ def generator() -> ModuleType:
     assert spec
     assert spec.loader
     module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
+    with patch.object(sys, "path", [str(DOCS), *sys.path]):  # as when it runs as a script
+        spec.loader.exec_module(module)
     return module

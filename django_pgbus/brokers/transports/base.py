@@ -35,14 +35,20 @@ class Incoming:
     id: str | None  # None if the producer gave it no id
     subject: str
     body: bytes = field(repr=False)
-    headers: Mapping[str, str] = field(default_factory=dict, repr=False)  # without the id
-    broker_id: str = ""  # the same in every delivery, and not reused if the broker's stream is recreated
+    headers: Mapping[str, str] = field(default_factory=dict, repr=False)  # the headers, without the id
+    # An id that is the same in every delivery, and is not reused if the broker's stream is recreated.
+    broker_id: str = ""
     receipt: Any = field(default=None, repr=False)  # what the transport needs to acknowledge the message
 
 
 @dataclass(frozen=True, slots=True)
 class SendResult:
-    """What became of a sent message. "rejected" means that sending the same message again cannot succeed."""
+    """
+    What became of a sent message.
+
+    state: "stored" or "duplicate" if the broker has the message, or "rejected" if sending it again cannot succeed.
+    reason: why the message was rejected.
+    """
 
     state: Literal["stored", "duplicate", "rejected"]
     reason: str = ""
@@ -54,13 +60,17 @@ DUPLICATE: Final = SendResult("duplicate")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BrokerStatus:
-    """The state of the broker's stream and, optionally, of one subscription. A limit of None means unlimited."""
+    """
+    The state of the broker's stream and, optionally, of one subscription. A limit of None means unlimited.
 
-    max_age: float | None = None  # seconds
+    `pending` and the fields after it are None unless a subscription was given.
+    """
+
+    max_age: float | None = None  # how long the stream keeps a message, in seconds
     max_messages: int | None = None
     max_bytes: int | None = None
-    max_payload: int | None = None  # bytes in one message, including its headers
-    duplicate_window: float = 0.0  # seconds
+    max_payload: int | None = None  # the most bytes in one message, including its headers
+    duplicate_window: float = 0.0  # how long the broker recognizes a repeated id, in seconds
     discards_old: bool = True  # At a size limit, the stream deletes old messages instead of refusing new ones.
     needs_subscription: bool = False  # The stream deletes a message at once if no subscription takes it.
     max_messages_per_subject: int | None = None  # Above this, the stream deletes the oldest message of a subject.
@@ -70,9 +80,8 @@ class BrokerStatus:
     bytes: int = 0
     first_sequence: int = 0
     last_sequence: int = 0
-    first_stored_at: datetime | None = None  # of the oldest message, whatever its subject
-    last_broker_id: str = ""  # of the newest message, for `Transport.recover()`
-    # The remaining fields are None unless a subscription was given.
+    first_stored_at: datetime | None = None  # when the oldest message was stored, whatever its subject
+    last_broker_id: str = ""  # the `broker_id` of the newest message, for `Transport.recover()`
     pending: int | None = None  # messages that have not been delivered yet
     unacknowledged: int | None = None  # messages that have been delivered but not acknowledged
     acknowledged_floor: int | None = None  # the subscription needs no message up to this sequence
