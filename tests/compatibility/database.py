@@ -13,7 +13,7 @@ from psycopg import sql
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
-RELEASES = {"0.1.0": "ec30a51", "0.2.0": "b34ccae0", "0.3.0": "5af8a957"}  # version: commit
+RELEASES = {"0.1.0": "ec30a51", "0.2.0": "b34ccae0", "0.3.0": "5af8a957", "0.4.0": "79dee4cc"}  # version: commit
 LATEST = list(RELEASES)[-1]
 
 TIMESTAMP_COLUMNS = """
@@ -73,6 +73,10 @@ def released_database(server, release):
                 update = sql.SQL("UPDATE {0} SET {1} = {1} + make_interval(secs => %s)")
                 connection.execute(
                     update.format(sql.Identifier(table), sql.Identifier(column)), [shift.total_seconds()]
+                )
+            if release != "0.1.0":  # This column holds a time in seconds.
+                connection.execute(
+                    "UPDATE pgbus_blocked_executions SET deadline = deadline + %s", [shift.total_seconds()]
                 )
             connection.execute(ADOPT_CURSORS)
         yield database

@@ -8,9 +8,9 @@ from contextlib import contextmanager
 
 import pytest
 
+from django_pgbus import __version__
 from tests.compatibility.database import (
     HERE,
-    LATEST,
     RELEASES,
     ROOT,
     configured_server,
@@ -23,6 +23,7 @@ from tests.processes.harness import until
 
 pytestmark = pytest.mark.processes
 
+PREVIOUS = [release for release in RELEASES if release != __version__][-1]
 SETTINGS_OF = "0.2.0"  # Every old worker can load this release's apps and settings.
 KINDS = ("slot", "key", "rate")
 AT_ONCE = {"slot": 2, "key": 1}
@@ -84,8 +85,8 @@ def most_at_once(runs):
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("released", [LATEST], indirect=True)
-def test_a_worker_of_the_latest_release_runs_through_the_upgrade_and_shares_work_with_a_new_one(database, released):
+@pytest.mark.parametrize("released", [PREVIOUS], indirect=True)
+def test_a_worker_of_the_previous_release_runs_through_the_upgrade_and_shares_work_with_a_new_one(database, released):
     def enqueue(source, line):
         """Only one worker serves each of the two queues, so slots, keys and turns must change sides."""
         jobs = []
@@ -128,7 +129,7 @@ def test_a_worker_of_the_latest_release_runs_through_the_upgrade_and_shares_work
 
 @pytest.mark.slow
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("released", ["0.2.0", LATEST], indirect=True)
+@pytest.mark.parametrize("released", ["0.2.0", PREVIOUS], indirect=True)
 def test_parked_jobs_run_and_limits_hold_while_old_and_new_workers_run_together(database, released):
     def enqueue(source, queues):
         return run_program("enqueue_constrained", database, SETTINGS_OF, *queues, source=source)

@@ -1,3 +1,4 @@
+from django_pgbus.tasks.masking import MASK
 from tests.compatibility.database import configured_server, connect, released_database, run_program
 
 VALUE_ERROR = "builtins.ValueError"
@@ -81,6 +82,34 @@ SCENARIOS_0_2_0 = {
     "unsent_before": [["remote"]],
     "unsent_after": [],
 }
+# What the dumps of 0.3.0 and later add, together with the above.
+JOBS_0_3_0 = {
+    **JOBS_0_2_0,
+    "compensated": job("FAILED", errors=["django_pgbus.exceptions.JobCancelled"]),
+    "concurrent waits": job("SUCCESSFUL", "both ended"),
+    "retried step": job("SUCCESSFUL", "booked"),
+    "impatient": job("SUCCESSFUL", ["timed_out"]),
+    "ordered 1": job("SUCCESSFUL", errors=[VALUE_ERROR]),
+    "ordered 2": job("SUCCESSFUL"),
+    "ordered 3": job("SUCCESSFUL"),
+    "opened the breaker": job("SUCCESSFUL"),
+    "behind the breaker": job("SUCCESSFUL"),
+    "resumed key": job("SUCCESSFUL"),
+    "paused key": job("READY"),
+}
+CALLS_0_3_0 = [
+    *CALLS_0_2_0,
+    *("compensation", "retried step", "ordered 1", "ordered 2", "ordered 3", "resumed key", "manual run"),
+    *("opened the breaker", "behind the breaker"),
+    *("celery retry 1", "celery countdown", "celery compressed", "celery link", "celery link 2"),
+]
+SCENARIOS_0_3_0 = {
+    **SCENARIOS_0_2_0,
+    "schedules": ["app_0_2_0.tasks.leap_day", "by hand", "due", "paused"],
+    "cancelled": [True, True],
+    "message_was_new": False,
+    "overrides": 1,
+}
 
 
 def drained(release):
@@ -88,7 +117,7 @@ def drained(release):
         return run_program("drain", database, release, lease=longest_usable_lease(database))
 
 
-def assert_outcomes(outcomes, *, jobs, calls, rows):
+def assert_outcomes(outcomes, *, jobs, calls, rows, events=()):
     """Check the work that every dump holds, together with the `jobs` and `calls` that only this one has."""
     assert outcomes["jobs"] == JOBS | jobs
 
@@ -100,6 +129,7 @@ def assert_outcomes(outcomes, *, jobs, calls, rows):
     assert outcomes["open_batches"] == 0
 
     assert outcomes["event_outcomes"] == [
+        *events,
         ["orders.handled", "skipped"],
         ["orders.handled", "succeeded"],
         ["orders.interrupted", "succeeded"],
@@ -136,35 +166,49 @@ def test_data_written_by_0_3_0_is_migrated_and_drained():
 
     assert_outcomes(
         outcomes,
-        jobs={
-            **JOBS_0_2_0,
-            "compensated": job("FAILED", errors=["django_pgbus.exceptions.JobCancelled"]),
-            "concurrent waits": job("SUCCESSFUL", "both ended"),
-            "retried step": job("SUCCESSFUL", "booked"),
-            "impatient": job("SUCCESSFUL", ["timed_out"]),
-            "ordered 1": job("SUCCESSFUL", errors=[VALUE_ERROR]),
-            "ordered 2": job("SUCCESSFUL"),
-            "ordered 3": job("SUCCESSFUL"),
-            "opened the breaker": job("SUCCESSFUL"),
-            "behind the breaker": job("SUCCESSFUL"),
-            "resumed key": job("SUCCESSFUL"),
-            "paused key": job("READY"),
-        },
-        calls=[
-            *CALLS_0_2_0,
-            *("compensation", "retried step", "ordered 1", "ordered 2", "ordered 3", "resumed key", "manual run"),
-            *("opened the breaker", "behind the breaker"),
-            *("celery retry 1", "celery countdown", "celery compressed", "celery link", "celery link 2"),
-        ],
+        jobs=JOBS_0_3_0,
+        calls=CALLS_0_3_0,
         rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 4, "Archived": 69, "Compensation": 0},
     )
     assert outcomes["exit_code"] == 1
     order = outcomes["calls"].index
     assert order("ordered 1") < order("ordered 2") < order("ordered 3")
+    assert outcomes["scenarios"] == SCENARIOS_0_3_0
+
+
+def test_data_written_by_0_4_0_is_migrated_and_drained():
+    outcomes = drained("0.4.0")
+
+    assert_outcomes(
+        outcomes,
+        jobs={
+            **JOBS_0_3_0,
+            "awaiting its code": job("SUCCESSFUL"),
+            "logged": job("SUCCESSFUL", errors=[VALUE_ERROR]),
+            "in a child": job("SUCCESSFUL", True, errors=[WORKER_LOST]),
+            "replaced": job("FAILED", errors=["django_pgbus.exceptions.JobCancelled"]),
+            "replacement": job("SUCCESSFUL"),
+            "lost its slot": job("SUCCESSFUL"),
+            "got the slot": job("SUCCESSFUL"),
+        },
+        calls=[
+            *CALLS_0_3_0,
+            *("awaiting its code", "logged", "in a child", "replacement", "lost its slot", "got the slot"),
+            *("named handler invoices.before", "named handler invoices.after", "change 2", "change 3"),
+            *("canvas middle", "canvas member 1", "canvas member 2"),
+        ],
+        rows={"Delayed": 2, "BlockedExecution": 2, "DeadLetter": 4, "Archived": 84, "Compensation": 0},
+        events=[["invoices.after", "succeeded"], ["invoices.before", "succeeded"]],
+    )
+    assert outcomes["exit_code"] == 1
+    order = outcomes["calls"].index
+    assert order("ordered 1") < order("ordered 2") < order("ordered 3")
+    assert order("got the slot") < order("lost its slot")
     assert outcomes["scenarios"] == {
-        **SCENARIOS_0_2_0,
-        "schedules": ["app_0_2_0.tasks.leap_day", "by hand", "due", "paused"],
-        "cancelled": [True, True],
-        "message_was_new": False,
-        "overrides": 1,
+        **SCENARIOS_0_3_0,
+        "awaited_code": ["app_0_4_0.tasks.added"],
+        "copies_after_migrate": 1,  # `migrate` subscribes an unbound handler again.
+        "empty_columns": [],
+        "logs": [[attempt, f"Zoë signs in with {MASK}."] for attempt in (1, 2)],
+        "canvas_jobs": 3,
     }

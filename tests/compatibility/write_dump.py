@@ -35,7 +35,7 @@ def main(release, source):
     # Drop comments and psql commands, and remove the paths of this machine from the stored tracebacks.
     dump = re.sub(r"(?m)^(--.*|\\(un)?restrict .*)\n", "", dump)
     dump = re.sub(r'(File \\?")/[^"]*?/(django_pgbus|upgrade_app|app_[0-9_]+|site-packages)/', r"\1\2/", dump)
-    dump = re.sub(r'("origin":"gen\d+@)[^"]+', r"\1host", dump)  # Celery names the sender's host.
+    dump = re.sub(r'("origin\\*":\\*"gen\d+@)[^"\\]+', r"\1host", dump)  # Celery names the sender's host.
     dump_of(release).write_text(header + re.sub(r"\n{2,}", "\n", dump), encoding="utf-8")
 
 

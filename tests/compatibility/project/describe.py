@@ -58,9 +58,10 @@ def stored_exception_paths():
 
 
 def stored_middleware_names():
+    from django_pgbus.contrib.tenants import TenantMiddleware
     from django_pgbus.middleware import LanguageMiddleware, TimeZoneMiddleware
 
-    for cls in (LanguageMiddleware, TimeZoneMiddleware):
+    for cls in (LanguageMiddleware, TimeZoneMiddleware, TenantMiddleware):
         yield f"stored-middleware {cls.name or f'{cls.__module__}.{cls.__qualname__}'}", []
 
 
@@ -174,6 +175,10 @@ def schema():
             SELECT 'index ' || indexname, 'on=' || tablename
             FROM pg_indexes
             WHERE tablename LIKE 'pgbus\_%' AND tablename !~ '_p\d+$'
+            UNION ALL
+            SELECT 'sql-function ' || proname, replace(pg_get_function_arguments(oid), ' ', '-')
+            FROM pg_proc
+            WHERE proname = 'pgbus_append'
         """)
         yield from ((name, [fact]) for name, fact in cursor.fetchall())
 

@@ -77,7 +77,11 @@ def main():
     enqueue(tasks.limited, "slot holder")
     publish_order("orders.interrupted", 2)
     ledger.append({"number": 5})
-    kill_worker_during({"running", "slot holder", "event orders.interrupted {'order': 2} web", "entry 5"})
+    running = {"running", "slot holder", "event orders.interrupted {'order': 2} web", "entry 5"}
+    for scenario in scenarios():
+        if hasattr(scenario, "before_kill"):
+            running |= scenario.before_kill(enqueue)
+    kill_worker_during(running)
 
     enqueue(tasks.echo, "ready", value=["Zoë", 1, None])
     enqueue(tasks.echo.using(queue_name="mail", priority=10), "ready with priority")

@@ -18,7 +18,7 @@ from asgiref.sync import iscoroutinefunction  # Unlike that of inspect, it recog
 import django_pgbus
 
 # The import paths that the documentation names, below `django_pgbus`. Add new ones here.
-MODULES_WITH_ALL = ("", ".brokers.transports", ".live", ".middleware", ".testing", ".workflows")
+MODULES_WITH_ALL = ("", ".brokers.transports", ".contrib.tenants", ".live", ".middleware", ".testing", ".workflows")
 NAMES = {
     ".admin": "register",
     ".brokers.inbox.state": "take_over",
@@ -36,7 +36,7 @@ NAMES = {
     ".observability.opentelemetry": "PgbusInstrumentor instrument",
     ".observability.prometheus": "PgbusCollector",
     ".routers": "PgbusRouter",
-    ".streams.exceptions": "redrive",
+    ".streams.exceptions": "discard redrive",
     ".streams.groups": "pause repair resume rewind",
     ".streams.logs": "drop",
     ".tasks.lifecycle": "discard discard_dead hand_back_running pause_queue redrive resume_queue run_now",
@@ -53,7 +53,11 @@ IMPORTED_BY_MIGRATIONS = {
 # Stored errors and workflow steps can name these classes, as well as those in `django_pgbus.exceptions`.
 STORED_EXCEPTIONS = {".management.cli.base": "UsageError"}  # raised in a task that calls the `pgbus` command
 # The package enqueues jobs of these tasks itself.
-STORED_TASKS = {".brokers.inbox.redrive": "receive_again", ".tasks.batching.hooks": "hooks_not_completed"}
+STORED_TASKS = {
+    ".brokers.inbox.redrive": "receive_again",
+    ".contrib.celery.running": "report_ends",
+    ".tasks.batching.hooks": "hooks_not_completed",
+}
 # Settings can name these, as well as the backend, router, middleware and transport above.
 NAMED_IN_SETTINGS = {".apps": "PgbusConfig", ".brokers.transports.nats": "NatsTransport"}
 PROTOCOL_METHODS = {"__enter__", "__exit__", "__aenter__", "__aexit__", "__iter__", "__len__", "__bool__", "__call__"}

@@ -28,3 +28,5 @@ if os.environ["UPGRADE_APP_RELEASE"] != "0.1.0":
 if os.environ["UPGRADE_APP_RELEASE"] not in {"0.1.0", "0.2.0"}:
     INSTALLED_APPS += ["django_pgbus.contrib.celery", "app_0_3_0"]
     PGBUS["CELERY_APP"] = "app_0_3_0.celery_app"
+if os.environ["UPGRADE_APP_RELEASE"] not in {"0.1.0", "0.2.0", "0.3.0"}:
+    INSTALLED_APPS += ["app_0_4_0"]

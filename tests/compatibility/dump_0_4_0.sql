@@ -1,0 +1,1808 @@
+-- Written by django-pgbus 0.4.0 (commit 79dee4cc) through write_dump.py. Do not edit.
+
+SET statement_timeout = 0;
+SET lock_timeout = 0;
+SET idle_in_transaction_session_timeout = 0;
+SET client_encoding = 'UTF8';
+SET standard_conforming_strings = on;
+SELECT pg_catalog.set_config('search_path', '', false);
+SET check_function_bodies = false;
+SET xmloption = content;
+SET client_min_messages = warning;
+SET row_security = off;
+CREATE FUNCTION public.app_append() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$ BEGIN PERFORM pgbus_append('changes', to_jsonb(NEW.number)); RETURN NULL; END $$;
+CREATE FUNCTION public.pgbus_append_in(home name, stream text, stream_id bigint, size bigint, payload json) RETURNS bigint
+    LANGUAGE plpgsql
+    AS $_$
+    DECLARE
+        parent text;
+        child text;
+        taken bigint;
+    BEGIN
+        IF stream IS NULL OR payload IS NULL THEN
+            RAISE null_value_not_allowed USING MESSAGE = 'pgbus_append() expects a stream name and a payload, got NULL.';
+        END IF;
+        IF stream_id IS NULL THEN
+            -- After `flush` has truncated pgbus_streams, other apps' post_migrate receivers may save models before the
+            -- streams are declared again. Their entries go to the old table, and are flushed with it.
+            SELECT substring(relname FROM '[0-9]+$'), substring(description FROM '[0-9]+$') INTO stream_id, size
+            FROM pg_catalog.pg_class, obj_description(oid, 'pg_class') AS description
+            WHERE relnamespace = quote_ident(home)::regnamespace AND relname ~ '^pgbus_stream_[0-9]+$'
+              AND starts_with(description, 'Stream ' || stream || ', partitions of ')
+              AND pg_relation_size(format('%I.pgbus_streams', home)) = 0;
+            IF NOT FOUND THEN
+                RAISE undefined_object USING
+                    MESSAGE = format('There is no stream %L in the database %L.', left(stream, 200), current_database()),
+                    HINT = 'Declare the Stream in streams.py of an installed app and run migrate. '
+                           'A migration that adds a trigger must first call the ensure() method of the stream.';
+            END IF;
+        END IF;
+        parent := format('%I.pgbus_stream_%s', home, stream_id);
+        -- Readers rely on the order that an INSERT has: the table's lock, the transaction id, and then the position.
+        EXECUTE format('LOCK TABLE ONLY %s IN ROW EXCLUSIVE MODE', parent);
+        PERFORM pg_current_xact_id();
+        taken := nextval(parent || '_position');
+        child := parent || '_p' || taken / size;
+        IF pg_partition_root(to_regclass(child)) IS NULL THEN
+            EXECUTE format('SELECT FROM %I.pgbus_streams WHERE id = $1 FOR NO KEY UPDATE', home) USING stream_id;
+            -- The previous holder of the row may have attached the partition. Opening a relation refreshes the catalog
+            -- cache, which waiting for a row does not.
+            PERFORM pg_relation_size(parent || '_position');
+            IF pg_partition_root(to_regclass(child)) IS NOT NULL THEN
+                NULL;
+            ELSIF (SELECT pg_get_userbyid(relowner) = current_user FROM pg_catalog.pg_class WHERE oid = parent::regclass) THEN
+                EXECUTE format('SELECT %I.pgbus_attach_partition_in($1, $2, $3)', home) USING home, stream_id, taken / size;
+            ELSE
+                EXECUTE format('SELECT %I.pgbus_attach_partition($1, $2)', home) USING stream_id, taken / size;
+            END IF;
+        END IF;
+        EXECUTE format('INSERT INTO %s (position, payload) VALUES ($1, $2)', parent) USING taken, payload;
+        RETURN taken;
+    END
+$_$;
+SET default_tablespace = '';
+SET default_table_access_method = heap;
+CREATE TABLE public.pgbus_streams (
+    id bigint NOT NULL,
+    name character varying(100) NOT NULL,
+    partition_size bigint NOT NULL,
+    retention interval,
+    drops_unhandled boolean DEFAULT false NOT NULL,
+    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL
+);
+CREATE FUNCTION public.pgbus_append(stream text, payload json) RETURNS bigint
+    LANGUAGE sql
+    BEGIN ATOMIC
+ SELECT public.pgbus_append_in(((pg_identify_object_as_address(('pg_class'::regclass)::oid, ('public.pgbus_streams'::regclass)::oid, 0)).object_names[1])::name, pgbus_append.stream, min(log.id), min(log.partition_size), pgbus_append.payload) AS pgbus_append_in
+    FROM public.pgbus_streams log
+   WHERE ((log.name)::text = pgbus_append.stream);
+END;
+CREATE FUNCTION public.pgbus_append(stream text, payload jsonb) RETURNS bigint
+    LANGUAGE sql
+    BEGIN ATOMIC
+ SELECT public.pgbus_append_in(((pg_identify_object_as_address(('pg_class'::regclass)::oid, ('public.pgbus_streams'::regclass)::oid, 0)).object_names[1])::name, pgbus_append.stream, min(log.id), min(log.partition_size), (pgbus_append.payload)::json) AS pgbus_append_in
+    FROM public.pgbus_streams log
+   WHERE ((log.name)::text = pgbus_append.stream);
+END;
+CREATE FUNCTION public.pgbus_append(stream text, payload text) RETURNS bigint
+    LANGUAGE sql
+    BEGIN ATOMIC
+ SELECT public.pgbus_append_in(((pg_identify_object_as_address(('pg_class'::regclass)::oid, ('public.pgbus_streams'::regclass)::oid, 0)).object_names[1])::name, pgbus_append.stream, min(log.id), min(log.partition_size), (pgbus_append.payload)::json) AS pgbus_append_in
+    FROM public.pgbus_streams log
+   WHERE ((log.name)::text = pgbus_append.stream);
+END;
+CREATE FUNCTION public.pgbus_archive_success(job_id bigint, job_delivery integer, claimed_microseconds double precision, job_result text, ran_for double precision) RETURNS boolean
+    LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    SET plan_cache_mode TO 'force_generic_plan'
+    AS $$
+BEGIN
+    WITH done AS (
+        DELETE FROM pgbus_messages
+        WHERE id = job_id
+          AND (delivery, claimed_at) = (job_delivery, to_timestamp(claimed_microseconds / 1e6))
+          AND leased_until IS NOT NULL
+        RETURNING id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id,
+                  event_id, topic, enqueued_at, worker, discard_requested
+    )
+    INSERT INTO pgbus_archive (
+        id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id, event_id, topic,
+        enqueued_at, worker, outcome, result, result_types, note, started_at, finished_at
+    )
+    SELECT id, queue, priority, task, backend, payload, delivery, attempts, errors, constraints, batch_id, event_id, topic,
+           enqueued_at, worker, 'succeeded',
+           split_part(job_result, chr(10), 1)::json, nullif(split_part(job_result, chr(10), 2), '')::json,
+           CASE WHEN discard_requested THEN 'The discard came too late.' ELSE '' END,
+           statement_timestamp() - make_interval(secs => ran_for), statement_timestamp()
+    FROM done;
+    RETURN FOUND;
+END
+$$;
+CREATE FUNCTION public.pgbus_attach_partition_in(home name, stream bigint, number bigint) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $_$
+    
+    DECLARE
+        caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
+        parent text := format('%I.%I', home, 'pgbus_stream_' || stream);
+        child text := format('%I.%I', home, 'pgbus_stream_' || stream || '_p' || number);
+        size bigint;
+    BEGIN
+        
+        IF NOT has_table_privilege(caller, parent, 'INSERT') OR EXISTS (
+            SELECT FROM pg_class
+            WHERE oid IN (to_regclass(parent), to_regclass(child)) AND pg_get_userbyid(relowner) <> current_user
+        ) THEN
+            RAISE insufficient_privilege USING MESSAGE = format(
+                'permission denied for %s: role %s needs INSERT on it, and role %s must own it and its partitions',
+                parent, caller, current_user
+            );
+        END IF;
+        EXECUTE format('SELECT partition_size FROM %I.pgbus_streams WHERE id = $1', home)
+            INTO STRICT size USING stream;
+        -- No IF NOT EXISTS: it would accept a table that another role created after the check above.
+        IF NOT EXISTS (
+            SELECT FROM pg_class WHERE oid = to_regclass(child) AND pg_get_userbyid(relowner) = current_user
+        ) THEN
+            EXECUTE format('CREATE TABLE %s (LIKE %s INCLUDING ALL)', child, parent);
+        END IF;
+        
+        EXECUTE format(
+            'CREATE OR REPLACE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON %s FOR EACH STATEMENT '
+            'EXECUTE FUNCTION %I.pgbus_take_transaction_id()', child, home
+        );
+        EXECUTE format('ALTER TABLE %s ENABLE ALWAYS TRIGGER pgbus_take_transaction_id', child);
+        EXECUTE format(
+            'ALTER TABLE %s ALTER position SET DEFAULT nextval(%L::text)', child, 'pgbus_stream_' || stream || '_position'
+        );
+        IF to_regclass(child || '_position_idx') IS NOT NULL THEN
+            EXECUTE format(
+                'ALTER TABLE %s REPLICA IDENTITY USING INDEX %I',
+                child, 'pgbus_stream_' || stream || '_p' || number || '_position_idx'
+            );
+        END IF;
+        EXECUTE format(
+            'ALTER TABLE %s ATTACH PARTITION %s FOR VALUES FROM (%s) TO (%s)',
+            parent, child, number * size, (number + 1) * size
+        );
+    END
+$_$;
+CREATE FUNCTION public.pgbus_attach_partition(stream bigint, number bigint) RETURNS void
+    LANGUAGE sql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    BEGIN ATOMIC
+ SELECT public.pgbus_attach_partition_in(pg_namespace.nspname, pgbus_attach_partition.stream, pgbus_attach_partition.number) AS pgbus_attach_partition_in
+    FROM (pg_class
+      JOIN pg_namespace ON ((pg_namespace.oid = pg_class.relnamespace)))
+   WHERE (pg_class.oid = ('public.pgbus_streams'::regclass)::oid);
+END;
+CREATE FUNCTION public.pgbus_check_features() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+    required text[];
+BEGIN
+    IF json_typeof(OLD.constraints -> 0) IS DISTINCT FROM 'array' OR NEW.worker = '00000000-0000-0000-0000-000000000000' THEN
+        RETURN NEW;
+    END IF;
+    required := ARRAY(SELECT json_array_elements_text(OLD.constraints -> 0));
+    IF required <@ coalesce((SELECT string_to_array(features, ',') FROM pgbus_workers WHERE id = NEW.worker), '{}') THEN
+        RETURN NEW;
+    END IF;
+    DELETE FROM pgbus_messages WHERE id = OLD.id;
+    INSERT INTO pgbus_blocked_executions (id, queue, priority, task, backend, payload, delivery, attempts, errors,
+                                          constraints, batch_id, event_id, topic, enqueued_at, suspect, waits_for, key)
+    VALUES (OLD.id, OLD.queue, OLD.priority, OLD.task, OLD.backend, OLD.payload, OLD.delivery, OLD.attempts, OLD.errors,
+            OLD.constraints, OLD.batch_id, OLD.event_id, OLD.topic, OLD.enqueued_at, OLD.suspect, 'feature',
+            OLD.queue || ': ' || left(array_to_string(required, ',', '?'), 400));
+    PERFORM pg_notify('pgbus', json_build_array('ready', OLD.queue, OLD.priority, OLD.suspect, OLD.position)::text);
+    RETURN NULL;
+END
+$$;
+CREATE FUNCTION public.pgbus_check_order() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    IF (SELECT NOT ordered FROM pgbus_semaphore_slots WHERE message_id = OLD.id) THEN
+        IF (SELECT (-priority, id) < (-OLD.priority, OLD.id)
+            FROM pgbus_blocked_executions
+            WHERE waits_for = 'semaphore' AND key = OLD.key AND due_at IS NULL
+            ORDER BY due_at, priority DESC, id
+            LIMIT 1)
+        THEN
+            RAISE EXCEPTION USING
+                MESSAGE = 'Ordered job ' || OLD.id || ' must wait for an earlier job. Upgrade this process.';
+        END IF;
+        UPDATE pgbus_semaphore_slots SET ordered = true WHERE message_id = OLD.id;
+    END IF;
+    RETURN NULL;
+END
+$$;
+CREATE FUNCTION public.pgbus_check_pauses() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    IF NOT EXISTS (SELECT FROM pgbus_limit_overrides WHERE value = 0) THEN
+        RETURN NEW;
+    END IF;
+    IF EXISTS (SELECT FROM pgbus_workers WHERE id = NEW.worker AND 'overrides' = ANY (string_to_array(features, ','))) THEN
+        RETURN NEW;
+    END IF;
+    IF NOT EXISTS (
+        SELECT FROM pgbus_limit_overrides
+        WHERE value = 0
+          AND (kind, key) IN (('semaphore', OLD.constraints -> 'limit' ->> 'key'), ('rate', OLD.constraints -> 'rate' ->> 'key'))
+    ) THEN
+        RETURN NEW;
+    END IF;
+    DELETE FROM pgbus_messages WHERE id = OLD.id;
+    INSERT INTO pgbus_blocked_executions (id, queue, priority, task, backend, payload, delivery, attempts, errors,
+                                          constraints, batch_id, event_id, topic, enqueued_at, suspect, waits_for, key)
+    VALUES (OLD.id, OLD.queue, OLD.priority, OLD.task, OLD.backend, OLD.payload, OLD.delivery, OLD.attempts, OLD.errors,
+            OLD.constraints, OLD.batch_id, OLD.event_id, OLD.topic, OLD.enqueued_at, OLD.suspect, 'feature',
+            OLD.queue || ': overrides');
+    PERFORM pg_notify('pgbus', json_build_array('ready', OLD.queue, OLD.priority, OLD.suspect, OLD.position)::text);
+    RETURN NULL;
+END
+$$;
+CREATE FUNCTION public.pgbus_create_log_in(home name, stream bigint) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $_$
+    
+    DECLARE
+        caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
+        parent text := format('%I.%I', home, 'pgbus_stream_' || stream);
+        positions text := format('%I.%I', home, 'pgbus_stream_' || stream || '_position');
+        description text;
+    BEGIN
+        IF NOT has_table_privilege(caller, format('%I.pgbus_streams', home), 'INSERT') THEN
+            RAISE insufficient_privilege USING MESSAGE = format(
+                'permission denied to create a stream: role %s needs INSERT on pgbus_streams', caller
+            );
+        END IF;
+        EXECUTE format(
+            'SELECT ''Stream '' || name || '', partitions of '' || partition_size FROM %I.pgbus_streams WHERE id = $1',
+            home
+        ) INTO STRICT description USING stream;
+        EXECUTE format('CREATE SEQUENCE %s AS bigint CACHE 1', positions);
+        EXECUTE format(
+            $table$
+            CREATE TABLE %s (
+                position bigint NOT NULL DEFAULT nextval(%L),
+                appended_at timestamptz NOT NULL DEFAULT statement_timestamp(),
+                payload json NOT NULL,
+                
+                CONSTRAINT pgbus_appended_at_is_a_datetime CHECK (
+                    isfinite(appended_at)
+                    AND appended_at >= '0001-01-02 00:00+00' AND appended_at < '9999-12-31 00:00+00'
+                )
+            ) PARTITION BY RANGE (position)
+            $table$, parent, positions
+        );
+        EXECUTE format('ALTER SEQUENCE %s OWNED BY %s.position', positions, parent);
+        
+        EXECUTE format(
+            'CREATE OR REPLACE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON %s FOR EACH STATEMENT '
+            'EXECUTE FUNCTION %I.pgbus_take_transaction_id()', parent, home
+        );
+        EXECUTE format('ALTER TABLE %s ENABLE ALWAYS TRIGGER pgbus_take_transaction_id', parent);
+        EXECUTE format('CREATE UNIQUE INDEX %I ON %s (position)', 'pgbus_stream_' || stream || '_pkey', parent);
+        EXECUTE format('ALTER TABLE %s REPLICA IDENTITY USING INDEX %I', parent, 'pgbus_stream_' || stream || '_pkey');
+        EXECUTE format('COMMENT ON TABLE %s IS %L', parent, description);
+        EXECUTE format('GRANT SELECT, INSERT, UPDATE, DELETE ON %s TO %I', parent, caller);
+        EXECUTE format('GRANT USAGE, SELECT ON SEQUENCE %s TO %I', positions, caller);
+    END
+$_$;
+CREATE FUNCTION public.pgbus_create_log(stream bigint) RETURNS void
+    LANGUAGE sql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    BEGIN ATOMIC
+ SELECT public.pgbus_create_log_in(pg_namespace.nspname, pgbus_create_log.stream) AS pgbus_create_log_in
+    FROM (pg_class
+      JOIN pg_namespace ON ((pg_namespace.oid = pg_class.relnamespace)))
+   WHERE (pg_class.oid = ('public.pgbus_streams'::regclass)::oid);
+END;
+CREATE FUNCTION public.pgbus_detach_partition_in(home name, stream bigint, number bigint) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+    
+    DECLARE
+        caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
+        parent text := format('%I.%I', home, 'pgbus_stream_' || stream);
+        child text := format('%I.%I', home, 'pgbus_stream_' || stream || '_p' || number);
+    BEGIN
+        
+        IF NOT has_table_privilege(caller, parent, 'DELETE') OR EXISTS (
+            SELECT FROM pg_class
+            WHERE oid IN (to_regclass(parent), to_regclass(child)) AND pg_get_userbyid(relowner) <> current_user
+        ) THEN
+            RAISE insufficient_privilege USING MESSAGE = format(
+                'permission denied for %s: role %s needs DELETE on it, and role %s must own it and its partitions',
+                parent, caller, current_user
+            );
+        END IF;
+        EXECUTE format(
+            'ALTER TABLE %s DETACH PARTITION %s %s', parent, child,
+            (SELECT 'FINALIZE' FROM pg_inherits WHERE inhrelid = to_regclass(child) AND inhdetachpending)
+        );
+    END
+$$;
+CREATE FUNCTION public.pgbus_detach_partition(stream bigint, number bigint) RETURNS void
+    LANGUAGE sql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    BEGIN ATOMIC
+ SELECT public.pgbus_detach_partition_in(pg_namespace.nspname, pgbus_detach_partition.stream, pgbus_detach_partition.number) AS pgbus_detach_partition_in
+    FROM (pg_class
+      JOIN pg_namespace ON ((pg_namespace.oid = pg_class.relnamespace)))
+   WHERE (pg_class.oid = ('public.pgbus_streams'::regclass)::oid);
+END;
+CREATE FUNCTION public.pgbus_drop_partition_in(home name, stream bigint, number bigint) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+    
+    DECLARE
+        caller name := coalesce(nullif(current_setting('role'), 'none'), session_user);
+        parent text := format('%I.%I', home, 'pgbus_stream_' || stream);
+        child text := format('%I.%I', home, 'pgbus_stream_' || stream || '_p' || number);
+    BEGIN
+        
+        IF NOT has_table_privilege(caller, parent, 'DELETE') OR EXISTS (
+            SELECT FROM pg_class
+            WHERE oid IN (to_regclass(parent), to_regclass(child)) AND pg_get_userbyid(relowner) <> current_user
+        ) THEN
+            RAISE insufficient_privilege USING MESSAGE = format(
+                'permission denied for %s: role %s needs DELETE on it, and role %s must own it and its partitions',
+                parent, caller, current_user
+            );
+        END IF;
+        EXECUTE format('DROP TABLE IF EXISTS %s', child);
+    END
+$$;
+CREATE FUNCTION public.pgbus_drop_partition(stream bigint, number bigint) RETURNS void
+    LANGUAGE sql SECURITY DEFINER
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    BEGIN ATOMIC
+ SELECT public.pgbus_drop_partition_in(pg_namespace.nspname, pgbus_drop_partition.stream, pgbus_drop_partition.number) AS pgbus_drop_partition_in
+    FROM (pg_class
+      JOIN pg_namespace ON ((pg_namespace.oid = pg_class.relnamespace)))
+   WHERE (pg_class.oid = ('public.pgbus_streams'::regclass)::oid);
+END;
+CREATE FUNCTION public.pgbus_end_concurrent_waits() RETURNS trigger
+    LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    AS $$
+BEGIN
+    DELETE FROM pgbus_concurrent_waits WHERE job_id = OLD.job_id;
+    RETURN NULL;
+END
+$$;
+CREATE FUNCTION public.pgbus_keep_halting_letter() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    IF strpos(current_query(), 'WHERE died_at < statement_timestamp() - ') > 0
+       AND EXISTS (SELECT FROM pgbus_semaphore_slots WHERE message_id = OLD.id)
+    THEN
+        RETURN NULL;
+    END IF;
+    RETURN OLD;
+END
+$$;
+CREATE FUNCTION public.pgbus_keep_ordered_slot() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    IF coalesce(
+        (SELECT true FROM pgbus_messages WHERE id = OLD.message_id),
+        (SELECT true FROM pgbus_delayed WHERE id = OLD.message_id),
+        (SELECT waits_for <> 'semaphore' FROM pgbus_blocked_executions WHERE id = OLD.message_id),
+        (SELECT strpos(constraints::text, '"on_dead_letter": "halt"') > 0 FROM pgbus_dead_letters WHERE id = OLD.message_id)
+    ) THEN
+        UPDATE pgbus_semaphore_slots SET leased_until = NULL
+        WHERE message_id = OLD.message_id AND OLD.leased_until IS NOT NULL;
+        RETURN NULL;
+    END IF;
+    RETURN OLD;
+END
+$$;
+CREATE FUNCTION public.pgbus_redirect_wait() RETURNS trigger
+    LANGUAGE plpgsql
+    SET enable_seqscan TO 'off'
+    AS $$
+DECLARE
+    oldest record;
+BEGIN
+    SELECT job_id, delivery INTO oldest
+    FROM pgbus_concurrent_waits
+    WHERE key BETWEEN NEW.key AND NEW.key
+    ORDER BY key, job_id
+    LIMIT 1;
+    IF NOT FOUND THEN
+        RETURN NEW;
+    END IF;
+    UPDATE pgbus_workflow_waits
+    SET key = NEW.key
+    WHERE job_id = (
+        SELECT job_id
+        FROM pgbus_workflow_waits
+        WHERE job_id = oldest.job_id AND delivery = oldest.delivery
+        FOR UPDATE SKIP LOCKED
+    );
+    RETURN NULL;
+END
+$$;
+CREATE FUNCTION public.pgbus_take_transaction_id() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+        BEGIN
+            PERFORM pg_current_xact_id();
+            RETURN NULL;
+        END
+        $$;
+CREATE TABLE public.app_calls (
+    id integer NOT NULL,
+    name text NOT NULL,
+    before_upgrade boolean NOT NULL
+);
+CREATE SEQUENCE public.app_calls_id_seq
+    AS integer
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+ALTER SEQUENCE public.app_calls_id_seq OWNED BY public.app_calls.id;
+CREATE TABLE public.app_changes (
+    number integer
+);
+CREATE TABLE public.app_dump (
+    written_at timestamp with time zone NOT NULL,
+    jobs json NOT NULL
+);
+CREATE TABLE public.django_migrations (
+    id integer NOT NULL,
+    app character varying(255) NOT NULL,
+    name character varying(255) NOT NULL,
+    applied timestamp with time zone NOT NULL
+);
+ALTER TABLE public.django_migrations ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.django_migrations_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE SEQUENCE public.pgbus_task_id
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+CREATE TABLE public.pgbus_archive (
+    id bigint DEFAULT nextval('public.pgbus_task_id'::regclass) NOT NULL,
+    queue character varying(200) NOT NULL,
+    priority smallint DEFAULT 0 NOT NULL,
+    task text NOT NULL,
+    backend character varying(200) DEFAULT 'default'::character varying NOT NULL,
+    payload json NOT NULL,
+    delivery integer DEFAULT 0 NOT NULL,
+    attempts integer DEFAULT 0 NOT NULL,
+    errors jsonb,
+    constraints json,
+    enqueued_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    outcome character varying(20) NOT NULL,
+    result json,
+    note text DEFAULT ''::text NOT NULL,
+    worker uuid,
+    started_at timestamp with time zone,
+    finished_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    batch_id bigint,
+    event_id uuid,
+    topic character varying(255),
+    result_types json
+)
+WITH (autovacuum_vacuum_scale_factor='0.05');
+CREATE TABLE public.pgbus_batch_counts (
+    id bigint NOT NULL,
+    batch_id bigint NOT NULL,
+    added integer DEFAULT 0 NOT NULL,
+    succeeded integer DEFAULT 0 NOT NULL,
+    failed integer DEFAULT 0 NOT NULL
+);
+ALTER TABLE public.pgbus_batch_counts ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_batch_counts_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_batches (
+    id bigint DEFAULT nextval('public.pgbus_task_id'::regclass) NOT NULL,
+    description text DEFAULT ''::text NOT NULL,
+    properties json NOT NULL,
+    callbacks json NOT NULL,
+    key text DEFAULT ''::text NOT NULL,
+    total bigint DEFAULT 0 NOT NULL,
+    succeeded bigint DEFAULT 0 NOT NULL,
+    failed bigint DEFAULT 0 NOT NULL,
+    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    finished_at timestamp with time zone
+);
+CREATE TABLE public.pgbus_blocked_executions (
+    id bigint DEFAULT nextval('public.pgbus_task_id'::regclass) NOT NULL,
+    queue character varying(200) NOT NULL,
+    priority smallint DEFAULT 0 NOT NULL,
+    task text NOT NULL,
+    backend character varying(200) DEFAULT 'default'::character varying NOT NULL,
+    payload json NOT NULL,
+    delivery integer DEFAULT 0 NOT NULL,
+    attempts integer DEFAULT 0 NOT NULL,
+    errors jsonb,
+    constraints json,
+    enqueued_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    waits_for character varying(20) NOT NULL,
+    key text NOT NULL,
+    semaphore text,
+    due_at timestamp with time zone,
+    suspect boolean DEFAULT false NOT NULL,
+    parked_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    batch_id bigint,
+    event_id uuid,
+    topic character varying(255),
+    deadline double precision,
+    released boolean
+);
+CREATE TABLE public.pgbus_breakers (
+    key text NOT NULL,
+    name text DEFAULT ''::text NOT NULL,
+    failures integer DEFAULT 0 NOT NULL,
+    opened_at timestamp with time zone,
+    wait double precision DEFAULT 0.0 NOT NULL,
+    next_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    is_offered boolean DEFAULT false NOT NULL,
+    timer_id bigint,
+    probe_id bigint,
+    probe_delivery integer,
+    failed_id bigint,
+    at_most double precision,
+    cause jsonb
+);
+CREATE TABLE public.pgbus_celery_ids (
+    task_id text NOT NULL,
+    job_id bigint NOT NULL,
+    started integer,
+    check_at timestamp with time zone NOT NULL
+);
+CREATE TABLE public.pgbus_compensations (
+    job_id bigint NOT NULL,
+    name character varying(255) NOT NULL,
+    task text NOT NULL,
+    queue text NOT NULL,
+    priority smallint NOT NULL,
+    backend text NOT NULL,
+    payload text NOT NULL,
+    constraints text,
+    due_at timestamp with time zone,
+    due_in interval,
+    is_dead boolean DEFAULT false NOT NULL
+);
+CREATE TABLE public.pgbus_concurrent_waits (
+    job_id bigint NOT NULL,
+    delivery integer NOT NULL,
+    step character varying(255) NOT NULL,
+    key text,
+    checked boolean DEFAULT false NOT NULL
+);
+CREATE TABLE public.pgbus_dead_letters (
+    id bigint DEFAULT nextval('public.pgbus_task_id'::regclass) NOT NULL,
+    queue character varying(200) NOT NULL,
+    priority smallint DEFAULT 0 NOT NULL,
+    task text NOT NULL,
+    backend character varying(200) DEFAULT 'default'::character varying NOT NULL,
+    payload json NOT NULL,
+    delivery integer DEFAULT 0 NOT NULL,
+    attempts integer DEFAULT 0 NOT NULL,
+    errors jsonb,
+    constraints json,
+    enqueued_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    reason character varying(20) NOT NULL,
+    worker uuid,
+    started_at timestamp with time zone,
+    died_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    batch_id bigint,
+    event_id uuid,
+    topic character varying(255)
+);
+CREATE TABLE public.pgbus_delayed (
+    id bigint DEFAULT nextval('public.pgbus_task_id'::regclass) NOT NULL,
+    queue character varying(200) NOT NULL,
+    priority smallint DEFAULT 0 NOT NULL,
+    task text NOT NULL,
+    backend character varying(200) DEFAULT 'default'::character varying NOT NULL,
+    payload json NOT NULL,
+    delivery integer DEFAULT 0 NOT NULL,
+    attempts integer DEFAULT 0 NOT NULL,
+    errors jsonb,
+    constraints json,
+    enqueued_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    due_at timestamp with time zone NOT NULL,
+    reason character varying(20) DEFAULT 'scheduled'::character varying NOT NULL,
+    batch_id bigint,
+    event_id uuid,
+    topic character varying(255),
+    debounce_key text,
+    first_call_at timestamp with time zone
+);
+CREATE TABLE public.pgbus_election (
+    office character varying(50) NOT NULL,
+    worker uuid NOT NULL,
+    until timestamp with time zone NOT NULL
+);
+CREATE TABLE public.pgbus_event_counts (
+    id bigint NOT NULL,
+    status character varying(20) NOT NULL,
+    reason character varying(20) DEFAULT ''::character varying NOT NULL,
+    name text NOT NULL,
+    amount bigint DEFAULT 1 NOT NULL,
+    last_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL
+);
+ALTER TABLE public.pgbus_event_counts ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_event_counts_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_inbox_messages (
+    inbox text NOT NULL COLLATE pg_catalog."C",
+    message_id text NOT NULL COLLATE pg_catalog."C",
+    received_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL
+);
+CREATE TABLE public.pgbus_inboxes (
+    name text NOT NULL,
+    identity uuid,
+    updated_at timestamp with time zone DEFAULT statement_timestamp(),
+    contacted_at timestamp with time zone,
+    received_at timestamp with time zone,
+    error text DEFAULT ''::text NOT NULL,
+    failing_since timestamp with time zone,
+    accepted bigint DEFAULT 0 NOT NULL,
+    duplicates bigint DEFAULT 0 NOT NULL,
+    rejected bigint DEFAULT 0 NOT NULL,
+    dead_lettered bigint DEFAULT 0 NOT NULL,
+    dropped bigint DEFAULT 0 NOT NULL,
+    dropped_at timestamp with time zone,
+    status jsonb NOT NULL
+);
+CREATE TABLE public.pgbus_job_logs (
+    job_id bigint NOT NULL,
+    delivery integer NOT NULL,
+    attempt integer NOT NULL,
+    head text NOT NULL,
+    cut bigint NOT NULL,
+    tail text NOT NULL,
+    updated_at timestamp with time zone NOT NULL,
+    check_at timestamp with time zone NOT NULL
+);
+CREATE TABLE public.pgbus_levels (
+    queue character varying(200) NOT NULL,
+    priority smallint NOT NULL,
+    suspect boolean NOT NULL,
+    seen_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL
+);
+CREATE TABLE public.pgbus_limit_overrides (
+    id bigint NOT NULL,
+    kind text NOT NULL,
+    key text NOT NULL,
+    name text DEFAULT ''::text NOT NULL,
+    value integer NOT NULL,
+    period double precision,
+    changed_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL
+);
+ALTER TABLE public.pgbus_limit_overrides ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_limit_overrides_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE SEQUENCE public.pgbus_position
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+CREATE TABLE public.pgbus_messages (
+    id bigint DEFAULT nextval('public.pgbus_task_id'::regclass) NOT NULL,
+    queue character varying(200) NOT NULL,
+    priority smallint DEFAULT 0 NOT NULL,
+    task text NOT NULL,
+    backend character varying(200) DEFAULT 'default'::character varying NOT NULL,
+    payload json NOT NULL,
+    delivery integer DEFAULT 0 NOT NULL,
+    attempts integer DEFAULT 0 NOT NULL,
+    errors jsonb,
+    constraints json,
+    enqueued_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    "position" bigint DEFAULT nextval(
+CASE
+    WHEN (pg_current_xact_id() IS NOT NULL) THEN 'public.pgbus_position'::regclass
+    ELSE NULL::regclass
+END) NOT NULL,
+    suspect boolean DEFAULT false NOT NULL,
+    started boolean DEFAULT false NOT NULL,
+    discard_requested boolean DEFAULT false NOT NULL,
+    leased_until timestamp with time zone,
+    ready_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    claimed_at timestamp with time zone,
+    worker uuid,
+    batch_id bigint,
+    event_id uuid,
+    topic character varying(255),
+    interrupt_requested boolean DEFAULT false NOT NULL
+)
+WITH (fillfactor='45', autovacuum_vacuum_scale_factor='0.01', autovacuum_vacuum_threshold='2000', autovacuum_vacuum_cost_delay='0');
+CREATE TABLE public.pgbus_processed_events (
+    event_id uuid NOT NULL,
+    handler text NOT NULL,
+    message_id bigint NOT NULL,
+    delivery integer NOT NULL,
+    claimed_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    processed_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    leased_until timestamp with time zone,
+    completed_at timestamp with time zone
+)
+WITH (autovacuum_vacuum_scale_factor='0.05');
+CREATE TABLE public.pgbus_progress (
+    job_id bigint NOT NULL,
+    delivery integer NOT NULL,
+    done bigint NOT NULL,
+    total bigint NOT NULL,
+    message text NOT NULL,
+    updated_at timestamp with time zone NOT NULL,
+    check_at timestamp with time zone NOT NULL
+);
+CREATE TABLE public.pgbus_queue_states (
+    queue character varying(200) NOT NULL,
+    paused_at timestamp with time zone,
+    paused_by character varying(200) DEFAULT ''::character varying NOT NULL,
+    timed_pause_at timestamp with time zone,
+    paused_until timestamp with time zone
+);
+CREATE TABLE public.pgbus_rate_limits (
+    key text NOT NULL,
+    name text DEFAULT ''::text NOT NULL,
+    starts integer,
+    period double precision,
+    burst integer,
+    next_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    wake_at timestamp with time zone,
+    released jsonb
+);
+CREATE TABLE public.pgbus_releases (
+    fingerprint character varying(32) NOT NULL,
+    core character varying(32) NOT NULL,
+    apps jsonb NOT NULL,
+    declarations jsonb NOT NULL,
+    first_seen_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    deployed_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    migrated_at timestamp with time zone,
+    worked_at timestamp with time zone
+);
+CREATE TABLE public.pgbus_run_counts (
+    id bigint NOT NULL,
+    resolution character varying(20) NOT NULL,
+    bucket timestamp with time zone NOT NULL,
+    queue character varying(200) NOT NULL,
+    task text NOT NULL,
+    event boolean DEFAULT false NOT NULL,
+    succeeded bigint DEFAULT 0 NOT NULL,
+    failed bigint DEFAULT 0 NOT NULL,
+    dead bigint DEFAULT 0 NOT NULL,
+    snoozed bigint DEFAULT 0 NOT NULL,
+    superseded bigint DEFAULT 0 NOT NULL,
+    handed_back bigint DEFAULT 0 NOT NULL,
+    run_seconds double precision DEFAULT 0.0 NOT NULL,
+    wait_seconds double precision DEFAULT 0.0 NOT NULL,
+    longest double precision DEFAULT 0.0 NOT NULL,
+    run bigint[] NOT NULL,
+    wait bigint[] NOT NULL
+);
+ALTER TABLE public.pgbus_run_counts ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_run_counts_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_schedule_jobs (
+    schedule_id bigint NOT NULL,
+    job_id bigint NOT NULL,
+    started_ids text
+);
+CREATE TABLE public.pgbus_schedule_versions (
+    fingerprint character varying(32) NOT NULL,
+    first_seen_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    expires_at timestamp with time zone NOT NULL
+);
+CREATE TABLE public.pgbus_schedules (
+    id bigint NOT NULL,
+    name character varying(200) NOT NULL,
+    task text NOT NULL,
+    payload text NOT NULL,
+    backend text,
+    queue character varying(200),
+    priority smallint,
+    cron text,
+    every interval,
+    timezone text NOT NULL,
+    missed text DEFAULT 'latest'::text NOT NULL,
+    max_missed integer DEFAULT 100 NOT NULL,
+    overlap text DEFAULT 'allow'::text NOT NULL,
+    declared_by jsonb,
+    removed_at timestamp with time zone,
+    paused_at timestamp with time zone,
+    paused_by text DEFAULT ''::text NOT NULL,
+    next_slot timestamp with time zone NOT NULL,
+    due_at timestamp with time zone NOT NULL,
+    last_slot timestamp with time zone,
+    last_job_id bigint,
+    last_enqueued_at timestamp with time zone,
+    skips jsonb,
+    error text DEFAULT ''::text NOT NULL,
+    error_at timestamp with time zone,
+    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    history jsonb,
+    CONSTRAINT pgbus_schedules_one_timing CHECK ((((cron IS NULL) AND (every IS NOT NULL)) OR ((cron IS NOT NULL) AND (every IS NULL))))
+);
+ALTER TABLE public.pgbus_schedules ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_schedules_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_semaphore_slots (
+    message_id bigint NOT NULL,
+    key text NOT NULL,
+    ordinal integer NOT NULL,
+    duration double precision NOT NULL,
+    leased_until timestamp with time zone,
+    taken_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    ordered boolean DEFAULT false NOT NULL,
+    CONSTRAINT pgbus_slots_from_one CHECK ((ordinal >= 1))
+);
+CREATE TABLE public.pgbus_semaphores (
+    key text NOT NULL,
+    name text DEFAULT ''::text NOT NULL,
+    capacity integer NOT NULL
+);
+CREATE TABLE public.pgbus_steps (
+    job_id bigint NOT NULL,
+    name character varying(255) NOT NULL,
+    kind text NOT NULL,
+    number integer NOT NULL,
+    state text NOT NULL,
+    value text,
+    key text,
+    batch_id bigint,
+    due_at timestamp with time zone,
+    atomic boolean NOT NULL,
+    delivery integer NOT NULL,
+    started_at timestamp with time zone NOT NULL,
+    finished_at timestamp with time zone,
+    code_hash text
+);
+CREATE TABLE public.pgbus_stream_1 (
+    "position" bigint NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+)
+PARTITION BY RANGE ("position");
+COMMENT ON TABLE public.pgbus_stream_1 IS 'Stream changes, partitions of 1000';
+CREATE TABLE public.pgbus_stream_1_p0 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_1_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE TABLE public.pgbus_stream_1_p1 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_1_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE TABLE public.pgbus_stream_1_p2 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_1_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE SEQUENCE public.pgbus_stream_1_position
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+ALTER SEQUENCE public.pgbus_stream_1_position OWNED BY public.pgbus_stream_1."position";
+CREATE TABLE public.pgbus_stream_2 (
+    "position" bigint NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+)
+PARTITION BY RANGE ("position");
+COMMENT ON TABLE public.pgbus_stream_2 IS 'Stream ledger, partitions of 1000';
+CREATE TABLE public.pgbus_stream_2_p0 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_2_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE TABLE public.pgbus_stream_2_p1 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_2_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE TABLE public.pgbus_stream_2_p2 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_2_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE SEQUENCE public.pgbus_stream_2_position
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+ALTER SEQUENCE public.pgbus_stream_2_position OWNED BY public.pgbus_stream_2."position";
+CREATE TABLE public.pgbus_stream_3 (
+    "position" bigint NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+)
+PARTITION BY RANGE ("position");
+COMMENT ON TABLE public.pgbus_stream_3 IS 'Stream pgbus.remote, partitions of 10000000';
+CREATE TABLE public.pgbus_stream_3_p0 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_3_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE TABLE public.pgbus_stream_3_p1 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_3_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE TABLE public.pgbus_stream_3_p2 (
+    "position" bigint DEFAULT nextval(('pgbus_stream_3_position'::text)::regclass) NOT NULL,
+    appended_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json NOT NULL,
+    CONSTRAINT pgbus_appended_at_is_a_datetime CHECK ((isfinite(appended_at) AND (appended_at >= '0001-01-02 00:00:00+00'::timestamp with time zone) AND (appended_at < '9999-12-31 00:00:00+00'::timestamp with time zone)))
+);
+CREATE SEQUENCE public.pgbus_stream_3_position
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1;
+ALTER SEQUENCE public.pgbus_stream_3_position OWNED BY public.pgbus_stream_3."position";
+CREATE TABLE public.pgbus_stream_cursors (
+    group_id bigint NOT NULL,
+    claimed bigint DEFAULT 0 NOT NULL,
+    committed bigint DEFAULT 0 NOT NULL,
+    settled_head bigint DEFAULT 0 NOT NULL,
+    pending_head bigint DEFAULT 0 NOT NULL,
+    pending_xid xid8,
+    fence smallint NOT NULL,
+    epoch text NOT NULL,
+    rewinds integer DEFAULT 0 NOT NULL,
+    anchor bigint,
+    anchored_at timestamp with time zone
+)
+WITH (fillfactor='20', autovacuum_vacuum_scale_factor='0', autovacuum_vacuum_threshold='500', autovacuum_vacuum_cost_delay='0');
+CREATE TABLE public.pgbus_stream_exceptions (
+    id bigint NOT NULL,
+    "position" bigint NOT NULL,
+    status character varying(10) DEFAULT 'ready'::character varying NOT NULL,
+    attempts integer DEFAULT 0 NOT NULL,
+    due_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    key text,
+    token uuid,
+    until timestamp with time zone,
+    exception text DEFAULT ''::text NOT NULL,
+    traceback text DEFAULT ''::text NOT NULL,
+    failed_at timestamp with time zone,
+    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    payload json,
+    appended_at timestamp with time zone,
+    group_id bigint NOT NULL,
+    suspect boolean DEFAULT false NOT NULL,
+    redriven_behind bigint
+);
+ALTER TABLE public.pgbus_stream_exceptions ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_stream_exceptions_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_stream_groups (
+    id bigint NOT NULL,
+    name character varying(100) NOT NULL,
+    handler text NOT NULL,
+    keyed boolean DEFAULT false NOT NULL,
+    routes boolean DEFAULT false NOT NULL,
+    paused_at timestamp with time zone,
+    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    declared_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    stream_id bigint NOT NULL,
+    backoff_since timestamp with time zone,
+    backoff_until timestamp with time zone,
+    backoff_tries integer DEFAULT 0 NOT NULL,
+    backoff_reason text DEFAULT ''::text NOT NULL,
+    awaited_at timestamp with time zone
+);
+ALTER TABLE public.pgbus_stream_groups ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_stream_groups_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_stream_keys (
+    id bigint NOT NULL,
+    key text NOT NULL,
+    group_id bigint NOT NULL,
+    lease_id bigint NOT NULL
+);
+ALTER TABLE public.pgbus_stream_keys ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_stream_keys_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_stream_leases (
+    id bigint NOT NULL,
+    token uuid NOT NULL,
+    low bigint NOT NULL,
+    high bigint NOT NULL,
+    worker uuid NOT NULL,
+    until timestamp with time zone NOT NULL,
+    reclaims integer DEFAULT 0 NOT NULL,
+    claimed_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    group_id bigint NOT NULL
+)
+WITH (fillfactor='50', autovacuum_vacuum_scale_factor='0.01', autovacuum_vacuum_threshold='1000', autovacuum_vacuum_cost_delay='0');
+ALTER TABLE public.pgbus_stream_leases ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_stream_leases_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_stream_routed (
+    "position" bigint NOT NULL,
+    group_id bigint NOT NULL
+);
+ALTER TABLE public.pgbus_streams ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_streams_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_subscriptions (
+    id bigint NOT NULL,
+    pattern character varying(255) NOT NULL,
+    handler text NOT NULL,
+    queue character varying(200) NOT NULL,
+    priority smallint DEFAULT 0 NOT NULL,
+    idempotent boolean DEFAULT false NOT NULL,
+    prefix character varying(255) DEFAULT ''::character varying NOT NULL,
+    suffix character varying(255) DEFAULT ''::character varying NOT NULL,
+    regex text NOT NULL,
+    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    declared_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    CONSTRAINT pgbus_subscriptions_regex CHECK (((''::text ~ regex) IS NOT NULL))
+);
+ALTER TABLE public.pgbus_subscriptions ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_subscriptions_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_unbindings (
+    handler text NOT NULL,
+    pattern character varying(255) NOT NULL
+);
+CREATE TABLE public.pgbus_uniqueness_keys (
+    key text NOT NULL,
+    name text DEFAULT ''::text NOT NULL,
+    message_id bigint NOT NULL,
+    delivery integer,
+    strategy character varying(20) NOT NULL,
+    queue character varying(200) NOT NULL,
+    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL
+);
+CREATE TABLE public.pgbus_workers (
+    id uuid NOT NULL,
+    supervisor uuid,
+    name character varying(200) NOT NULL,
+    host character varying(255) NOT NULL,
+    pid integer NOT NULL,
+    version character varying(50) NOT NULL,
+    queues text NOT NULL,
+    capacity integer NOT NULL,
+    running integer DEFAULT 0 NOT NULL,
+    superseded integer DEFAULT 0 NOT NULL,
+    state character varying(20) NOT NULL,
+    listening boolean,
+    lease interval NOT NULL,
+    started_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    beat_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    streams text DEFAULT ''::text NOT NULL,
+    features text DEFAULT ''::text NOT NULL,
+    release character varying(32)
+);
+CREATE TABLE public.pgbus_workflow_message_ids (
+    key text NOT NULL,
+    message_id text NOT NULL,
+    expires_at timestamp with time zone NOT NULL
+);
+CREATE TABLE public.pgbus_workflow_messages (
+    id bigint NOT NULL,
+    key text NOT NULL,
+    value text NOT NULL,
+    sent_at timestamp with time zone NOT NULL,
+    expires_at timestamp with time zone NOT NULL,
+    checked boolean DEFAULT false NOT NULL
+);
+ALTER TABLE public.pgbus_workflow_messages ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.pgbus_workflow_messages_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+CREATE TABLE public.pgbus_workflow_waits (
+    job_id bigint NOT NULL,
+    delivery integer NOT NULL,
+    step character varying(255) NOT NULL,
+    key text,
+    checked boolean DEFAULT false NOT NULL,
+    concurrent boolean DEFAULT false NOT NULL
+);
+ALTER TABLE ONLY public.pgbus_stream_1 ATTACH PARTITION public.pgbus_stream_1_p0 FOR VALUES FROM ('0') TO ('1000');
+ALTER TABLE ONLY public.pgbus_stream_1 ATTACH PARTITION public.pgbus_stream_1_p1 FOR VALUES FROM ('1000') TO ('2000');
+ALTER TABLE ONLY public.pgbus_stream_1 ATTACH PARTITION public.pgbus_stream_1_p2 FOR VALUES FROM ('2000') TO ('3000');
+ALTER TABLE ONLY public.pgbus_stream_2 ATTACH PARTITION public.pgbus_stream_2_p0 FOR VALUES FROM ('0') TO ('1000');
+ALTER TABLE ONLY public.pgbus_stream_2 ATTACH PARTITION public.pgbus_stream_2_p1 FOR VALUES FROM ('1000') TO ('2000');
+ALTER TABLE ONLY public.pgbus_stream_2 ATTACH PARTITION public.pgbus_stream_2_p2 FOR VALUES FROM ('2000') TO ('3000');
+ALTER TABLE ONLY public.pgbus_stream_3 ATTACH PARTITION public.pgbus_stream_3_p0 FOR VALUES FROM ('0') TO ('10000000');
+ALTER TABLE ONLY public.pgbus_stream_3 ATTACH PARTITION public.pgbus_stream_3_p1 FOR VALUES FROM ('10000000') TO ('20000000');
+ALTER TABLE ONLY public.pgbus_stream_3 ATTACH PARTITION public.pgbus_stream_3_p2 FOR VALUES FROM ('20000000') TO ('30000000');
+ALTER TABLE ONLY public.app_calls ALTER COLUMN id SET DEFAULT nextval('public.app_calls_id_seq'::regclass);
+ALTER TABLE ONLY public.pgbus_stream_1 ALTER COLUMN "position" SET DEFAULT nextval('public.pgbus_stream_1_position'::regclass);
+ALTER TABLE ONLY public.pgbus_stream_2 ALTER COLUMN "position" SET DEFAULT nextval('public.pgbus_stream_2_position'::regclass);
+ALTER TABLE ONLY public.pgbus_stream_3 ALTER COLUMN "position" SET DEFAULT nextval('public.pgbus_stream_3_position'::regclass);
+INSERT INTO public.app_calls VALUES (1, 'entry 1', true);
+INSERT INTO public.app_calls VALUES (2, 'entry 2', true);
+INSERT INTO public.app_calls VALUES (3, 'change 1', true);
+INSERT INTO public.app_calls VALUES (4, 'entry 3', true);
+INSERT INTO public.app_calls VALUES (5, 'entry 4', true);
+INSERT INTO public.app_calls VALUES (6, 'dead', true);
+INSERT INTO public.app_calls VALUES (7, 'redriven', true);
+INSERT INTO public.app_calls VALUES (8, 'archived', true);
+INSERT INTO public.app_calls VALUES (9, 'snoozed', true);
+INSERT INTO public.app_calls VALUES (10, 'retrying', true);
+INSERT INTO public.app_calls VALUES (11, 'member dead', true);
+INSERT INTO public.app_calls VALUES (12, 'member succeeded', true);
+INSERT INTO public.app_calls VALUES (13, 'event orders.handled {''order'': 1} web', true);
+INSERT INTO public.app_calls VALUES (14, 'typed result', true);
+INSERT INTO public.app_calls VALUES (15, 'message handled', true);
+INSERT INTO public.app_calls VALUES (16, 'first link', true);
+INSERT INTO public.app_calls VALUES (17, 'member retrying', true);
+INSERT INTO public.app_calls VALUES (18, 'retried step', true);
+INSERT INTO public.app_calls VALUES (19, 'celery retry 0', true);
+INSERT INTO public.app_calls VALUES (20, 'before sleep', true);
+INSERT INTO public.app_calls VALUES (21, 'declined', true);
+INSERT INTO public.app_calls VALUES (22, 'before receiving', true);
+INSERT INTO public.app_calls VALUES (23, 'rate 1', true);
+INSERT INTO public.app_calls VALUES (24, 'ordered 1', true);
+INSERT INTO public.app_calls VALUES (25, 'opened the breaker', true);
+INSERT INTO public.app_calls VALUES (26, 'logged', true);
+INSERT INTO public.app_calls VALUES (27, 'child finished', true);
+INSERT INTO public.app_calls VALUES (28, 'second link', true);
+INSERT INTO public.app_calls VALUES (29, 'child snoozed', true);
+INSERT INTO public.app_calls VALUES (30, 'canvas start', true);
+INSERT INTO public.app_calls VALUES (31, 'entry 5', true);
+INSERT INTO public.app_calls VALUES (32, 'replaced', true);
+INSERT INTO public.app_calls VALUES (33, 'slot holder', true);
+INSERT INTO public.app_calls VALUES (34, 'running', true);
+INSERT INTO public.app_calls VALUES (35, 'event orders.interrupted {''order'': 2} web', true);
+INSERT INTO public.app_calls VALUES (36, 'in a child', true);
+INSERT INTO public.app_changes VALUES (1);
+INSERT INTO public.app_changes VALUES (2);
+INSERT INTO public.app_dump VALUES ('2026-12-29 16:26:27.247825+00', '{"archived": "1", "dead": "2", "redriven": "3", "retrying": "4", "snoozed": "5", "member succeeded": "7", "member dead": "8", "member delayed": "9", "sleeping": "11", "receiving": "12", "gathering": "13", "chain": "14", "rate 1": "17", "rate 2": "18", "rate 3": "19", "typed result": "20", "member retrying": "22", "compensated": "24", "concurrent waits": "25", "retried step": "26", "impatient": "27", "series": "28", "ordered 1": "29", "ordered 2": "30", "ordered 3": "31", "opened the breaker": "32", "awaiting its code": "34", "logged": "35", "running": "44", "slot holder": "45", "in a child": "47", "replaced": "48", "ready": "49", "ready with priority": "50", "delayed": "51", "not due": "52", "unique": "53", "parked 1": "54", "parked 2": "55", "sent early": "58", "debounced": "59", "debounced again": "61", "secret": "62", "one attempt": "63", "expired": "64", "typed": "65", "in context": "66", "placeholder": "68", "refused": "70", "resumed key": "71", "paused key": "72", "behind the breaker": "73", "replacement": "80", "lost its slot": "81", "got the slot": "82"}');
+INSERT INTO public.django_migrations VALUES (1, 'pgbus', '0001_initial', '2026-12-29 16:25:47.582742+00');
+INSERT INTO public.django_migrations VALUES (2, 'pgbus', '0002_batches', '2026-12-29 16:25:47.830626+00');
+INSERT INTO public.django_migrations VALUES (3, 'pgbus', '0003_events', '2026-12-29 16:25:48.236634+00');
+INSERT INTO public.django_migrations VALUES (4, 'pgbus', '0004_streams', '2026-12-29 16:25:48.725839+00');
+INSERT INTO public.django_migrations VALUES (5, 'pgbus', '0005_insights', '2026-12-29 16:25:48.816315+00');
+INSERT INTO public.django_migrations VALUES (6, 'pgbus', '0006_run_now_permission', '2026-12-29 16:25:48.853999+00');
+INSERT INTO public.django_migrations VALUES (7, 'pgbus', '0007_index_of_the_parked', '2026-12-29 16:25:48.931521+00');
+INSERT INTO public.django_migrations VALUES (8, 'pgbus', '0008_vacuum_after_purges', '2026-12-29 16:25:48.983985+00');
+INSERT INTO public.django_migrations VALUES (9, 'pgbus', '0009_index_of_open_entries_by_key', '2026-12-29 16:25:49.085645+00');
+INSERT INTO public.django_migrations VALUES (10, 'pgbus', '0010_backlogs_of_keys', '2026-12-29 16:25:49.19263+00');
+INSERT INTO public.django_migrations VALUES (11, 'pgbus', '0011_functions_for_runtime_roles', '2026-12-29 16:25:49.243588+00');
+INSERT INTO public.django_migrations VALUES (12, 'pgbus', '0012_schedules', '2026-12-29 16:25:49.37193+00');
+INSERT INTO public.django_migrations VALUES (13, 'pgbus', '0013_verbose_names', '2026-12-29 16:25:50.144132+00');
+INSERT INTO public.django_migrations VALUES (14, 'pgbus', '0014_interrupt_requested', '2026-12-29 16:25:50.193739+00');
+INSERT INTO public.django_migrations VALUES (15, 'pgbus', '0015_progress_and_timed_pauses', '2026-12-29 16:25:50.270771+00');
+INSERT INTO public.django_migrations VALUES (16, 'pgbus', '0016_result_types', '2026-12-29 16:25:50.313002+00');
+INSERT INTO public.django_migrations VALUES (17, 'pgbus', '0017_debounce', '2026-12-29 16:25:50.427912+00');
+INSERT INTO public.django_migrations VALUES (18, 'pgbus', '0018_rate_limits', '2026-12-29 16:25:50.490511+00');
+INSERT INTO public.django_migrations VALUES (19, 'pgbus', '0019_parked_deadline', '2026-12-29 16:25:50.568332+00');
+INSERT INTO public.django_migrations VALUES (20, 'pgbus', '0020_workflows', '2026-12-29 16:25:50.7325+00');
+INSERT INTO public.django_migrations VALUES (21, 'pgbus', '0021_index_of_awaited_keys', '2026-12-29 16:25:50.800387+00');
+INSERT INTO public.django_migrations VALUES (22, 'pgbus', '0022_group_backoff', '2026-12-29 16:25:50.98577+00');
+INSERT INTO public.django_migrations VALUES (23, 'pgbus', '0023_inboxes', '2026-12-29 16:25:51.072565+00');
+INSERT INTO public.django_migrations VALUES (24, 'pgbus', '0024_required_features', '2026-12-29 16:25:51.129332+00');
+INSERT INTO public.django_migrations VALUES (25, 'pgbus', '0025_schedule_jobs', '2026-12-29 16:25:51.215623+00');
+INSERT INTO public.django_migrations VALUES (26, 'pgbus', '0026_compensations', '2026-12-29 16:25:51.255511+00');
+INSERT INTO public.django_migrations VALUES (27, 'pgbus', '0027_concurrent_waits_and_message_ids', '2026-12-29 16:25:51.336725+00');
+INSERT INTO public.django_migrations VALUES (28, 'pgbus', '0028_archive_function', '2026-12-29 16:25:51.357386+00');
+INSERT INTO public.django_migrations VALUES (29, 'pgbus', '0029_index_of_rate_limited_jobs', '2026-12-29 16:25:51.409703+00');
+INSERT INTO public.django_migrations VALUES (30, 'pgbus', '0030_limit_overrides', '2026-12-29 16:25:51.467949+00');
+INSERT INTO public.django_migrations VALUES (31, 'pgbus', '0031_ordered_jobs', '2026-12-29 16:25:51.499968+00');
+INSERT INTO public.django_migrations VALUES (32, 'pgbus', '0032_index_of_turns', '2026-12-29 16:25:51.536773+00');
+INSERT INTO public.django_migrations VALUES (33, 'pgbus', '0033_breakers', '2026-12-29 16:25:51.58722+00');
+INSERT INTO public.django_migrations VALUES (34, 'pgbus', '0034_on_call_permissions', '2026-12-29 16:25:51.619473+00');
+INSERT INTO public.django_migrations VALUES (35, 'pgbus', '0035_movable_streams', '2026-12-29 16:25:51.71753+00');
+INSERT INTO public.django_migrations VALUES (36, 'pgbus', '0036_releases', '2026-12-29 16:25:51.850922+00');
+INSERT INTO public.django_migrations VALUES (37, 'pgbus', '0037_breakers_and_replays', '2026-12-29 16:25:51.932482+00');
+INSERT INTO public.django_migrations VALUES (38, 'pgbus', '0038_dead_entries', '2026-12-29 16:25:51.984397+00');
+INSERT INTO public.django_migrations VALUES (39, 'pgbus', '0039_append_function', '2026-12-29 16:25:52.016294+00');
+INSERT INTO public.django_migrations VALUES (40, 'pgbus', '0040_job_logs', '2026-12-29 16:25:52.07573+00');
+INSERT INTO public.django_migrations VALUES (41, 'pgbus_celery', '0001_initial', '2026-12-29 16:25:52.132372+00');
+INSERT INTO public.pgbus_archive VALUES (1, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["archived"],"kwargs":{"value":{"total":12.5}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, NULL, '2026-12-29 16:25:53.233231+00', 'succeeded', '{"total":12.5}', '', '8e71e118-1a8a-499d-970f-05319a8a24d6', '2026-12-29 16:26:05.791508+00', '2026-12-29 16:26:05.908931+00', NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (7, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["member succeeded"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, NULL, '2026-12-29 16:25:53.36614+00', 'succeeded', 'null', '', '8e71e118-1a8a-499d-970f-05319a8a24d6', '2026-12-29 16:26:05.821172+00', '2026-12-29 16:26:05.923602+00', 6, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (10, '@events', 0, 'upgrade_app.handlers.on_order', 'default', '{"payload":{"order":1},"headers":{"origin":"web"},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, '{"idempotent": true}', '2026-12-29 16:25:53.422329+00', 'succeeded', 'null', '', '8e71e118-1a8a-499d-970f-05319a8a24d6', '2026-12-29 16:26:05.938713+00', '2026-12-29 16:26:05.983088+00', NULL, '00000000-0000-0000-0000-000000000001', 'orders.handled', NULL);
+INSERT INTO public.pgbus_archive VALUES (14, 'default', 0, 'app_0_2_0.tasks.first_link', 'default', '{"chain":{"ids":[14,15,16],"next":[{"task":"app_0_2_0.tasks.second_link","queue":"default","priority":0,"backend":"default","payload":"{\"args\":[],\"kwargs\":{}}","takes_result":true,"limited":false},{"task":"app_0_2_0.tasks.last_link","queue":"default","priority":0,"backend":"default","payload":"{\"args\":[\"kg\"],\"kwargs\":{}}","takes_result":true,"limited":false}]},"args":[1],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, NULL, '2026-12-29 16:25:53.560569+00', 'succeeded', '2', '', '8e71e118-1a8a-499d-970f-05319a8a24d6', '2026-12-29 16:26:06.050385+00', '2026-12-29 16:26:06.1198+00', NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (20, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["typed result"],"kwargs":{"value":{"id":"00000000-0000-0000-0000-000000000007","price":"1.10","day":"2026-02-28","at":"2026-02-28T12:30:00+00:00","wait":"P0DT00H01M30S","by_number":{"404":"not found"}}},"types":[[["kwargs","value","id"],"uuid"],[["kwargs","value","price"],"decimal"],[["kwargs","value","day"],"date"],[["kwargs","value","at"],"datetime"],[["kwargs","value","wait"],"timedelta"],[["kwargs","value","by_number"],"keys","int"]],"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, NULL, '2026-12-29 16:25:53.595314+00', 'succeeded', '{"id":"00000000-0000-0000-0000-000000000007","price":"1.10","day":"2026-02-28","at":"2026-02-28T12:30:00+00:00","wait":"P0DT00H01M30S","by_number":{"404":"not found"}}', '', '8e71e118-1a8a-499d-970f-05319a8a24d6', '2026-12-29 16:26:06.057791+00', '2026-12-29 16:26:06.116072+00', NULL, NULL, NULL, '[[["result","id"],"uuid"],[["result","price"],"decimal"],[["result","day"],"date"],[["result","at"],"datetime"],[["result","wait"],"timedelta"],[["result","by_number"],"keys","int"]]');
+INSERT INTO public.pgbus_archive VALUES (23, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["message handled"],"kwargs":{}}', 1, 1, NULL, NULL, '2026-12-29 16:25:53.622539+00', 'succeeded', 'null', '', '8e71e118-1a8a-499d-970f-05319a8a24d6', '2026-12-29 16:26:06.063351+00', '2026-12-29 16:26:06.074936+00', NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (17, 'default', 0, 'app_0_2_0.tasks.rate_limited', 'default', '{"args":["rate 1"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, '{"rate": {"key": "carrier", "name": "", "to": 1, "per": 300.0, "burst": 1}}', '2026-12-29 16:25:53.571141+00', 'succeeded', 'null', '', '8e71e118-1a8a-499d-970f-05319a8a24d6', '2026-12-29 16:26:06.411042+00', '2026-12-29 16:26:06.44044+00', NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (28, 'default', 0, 'app_0_3_0.tasks.series', 'default', '{"args":["series"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, NULL, '2026-12-29 16:25:53.655193+00', 'succeeded', '{"restarted_as": "42"}', '', '8e71e118-1a8a-499d-970f-05319a8a24d6', '2026-12-29 16:26:06.504063+00', '2026-12-29 16:26:06.616408+00', NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (40, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["child finished",1],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, NULL, '2026-12-29 16:26:06.336113+00', 'succeeded', '1', '', '8e71e118-1a8a-499d-970f-05319a8a24d6', '2026-12-29 16:26:06.545677+00', '2026-12-29 16:26:06.590236+00', 39, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (36, 'celery', 0, 'app_0_3_0.celery_app.note', 'default', '{"args":["canvas start"],"kwargs":{},"celery":{"content-encoding":"utf-8","content-type":"application/json","headers":{"lang":"py","task":"app_0_3_0.celery_app.note","id":"4d40e32a-35fb-4b48-a7e9-af0bcb82cb5e","shadow":null,"eta":null,"expires":null,"group":null,"group_index":null,"retries":0,"timelimit":[null,null],"root_id":"4d40e32a-35fb-4b48-a7e9-af0bcb82cb5e","parent_id":null,"argsrepr":"(''canvas start'',)","kwargsrepr":"{}","origin":"gen22827@host","ignore_result":false,"replaced_task_nesting":0,"stamped_headers":null,"stamps":{}},"properties":{"correlation_id":"4d40e32a-35fb-4b48-a7e9-af0bcb82cb5e","reply_to":"b0637bdd-ad38-3b37-84d8-56646c76474d","delivery_mode":2,"delivery_info":{"exchange":"","routing_key":"celery"},"priority":0,"body_encoding":null,"delivery_tag":"d9461b3c-8a78-4746-b698-442c82e80bb8"},"embed":{"callbacks":null,"errbacks":null,"chain":[{"task":"celery.group","args":[],"kwargs":{"tasks":[{"task":"app_0_3_0.celery_app.note","args":["canvas member 1"],"kwargs":{},"options":{"task_id":"0ef1f967-cba9-4988-9bd2-c2ffe75513a8","reply_to":"b0637bdd-ad38-3b37-84d8-56646c76474d","group_index":0},"subtask_type":null,"immutable":true},{"task":"app_0_3_0.celery_app.note","args":["canvas member 2"],"kwargs":{},"options":{"task_id":"last-id","reply_to":"b0637bdd-ad38-3b37-84d8-56646c76474d","group_index":1},"subtask_type":null,"immutable":true}]},"options":{"task_id":"aba791e5-e41c-453c-9256-174c9f4d65e0","root_id":null,"parent_id":null},"subtask_type":"group","immutable":false},{"task":"app_0_3_0.celery_app.note","args":["canvas middle"],"kwargs":{},"options":{"countdown":300,"task_id":"6f808042-4672-41c8-8cf9-462f9e00b7d4","reply_to":"b0637bdd-ad38-3b37-84d8-56646c76474d"},"subtask_type":null,"immutable":true}],"chord":null}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, '[["celery", "unbound-rules"], {}]', '2026-12-29 16:25:59.527414+00', 'succeeded', 'null', '', '8e71e118-1a8a-499d-970f-05319a8a24d6', '2026-12-29 16:26:06.896529+00', '2026-12-29 16:26:07.110024+00', NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_archive VALUES (84, 'celery', 0, 'app_0_3_0.celery_app.note', 'default', '{"args":["celery unreported"],"kwargs":{},"celery":{"content-encoding":"utf-8","content-type":"application/json","headers":{"lang":"py","task":"app_0_3_0.celery_app.note","id":"ec3c739a-6a1a-4ea9-b037-b9ea57810442","shadow":null,"eta":null,"expires":null,"group":null,"group_index":null,"retries":0,"timelimit":[null,null],"root_id":"ec3c739a-6a1a-4ea9-b037-b9ea57810442","parent_id":null,"argsrepr":"(''celery unreported'',)","kwargsrepr":"{}","origin":"gen22827@host","ignore_result":false,"replaced_task_nesting":0,"stamped_headers":null,"stamps":{}},"properties":{"correlation_id":"ec3c739a-6a1a-4ea9-b037-b9ea57810442","reply_to":"b0637bdd-ad38-3b37-84d8-56646c76474d","delivery_mode":2,"delivery_info":{"exchange":"","routing_key":"celery"},"priority":0,"body_encoding":null,"delivery_tag":"8625ce40-6f5b-49fb-8532-16ff787af891"},"embed":{"callbacks":null,"errbacks":null,"chain":null,"chord":null}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["celery"], {}]', '2026-12-29 16:26:27.207244+00', 'discarded', NULL, '', NULL, NULL, '2026-12-29 16:26:27.215286+00', NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_batch_counts VALUES (1, 6, 1, 0, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (2, 6, 1, 0, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (3, 6, 1, 0, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (4, 21, 1, 0, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (5, 6, 0, 1, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (6, 6, 0, 0, 1);
+INSERT INTO public.pgbus_batch_counts VALUES (7, 37, 1, 0, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (8, 39, 1, 0, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (9, 39, 1, 0, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (10, 39, 0, 1, 0);
+INSERT INTO public.pgbus_batch_counts VALUES (11, 67, 1, 0, 0);
+INSERT INTO public.pgbus_batches VALUES (6, 'import', '{"file":7}', '{"on_finish": {"task": "upgrade_app.tasks.batch_finished", "queue": "default", "priority": 0, "backend": "default", "due_in": 0.0, "context": "{\"language\":\"en-us\",\"timezone\":\"America/Chicago\"}"}}', '', 0, 0, 0, '2026-12-29 16:25:53.304343+00', NULL);
+INSERT INTO public.pgbus_batches VALUES (21, 'export', '{"file":8}', '{"on_success": {"task": "app_0_2_0.tasks.on_success", "queue": "default", "priority": 0, "backend": "default", "due_in": 0.0, "context": "{\"language\":\"en-us\",\"timezone\":\"America/Chicago\"}"}, "on_failure": {"task": "app_0_2_0.tasks.on_failure", "queue": "default", "priority": 0, "backend": "default", "due_in": 0.0, "context": "{\"language\":\"en-us\",\"timezone\":\"America/Chicago\"}"}}', '', 0, 0, 0, '2026-12-29 16:25:53.606594+00', NULL);
+INSERT INTO public.pgbus_batches VALUES (37, 'Children of job 27', '{}', '{}', '', 0, 0, 0, '2026-12-29 16:26:06.273753+00', NULL);
+INSERT INTO public.pgbus_batches VALUES (39, 'Children of job 13', '{}', '{}', '', 0, 0, 0, '2026-12-29 16:26:06.321433+00', NULL);
+INSERT INTO public.pgbus_batches VALUES (67, 'hooks', '{"file":9}', '{"on_success": {"task": "app_0_2_0.tasks.on_success", "queue": "default", "priority": 0, "backend": "default", "due_in": 0.0, "context": "{\"language\":\"en-us\",\"timezone\":\"America/Chicago\"}"}, "on_failure": {"task": "app_0_2_0.tasks.on_failure", "queue": "default", "priority": 0, "backend": "default", "due_in": 0.0, "context": "{\"language\":\"en-us\",\"timezone\":\"America/Chicago\"}"}}', '', 0, 0, 0, '2026-12-29 16:26:26.797169+00', NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (18, 'default', 0, 'app_0_2_0.tasks.rate_limited', 'default', '{"args":["rate 2"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"rate": {"key": "carrier", "name": "", "to": 1, "per": 300.0, "burst": 1}}', '2026-12-29 16:25:53.576882+00', 'rate', 'carrier', NULL, NULL, false, '2026-12-29 16:25:53.576882+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (19, 'default', 0, 'app_0_2_0.tasks.rate_limited', 'default', '{"args":["rate 3"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"rate": {"key": "carrier", "name": "", "to": 1, "per": 300.0, "burst": 1}}', '2026-12-29 16:25:53.585346+00', 'rate', 'carrier', NULL, NULL, false, '2026-12-29 16:25:53.585346+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (30, 'default', 0, 'app_0_3_0.tasks.ordered', 'default', '{"args":["ordered 2"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["ordered"], {"limit": {"key": "account", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block", "on_dead_letter": "halt"}}]', '2026-12-29 16:25:53.678221+00', 'semaphore', 'account', 'account', NULL, false, '2026-12-29 16:25:53.678221+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (31, 'default', 0, 'app_0_3_0.tasks.ordered', 'default', '{"args":["ordered 3"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["ordered"], {"limit": {"key": "account", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block", "on_dead_letter": "halt"}}]', '2026-12-29 16:25:53.695307+00', 'semaphore', 'account', 'account', NULL, false, '2026-12-29 16:25:53.695307+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (32, 'default', 0, 'app_0_3_0.tasks.behind_breaker', 'default', '{"args":["opened the breaker"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 3, 0, NULL, '[["breaker"], {"breaker": {"key": "service", "name": "", "after": 5, "at_most": 300.0}}]', '2026-12-29 16:25:53.708839+00', 'breaker', 'service', NULL, '2026-12-29 16:27:06.666589+00', false, '2026-12-29 16:26:07.081864+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (34, 'default', 0, 'app_0_4_0.tasks.added', 'default', '{"args":["awaiting its code"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 2, 0, NULL, NULL, '2026-12-29 16:25:59.484981+00', 'feature', 'default: task=app_0_4_0.tasks.added=', NULL, NULL, false, '2026-12-29 16:26:16.591186+00', NULL, NULL, NULL, 1798565176.546044, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (54, 'default', 0, 'upgrade_app.tasks.limited', 'default', '{"args":["parked 1"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"limit": {"key": "printer", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block"}}', '2026-12-29 16:26:26.6357+00', 'semaphore', 'printer', 'printer', NULL, false, '2026-12-29 16:26:26.6357+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (55, 'default', 0, 'upgrade_app.tasks.limited', 'default', '{"args":["parked 2"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"limit": {"key": "printer", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block"}}', '2026-12-29 16:26:26.646038+00', 'semaphore', 'printer', 'printer', NULL, false, '2026-12-29 16:26:26.646038+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (71, 'default', 0, 'app_0_3_0.tasks.overridden', 'default', '{"args":["resumed key"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"limit": {"key": "resumed key", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block"}}', '2026-12-29 16:26:26.946232+00', 'semaphore', 'resumed key', 'resumed key', NULL, false, '2026-12-29 16:26:26.946232+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (72, 'default', 0, 'app_0_3_0.tasks.overridden', 'default', '{"args":["paused key"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"limit": {"key": "paused key", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block"}}', '2026-12-29 16:26:26.97141+00', 'semaphore', 'paused key', 'paused key', NULL, false, '2026-12-29 16:26:26.97141+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (80, 'default', 0, 'app_0_4_0.tasks.replaced', 'default', '{"args":["replacement"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"unique": {"key": "replaced", "name": "", "strategy": "until_executed", "on_conflict": "reject"}}', '2026-12-29 16:26:27.091359+00', 'key', 'pgbus-stopping:6c1aa50442a93e42c0eb2907cf4e017c', NULL, NULL, false, '2026-12-29 16:26:27.091359+00', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_blocked_executions VALUES (81, 'default', 0, 'app_0_4_0.tasks.released', 'default', '{"args":["lost its slot"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"limit": {"key": "released", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block"}}', '2026-12-29 16:26:27.104797+00', 'semaphore', 'released', 'released', '2026-12-29 16:26:29.13228+00', false, '2026-12-29 16:26:27.13228+00', NULL, NULL, NULL, NULL, true);
+INSERT INTO public.pgbus_breakers VALUES ('service', '', 1, '2026-12-29 16:26:06.651351+00', 1, '2026-12-29 16:27:06.677259+00', false, 32, NULL, NULL, NULL, 300, '{"job": 32, "task": "app_0_3_0.tasks.behind_breaker", "queue": "default", "exception": "django_pgbus.exceptions.TryLater"}');
+INSERT INTO public.pgbus_celery_ids VALUES ('pgbus:canvas:aba791e5-e41c-453c-9256-174c9f4d65e0', 36, NULL, '2027-01-05 17:25:59.329473+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('pgbus:canvas:last-id', 36, NULL, '2027-01-05 17:25:59.329473+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('4d40e32a-35fb-4b48-a7e9-af0bcb82cb5e', 36, 1, '2027-01-05 17:25:59.329473+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('6f808042-4672-41c8-8cf9-462f9e00b7d4', 43, NULL, '2027-01-05 17:26:07+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('pgbus:canvas:aba791e5-e41c-453c-9256-174c9f4d65e0', 43, NULL, '2027-01-05 17:26:07+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('pgbus:canvas:last-id', 43, NULL, '2027-01-05 17:26:07+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('9e250cb4-0d50-44aa-8aa7-325b70a32255', 33, -1, '2027-01-05 17:25:53.573606+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('f433fe8a-f400-4dfe-a57c-2bc306015cbf', 75, NULL, '2027-01-05 17:26:27.706966+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('6aca2581-f845-4c53-afd9-5c3290b3e615', 76, NULL, '2027-01-05 17:26:27.096457+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('known-id', 77, NULL, '2027-01-05 17:26:27.746045+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('pgbus:canvas:aeddbcfd-87e7-4db6-942a-c53be40ad909', 78, NULL, '2027-01-05 17:26:27.549139+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('5c0f803e-2fb5-4529-b987-c4fe62f0bbdd', 78, NULL, '2027-01-05 17:26:27.549139+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('revoked-id', 0, NULL, '2027-01-05 19:26:27.060814+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('ec3c739a-6a1a-4ea9-b037-b9ea57810442', 84, NULL, '2027-01-05 17:26:27.67344+00');
+INSERT INTO public.pgbus_celery_ids VALUES ('ec3c739a-6a1a-4ea9-b037-b9ea57810442', 0, NULL, '2027-01-05 19:26:27.22945+00');
+INSERT INTO public.pgbus_compensations VALUES (24, 'release', 'upgrade_app.tasks.echo', 'default', 0, 'default', '{"args":["compensation"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_concurrent_waits VALUES (25, 1, 'nap', NULL, true);
+INSERT INTO public.pgbus_concurrent_waits VALUES (25, 1, 'paid', 'concurrent waits', true);
+INSERT INTO public.pgbus_dead_letters VALUES (3, 'default', 0, 'upgrade_app.tasks.tried_once', 'default', '{"args":["redriven"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "8e71e118-1a8a-499d-970f-05319a8a24d6", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-29T16:26:05.923452+00:00", "traceback": "Traceback (most recent call last):\n  File \"upgrade_app/tasks.py\", line 21, in tried_once\n    fail_before_upgrade()\n  File \"upgrade_app/calls.py\", line 17, in fail_before_upgrade\n    raise ValueError(\"failed before the upgrade\")\nValueError: failed before the upgrade\n", "started_at": "2026-12-29T16:26:05.849416+00:00"}]', NULL, '2026-12-29 16:25:53.272939+00', 'exhausted', '8e71e118-1a8a-499d-970f-05319a8a24d6', '2026-12-29 16:26:05.849416+00', '2026-12-29 16:26:06.138498+00', NULL, NULL, NULL);
+INSERT INTO public.pgbus_dead_letters VALUES (8, 'default', 0, 'upgrade_app.tasks.tried_once', 'default', '{"args":["member dead"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "8e71e118-1a8a-499d-970f-05319a8a24d6", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-29T16:26:05.966175+00:00", "traceback": "Traceback (most recent call last):\n  File \"upgrade_app/tasks.py\", line 21, in tried_once\n    fail_before_upgrade()\n  File \"upgrade_app/calls.py\", line 17, in fail_before_upgrade\n    raise ValueError(\"failed before the upgrade\")\nValueError: failed before the upgrade\n", "started_at": "2026-12-29T16:26:05.881827+00:00"}]', NULL, '2026-12-29 16:25:53.387164+00', 'exhausted', '8e71e118-1a8a-499d-970f-05319a8a24d6', '2026-12-29 16:26:05.881827+00', '2026-12-29 16:26:06.138498+00', 6, NULL, NULL);
+INSERT INTO public.pgbus_dead_letters VALUES (2, 'default', 0, 'upgrade_app.tasks.tried_once', 'default', '{"args":["dead"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "8e71e118-1a8a-499d-970f-05319a8a24d6", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-29T16:26:05.886337+00:00", "traceback": "Traceback (most recent call last):\n  File \"upgrade_app/tasks.py\", line 21, in tried_once\n    fail_before_upgrade()\n  File \"upgrade_app/calls.py\", line 17, in fail_before_upgrade\n    raise ValueError(\"failed before the upgrade\")\nValueError: failed before the upgrade\n", "started_at": "2026-12-29T16:26:05.776626+00:00"}]', NULL, '2026-12-29 16:25:53.251244+00', 'exhausted', '8e71e118-1a8a-499d-970f-05319a8a24d6', '2026-12-29 16:26:05.776626+00', '2026-12-29 16:26:06.478054+00', NULL, NULL, NULL);
+INSERT INTO public.pgbus_dead_letters VALUES (29, 'default', 0, 'app_0_3_0.tasks.ordered', 'default', '{"args":["ordered 1"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "8e71e118-1a8a-499d-970f-05319a8a24d6", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-29T16:26:06.557962+00:00", "traceback": "Traceback (most recent call last):\n  File \"app_0_3_0/tasks.py\", line 62, in ordered\n    fail_before_upgrade()\n  File \"upgrade_app/calls.py\", line 17, in fail_before_upgrade\n    raise ValueError(\"failed before the upgrade\")\nValueError: failed before the upgrade\n", "started_at": "2026-12-29T16:26:06.511513+00:00"}]', '[["ordered"], {"limit": {"key": "account", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block", "on_dead_letter": "halt"}}]', '2026-12-29 16:25:53.660939+00', 'exhausted', '8e71e118-1a8a-499d-970f-05319a8a24d6', '2026-12-29 16:26:06.511513+00', '2026-12-29 16:26:07.03793+00', NULL, NULL, NULL);
+INSERT INTO public.pgbus_dead_letters VALUES (70, 'default', 0, 'django_pgbus.brokers.inbox.redrive.receive_again', 'default', '{"args":[],"kwargs":{"inbox":"default","message_id":"message-refused","subject":"pgbus.shop.>","masked_body":"{\"task\": \"upgrade_app.tasks.tried_once\", \"args\": [\"message refused\"]}","headers":{}}}', 0, 1, '[{"attempt": 1, "exception": "django_pgbus.exceptions.MessageRefused", "failed_at": "2026-12-29T16:26:26.90977+00:00", "traceback": "django_pgbus.exceptions.MessageRefused: The task upgrade_app.tasks.tried_once is not listed in PGBUS[''INBOXES''][''default''][''TASKS'']. To accept the message, add the task there and redrive the dead letter.", "started_at": "2026-12-29T16:26:26.90977+00:00"}]', NULL, '2026-12-29 16:26:26.90977+00', 'gave_up', NULL, NULL, '2026-12-29 16:26:26.90977+00', NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (9, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["member delayed"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-29 16:25:53.396284+00', '2026-12-29 16:30:53.39559+00', 'scheduled', 6, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (5, 'default', 0, 'upgrade_app.tasks.snoozed', 'default', '{"args":["snoozed"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-29 16:25:53.29458+00', '2026-12-29 16:27:06.060825+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (4, 'default', 0, 'upgrade_app.tasks.retried', 'default', '{"args":["retrying"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "8e71e118-1a8a-499d-970f-05319a8a24d6", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-29T16:26:05.947384+00:00", "traceback": "Traceback (most recent call last):\n  File \"upgrade_app/tasks.py\", line 15, in retried\n    fail_before_upgrade()\n  File \"upgrade_app/calls.py\", line 17, in fail_before_upgrade\n    raise ValueError(\"failed before the upgrade\")\nValueError: failed before the upgrade\n", "started_at": "2026-12-29T16:26:05.805572+00:00"}]', NULL, '2026-12-29 16:25:53.287396+00', '2026-12-29 16:27:06.463994+00', 'retry', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (22, 'default', 0, 'upgrade_app.tasks.retried', 'default', '{"args":["member retrying"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "8e71e118-1a8a-499d-970f-05319a8a24d6", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-29T16:26:06.095624+00:00", "traceback": "Traceback (most recent call last):\n  File \"upgrade_app/tasks.py\", line 15, in retried\n    fail_before_upgrade()\n  File \"upgrade_app/calls.py\", line 17, in fail_before_upgrade\n    raise ValueError(\"failed before the upgrade\")\nValueError: failed before the upgrade\n", "started_at": "2026-12-29T16:26:06.066747+00:00"}]', NULL, '2026-12-29 16:25:53.607154+00', '2026-12-29 16:27:06.463994+00', 'retry', 21, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (11, 'default', 0, 'app_0_2_0.tasks.sleeping', 'default', '{"args":["sleeping"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-29 16:25:53.510279+00', '2026-12-29 16:27:06.620805+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (12, 'default', 0, 'app_0_2_0.tasks.receiving', 'default', '{"args":["receiving"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-29 16:25:53.520236+00', '2058-09-06 18:12:46.620836+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (13, 'default', 0, 'app_0_2_0.tasks.gathering', 'default', '{"args":["gathering"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-29 16:25:53.525105+00', '2026-12-29 17:26:06.620836+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (24, 'default', 0, 'app_0_3_0.tasks.compensated', 'default', '{"args":["compensated"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-29 16:25:53.627476+00', '2058-09-06 18:12:46.620836+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (25, 'default', 0, 'app_0_3_0.tasks.concurrent_waits', 'default', '{"args":["concurrent waits"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-29 16:25:53.631142+00', '2026-12-29 16:27:06.497712+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (26, 'default', 0, 'app_0_3_0.tasks.retried_step', 'default', '{"args":["retried step"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-29 16:25:53.639339+00', '2026-12-29 16:27:06.620836+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (27, 'default', 0, 'app_0_3_0.tasks.impatient', 'default', '{"args":["impatient"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-29 16:25:53.644816+00', '2026-12-29 16:27:06.584725+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (15, 'default', 0, 'app_0_2_0.tasks.second_link', 'default', '{"chain":{"ids":[14,15,16],"next":[{"task":"app_0_2_0.tasks.last_link","queue":"default","priority":0,"backend":"default","payload":"{\"args\":[\"kg\"],\"kwargs\":{}}","takes_result":true,"limited":false}]},"args":[2],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "8e71e118-1a8a-499d-970f-05319a8a24d6", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-29T16:26:06.577469+00:00", "traceback": "Traceback (most recent call last):\n  File \"app_0_2_0/tasks.py\", line 65, in second_link\n    fail_before_upgrade()\n  File \"upgrade_app/calls.py\", line 17, in fail_before_upgrade\n    raise ValueError(\"failed before the upgrade\")\nValueError: failed before the upgrade\n", "started_at": "2026-12-29T16:26:06.555714+00:00"}]', NULL, '2026-12-29 16:26:06.431773+00', '2026-12-29 16:27:06.888612+00', 'retry', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (35, 'default', 0, 'app_0_4_0.tasks.logged', 'default', '{"args":["logged"],"kwargs":{"token":"hunter2-hunter2"},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "8e71e118-1a8a-499d-970f-05319a8a24d6", "attempt": 1, "exception": "builtins.ValueError", "failed_at": "2026-12-29T16:26:06.599921+00:00", "traceback": "Traceback (most recent call last):\n  File \"app_0_4_0/tasks.py\", line 17, in logged\n    fail_before_upgrade()\n  File \"upgrade_app/calls.py\", line 17, in fail_before_upgrade\n    raise ValueError(\"failed before the upgrade\")\nValueError: failed before the upgrade\n", "started_at": "2026-12-29T16:26:06.523628+00:00"}]', NULL, '2026-12-29 16:25:59.496053+00', '2026-12-29 16:27:06.888612+00', 'retry', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (38, 'default', 0, 'app_0_3_0.tasks.waits_forever', 'default', '{"args":[],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-29 16:26:06.285755+00', '2058-09-06 18:12:46.914417+00', 'snoozed', 37, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (41, 'default', 0, 'upgrade_app.tasks.snoozed', 'default', '{"args":["child snoozed"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-29 16:26:06.362429+00', '2026-12-29 16:27:06.914417+00', 'snoozed', 39, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (42, 'default', 0, 'app_0_3_0.tasks.series', 'default', '{"args":["series",2],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 0, NULL, NULL, '2026-12-29 16:26:06.808496+00', '2027-01-28 16:26:07.091489+00', 'snoozed', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (51, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["delayed"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-29 16:26:26.609656+00', '2026-12-29 16:31:26.609029+00', 'scheduled', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (52, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["not due"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-29 16:26:26.617467+00', '2027-01-28 16:26:26.616952+00', 'scheduled', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (59, 'default', 0, 'app_0_2_0.tasks.debounced', 'default', '{"args":["debounced"],"kwargs":{"revision":2},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-29 16:26:26.692402+00', '2026-12-29 16:27:26.692402+00', 'debounced', NULL, NULL, NULL, '38b4a64fe8c39ce4796afedfcc53fa6670caf199f0b4d12e5d7b68251f024bfd', '2026-12-29 16:26:26.687338+00');
+INSERT INTO public.pgbus_delayed VALUES (61, 'default', 0, 'app_0_2_0.tasks.debounced', 'default', '{"args":["debounced again"],"kwargs":{"revision":1},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-29 16:26:26.697384+00', '2026-12-29 16:27:26.697384+00', 'debounced', NULL, NULL, NULL, '0672860c3a8042eeba12c1c0056076896ca2b7423ff6c4cbd3af3100b79c4133', NULL);
+INSERT INTO public.pgbus_delayed VALUES (43, 'celery', 0, 'app_0_3_0.celery_app.note', 'default', '{"args":["canvas middle"],"kwargs":{},"celery":{"content-encoding":"utf-8","content-type":"application/json","headers":{"lang":"py","task":"app_0_3_0.celery_app.note","id":"6f808042-4672-41c8-8cf9-462f9e00b7d4","shadow":null,"eta":"2026-12-29T16:31:06.756270+00:00","expires":null,"group":null,"group_index":null,"retries":0,"timelimit":[null,null],"root_id":"4d40e32a-35fb-4b48-a7e9-af0bcb82cb5e","parent_id":"4d40e32a-35fb-4b48-a7e9-af0bcb82cb5e","argsrepr":"[''canvas middle'']","kwargsrepr":"{}","origin":"gen23762@host","ignore_result":false,"replaced_task_nesting":0,"stamped_headers":null,"stamps":{}},"properties":{"correlation_id":"6f808042-4672-41c8-8cf9-462f9e00b7d4","reply_to":"b0637bdd-ad38-3b37-84d8-56646c76474d","delivery_mode":2,"delivery_info":{"exchange":"","routing_key":"celery"},"priority":0,"body_encoding":null,"delivery_tag":"c8c807fd-7ac3-413c-95b8-46fc1b9a08de"},"embed":{"callbacks":null,"errbacks":null,"chain":[{"task":"celery.group","args":[],"kwargs":{"tasks":[{"task":"app_0_3_0.celery_app.note","args":["canvas member 1"],"kwargs":{},"options":{"task_id":"0ef1f967-cba9-4988-9bd2-c2ffe75513a8","reply_to":"b0637bdd-ad38-3b37-84d8-56646c76474d","group_index":0},"subtask_type":null,"immutable":true},{"task":"app_0_3_0.celery_app.note","args":["canvas member 2"],"kwargs":{},"options":{"task_id":"last-id","reply_to":"b0637bdd-ad38-3b37-84d8-56646c76474d","group_index":1},"subtask_type":null,"immutable":true}]},"options":{"task_id":"aba791e5-e41c-453c-9256-174c9f4d65e0","root_id":null,"parent_id":null},"subtask_type":"group","immutable":false}],"chord":null}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["celery"], {}]', '2026-12-29 16:26:07.100845+00', '2026-12-29 16:31:06.75627+00', 'scheduled', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (33, 'celery', 0, 'app_0_3_0.celery_app.retried', 'default', '{"options":{"max_attempts":4},"args":["celery retry"],"kwargs":{},"celery":{"content-encoding":"utf-8","content-type":"application/json","headers":{"lang":"py","task":"app_0_3_0.celery_app.retried","id":"9e250cb4-0d50-44aa-8aa7-325b70a32255","shadow":null,"eta":"2026-12-29T16:27:06.194253+00:00","expires":null,"group":null,"group_index":null,"retries":1,"timelimit":[null,null],"root_id":"9e250cb4-0d50-44aa-8aa7-325b70a32255","parent_id":"9e250cb4-0d50-44aa-8aa7-325b70a32255","argsrepr":"(''celery retry'',)","kwargsrepr":"{}","origin":"gen22827@host","ignore_result":false,"replaced_task_nesting":0,"stamped_headers":null,"stamps":{}},"properties":{"correlation_id":"9e250cb4-0d50-44aa-8aa7-325b70a32255","reply_to":"b0637bdd-ad38-3b37-84d8-56646c76474d","origin":"gen22827@host","delivery_mode":2,"delivery_info":{"exchange":"","routing_key":"celery"},"priority":0,"body_encoding":null,"delivery_tag":"f2647165-1b36-4823-a0c6-2d7625fe28ba"},"embed":{"callbacks":null,"errbacks":null,"chain":null,"chord":null}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, '[{"worker": "8e71e118-1a8a-499d-970f-05319a8a24d6", "attempt": 1, "exception": "celery.exceptions.Retry", "failed_at": "2026-12-29T16:26:07.078826+00:00", "traceback": "Traceback (most recent call last):\n  File \"site-packages/celery/app/trace.py\", line 477, in trace_task\n    R = retval = fun(*args, **kwargs)\n                 ^^^^^^^^^^^^^^^^^^^^\n  File \"django_pgbus/contrib/celery/errbacks.py\", line 79, in <lambda>\n    lambda self, /, *args, **kwargs: around(self, partial(method, self), *args, **kwargs)\n                                     ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^\n  File \"django_pgbus/contrib/celery/ending.py\", line 231, in _call_in_run\n    return ending.call(task, partial(function, *args, **kwargs)) if ending else function(*args, **kwargs)\n           ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^\n  File \"django_pgbus/contrib/celery/ending.py\", line 57, in call\n    value = function()\n            ^^^^^^^^^^\n  File \"site-packages/celery/app/trace.py\", line 760, in __protected_call__\n    return self.run(*args, **kwargs)\n           ^^^^^^^^^^^^^^^^^^^^^^^^^\n  File \"app_0_3_0/celery_app.py\", line 23, in retried\n    raise self.retry(countdown=60)\n          ^^^^^^^^^^^^^^^^^^^^^^^^\n  File \"site-packages/celery/app/task.py\", line 757, in retry\n    raise ret\ncelery.exceptions.Retry: Retry in 60s\n", "started_at": "2026-12-29T16:26:05.992585+00:00", "max_attempts": 4}]', '[["celery", "unbound-rules"], {}]', '2026-12-29 16:25:53.825972+00', '2026-12-29 16:27:06.240657+00', 'retry', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_delayed VALUES (75, 'celery', 0, 'app_0_3_0.celery_app.note', 'default', '{"args":["celery countdown"],"kwargs":{},"celery":{"content-encoding":"utf-8","content-type":"application/json","headers":{"lang":"py","task":"app_0_3_0.celery_app.note","id":"f433fe8a-f400-4dfe-a57c-2bc306015cbf","shadow":null,"eta":"2026-12-29T16:31:27.009926+00:00","expires":null,"group":null,"group_index":null,"retries":0,"timelimit":[null,null],"root_id":"f433fe8a-f400-4dfe-a57c-2bc306015cbf","parent_id":null,"argsrepr":"[''celery countdown'']","kwargsrepr":"{}","origin":"gen22827@host","ignore_result":false,"replaced_task_nesting":0,"stamped_headers":null,"stamps":{}},"properties":{"correlation_id":"f433fe8a-f400-4dfe-a57c-2bc306015cbf","reply_to":"b0637bdd-ad38-3b37-84d8-56646c76474d","delivery_mode":2,"delivery_info":{"exchange":"","routing_key":"celery"},"priority":0,"body_encoding":null,"delivery_tag":"fff6812a-a6d6-4e1f-9987-9e7d73faf27c"},"embed":{"callbacks":null,"errbacks":null,"chain":null,"chord":null}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["celery", "unbound-rules"], {}]', '2026-12-29 16:26:27.012456+00', '2026-12-29 16:31:27.009926+00', 'scheduled', NULL, NULL, NULL, NULL, NULL);
+INSERT INTO public.pgbus_election VALUES ('dispatcher', '3458546b-b6e1-458d-b00b-2590b34fff67', '2026-12-29 16:26:56.4243+00');
+INSERT INTO public.pgbus_inbox_messages VALUES ('default', 'message-handled', '2026-12-29 16:25:53.619331+00');
+INSERT INTO public.pgbus_inbox_messages VALUES ('default', 'message-ready', '2026-12-29 16:26:26.887815+00');
+INSERT INTO public.pgbus_inbox_messages VALUES ('default', 'message-refused', '2026-12-29 16:26:26.901598+00');
+INSERT INTO public.pgbus_inboxes VALUES ('default', '8e656655-0b66-40d3-a602-530e2076c288', '2026-12-29 16:26:16.879039+00', '2026-12-29 16:26:16.878521+00', NULL, '', NULL, 0, 0, 0, 0, 0, NULL, '{"bytes": 0, "max_age": 604800.0, "pending": 0, "is_ahead": null, "messages": 0, "replicas": 3, "max_bytes": null, "is_waiting": null, "is_volatile": false, "max_payload": 1048576, "discards_old": true, "last_fetched": "", "max_messages": null, "last_sequence": 0, "read_sequence": null, "dropped_unread": 0, "first_sequence": 0, "last_broker_id": "", "unacknowledged": 0, "first_stored_at": null, "duplicate_window": 120.0, "acknowledged_floor": 0, "needs_subscription": false, "max_messages_per_subject": null}');
+INSERT INTO public.pgbus_job_logs VALUES (35, 1, 1, '2026-12-29 16:26:06.597Z WARNING app_0_4_0.tasks: Zoë signs in with ********.', 0, '', '2026-12-29 16:26:06.717794+00', '2026-12-29 17:26:06.717794+00');
+INSERT INTO public.pgbus_levels VALUES ('default', 0, false, '2026-12-29 16:25:53.239995+00');
+INSERT INTO public.pgbus_levels VALUES ('@events', 0, false, '2026-12-29 16:25:53.431532+00');
+INSERT INTO public.pgbus_levels VALUES ('celery', 0, false, '2026-12-29 16:25:53.843836+00');
+INSERT INTO public.pgbus_levels VALUES ('mail', 10, false, '2026-12-29 16:26:26.600616+00');
+INSERT INTO public.pgbus_levels VALUES ('celery', 100, false, '2026-12-29 16:26:27.23408+00');
+INSERT INTO public.pgbus_limit_overrides VALUES (1, 'semaphore', 'resumed key', '', 0, NULL, '2026-12-29 16:26:26.934645+00');
+INSERT INTO public.pgbus_limit_overrides VALUES (2, 'semaphore', 'paused key', '', 0, NULL, '2026-12-29 16:26:26.964739+00');
+INSERT INTO public.pgbus_messages VALUES (44, 'default', 0, 'upgrade_app.tasks.interrupted', 'default', '{"args":["running"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, NULL, '2026-12-29 16:26:09.192114+00', 34, false, true, false, '2026-12-29 16:26:56.386298+00', '2026-12-29 16:26:09.192114+00', '2026-12-29 16:26:16.586358+00', '3458546b-b6e1-458d-b00b-2590b34fff67', NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (45, 'default', 0, 'upgrade_app.tasks.limited', 'default', '{"args":["slot holder"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, '{"limit": {"key": "printer", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block"}}', '2026-12-29 16:26:09.20609+00', 35, false, true, false, '2026-12-29 16:26:56.386298+00', '2026-12-29 16:26:09.20609+00', '2026-12-29 16:26:16.586358+00', '3458546b-b6e1-458d-b00b-2590b34fff67', NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (46, '@events', 0, 'upgrade_app.handlers.on_order', 'default', '{"payload":{"order":2},"headers":{"origin":"web"},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, '{"idempotent": true}', '2026-12-29 16:26:09.231692+00', 36, false, true, false, '2026-12-29 16:26:56.386298+00', '2026-12-29 16:26:09.231692+00', '2026-12-29 16:26:16.586358+00', '3458546b-b6e1-458d-b00b-2590b34fff67', NULL, '00000000-0000-0000-0000-000000000002', 'orders.interrupted', false);
+INSERT INTO public.pgbus_messages VALUES (47, 'default', 0, 'app_0_4_0.tasks.in_child', 'default', '{"args":["in a child"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, NULL, '2026-12-29 16:26:09.265906+00', 37, false, true, false, '2026-12-29 16:26:56.386298+00', '2026-12-29 16:26:09.265906+00', '2026-12-29 16:26:16.586358+00', '3458546b-b6e1-458d-b00b-2590b34fff67', NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (49, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["ready"],"kwargs":{"value":["Zoë",1,null]},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-29 16:26:26.57561+00', 40, false, false, false, NULL, '2026-12-29 16:26:26.57561+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (48, 'default', 0, 'app_0_4_0.tasks.replaced', 'default', '{"args":["replaced"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 1, 1, NULL, '{"unique": {"key": "replaced", "name": "", "strategy": "until_executed", "on_conflict": "reject"}}', '2026-12-29 16:26:09.27246+00', 38, false, true, true, '2026-12-29 16:26:56.386298+00', '2026-12-29 16:26:09.27246+00', '2026-12-29 16:26:16.586358+00', '3458546b-b6e1-458d-b00b-2590b34fff67', NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (50, 'mail', 10, 'upgrade_app.tasks.echo', 'default', '{"args":["ready with priority"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-29 16:26:26.594184+00', 41, false, false, false, NULL, '2026-12-29 16:26:26.594184+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (53, 'default', 0, 'upgrade_app.tasks.unique', 'default', '{"args":["unique"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"unique": {"key": "unique", "name": "", "strategy": "until_executed", "on_conflict": "reject"}}', '2026-12-29 16:26:26.624253+00', 42, false, false, false, NULL, '2026-12-29 16:26:26.624253+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (56, '@events', 0, 'upgrade_app.handlers.on_order', 'default', '{"payload":{"order":1},"headers":{"origin":"web"},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"idempotent": true}', '2026-12-29 16:26:26.656598+00', 43, false, false, false, NULL, '2026-12-29 16:26:26.656598+00', NULL, NULL, NULL, '00000000-0000-0000-0000-000000000001', 'orders.handled', false);
+INSERT INTO public.pgbus_messages VALUES (57, '@events', 0, 'upgrade_app.handlers.on_order', 'default', '{"payload":{"order":3},"headers":{"origin":"web"},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"idempotent": true}', '2026-12-29 16:26:26.661337+00', 44, false, false, false, NULL, '2026-12-29 16:26:26.661337+00', NULL, NULL, NULL, '00000000-0000-0000-0000-000000000003', 'orders.ready', false);
+INSERT INTO public.pgbus_messages VALUES (58, 'default', 0, 'app_0_2_0.tasks.receiving', 'default', '{"args":["sent early"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-29 16:26:26.682191+00', 45, false, false, false, NULL, '2026-12-29 16:26:26.682191+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (62, 'default', 0, 'app_0_2_0.tasks.secret', 'default', '{"args":["secret"],"kwargs":{"token":"hunter2-hunter2"},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"unique": {"key": "hunter2-hunter2", "name": "********", "strategy": "until_executed", "on_conflict": "reject"}}', '2026-12-29 16:26:26.708109+00', 46, false, false, false, NULL, '2026-12-29 16:26:26.708109+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (63, 'default', 0, 'app_0_2_0.tasks.always_fails', 'default', '{"options":{"max_attempts":1,"timeout":30.0},"args":["one attempt"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-29 16:26:26.716725+00', 47, false, false, false, NULL, '2026-12-29 16:26:26.716725+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (64, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"options":{"expires":1.0},"args":["expired"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-29 16:26:26.725061+00', 48, false, false, false, NULL, '2026-12-29 16:26:26.725061+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (65, 'default', 0, 'app_0_2_0.tasks.typed', 'default', '{"args":["typed"],"kwargs":{"value":{"id":"00000000-0000-0000-0000-000000000007","price":"1.10","day":"2026-02-28","at":"2026-02-28T12:30:00+00:00","wait":"P0DT00H01M30S","by_number":{"404":"not found"}}},"types":[[["kwargs","value","id"],"uuid"],[["kwargs","value","price"],"decimal"],[["kwargs","value","day"],"date"],[["kwargs","value","at"],"datetime"],[["kwargs","value","wait"],"timedelta"],[["kwargs","value","by_number"],"keys","int"]],"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-29 16:26:26.734413+00', 49, false, false, false, NULL, '2026-12-29 16:26:26.734413+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (66, 'default', 0, 'app_0_2_0.tasks.in_context', 'default', '{"args":["in context"],"kwargs":{},"context":{"language":"de","timezone":"Asia/Tokyo","app_0_2_0.middleware.TenantMiddleware":"acme"}}', 0, 0, NULL, NULL, '2026-12-29 16:26:26.777797+00', 50, false, false, false, NULL, '2026-12-29 16:26:26.777797+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (68, 'default', 0, 'django_pgbus.tasks.batching.hooks.hooks_not_completed', 'default', '{"args":[67],"kwargs":{}}', 0, 0, NULL, NULL, '2026-12-29 16:26:26.798528+00', 51, false, false, false, NULL, '2026-12-29 16:26:26.806889+00', NULL, NULL, 67, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (69, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"args":["message ready"],"kwargs":{}}', 0, 0, NULL, NULL, '2026-12-29 16:26:26.889238+00', 52, false, false, false, NULL, '2026-12-29 16:26:26.889238+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (73, 'default', 0, 'app_0_3_0.tasks.behind_breaker', 'default', '{"args":["behind the breaker"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["breaker"], {"breaker": {"key": "service", "name": "", "after": 5, "at_most": 300.0}}]', '2026-12-29 16:26:26.987972+00', 53, false, false, false, NULL, '2026-12-29 16:26:26.987972+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (74, 'default', 0, 'upgrade_app.tasks.echo', 'default', '{"slot":"2026-12-29T16:26:27.001597+00:00","args":["manual run"],"kwargs":{}}', 0, 0, NULL, NULL, '2026-12-29 16:26:27.007306+00', 54, false, false, false, NULL, '2026-12-29 16:26:27.007306+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (76, 'celery', 0, 'app_0_3_0.celery_app.note', 'default', '{"args":["celery compressed"],"kwargs":{},"celery":{"content-encoding":"utf-8","content-type":"application/json","headers":{"lang":"py","task":"app_0_3_0.celery_app.note","id":"6aca2581-f845-4c53-afd9-5c3290b3e615","shadow":null,"eta":null,"expires":null,"group":null,"group_index":null,"retries":0,"timelimit":[null,null],"root_id":"6aca2581-f845-4c53-afd9-5c3290b3e615","parent_id":null,"argsrepr":"[''celery compressed'']","kwargsrepr":"{}","origin":"gen22827@host","ignore_result":false,"replaced_task_nesting":0,"stamped_headers":null,"stamps":{},"compression":"application/x-gzip"},"properties":{"correlation_id":"6aca2581-f845-4c53-afd9-5c3290b3e615","reply_to":"b0637bdd-ad38-3b37-84d8-56646c76474d","delivery_mode":2,"delivery_info":{"exchange":"","routing_key":"celery"},"priority":0,"body_encoding":null,"delivery_tag":"72e971ea-084b-40e5-ab78-9674a3292f05"},"embed":{"callbacks":null,"errbacks":null,"chain":null,"chord":null}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["celery", "unbound-rules"], {}]', '2026-12-29 16:26:27.021213+00', 55, false, false, false, NULL, '2026-12-29 16:26:27.021213+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (77, 'celery', 0, 'app_0_3_0.celery_app.note', 'default', '{"args":["celery revoked after the upgrade"],"kwargs":{},"celery":{"content-encoding":"utf-8","content-type":"application/json","headers":{"lang":"py","task":"app_0_3_0.celery_app.note","id":"known-id","shadow":null,"eta":null,"expires":null,"group":null,"group_index":null,"retries":0,"timelimit":[null,null],"root_id":"known-id","parent_id":null,"argsrepr":"[''celery revoked after the upgrade'']","kwargsrepr":"{}","origin":"gen22827@host","ignore_result":false,"replaced_task_nesting":0,"stamped_headers":null,"stamps":{}},"properties":{"correlation_id":"known-id","reply_to":"b0637bdd-ad38-3b37-84d8-56646c76474d","delivery_mode":2,"delivery_info":{"exchange":"","routing_key":"celery"},"priority":0,"body_encoding":null,"delivery_tag":"058356a2-2ea2-4c46-b110-2d25ef36da94"},"embed":{"callbacks":null,"errbacks":null,"chain":null,"chord":null}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["celery", "unbound-rules"], {}]', '2026-12-29 16:26:27.026693+00', 56, false, false, false, NULL, '2026-12-29 16:26:27.026693+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (78, 'celery', 0, 'app_0_3_0.celery_app.note', 'default', '{"args":["celery link"],"kwargs":{},"celery":{"content-encoding":"utf-8","content-type":"application/json","headers":{"lang":"py","task":"app_0_3_0.celery_app.note","id":"5c0f803e-2fb5-4529-b987-c4fe62f0bbdd","shadow":null,"eta":null,"expires":null,"group":null,"group_index":null,"retries":0,"timelimit":[null,null],"root_id":"5c0f803e-2fb5-4529-b987-c4fe62f0bbdd","parent_id":null,"argsrepr":"(''celery link'',)","kwargsrepr":"{}","origin":"gen22827@host","ignore_result":false,"replaced_task_nesting":0,"stamped_headers":null,"stamps":{}},"properties":{"correlation_id":"5c0f803e-2fb5-4529-b987-c4fe62f0bbdd","reply_to":"b0637bdd-ad38-3b37-84d8-56646c76474d","delivery_mode":2,"delivery_info":{"exchange":"","routing_key":"celery"},"priority":0,"body_encoding":null,"delivery_tag":"c9eba2c7-5c38-464f-a7da-0d17504ed7c4"},"embed":{"callbacks":null,"errbacks":null,"chain":[{"task":"app_0_3_0.celery_app.note","args":["2"],"kwargs":{},"options":{"task_id":"aeddbcfd-87e7-4db6-942a-c53be40ad909","reply_to":"b0637bdd-ad38-3b37-84d8-56646c76474d"},"subtask_type":null,"immutable":false}],"chord":null}},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '[["celery", "unbound-rules"], {}]', '2026-12-29 16:26:27.033371+00', 57, false, false, false, NULL, '2026-12-29 16:26:27.033371+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (82, 'default', 0, 'app_0_4_0.tasks.released', 'default', '{"args":["got the slot"],"kwargs":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, '{"limit": {"key": "released", "name": "", "to": 1, "duration": 900.0, "on_conflict": "block"}}', '2026-12-29 16:26:27.117264+00', 59, false, false, false, NULL, '2026-12-29 16:26:27.15201+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_messages VALUES (83, '@events', 0, 'invoicing', 'default', '{"payload":null,"headers":{},"context":{"language":"en-us","timezone":"America/Chicago"}}', 0, 0, NULL, NULL, '2026-12-29 16:26:27.176381+00', 60, false, false, false, NULL, '2026-12-29 16:26:27.176381+00', NULL, NULL, NULL, '01a2c29f-dfe5-772b-bef4-c38e9f7b97ad', 'invoices.before', false);
+INSERT INTO public.pgbus_messages VALUES (85, 'celery', 100, 'django_pgbus.contrib.celery.running.report_ends', 'default', '{"options":{"sensitive":["*"]},"args":[84, false, "{\"task\" : \"app_0_3_0.celery_app.note\", \"state\" : \"discarded\", \"note\" : \"\", \"delivery\" : 0, \"payload\" : \"{\\\"args\\\":[\\\"celery unreported\\\"],\\\"kwargs\\\":{},\\\"celery\\\":{\\\"content-encoding\\\":\\\"utf-8\\\",\\\"content-type\\\":\\\"application/json\\\",\\\"headers\\\":{\\\"lang\\\":\\\"py\\\",\\\"task\\\":\\\"app_0_3_0.celery_app.note\\\",\\\"id\\\":\\\"ec3c739a-6a1a-4ea9-b037-b9ea57810442\\\",\\\"shadow\\\":null,\\\"eta\\\":null,\\\"expires\\\":null,\\\"group\\\":null,\\\"group_index\\\":null,\\\"retries\\\":0,\\\"timelimit\\\":[null,null],\\\"root_id\\\":\\\"ec3c739a-6a1a-4ea9-b037-b9ea57810442\\\",\\\"parent_id\\\":null,\\\"argsrepr\\\":\\\"(''celery unreported'',)\\\",\\\"kwargsrepr\\\":\\\"{}\\\",\\\"origin\\\":\\\"gen22827@host\\\",\\\"ignore_result\\\":false,\\\"replaced_task_nesting\\\":0,\\\"stamped_headers\\\":null,\\\"stamps\\\":{}},\\\"properties\\\":{\\\"correlation_id\\\":\\\"ec3c739a-6a1a-4ea9-b037-b9ea57810442\\\",\\\"reply_to\\\":\\\"b0637bdd-ad38-3b37-84d8-56646c76474d\\\",\\\"delivery_mode\\\":2,\\\"delivery_info\\\":{\\\"exchange\\\":\\\"\\\",\\\"routing_key\\\":\\\"celery\\\"},\\\"priority\\\":0,\\\"body_encoding\\\":null,\\\"delivery_tag\\\":\\\"8625ce40-6f5b-49fb-8532-16ff787af891\\\"},\\\"embed\\\":{\\\"callbacks\\\":null,\\\"errbacks\\\":null,\\\"chain\\\":null,\\\"chord\\\":null}},\\\"context\\\":{\\\"language\\\":\\\"en-us\\\",\\\"timezone\\\":\\\"America/Chicago\\\"}}\", \"errors\" : null, \"result\" : null}"],"kwargs":{}}', 0, 0, NULL, '[["celery"], {}]', '2026-12-29 16:26:27.228753+00', 62, false, false, false, NULL, '2026-12-29 16:26:27.228753+00', NULL, NULL, NULL, NULL, NULL, false);
+INSERT INTO public.pgbus_processed_events VALUES ('00000000-0000-0000-0000-000000000001', 'upgrade_app.handlers.on_order', 10, 1, '2026-12-29 16:26:05.826797+00', '2026-12-29 16:26:06.380132+00', NULL, '2026-12-29 16:26:06.380132+00');
+INSERT INTO public.pgbus_processed_events VALUES ('00000000-0000-0000-0000-000000000002', 'upgrade_app.handlers.on_order', 46, 1, '2026-12-29 16:26:16.66768+00', '2026-12-29 16:26:26.401454+00', '2026-12-29 16:26:56.401454+00', NULL);
+INSERT INTO public.pgbus_progress VALUES (14, 1, 1, 2, 'half', '2026-12-29 16:26:06.334541+00', '2027-01-05 17:26:06.334541+00');
+INSERT INTO public.pgbus_rate_limits VALUES ('carrier', '', 1, 300, 1, '2026-12-29 16:31:07.148275+00', '2026-12-29 16:31:06.948275+00', '[]');
+INSERT INTO public.pgbus_releases VALUES ('d8acf9c7e6d7aab4abc8ba5a75595287', '845d18c65056b2c5214b058e2383a94b', '["app_0_2_0", "app_0_3_0", "app_0_4_0", "django_pgbus", "django_pgbus.contrib.celery", "django_tasks", "upgrade_app"]', '{"task": {"app_0_2_0.tasks.typed": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.secret": ["app_0_2_0.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "app_0_3_0.tasks.series": ["app_0_3_0.tasks", {}, "", []], "app_0_4_0.tasks.logged": ["app_0_4_0.tasks", {}, "", []], "upgrade_app.tasks.echo": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.ordered": ["app_0_3_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block", "on_dead_letter": "halt"}}, "", []], "app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.sleeping": ["app_0_2_0.tasks", {}, "", []], "app_0_4_0.tasks.in_child": ["app_0_4_0.tasks", {}, "", []], "app_0_4_0.tasks.released": ["app_0_4_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "app_0_4_0.tasks.replaced": ["app_0_4_0.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "upgrade_app.tasks.unique": ["upgrade_app.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "app_0_2_0.tasks.debounced": ["app_0_2_0.tasks", {"debounce": {"key": true}}, "", []], "app_0_2_0.tasks.gathering": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.last_link": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.receiving": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.impatient": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.limited": ["upgrade_app.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "upgrade_app.tasks.retried": ["upgrade_app.tasks", {}, "", []], "upgrade_app.tasks.snoozed": ["upgrade_app.tasks", {}, "", []], "app_0_2_0.tasks.first_link": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.in_context": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.on_failure": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.on_success": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.overridden": ["app_0_3_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "app_0_2_0.tasks.second_link": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.compensated": ["app_0_3_0.tasks", {}, "", []], "app_0_2_0.tasks.always_fails": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.rate_limited": ["app_0_2_0.tasks", {"rate": {"to": 1, "key": true, "per": 300.0, "name": "", "burst": 1}}, "", []], "app_0_3_0.tasks.retried_step": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.tried_once": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.waits_forever": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.interrupted": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.behind_breaker": ["app_0_3_0.tasks", {"breaker": {"key": true, "name": "", "after": 5, "at_most": 300.0}}, "", []], "app_0_3_0.tasks.concurrent_waits": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.batch_finished": ["upgrade_app.tasks", {}, "", []]}, "group": {"changes/audit": ["app_0_4_0.handlers", {"keyed": false, "routes": false, "handler": "app_0_4_0.handlers.on_change"}, "", []], "ledger/totals": ["upgrade_app.streams", {"keyed": false, "routes": false, "handler": "upgrade_app.streams.on_entry"}, "", []], "pgbus.remote/relay": ["django_pgbus.brokers.remote", {"keyed": false, "routes": false, "handler": "django_pgbus.brokers.remote.relay()"}, "", []]}, "stream": {"pgbus.remote": ["django_pgbus.brokers.remote", {"retention": 604800.0}, "", []]}, "handler": {"invoicing": ["app_0_4_0.handlers", {"path": "app_0_4_0.handlers.on_invoice", "queue": "@events", "patterns": ["invoices.#"], "priority": 0, "idempotent": false}, "", []], "upgrade_app.handlers.on_order": ["upgrade_app.handlers", {"path": "upgrade_app.handlers.on_order", "queue": "@events", "patterns": ["orders.#"], "priority": 0, "idempotent": true}, "", []]}, "schedule": {"app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {"task": "app_0_2_0.tasks.leap_day", "timing": "0 0 29 2 * UTC", "is_named": false, "policies": ["latest", 100, "allow"]}, "", []]}, "signature": {"app_0_2_0.tasks.typed": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["value", 1, true]]}, "", []], "app_0_2_0.tasks.secret": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["token", 1, true]]}, "", []], "app_0_3_0.tasks.series": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true], ["month", 1, false]]}, "", []], "app_0_4_0.tasks.logged": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true], ["token", 1, true]]}, "", []], "upgrade_app.tasks.echo": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true], ["value", 1, false]]}, "", []], "app_0_3_0.tasks.ordered": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {"context": false, "parameters": []}, "", []], "app_0_2_0.tasks.sleeping": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.in_child": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.released": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.replaced": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.unique": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.debounced": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["revision", 1, true]]}, "", []], "app_0_2_0.tasks.gathering": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.last_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true], ["unit", 1, true]]}, "", []], "app_0_2_0.tasks.receiving": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.impatient": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.limited": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.retried": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.snoozed": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.first_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true]]}, "", []], "app_0_2_0.tasks.in_context": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.on_failure": ["app_0_2_0.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []], "app_0_2_0.tasks.on_success": ["app_0_2_0.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []], "app_0_3_0.tasks.overridden": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.second_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true]]}, "", []], "app_0_3_0.tasks.compensated": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.always_fails": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.rate_limited": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.retried_step": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.tried_once": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.waits_forever": ["app_0_3_0.tasks", {"context": false, "parameters": []}, "", []], "upgrade_app.tasks.interrupted": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.behind_breaker": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.concurrent_waits": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.batch_finished": ["upgrade_app.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []]}, "Celery task": {}}', '2026-12-29 16:25:57.731829+00', '2026-12-29 16:25:57.731829+00', '2026-12-29 16:25:57.731829+00', NULL);
+INSERT INTO public.pgbus_releases VALUES ('0d228924e328f6da3d7a776eaaf16a1c', '5e2503816e0e14932a591f9b8c4c2d77', '["app_0_2_0", "app_0_3_0", "app_0_4_0", "django_pgbus", "django_pgbus.contrib.celery", "django_tasks", "upgrade_app"]', '{"task": {"app_0_2_0.tasks.typed": ["app_0_2_0.tasks", {}, "", []], "app_0_4_0.tasks.added": ["app_0_4_0.tasks", {}, "", []], "app_0_2_0.tasks.secret": ["app_0_2_0.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "app_0_3_0.tasks.series": ["app_0_3_0.tasks", {}, "", []], "app_0_4_0.tasks.logged": ["app_0_4_0.tasks", {}, "", []], "upgrade_app.tasks.echo": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.ordered": ["app_0_3_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block", "on_dead_letter": "halt"}}, "", []], "app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.sleeping": ["app_0_2_0.tasks", {}, "", []], "app_0_4_0.tasks.in_child": ["app_0_4_0.tasks", {}, "", []], "app_0_4_0.tasks.released": ["app_0_4_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "app_0_4_0.tasks.replaced": ["app_0_4_0.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "upgrade_app.tasks.unique": ["upgrade_app.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "app_0_2_0.tasks.debounced": ["app_0_2_0.tasks", {"debounce": {"key": true}}, "", []], "app_0_2_0.tasks.gathering": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.last_link": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.receiving": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.impatient": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.limited": ["upgrade_app.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "upgrade_app.tasks.retried": ["upgrade_app.tasks", {}, "", []], "upgrade_app.tasks.snoozed": ["upgrade_app.tasks", {}, "", []], "app_0_2_0.tasks.first_link": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.in_context": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.on_failure": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.on_success": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.overridden": ["app_0_3_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "app_0_2_0.tasks.second_link": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.compensated": ["app_0_3_0.tasks", {}, "", []], "app_0_2_0.tasks.always_fails": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.rate_limited": ["app_0_2_0.tasks", {"rate": {"to": 1, "key": true, "per": 300.0, "name": "", "burst": 1}}, "", []], "app_0_3_0.tasks.retried_step": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.tried_once": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.waits_forever": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.interrupted": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.behind_breaker": ["app_0_3_0.tasks", {"breaker": {"key": true, "name": "", "after": 5, "at_most": 300.0}}, "", []], "app_0_3_0.tasks.concurrent_waits": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.batch_finished": ["upgrade_app.tasks", {}, "", []]}, "group": {"changes/audit": ["app_0_4_0.handlers", {"keyed": false, "routes": false, "handler": "app_0_4_0.handlers.on_change"}, "", []], "ledger/totals": ["upgrade_app.streams", {"keyed": false, "routes": false, "handler": "upgrade_app.streams.on_entry"}, "", []], "pgbus.remote/relay": ["django_pgbus.brokers.remote", {"keyed": false, "routes": false, "handler": "django_pgbus.brokers.remote.relay()"}, "", []]}, "stream": {"pgbus.remote": ["django_pgbus.brokers.remote", {"retention": 604800.0}, "", []]}, "handler": {"invoicing": ["app_0_4_0.handlers", {"path": "app_0_4_0.handlers.on_invoice", "queue": "@events", "patterns": ["invoices.#"], "priority": 0, "idempotent": false}, "", []], "upgrade_app.handlers.on_order": ["upgrade_app.handlers", {"path": "upgrade_app.handlers.on_order", "queue": "@events", "patterns": ["orders.#"], "priority": 0, "idempotent": true}, "", []]}, "schedule": {"app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {"task": "app_0_2_0.tasks.leap_day", "timing": "0 0 29 2 * UTC", "is_named": false, "policies": ["latest", 100, "allow"]}, "", []]}, "signature": {"app_0_2_0.tasks.typed": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["value", 1, true]]}, "", []], "app_0_4_0.tasks.added": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.secret": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["token", 1, true]]}, "", []], "app_0_3_0.tasks.series": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true], ["month", 1, false]]}, "", []], "app_0_4_0.tasks.logged": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true], ["token", 1, true]]}, "", []], "upgrade_app.tasks.echo": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true], ["value", 1, false]]}, "", []], "app_0_3_0.tasks.ordered": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {"context": false, "parameters": []}, "", []], "app_0_2_0.tasks.sleeping": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.in_child": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.released": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.replaced": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.unique": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.debounced": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["revision", 1, true]]}, "", []], "app_0_2_0.tasks.gathering": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.last_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true], ["unit", 1, true]]}, "", []], "app_0_2_0.tasks.receiving": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.impatient": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.limited": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.retried": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.snoozed": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.first_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true]]}, "", []], "app_0_2_0.tasks.in_context": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.on_failure": ["app_0_2_0.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []], "app_0_2_0.tasks.on_success": ["app_0_2_0.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []], "app_0_3_0.tasks.overridden": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.second_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true]]}, "", []], "app_0_3_0.tasks.compensated": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.always_fails": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.rate_limited": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.retried_step": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.tried_once": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.waits_forever": ["app_0_3_0.tasks", {"context": false, "parameters": []}, "", []], "upgrade_app.tasks.interrupted": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.behind_breaker": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.concurrent_waits": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.batch_finished": ["upgrade_app.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []]}, "Celery task": {}}', '2026-12-29 16:25:52.518451+00', '2026-12-29 16:25:59.319627+00', '2026-12-29 16:25:59.319627+00', NULL);
+INSERT INTO public.pgbus_releases VALUES ('264d5c19e67a486adea1329bd384a285', '845d18c65056b2c5214b058e2383a94b', '["app_0_2_0", "app_0_3_0", "app_0_4_0", "django_pgbus", "django_pgbus.contrib.celery", "django_tasks", "upgrade_app"]', '{"task": {"app_0_2_0.tasks.typed": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.secret": ["app_0_2_0.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "app_0_3_0.tasks.series": ["app_0_3_0.tasks", {}, "", []], "app_0_4_0.tasks.logged": ["app_0_4_0.tasks", {}, "", []], "upgrade_app.tasks.echo": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.ordered": ["app_0_3_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block", "on_dead_letter": "halt"}}, "", []], "app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.sleeping": ["app_0_2_0.tasks", {}, "", []], "app_0_4_0.tasks.in_child": ["app_0_4_0.tasks", {}, "", []], "app_0_4_0.tasks.released": ["app_0_4_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "app_0_4_0.tasks.replaced": ["app_0_4_0.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "upgrade_app.tasks.unique": ["upgrade_app.tasks", {"unique": {"key": true, "name": "", "strategy": "until_executed", "on_conflict": "reject"}}, "", []], "app_0_2_0.tasks.debounced": ["app_0_2_0.tasks", {"debounce": {"key": true}}, "", []], "app_0_2_0.tasks.gathering": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.last_link": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.receiving": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.impatient": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.limited": ["upgrade_app.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "upgrade_app.tasks.retried": ["upgrade_app.tasks", {}, "", []], "upgrade_app.tasks.snoozed": ["upgrade_app.tasks", {}, "", []], "app_0_2_0.tasks.first_link": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.in_context": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.on_failure": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.on_success": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.overridden": ["app_0_3_0.tasks", {"limit": {"to": 1, "key": true, "name": "", "duration": 900.0, "on_conflict": "block"}}, "", []], "app_0_2_0.tasks.second_link": ["app_0_2_0.tasks", {}, "", []], "app_0_3_0.tasks.compensated": ["app_0_3_0.tasks", {}, "", []], "app_0_2_0.tasks.always_fails": ["app_0_2_0.tasks", {}, "", []], "app_0_2_0.tasks.rate_limited": ["app_0_2_0.tasks", {"rate": {"to": 1, "key": true, "per": 300.0, "name": "", "burst": 1}}, "", []], "app_0_3_0.tasks.retried_step": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.tried_once": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.waits_forever": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.interrupted": ["upgrade_app.tasks", {}, "", []], "app_0_3_0.tasks.behind_breaker": ["app_0_3_0.tasks", {"breaker": {"key": true, "name": "", "after": 5, "at_most": 300.0}}, "", []], "app_0_3_0.tasks.concurrent_waits": ["app_0_3_0.tasks", {}, "", []], "upgrade_app.tasks.batch_finished": ["upgrade_app.tasks", {}, "", []], "django_pgbus.contrib.celery.running.report_ends": ["django_pgbus.contrib.celery.running", {}, "", []]}, "group": {"changes/audit": ["app_0_4_0.handlers", {"keyed": false, "routes": false, "handler": "app_0_4_0.handlers.on_change"}, "", []], "ledger/totals": ["upgrade_app.streams", {"keyed": false, "routes": false, "handler": "upgrade_app.streams.on_entry"}, "", []], "pgbus.remote/relay": ["django_pgbus.brokers.remote", {"keyed": false, "routes": false, "handler": "django_pgbus.brokers.remote.relay()"}, "", []]}, "stream": {"pgbus.remote": ["django_pgbus.brokers.remote", {"retention": 604800.0}, "", []]}, "handler": {"invoicing": ["app_0_4_0.handlers", {"path": "app_0_4_0.handlers.on_invoice", "queue": "@events", "patterns": ["invoices.#"], "priority": 0, "idempotent": false}, "", []], "upgrade_app.handlers.on_order": ["upgrade_app.handlers", {"path": "upgrade_app.handlers.on_order", "queue": "@events", "patterns": ["orders.#"], "priority": 0, "idempotent": true}, "", []]}, "schedule": {"app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {"task": "app_0_2_0.tasks.leap_day", "timing": "0 0 29 2 * UTC", "is_named": false, "policies": ["latest", 100, "allow"]}, "", []]}, "signature": {"app_0_2_0.tasks.typed": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["value", 1, true]]}, "", []], "app_0_2_0.tasks.secret": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["token", 1, true]]}, "", []], "app_0_3_0.tasks.series": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true], ["month", 1, false]]}, "", []], "app_0_4_0.tasks.logged": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true], ["token", 1, true]]}, "", []], "upgrade_app.tasks.echo": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true], ["value", 1, false]]}, "", []], "app_0_3_0.tasks.ordered": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.leap_day": ["app_0_2_0.tasks", {"context": false, "parameters": []}, "", []], "app_0_2_0.tasks.sleeping": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.in_child": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.released": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_4_0.tasks.replaced": ["app_0_4_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.unique": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.debounced": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true], ["revision", 1, true]]}, "", []], "app_0_2_0.tasks.gathering": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.last_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true], ["unit", 1, true]]}, "", []], "app_0_2_0.tasks.receiving": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.impatient": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.limited": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.retried": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.snoozed": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.first_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true]]}, "", []], "app_0_2_0.tasks.in_context": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.on_failure": ["app_0_2_0.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []], "app_0_2_0.tasks.on_success": ["app_0_2_0.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []], "app_0_3_0.tasks.overridden": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.second_link": ["app_0_2_0.tasks", {"context": false, "parameters": [["number", 1, true]]}, "", []], "app_0_3_0.tasks.compensated": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.always_fails": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_2_0.tasks.rate_limited": ["app_0_2_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.retried_step": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.tried_once": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.waits_forever": ["app_0_3_0.tasks", {"context": false, "parameters": []}, "", []], "upgrade_app.tasks.interrupted": ["upgrade_app.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.behind_breaker": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "app_0_3_0.tasks.concurrent_waits": ["app_0_3_0.tasks", {"context": false, "parameters": [["name", 1, true]]}, "", []], "upgrade_app.tasks.batch_finished": ["upgrade_app.tasks", {"context": false, "parameters": [["batch", 1, true]]}, "", []], "django_pgbus.contrib.celery.running.report_ends": ["django_pgbus.contrib.celery.running", {"context": false, "parameters": [["id", 1, true], ["terminated", 1, true], ["copied", 1, true]]}, "", []]}, "Celery task": {"celery.map": ["", {}, "", []], "celery.chain": ["", {}, "", []], "celery.chord": ["", {}, "", []], "celery.group": ["", {}, "", []], "celery.chunks": ["", {}, "", []], "celery.starmap": ["", {}, "", []], "celery.accumulate": ["", {}, "", []], "celery.chord_unlock": ["", {}, "", []], "celery.backend_cleanup": ["", {}, "", []], "app_0_3_0.celery_app.note": ["", {}, "", []], "app_0_3_0.celery_app.holds": ["", {}, "", []], "app_0_3_0.celery_app.retried": ["", {}, "", []], "app_0_3_0.celery_app.holds_late": ["", {}, "", []]}}', '2026-12-29 16:25:57.731829+00', '2026-12-29 16:25:57.731829+00', NULL, '2026-12-29 16:26:17.184849+00');
+INSERT INTO public.pgbus_run_counts VALUES (1, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'upgrade_app.tasks.echo', false, 5, 0, 0, 0, 0, 0, 0.33427796800060605, 50.09966544800045, 0.11742347400013387, '{0,0,1,1,1,2,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,1,0,0,0,0,0,4,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (2, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'upgrade_app.tasks.snoozed', false, 0, 0, 0, 2, 0, 0, 0.1611157950001143, 12.710067455000171, 0.09583599800043885, '{0,0,0,0,2,0,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,1,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (3, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'upgrade_app.tasks.tried_once', false, 0, 0, 3, 0, 0, 0, 0.2680940990012459, 37.50178352199964, 0.10971075100042071, '{0,0,0,0,2,1,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,3,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (4, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'upgrade_app.tasks.retried', false, 0, 2, 0, 0, 0, 0, 0.17068915200070478, 24.963575909999236, 0.14181235600062791, '{0,0,0,1,0,1,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,2,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (5, 'raw', '2026-12-29 16:26:07.248317+00', '@events', 'upgrade_app.handlers.on_order', true, 1, 0, 0, 0, 0, 0, 0.04437504900033673, 12.519722752000234, 0.04437504900033673, '{0,0,0,1,0,0,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (6, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'app_0_2_0.tasks.first_link', false, 1, 0, 0, 0, 0, 0, 0.06941503999951237, 12.482901457999105, 0.06941503999951237, '{0,0,0,0,1,0,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (7, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'app_0_2_0.tasks.sleeping', false, 0, 0, 0, 1, 0, 0, 0.47303082600046764, 12.329855746000248, 0.47303082600046764, '{0,0,0,0,0,0,1,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (8, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'app_0_3_0.tasks.retried_step', false, 0, 0, 0, 1, 0, 0, 0.24736774600023637, 12.418490787998962, 0.24736774600023637, '{0,0,0,0,0,1,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (9, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'app_0_2_0.tasks.receiving', false, 0, 0, 0, 1, 0, 0, 0.5046261819998108, 12.32362189899959, 0.5046261819998108, '{0,0,0,0,0,0,0,1,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (10, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'app_0_3_0.tasks.compensated', false, 0, 0, 0, 1, 0, 0, 0.3163614770001004, 12.429858139999851, 0.3163614770001004, '{0,0,0,0,0,0,1,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (11, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'app_0_3_0.tasks.impatient', false, 0, 0, 0, 1, 0, 0, 0.3054842779993123, 12.460372253999594, 0.3054842779993123, '{0,0,0,0,0,0,1,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (12, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'app_0_3_0.tasks.concurrent_waits', false, 0, 0, 0, 1, 0, 0, 0.32904737400076556, 12.413991451999209, 0.32904737400076556, '{0,0,0,0,0,0,1,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (13, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'app_0_2_0.tasks.rate_limited', false, 1, 0, 0, 0, 0, 0, 0.02939832399988518, 0.09239736800009268, 0.02939832399988518, '{0,0,0,1,0,0,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,1,0,0,0,0,0,0,0,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (14, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'app_0_2_0.tasks.gathering', false, 0, 0, 0, 1, 0, 0, 0.6181439329993736, 12.320207051999205, 0.6181439329993736, '{0,0,0,0,0,0,0,1,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (15, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'app_0_4_0.tasks.added', false, 0, 0, 0, 1, 0, 0, 0, 0, 0, '{1,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (16, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'app_0_2_0.tasks.second_link', false, 0, 1, 0, 0, 0, 0, 0.021755701000074623, 0.12387194000075397, 0.021755701000074623, '{0,0,1,0,0,0,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,1,0,0,0,0,0,0,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (17, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'app_0_3_0.tasks.ordered', false, 0, 0, 1, 0, 0, 0, 0.04644865199952619, 12.850924192000093, 0.04644865199952619, '{0,0,0,1,0,0,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (18, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'app_0_3_0.tasks.series', false, 1, 0, 0, 1, 0, 0, 0.15738451699962752, 12.918407644999206, 0.1123452140000154, '{0,0,0,1,0,1,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,1,0,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (19, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'app_0_4_0.tasks.logged', false, 0, 1, 0, 0, 0, 0, 0.07629249999990861, 7.0274902540004405, 0.07629249999990861, '{0,0,0,0,1,0,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,1,0,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (20, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'app_0_3_0.tasks.waits_forever', false, 0, 0, 0, 1, 0, 0, 0.11217287199997372, 0.24254588400071952, 0.11217287199997372, '{0,0,0,0,0,1,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,1,0,0,0,0,0,0,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (21, 'raw', '2026-12-29 16:26:07.248317+00', 'default', 'app_0_3_0.tasks.behind_breaker', false, 0, 0, 0, 1, 0, 0, 0.1605128359997252, 12.812182181000935, 0.1605128359997252, '{0,0,0,0,0,1,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (22, 'raw', '2026-12-29 16:26:07.248317+00', 'celery', 'app_0_3_0.celery_app.retried', false, 0, 1, 0, 0, 0, 0, 1.086240648999592, 12.154487215999325, 1.086240648999592, '{0,0,0,0,0,0,0,0,1,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,1,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (23, 'raw', '2026-12-29 16:26:07.248317+00', 'celery', 'app_0_3_0.celery_app.note', false, 1, 0, 0, 0, 0, 0, 0.6552033020007002, 6.901197594999758, 0.6552033020007002, '{0,0,0,0,0,0,0,1,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,1,0,0,0,0,0}');
+INSERT INTO public.pgbus_run_counts VALUES (24, 'raw', '2026-12-29 16:26:17.620573+00', 'default', 'app_0_4_0.tasks.added', false, 0, 0, 0, 1, 0, 0, 0, 0, 0, '{1,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0}', '{0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0}');
+INSERT INTO public.pgbus_schedule_versions VALUES ('4469a4791f1ca28374b369b410d9c481', '2026-12-29 16:26:05.487498+00', '2026-12-29 16:26:56.297249+00');
+INSERT INTO public.pgbus_schedules VALUES (1, 'app_0_2_0.tasks.leap_day', 'app_0_2_0.tasks.leap_day', '{"args":[],"kwargs":{}}', NULL, NULL, NULL, '0 0 29 2 *', NULL, 'UTC', 'latest', 100, 'allow', '["4469a4791f1ca28374b369b410d9c481"]', NULL, NULL, '', '2028-02-29 00:00:00+00', '2028-02-29 00:00:00+00', NULL, NULL, NULL, NULL, '', NULL, '2026-12-29 16:26:05.585638+00', NULL);
+INSERT INTO public.pgbus_schedules VALUES (2, 'due', 'upgrade_app.tasks.echo', '{"args":["scheduled"],"kwargs":{}}', NULL, NULL, NULL, NULL, '00:05:00', 'America/Chicago', 'latest', 100, 'allow', NULL, NULL, NULL, '', '2026-12-29 16:30:00+00', '2026-12-29 16:30:00+00', NULL, NULL, NULL, NULL, '', NULL, '2026-12-29 16:26:26.843405+00', NULL);
+INSERT INTO public.pgbus_schedules VALUES (3, 'paused', 'upgrade_app.tasks.echo', '{"args":["scheduled while paused"],"kwargs":{}}', NULL, NULL, NULL, '* * * * *', NULL, 'Europe/Berlin', 'latest', 100, 'allow', NULL, NULL, '2026-12-29 16:26:26.879398+00', '', '2026-12-29 16:27:00+00', '2026-12-29 16:27:00+00', NULL, NULL, NULL, NULL, '', NULL, '2026-12-29 16:26:26.861408+00', NULL);
+INSERT INTO public.pgbus_schedules VALUES (4, 'by hand', 'upgrade_app.tasks.echo', '{"args":["manual run"],"kwargs":{}}', NULL, NULL, NULL, '0 0 29 2 *', NULL, 'UTC', 'latest', 100, 'allow', NULL, NULL, NULL, '', '2028-02-29 00:00:00+00', '2028-02-29 00:00:00+00', '2026-12-29 16:26:27.001597+00', 74, '2026-12-29 16:26:27.008073+00', NULL, '', NULL, '2026-12-29 16:26:26.99791+00', '{"runs": [[74, 1798561587001597, true]], "periods": [], "last_job_id": 74}');
+INSERT INTO public.pgbus_semaphore_slots VALUES (29, 'account', 1, 900, NULL, '2026-12-29 16:25:53.660939+00', true);
+INSERT INTO public.pgbus_semaphore_slots VALUES (45, 'printer', 1, 900, '2026-12-29 16:41:26.393742+00', '2026-12-29 16:26:09.20609+00', false);
+INSERT INTO public.pgbus_semaphore_slots VALUES (82, 'released', 1, 900, NULL, '2026-12-29 16:26:27.15201+00', false);
+INSERT INTO public.pgbus_semaphores VALUES ('account', '', 1);
+INSERT INTO public.pgbus_semaphores VALUES ('printer', '', 1);
+INSERT INTO public.pgbus_semaphores VALUES ('released', '', 1);
+INSERT INTO public.pgbus_steps VALUES (11, 'before sleep', 'step', 1, 'done', '{"id":"00000000-0000-0000-0000-000000000007","price":"1.10","day":"2026-02-28","at":"2026-02-28T12:30:00+00:00","wait":"P0DT00H01M30S","by_number":{"404":"not found"}}
+[[["result","id"],"uuid"],[["result","price"],"decimal"],[["result","day"],"date"],[["result","at"],"datetime"],[["result","wait"],"timedelta"],[["result","by_number"],"keys","int"]]', NULL, NULL, NULL, false, 1, '2026-12-29 16:26:06.153348+00', '2026-12-29 16:26:06.171097+00', 'c9ef6ec13adc5aed');
+INSERT INTO public.pgbus_steps VALUES (25, 'nap', 'sleep', 1, 'waiting', NULL, NULL, NULL, '2026-12-29 16:27:06.195377+00', false, 1, '2026-12-29 16:26:06.195357+00', NULL, 'e8a040c34c7cf6c4');
+INSERT INTO public.pgbus_steps VALUES (12, 'before receiving', 'step', 1, 'done', '{"id":"00000000-0000-0000-0000-000000000007","price":"1.10","day":"2026-02-28","at":"2026-02-28T12:30:00+00:00","wait":"P0DT00H01M30S","by_number":{"404":"not found"}}
+[[["result","id"],"uuid"],[["result","price"],"decimal"],[["result","day"],"date"],[["result","at"],"datetime"],[["result","wait"],"timedelta"],[["result","by_number"],"keys","int"]]', NULL, NULL, NULL, false, 1, '2026-12-29 16:26:06.180498+00', '2026-12-29 16:26:06.225369+00', 'c9ef6ec13adc5aed');
+INSERT INTO public.pgbus_steps VALUES (24, 'release', 'on_cancel', 1, 'done', '{"task":"upgrade_app.tasks.echo"}', NULL, NULL, NULL, false, 1, '2026-12-29 16:26:06.24224+00', '2026-12-29 16:26:06.242616+00', 'e8a040c34c7cf6c4');
+INSERT INTO public.pgbus_steps VALUES (11, 'declined', 'step', 2, 'failed', '{"args":["no funds"],"attributes":{"reason":"no funds"},"classes":["django_pgbus.exceptions:GiveUp","builtins:Exception","builtins:BaseException"],"details":{"$":"error","classes":["django_pgbus.exceptions:GiveUp","builtins:Exception","builtins:BaseException"],"args":["no funds"],"attributes":{"reason":"no funds"},"str":"no funds"},"turn":[1798561566.171097,1]}', NULL, NULL, NULL, false, 1, '2026-12-29 16:26:06.186156+00', '2026-12-29 16:26:06.257999+00', 'c9ef6ec13adc5aed');
+INSERT INTO public.pgbus_steps VALUES (25, 'paid', 'receive', 2, 'waiting', NULL, 'concurrent waits', NULL, NULL, false, 1, '2026-12-29 16:26:06.272904+00', NULL, 'e8a040c34c7cf6c4');
+INSERT INTO public.pgbus_steps VALUES (26, 'book (next attempt)', 'sleep', 2, 'waiting', '{"failures": 1}', NULL, NULL, '2026-12-29 16:27:06.279306+00', false, 1, '2026-12-29 16:26:06.137783+00', NULL, NULL);
+INSERT INTO public.pgbus_steps VALUES (11, 'nap', 'sleep', 3, 'waiting', NULL, NULL, NULL, '2026-12-29 16:27:06.280305+00', false, 1, '2026-12-29 16:26:06.258104+00', NULL, 'c9ef6ec13adc5aed');
+INSERT INTO public.pgbus_steps VALUES (12, 'paid', 'receive', 2, 'waiting', NULL, 'receiving', NULL, NULL, false, 1, '2026-12-29 16:26:06.248088+00', NULL, 'c9ef6ec13adc5aed');
+INSERT INTO public.pgbus_steps VALUES (24, 'paid', 'receive', 2, 'waiting', NULL, 'compensated', NULL, NULL, false, 1, '2026-12-29 16:26:06.279807+00', NULL, 'e8a040c34c7cf6c4');
+INSERT INTO public.pgbus_steps VALUES (27, 'children', 'gather', 1, 'waiting', '{"children": [38]}', NULL, 37, '2026-12-29 16:27:06.364294+00', false, 1, '2026-12-29 16:26:06.220134+00', NULL, 'e8a040c34c7cf6c4');
+INSERT INTO public.pgbus_steps VALUES (13, 'children', 'gather', 1, 'waiting', '{"children": [40, 41]}', NULL, 39, NULL, false, 1, '2026-12-29 16:26:06.262742+00', NULL, 'c9ef6ec13adc5aed');
+INSERT INTO public.pgbus_steps VALUES (38, 'never', 'receive', 1, 'waiting', NULL, 'never', NULL, NULL, false, 1, '2026-12-29 16:26:06.547359+00', NULL, 'e8a040c34c7cf6c4');
+INSERT INTO public.pgbus_steps VALUES (42, 'next month', 'sleep', 1, 'waiting', NULL, NULL, NULL, '2027-01-28 16:26:06.891324+00', false, 1, '2026-12-29 16:26:06.891309+00', NULL, 'e8a040c34c7cf6c4');
+INSERT INTO public.pgbus_stream_1_p0 VALUES (1, '2026-12-29 16:25:59.506755+00', '1');
+INSERT INTO public.pgbus_stream_1_p0 VALUES (2, '2026-12-29 16:26:27.19518+00', '2');
+INSERT INTO public.pgbus_stream_2_p0 VALUES (1, '2026-12-29 16:25:53.440451+00', '{"number":1}');
+INSERT INTO public.pgbus_stream_2_p0 VALUES (2, '2026-12-29 16:25:53.440451+00', '{"number":2}');
+INSERT INTO public.pgbus_stream_2_p0 VALUES (3, '2026-12-29 16:25:53.440451+00', '{"number":3}');
+INSERT INTO public.pgbus_stream_2_p0 VALUES (4, '2026-12-29 16:25:53.440451+00', '{"number":4}');
+INSERT INTO public.pgbus_stream_2_p0 VALUES (5, '2026-12-29 16:26:09.254102+00', '{"number":5}');
+INSERT INTO public.pgbus_stream_2_p0 VALUES (6, '2026-12-29 16:26:26.665309+00', '{"number":6}');
+INSERT INTO public.pgbus_stream_2_p0 VALUES (7, '2026-12-29 16:26:26.665309+00', '{"number":7}');
+INSERT INTO public.pgbus_stream_3_p0 VALUES (1, '2026-12-29 16:26:26.924104+00', '{"database":"east","shard":29,"job":{"task":"upgrade_app.tasks.echo"},"masked_context":{"language":"en-us","timezone":"America/Chicago"},"call":{"args":["remote"],"kwargs":{}}}');
+INSERT INTO public.pgbus_stream_cursors VALUES (3, 0, 0, 0, 0, NULL, 1, '7724762995065989195/17083', 0, 0, '2026-12-29 16:25:53.177912+00');
+INSERT INTO public.pgbus_stream_cursors VALUES (1, 1, 1, 0, 0, NULL, 1, '7724762995065989195/16999', 0, 1, '2026-12-29 16:26:05.675183+00');
+INSERT INTO public.pgbus_stream_cursors VALUES (2, 5, 1, 0, 0, NULL, 1, '7724762995065989195/17041', 0, 5, '2026-12-29 16:26:16.46293+00');
+INSERT INTO public.pgbus_stream_exceptions VALUES (1, 2, 'ready', 1, '2026-12-29 16:27:05.747667+00', NULL, NULL, NULL, 'builtins.ValueError', 'Traceback (most recent call last):
+  File "upgrade_app/streams.py", line 17, in on_entry
+    fail_before_upgrade()
+  File "upgrade_app/calls.py", line 17, in fail_before_upgrade
+    raise ValueError("failed before the upgrade")
+ValueError: failed before the upgrade
+', '2026-12-29 16:26:05.747667+00', '2026-12-29 16:26:05.747667+00', NULL, NULL, 2, false, NULL);
+INSERT INTO public.pgbus_stream_exceptions VALUES (2, 3, 'dead', 1, '2026-12-29 16:26:05.747667+00', NULL, NULL, NULL, 'builtins.ValueError', 'Traceback (most recent call last):
+  File "upgrade_app/streams.py", line 17, in on_entry
+    fail_before_upgrade()
+  File "upgrade_app/calls.py", line 17, in fail_before_upgrade
+    raise ValueError("failed before the upgrade")
+ValueError: failed before the upgrade
+', '2026-12-29 16:26:05.747667+00', '2026-12-29 16:26:05.747667+00', '{"number":3}', '2026-12-29 16:25:53.440451+00', 2, false, NULL);
+INSERT INTO public.pgbus_stream_groups VALUES (3, 'relay', 'django_pgbus.brokers.remote.relay()', false, false, NULL, '2026-12-29 16:25:53.164987+00', '2026-12-29 16:26:16.368696+00', 3, NULL, NULL, 0, '', NULL);
+INSERT INTO public.pgbus_stream_groups VALUES (2, 'totals', 'upgrade_app.streams.on_entry', false, false, NULL, '2026-12-29 16:25:53.135306+00', '2026-12-29 16:26:16.380734+00', 2, NULL, NULL, 0, '', NULL);
+INSERT INTO public.pgbus_stream_groups VALUES (1, 'audit', 'app_0_4_0.handlers.on_change', false, false, NULL, '2026-12-29 16:25:53.082837+00', '2026-12-29 16:26:16.392061+00', 1, NULL, NULL, 0, '', NULL);
+INSERT INTO public.pgbus_stream_leases VALUES (3, '41c82ac2-5b2d-4f7c-a043-b94ad2c7d90e', 4, 5, '3458546b-b6e1-458d-b00b-2590b34fff67', '2026-12-29 16:26:56.411308+00', 0, '2026-12-29 16:26:16.451244+00', 2);
+INSERT INTO public.pgbus_streams VALUES (1, 'changes', 1000, NULL, false, '2026-12-29 16:25:52.602946+00');
+INSERT INTO public.pgbus_streams VALUES (2, 'ledger', 1000, NULL, false, '2026-12-29 16:25:52.771689+00');
+INSERT INTO public.pgbus_streams VALUES (3, 'pgbus.remote', 10000000, '7 days', false, '2026-12-29 16:25:52.919098+00');
+INSERT INTO public.pgbus_subscriptions VALUES (2, 'orders.#', 'upgrade_app.handlers.on_order', '@events', 0, true, 'orders', '', '^\.orders(?:\.[^.]+)*$', '2026-12-29 16:25:52.580572+00', '2026-12-29 16:26:16.435749+00');
+INSERT INTO public.pgbus_unbindings VALUES ('invoicing', 'invoices.#');
+INSERT INTO public.pgbus_uniqueness_keys VALUES ('unique', '', 53, NULL, 'until_executed', 'default', '2026-12-29 16:26:26.624253+00');
+INSERT INTO public.pgbus_uniqueness_keys VALUES ('hunter2-hunter2', '********', 62, NULL, 'until_executed', 'default', '2026-12-29 16:26:26.708109+00');
+INSERT INTO public.pgbus_uniqueness_keys VALUES ('pgbus-stopping:6c1aa50442a93e42c0eb2907cf4e017c', '', 48, NULL, 'until_executed', 'default', '2026-12-29 16:26:27.087768+00');
+INSERT INTO public.pgbus_uniqueness_keys VALUES ('replaced', '', 80, NULL, 'until_executed', 'default', '2026-12-29 16:26:27.091359+00');
+INSERT INTO public.pgbus_workers VALUES ('3458546b-b6e1-458d-b00b-2590b34fff67', 'ef65aaed-8d14-4e5c-b8c0-dd07274cb049', 'old', 'host', 23951, '0.4.0', '*,@*: 10', 12, 5, 0, 'running', true, '00:00:30', '2026-12-29 16:26:16.269624+00', '2026-12-29 16:26:26.4243+00', 'changes/audit, ledger/totals, pgbus.remote/relay', 'breaker,celery,ordered,overrides,unbound-rules', '264d5c19e67a486adea1329bd384a285');
+INSERT INTO public.pgbus_workflow_message_ids VALUES ('unclaimed', 'first', '2027-01-05 16:26:26.928099+00');
+INSERT INTO public.pgbus_workflow_messages VALUES (1, 'sent early', '"stored message"', '2026-12-29 16:26:26.669329+00', '2027-01-05 16:26:26.669329+00', false);
+INSERT INTO public.pgbus_workflow_messages VALUES (2, 'unclaimed', '1', '2026-12-29 16:26:26.928099+00', '2027-01-05 16:26:26.928099+00', false);
+INSERT INTO public.pgbus_workflow_waits VALUES (11, 1, 'nap', NULL, true, false);
+INSERT INTO public.pgbus_workflow_waits VALUES (25, 1, 'nap', NULL, true, true);
+INSERT INTO public.pgbus_workflow_waits VALUES (26, 1, 'book (next attempt)', NULL, true, false);
+INSERT INTO public.pgbus_workflow_waits VALUES (42, 1, 'next month', NULL, true, false);
+INSERT INTO public.pgbus_workflow_waits VALUES (12, 1, 'paid', 'receiving', true, false);
+INSERT INTO public.pgbus_workflow_waits VALUES (13, 1, 'children', 'pgbus:batch:39', true, false);
+INSERT INTO public.pgbus_workflow_waits VALUES (24, 1, 'paid', 'compensated', true, false);
+INSERT INTO public.pgbus_workflow_waits VALUES (27, 1, 'children', 'pgbus:batch:37', true, false);
+INSERT INTO public.pgbus_workflow_waits VALUES (38, 1, 'never', 'never', true, false);
+SELECT pg_catalog.setval('public.app_calls_id_seq', 36, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 41, true);
+SELECT pg_catalog.setval('public.pgbus_batch_counts_id_seq', 11, true);
+SELECT pg_catalog.setval('public.pgbus_event_counts_id_seq', 1, false);
+SELECT pg_catalog.setval('public.pgbus_limit_overrides_id_seq', 2, true);
+SELECT pg_catalog.setval('public.pgbus_position', 62, true);
+SELECT pg_catalog.setval('public.pgbus_run_counts_id_seq', 24, true);
+SELECT pg_catalog.setval('public.pgbus_schedules_id_seq', 4, true);
+SELECT pg_catalog.setval('public.pgbus_stream_1_position', 2, true);
+SELECT pg_catalog.setval('public.pgbus_stream_2_position', 7, true);
+SELECT pg_catalog.setval('public.pgbus_stream_3_position', 1, true);
+SELECT pg_catalog.setval('public.pgbus_stream_exceptions_id_seq', 2, true);
+SELECT pg_catalog.setval('public.pgbus_stream_groups_id_seq', 15, true);
+SELECT pg_catalog.setval('public.pgbus_stream_keys_id_seq', 1, false);
+SELECT pg_catalog.setval('public.pgbus_stream_leases_id_seq', 3, true);
+SELECT pg_catalog.setval('public.pgbus_streams_id_seq', 3, true);
+SELECT pg_catalog.setval('public.pgbus_subscriptions_id_seq', 10, true);
+SELECT pg_catalog.setval('public.pgbus_task_id', 85, true);
+SELECT pg_catalog.setval('public.pgbus_workflow_messages_id_seq', 2, true);
+ALTER TABLE ONLY public.app_calls
+    ADD CONSTRAINT app_calls_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.django_migrations
+    ADD CONSTRAINT django_migrations_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_archive
+    ADD CONSTRAINT pgbus_archive_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_batch_counts
+    ADD CONSTRAINT pgbus_batch_counts_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_batches
+    ADD CONSTRAINT pgbus_batches_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_blocked_executions
+    ADD CONSTRAINT pgbus_blocked_executions_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_breakers
+    ADD CONSTRAINT pgbus_breakers_pkey PRIMARY KEY (key);
+ALTER TABLE ONLY public.pgbus_celery_ids
+    ADD CONSTRAINT pgbus_celery_ids_pkey PRIMARY KEY (task_id, job_id);
+ALTER TABLE ONLY public.pgbus_compensations
+    ADD CONSTRAINT pgbus_compensations_pkey PRIMARY KEY (job_id, name);
+ALTER TABLE ONLY public.pgbus_concurrent_waits
+    ADD CONSTRAINT pgbus_concurrent_waits_pkey PRIMARY KEY (job_id, step);
+ALTER TABLE ONLY public.pgbus_dead_letters
+    ADD CONSTRAINT pgbus_dead_letters_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_delayed
+    ADD CONSTRAINT pgbus_delayed_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_election
+    ADD CONSTRAINT pgbus_election_pkey PRIMARY KEY (office);
+ALTER TABLE ONLY public.pgbus_event_counts
+    ADD CONSTRAINT pgbus_event_counts_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_inbox_messages
+    ADD CONSTRAINT pgbus_inbox_messages_pkey PRIMARY KEY (inbox, message_id);
+ALTER TABLE ONLY public.pgbus_inboxes
+    ADD CONSTRAINT pgbus_inboxes_pkey PRIMARY KEY (name);
+ALTER TABLE ONLY public.pgbus_job_logs
+    ADD CONSTRAINT pgbus_job_logs_pkey PRIMARY KEY (job_id, delivery);
+ALTER TABLE ONLY public.pgbus_levels
+    ADD CONSTRAINT pgbus_levels_pkey PRIMARY KEY (queue, priority, suspect);
+ALTER TABLE ONLY public.pgbus_limit_overrides
+    ADD CONSTRAINT pgbus_limit_overrides_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_messages
+    ADD CONSTRAINT pgbus_messages_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_limit_overrides
+    ADD CONSTRAINT pgbus_overrides_once UNIQUE (kind, key);
+ALTER TABLE ONLY public.pgbus_processed_events
+    ADD CONSTRAINT pgbus_processed_events_pkey PRIMARY KEY (event_id, handler);
+ALTER TABLE ONLY public.pgbus_progress
+    ADD CONSTRAINT pgbus_progress_pkey PRIMARY KEY (job_id);
+ALTER TABLE ONLY public.pgbus_queue_states
+    ADD CONSTRAINT pgbus_queue_states_pkey PRIMARY KEY (queue);
+ALTER TABLE ONLY public.pgbus_rate_limits
+    ADD CONSTRAINT pgbus_rate_limits_pkey PRIMARY KEY (key);
+ALTER TABLE ONLY public.pgbus_releases
+    ADD CONSTRAINT pgbus_releases_pkey PRIMARY KEY (fingerprint);
+ALTER TABLE ONLY public.pgbus_run_counts
+    ADD CONSTRAINT pgbus_run_counts_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_schedule_jobs
+    ADD CONSTRAINT pgbus_schedule_jobs_pkey PRIMARY KEY (schedule_id, job_id);
+ALTER TABLE ONLY public.pgbus_schedule_versions
+    ADD CONSTRAINT pgbus_schedule_versions_pkey PRIMARY KEY (fingerprint);
+ALTER TABLE ONLY public.pgbus_schedules
+    ADD CONSTRAINT pgbus_schedules_name UNIQUE (name);
+ALTER TABLE ONLY public.pgbus_schedules
+    ADD CONSTRAINT pgbus_schedules_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_semaphore_slots
+    ADD CONSTRAINT pgbus_semaphore_slots_pkey PRIMARY KEY (message_id);
+ALTER TABLE ONLY public.pgbus_semaphores
+    ADD CONSTRAINT pgbus_semaphores_pkey PRIMARY KEY (key);
+ALTER TABLE ONLY public.pgbus_semaphore_slots
+    ADD CONSTRAINT pgbus_slots_once UNIQUE (key, ordinal);
+ALTER TABLE ONLY public.pgbus_steps
+    ADD CONSTRAINT pgbus_steps_pkey PRIMARY KEY (job_id, name);
+ALTER TABLE ONLY public.pgbus_stream_cursors
+    ADD CONSTRAINT pgbus_stream_cursors_pkey PRIMARY KEY (group_id);
+ALTER TABLE ONLY public.pgbus_stream_exceptions
+    ADD CONSTRAINT pgbus_stream_exceptions_once UNIQUE (group_id, "position");
+ALTER TABLE ONLY public.pgbus_stream_exceptions
+    ADD CONSTRAINT pgbus_stream_exceptions_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_stream_groups
+    ADD CONSTRAINT pgbus_stream_groups_once UNIQUE (stream_id, name);
+ALTER TABLE ONLY public.pgbus_stream_groups
+    ADD CONSTRAINT pgbus_stream_groups_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_stream_keys
+    ADD CONSTRAINT pgbus_stream_keys_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_stream_leases
+    ADD CONSTRAINT pgbus_stream_leases_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_stream_leases
+    ADD CONSTRAINT pgbus_stream_leases_token_key UNIQUE (token);
+ALTER TABLE ONLY public.pgbus_stream_routed
+    ADD CONSTRAINT pgbus_stream_routed_pkey PRIMARY KEY (group_id, "position");
+ALTER TABLE ONLY public.pgbus_streams
+    ADD CONSTRAINT pgbus_streams_name_key UNIQUE (name);
+ALTER TABLE ONLY public.pgbus_streams
+    ADD CONSTRAINT pgbus_streams_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_subscriptions
+    ADD CONSTRAINT pgbus_subscriptions_once UNIQUE (handler, pattern);
+ALTER TABLE ONLY public.pgbus_subscriptions
+    ADD CONSTRAINT pgbus_subscriptions_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_unbindings
+    ADD CONSTRAINT pgbus_unbindings_pkey PRIMARY KEY (handler, pattern);
+ALTER TABLE ONLY public.pgbus_uniqueness_keys
+    ADD CONSTRAINT pgbus_uniqueness_keys_pkey PRIMARY KEY (key);
+ALTER TABLE ONLY public.pgbus_workers
+    ADD CONSTRAINT pgbus_workers_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_workflow_message_ids
+    ADD CONSTRAINT pgbus_workflow_message_ids_pkey PRIMARY KEY (key, message_id);
+ALTER TABLE ONLY public.pgbus_workflow_messages
+    ADD CONSTRAINT pgbus_workflow_messages_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.pgbus_workflow_waits
+    ADD CONSTRAINT pgbus_workflow_waits_pkey PRIMARY KEY (job_id);
+CREATE INDEX pgbus_archive_batch ON public.pgbus_archive USING btree (batch_id, id) WHERE (batch_id IS NOT NULL);
+CREATE INDEX pgbus_archive_event ON public.pgbus_archive USING btree (event_id, id) WHERE (event_id IS NOT NULL);
+CREATE INDEX pgbus_archive_finished ON public.pgbus_archive USING btree (finished_at);
+CREATE INDEX pgbus_batch_counts_batch ON public.pgbus_batch_counts USING btree (batch_id, id);
+CREATE INDEX pgbus_batches_finished ON public.pgbus_batches USING btree (finished_at) WHERE (finished_at IS NOT NULL);
+CREATE INDEX pgbus_batches_unfinished ON public.pgbus_batches USING btree (id) WHERE (finished_at IS NULL);
+CREATE INDEX pgbus_blocked_awaited ON public.pgbus_blocked_executions USING btree (waits_for, key COLLATE "C") WHERE ((due_at IS NULL) AND (length(key) > 0));
+CREATE INDEX pgbus_blocked_batch ON public.pgbus_blocked_executions USING btree (batch_id, id) WHERE (batch_id IS NOT NULL);
+CREATE INDEX pgbus_blocked_deadline ON public.pgbus_blocked_executions USING btree (deadline) WHERE (deadline IS NOT NULL);
+CREATE INDEX pgbus_blocked_due ON public.pgbus_blocked_executions USING btree (queue, due_at) WHERE (due_at IS NOT NULL);
+CREATE INDEX pgbus_blocked_line ON public.pgbus_blocked_executions USING btree (waits_for, key, due_at, priority DESC, id) WHERE (waits_for IS NOT NULL);
+CREATE INDEX pgbus_blocked_parked ON public.pgbus_blocked_executions USING btree (parked_at);
+CREATE INDEX pgbus_blocked_rates ON public.pgbus_blocked_executions USING btree (key, queue, priority DESC, id) WHERE ((due_at IS NULL) AND ((waits_for)::text = 'rate'::text) AND (length((queue)::text) > 0));
+CREATE INDEX pgbus_blocked_turns ON public.pgbus_blocked_executions USING btree (waits_for, key, queue, parked_at, id) WHERE (NOT ((waits_for)::text = ANY ((ARRAY['semaphore'::character varying, 'key'::character varying, 'rate'::character varying, 'feature'::character varying])::text[])));
+CREATE INDEX pgbus_breakers_idle ON public.pgbus_breakers USING btree (next_at);
+CREATE INDEX pgbus_breakers_key_3eedbe25_like ON public.pgbus_breakers USING btree (key text_pattern_ops);
+CREATE INDEX pgbus_celery_ids_check ON public.pgbus_celery_ids USING btree (check_at);
+CREATE INDEX pgbus_celery_ids_revoked ON public.pgbus_celery_ids USING btree (check_at) WHERE (job_id = 0);
+CREATE INDEX pgbus_concurrent_key ON public.pgbus_concurrent_waits USING btree (key, job_id);
+CREATE INDEX pgbus_concurrent_unchecked ON public.pgbus_concurrent_waits USING btree (job_id) WHERE (NOT checked);
+CREATE INDEX pgbus_dead_letters_batch ON public.pgbus_dead_letters USING btree (batch_id, id) WHERE (batch_id IS NOT NULL);
+CREATE INDEX pgbus_dead_letters_died ON public.pgbus_dead_letters USING btree (died_at);
+CREATE INDEX pgbus_dead_letters_event ON public.pgbus_dead_letters USING btree (event_id, id) WHERE (event_id IS NOT NULL);
+CREATE INDEX pgbus_dead_letters_queue ON public.pgbus_dead_letters USING btree (queue, died_at);
+CREATE INDEX pgbus_delayed_batch ON public.pgbus_delayed USING btree (batch_id, id) WHERE (batch_id IS NOT NULL);
+CREATE UNIQUE INDEX pgbus_delayed_debounce ON public.pgbus_delayed USING btree (debounce_key) WHERE (debounce_key IS NOT NULL);
+CREATE INDEX pgbus_delayed_due ON public.pgbus_delayed USING btree (queue, due_at);
+CREATE INDEX pgbus_delayed_event ON public.pgbus_delayed USING btree (event_id, id) WHERE (event_id IS NOT NULL);
+CREATE INDEX pgbus_election_office_2bcd3943_like ON public.pgbus_election USING btree (office varchar_pattern_ops);
+CREATE INDEX pgbus_event_counts_kind ON public.pgbus_event_counts USING btree (status, reason, name);
+CREATE INDEX pgbus_inbox_messages_age ON public.pgbus_inbox_messages USING btree (received_at);
+CREATE INDEX pgbus_inboxes_name_839b29ef_like ON public.pgbus_inboxes USING btree (name text_pattern_ops);
+CREATE INDEX pgbus_job_logs_check ON public.pgbus_job_logs USING btree (check_at);
+CREATE INDEX pgbus_mailbox_expiry ON public.pgbus_workflow_messages USING btree (expires_at);
+CREATE INDEX pgbus_mailbox_ids_expiry ON public.pgbus_workflow_message_ids USING btree (expires_at);
+CREATE INDEX pgbus_mailbox_key ON public.pgbus_workflow_messages USING btree (key, id);
+CREATE INDEX pgbus_mailbox_unchecked ON public.pgbus_workflow_messages USING btree (id) WHERE (NOT checked);
+CREATE INDEX pgbus_messages_batch ON public.pgbus_messages USING btree (batch_id, id) WHERE (batch_id IS NOT NULL);
+CREATE INDEX pgbus_messages_event ON public.pgbus_messages USING btree (event_id, id) WHERE (event_id IS NOT NULL);
+CREATE INDEX pgbus_messages_line ON public.pgbus_messages USING btree (queue, priority, suspect, "position");
+CREATE INDEX pgbus_overrides_paused ON public.pgbus_limit_overrides USING btree (kind, key) WHERE (value = 0);
+CREATE INDEX pgbus_processed_events_done ON public.pgbus_processed_events USING btree (completed_at) WHERE (completed_at IS NOT NULL);
+CREATE INDEX pgbus_processed_events_pending ON public.pgbus_processed_events USING btree (message_id) WHERE (completed_at IS NULL);
+CREATE INDEX pgbus_progress_check ON public.pgbus_progress USING btree (check_at);
+CREATE INDEX pgbus_queue_states_queue_26eb69d0_like ON public.pgbus_queue_states USING btree (queue varchar_pattern_ops);
+CREATE INDEX pgbus_rate_limits_key_ccea2fa7_like ON public.pgbus_rate_limits USING btree (key text_pattern_ops);
+CREATE INDEX pgbus_rates_idle ON public.pgbus_rate_limits USING btree (next_at) WHERE (wake_at IS NULL);
+CREATE INDEX pgbus_rates_wake ON public.pgbus_rate_limits USING btree (wake_at) WHERE (wake_at IS NOT NULL);
+CREATE INDEX pgbus_releases_fingerprint_4a069327_like ON public.pgbus_releases USING btree (fingerprint varchar_pattern_ops);
+CREATE INDEX pgbus_run_counts_span ON public.pgbus_run_counts USING btree (resolution, bucket);
+CREATE INDEX pgbus_schedule_jobs_job ON public.pgbus_schedule_jobs USING btree (job_id);
+CREATE INDEX pgbus_schedule_versions_fingerprint_7290617c_like ON public.pgbus_schedule_versions USING btree (fingerprint varchar_pattern_ops);
+CREATE INDEX pgbus_schedules_due ON public.pgbus_schedules USING btree (due_at) WHERE ((paused_at IS NULL) AND (removed_at IS NULL));
+CREATE INDEX pgbus_schedules_in_code ON public.pgbus_schedules USING btree (id) WHERE (declared_by IS NOT NULL);
+CREATE INDEX pgbus_semaphores_key_443e9bb9_like ON public.pgbus_semaphores USING btree (key text_pattern_ops);
+CREATE INDEX pgbus_slots_leased ON public.pgbus_semaphore_slots USING btree (leased_until) WHERE (leased_until IS NOT NULL);
+CREATE INDEX pgbus_steps_batch ON public.pgbus_steps USING btree (batch_id) WHERE (batch_id IS NOT NULL);
+CREATE UNIQUE INDEX pgbus_stream_1_pkey ON ONLY public.pgbus_stream_1 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_1 REPLICA IDENTITY USING INDEX pgbus_stream_1_pkey;
+CREATE UNIQUE INDEX pgbus_stream_1_p0_position_idx ON public.pgbus_stream_1_p0 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_1_p0 REPLICA IDENTITY USING INDEX pgbus_stream_1_p0_position_idx;
+CREATE UNIQUE INDEX pgbus_stream_1_p1_position_idx ON public.pgbus_stream_1_p1 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_1_p1 REPLICA IDENTITY USING INDEX pgbus_stream_1_p1_position_idx;
+CREATE UNIQUE INDEX pgbus_stream_1_p2_position_idx ON public.pgbus_stream_1_p2 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_1_p2 REPLICA IDENTITY USING INDEX pgbus_stream_1_p2_position_idx;
+CREATE UNIQUE INDEX pgbus_stream_2_pkey ON ONLY public.pgbus_stream_2 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_2 REPLICA IDENTITY USING INDEX pgbus_stream_2_pkey;
+CREATE UNIQUE INDEX pgbus_stream_2_p0_position_idx ON public.pgbus_stream_2_p0 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_2_p0 REPLICA IDENTITY USING INDEX pgbus_stream_2_p0_position_idx;
+CREATE UNIQUE INDEX pgbus_stream_2_p1_position_idx ON public.pgbus_stream_2_p1 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_2_p1 REPLICA IDENTITY USING INDEX pgbus_stream_2_p1_position_idx;
+CREATE UNIQUE INDEX pgbus_stream_2_p2_position_idx ON public.pgbus_stream_2_p2 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_2_p2 REPLICA IDENTITY USING INDEX pgbus_stream_2_p2_position_idx;
+CREATE UNIQUE INDEX pgbus_stream_3_pkey ON ONLY public.pgbus_stream_3 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_3 REPLICA IDENTITY USING INDEX pgbus_stream_3_pkey;
+CREATE UNIQUE INDEX pgbus_stream_3_p0_position_idx ON public.pgbus_stream_3_p0 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_3_p0 REPLICA IDENTITY USING INDEX pgbus_stream_3_p0_position_idx;
+CREATE UNIQUE INDEX pgbus_stream_3_p1_position_idx ON public.pgbus_stream_3_p1 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_3_p1 REPLICA IDENTITY USING INDEX pgbus_stream_3_p1_position_idx;
+CREATE UNIQUE INDEX pgbus_stream_3_p2_position_idx ON public.pgbus_stream_3_p2 USING btree ("position");
+ALTER TABLE ONLY public.pgbus_stream_3_p2 REPLICA IDENTITY USING INDEX pgbus_stream_3_p2_position_idx;
+CREATE INDEX pgbus_stream_exceptions_dead ON public.pgbus_stream_exceptions USING btree (failed_at) WHERE (((status)::text = 'dead'::text) AND (failed_at IS NOT NULL));
+CREATE INDEX pgbus_stream_exceptions_due ON public.pgbus_stream_exceptions USING btree (group_id, status, due_at);
+CREATE INDEX pgbus_stream_exceptions_key ON public.pgbus_stream_exceptions USING btree (group_id, key, "position") WHERE ((key IS NOT NULL) AND (NOT ((status)::text = 'dead'::text)));
+CREATE INDEX pgbus_stream_exceptions_open ON public.pgbus_stream_exceptions USING btree (group_id, "position") WHERE ((status)::text = ANY ((ARRAY['ready'::character varying, 'running'::character varying])::text[]));
+CREATE INDEX pgbus_stream_groups_stream_id_2d900dcb ON public.pgbus_stream_groups USING btree (stream_id);
+CREATE INDEX pgbus_stream_keys_held ON public.pgbus_stream_keys USING btree (group_id, key);
+CREATE INDEX pgbus_stream_keys_lease_id_ea5ab856 ON public.pgbus_stream_keys USING btree (lease_id);
+CREATE INDEX pgbus_stream_leases_group_id_a6f6af18 ON public.pgbus_stream_leases USING btree (group_id);
+CREATE INDEX pgbus_streams_name_ccb06755_like ON public.pgbus_streams USING btree (name varchar_pattern_ops);
+CREATE INDEX pgbus_subscriptions_route ON public.pgbus_subscriptions USING btree (prefix, suffix);
+CREATE INDEX pgbus_uniqueness_created ON public.pgbus_uniqueness_keys USING btree (created_at);
+CREATE INDEX pgbus_uniqueness_keys_key_094c8e49_like ON public.pgbus_uniqueness_keys USING btree (key text_pattern_ops);
+CREATE INDEX pgbus_uniqueness_message ON public.pgbus_uniqueness_keys USING btree (message_id);
+CREATE INDEX pgbus_waits_key ON public.pgbus_workflow_waits USING btree (key, job_id);
+CREATE INDEX pgbus_waits_unchecked ON public.pgbus_workflow_waits USING btree (job_id) WHERE (NOT checked);
+ALTER INDEX public.pgbus_stream_1_pkey ATTACH PARTITION public.pgbus_stream_1_p0_position_idx;
+ALTER INDEX public.pgbus_stream_1_pkey ATTACH PARTITION public.pgbus_stream_1_p1_position_idx;
+ALTER INDEX public.pgbus_stream_1_pkey ATTACH PARTITION public.pgbus_stream_1_p2_position_idx;
+ALTER INDEX public.pgbus_stream_2_pkey ATTACH PARTITION public.pgbus_stream_2_p0_position_idx;
+ALTER INDEX public.pgbus_stream_2_pkey ATTACH PARTITION public.pgbus_stream_2_p1_position_idx;
+ALTER INDEX public.pgbus_stream_2_pkey ATTACH PARTITION public.pgbus_stream_2_p2_position_idx;
+ALTER INDEX public.pgbus_stream_3_pkey ATTACH PARTITION public.pgbus_stream_3_p0_position_idx;
+ALTER INDEX public.pgbus_stream_3_pkey ATTACH PARTITION public.pgbus_stream_3_p1_position_idx;
+ALTER INDEX public.pgbus_stream_3_pkey ATTACH PARTITION public.pgbus_stream_3_p2_position_idx;
+CREATE TRIGGER app_append AFTER INSERT ON public.app_changes FOR EACH ROW EXECUTE FUNCTION public.app_append();
+CREATE TRIGGER pgbus_check_features BEFORE UPDATE OF worker ON public.pgbus_messages FOR EACH ROW WHEN ((json_typeof(old.constraints) = 'array'::text)) EXECUTE FUNCTION public.pgbus_check_features();
+CREATE TRIGGER pgbus_check_order AFTER DELETE ON public.pgbus_blocked_executions FOR EACH ROW WHEN (((old.constraints)::text ~ '^[[][[][^]]*"ordered"'::text)) EXECUTE FUNCTION public.pgbus_check_order();
+CREATE TRIGGER pgbus_check_pauses BEFORE UPDATE OF worker ON public.pgbus_messages FOR EACH ROW WHEN (((json_typeof(old.constraints) = 'object'::text) AND (old.event_id IS NULL) AND (new.worker <> '00000000-0000-0000-0000-000000000000'::uuid))) EXECUTE FUNCTION public.pgbus_check_pauses();
+CREATE TRIGGER pgbus_end_concurrent_waits AFTER DELETE OR UPDATE OF delivery ON public.pgbus_workflow_waits FOR EACH ROW WHEN (old.concurrent) EXECUTE FUNCTION public.pgbus_end_concurrent_waits();
+CREATE TRIGGER pgbus_keep_halting_letter BEFORE DELETE ON public.pgbus_dead_letters FOR EACH ROW WHEN (((old.constraints)::text ~ '^[[][[][^]]*"ordered"'::text)) EXECUTE FUNCTION public.pgbus_keep_halting_letter();
+CREATE TRIGGER pgbus_keep_ordered_slot BEFORE DELETE ON public.pgbus_semaphore_slots FOR EACH ROW WHEN (old.ordered) EXECUTE FUNCTION public.pgbus_keep_ordered_slot();
+CREATE TRIGGER pgbus_redirect_wait BEFORE UPDATE OF checked ON public.pgbus_workflow_messages FOR EACH ROW WHEN ((new.checked AND (new.expires_at > statement_timestamp()))) EXECUTE FUNCTION public.pgbus_redirect_wait();
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_1 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_1 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_1_p0 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_1_p0 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_1_p1 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_1_p1 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_1_p2 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_1_p2 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_2 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_2 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_2_p0 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_2_p0 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_2_p1 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_2_p1 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_2_p2 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_2_p2 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_3 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_3 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_3_p0 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_3_p0 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_3_p1 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_3_p1 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+CREATE TRIGGER pgbus_take_transaction_id BEFORE INSERT ON public.pgbus_stream_3_p2 FOR EACH STATEMENT EXECUTE FUNCTION public.pgbus_take_transaction_id();
+ALTER TABLE public.pgbus_stream_3_p2 ENABLE ALWAYS TRIGGER pgbus_take_transaction_id;
+ALTER TABLE ONLY public.pgbus_stream_cursors
+    ADD CONSTRAINT pgbus_stream_cursors_group_id_8e221edb_fk_pgbus_str FOREIGN KEY (group_id) REFERENCES public.pgbus_stream_groups(id) DEFERRABLE INITIALLY DEFERRED;
+ALTER TABLE ONLY public.pgbus_stream_exceptions
+    ADD CONSTRAINT pgbus_stream_excepti_group_id_0983a77c_fk_pgbus_str FOREIGN KEY (group_id) REFERENCES public.pgbus_stream_groups(id) DEFERRABLE INITIALLY DEFERRED;
+ALTER TABLE ONLY public.pgbus_stream_groups
+    ADD CONSTRAINT pgbus_stream_groups_stream_id_2d900dcb_fk_pgbus_streams_id FOREIGN KEY (stream_id) REFERENCES public.pgbus_streams(id) DEFERRABLE INITIALLY DEFERRED;
+ALTER TABLE ONLY public.pgbus_stream_keys
+    ADD CONSTRAINT pgbus_stream_keys_group_id_2e3f3ac2_fk_pgbus_stream_groups_id FOREIGN KEY (group_id) REFERENCES public.pgbus_stream_groups(id) DEFERRABLE INITIALLY DEFERRED;
+ALTER TABLE ONLY public.pgbus_stream_keys
+    ADD CONSTRAINT pgbus_stream_keys_lease_id_ea5ab856_fk_pgbus_stream_leases_id FOREIGN KEY (lease_id) REFERENCES public.pgbus_stream_leases(id) DEFERRABLE INITIALLY DEFERRED;
+ALTER TABLE ONLY public.pgbus_stream_leases
+    ADD CONSTRAINT pgbus_stream_leases_group_id_a6f6af18_fk_pgbus_stream_groups_id FOREIGN KEY (group_id) REFERENCES public.pgbus_stream_groups(id) DEFERRABLE INITIALLY DEFERRED;
+ALTER TABLE ONLY public.pgbus_stream_routed
+    ADD CONSTRAINT pgbus_stream_routed_group_id_e1b884c7_fk_pgbus_stream_groups_id FOREIGN KEY (group_id) REFERENCES public.pgbus_stream_groups(id) DEFERRABLE INITIALLY DEFERRED;
