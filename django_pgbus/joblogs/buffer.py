@@ -37,13 +37,22 @@ class _Record(NamedTuple):
     cut: int  # the number of characters missing from the middle of `text`
 
 
+class Pending(NamedTuple):
+    """A record that one of the project's handlers may still redact."""
+
+    record: logging.LogRecord
+    prefix: str
+    message: str
+    trace: str
+    is_observed: bool = False  # whether `message` was taken after the project's filters
+
+
 class Buffer:
     """The records of one run, not yet masked. The caller keeps threads from using it at the same time."""
 
     def __init__(self, keep: str) -> None:
         self.keep = keep
-        # The records that the project's filters may not have seen yet, each with its prefix, message and traceback.
-        self.pending: deque[tuple[logging.LogRecord, str, str, str]] = deque()
+        self.pending: dict[object, Pending] = {}  # oldest first, under one key for each log call
         self.head: list[_Record] = []
         self.tail: deque[_Record] = deque()
         self.cut = 0
@@ -54,14 +63,15 @@ class Buffer:
         self.is_stored = False
 
     def settle(self, *, has_ended: bool = False) -> None:
-        """Add the pending records that have been handled. Prefer a formatter's message, which a filter may have redacted."""
+        """Add the pending records that were handled. Prefer a formatter's message, which a handler may have redacted."""
         while self.pending:
-            record, prefix, message, trace = self.pending[0]
-            shown = getattr(record, "message", None)
+            key = next(iter(self.pending))
+            record, prefix, message, trace, is_observed = self.pending[key]
+            shown = None if is_observed else getattr(record, "message", None)
             in_flight = shown is None and record.thread != threading.get_ident() and not has_ended
             if in_flight and len(self.pending) < MAX_PENDING and abs(time.time() - record.created) < FILTER_SECONDS:
                 return
-            self.pending.popleft()
+            self.pending.pop(key, None)
             self.add(prefix + (shown if isinstance(shown, str) and isinstance(record.msg, str) else message) + trace)
 
     def add(self, text: str) -> None:

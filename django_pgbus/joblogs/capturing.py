@@ -2,7 +2,8 @@
 Copy the records that a job logs into its buffer.
 
 This uses the record factory of `logging`. A handler on the root logger would miss loggers that do not propagate, and
-would turn off `logging.lastResort` and `basicConfig()`.
+would turn off `logging.lastResort` and `basicConfig()`. If the project may drop or redact a record, it is copied only
+once the project's filters have accepted it.
 """
 
 from __future__ import annotations
@@ -12,10 +13,14 @@ import os
 import threading
 import time
 import traceback
+from collections import deque
+from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Any, Final
 
 from django_pgbus.conf import get_settings
-from django_pgbus.joblogs.buffer import MAX_HEAD, MAX_TAIL, Buffer, Excerpt, text_of
+from django_pgbus.joblogs import redaction
+from django_pgbus.joblogs.buffer import MAX_HEAD, MAX_TAIL, Buffer, Excerpt, Pending, text_of
 from django_pgbus.jobs.outcomes import Rescheduled, Success
 from django_pgbus.queues.message import Delivery
 from django_pgbus.tasks.execution import threads
@@ -28,6 +33,25 @@ _IGNORED_LOGGERS: Final = frozenset({"django_pgbus", "django.tasks", "django_tas
 _INTERRUPTING: Final = ("django_pgbus.exceptions", "billiard.exceptions")
 # Masking is slow, so a running job's next excerpt waits for this many times as long as the last one took.
 _PAUSE_FACTOR: Final = 50
+_MAX_CALLS: Final = 20  # remembered per thread, because a filter or handler may log while it handles a record
+
+
+@dataclass(eq=False, slots=True)
+class _Call:
+    """A log call whose record is stored only if one of `owners` accepts it."""
+
+    identity: tuple[float, int]  # the time and line number, which a filter's copy of the record shares
+    original: int  # the hash of the text before any redaction
+    owners: Sequence[logging.Filterer]
+    is_accepted: bool = False
+
+
+class _Thread(threading.local):
+    def __init__(self) -> None:
+        self.calls: deque[_Call] = deque(maxlen=_MAX_CALLS)  # latest first
+
+
+_thread: Final = _Thread()
 
 
 class _Process:
@@ -50,14 +74,38 @@ def install() -> None:
         is_wanted = record.name and record.name not in _IGNORED_LOGGERS and factory is _Process.factory
         if is_wanted and (job := threads.running_task_or_handler()) and (log := _buffer_of(job)).keep != "never":
             parts = _formatted(record)
-            with _Process.lock:
-                log.settle()
-                log.pending.append((record, *parts))
-                log.has_news = True
+            if owners := redaction.observe(record.name, _accepted):
+                _thread.calls.appendleft(_Call((record.created, record.lineno), hash(parts), owners))
+            else:
+                _append(log, object(), Pending(record, *parts))
         return record
 
     _Process.factory = factory
     logging.setLogRecordFactory(factory)
+
+
+def _append(log: Buffer, key: object, pending: Pending) -> None:
+    with _Process.lock:
+        log.settle()
+        log.pending[key] = pending
+        log.has_news = True
+
+
+def _accepted(owner: logging.Filterer, record: logging.LogRecord) -> None:
+    """Copy a record that has passed the filters of a handler or logger. Among several handlers, prefer a changed text."""
+    if (job := threads.running_task_or_handler()) is None or job.log is None:
+        return
+    call = next((call for call in tuple(_thread.calls) if call.identity == (record.created, record.lineno)), None)
+    if call is None or owner not in call.owners:
+        return
+    parts = _formatted(record, owner)
+    pending = Pending(record, *parts, is_observed=True)
+    with _Process.lock:
+        if not call.is_accepted:
+            call.is_accepted = True
+            _append(job.log, call, pending)
+        elif call in job.log.pending and hash(parts) != call.original:
+            job.log.pending[call] = pending
 
 
 def _buffer_of(job: Delivery) -> Buffer:
@@ -69,18 +117,22 @@ def _buffer_of(job: Delivery) -> Buffer:
     return log
 
 
-def _formatted(record: logging.LogRecord) -> tuple[str, str, str]:
-    """Return the prefix, message and traceback, before the arguments change. `logging.Formatter` would modify the record."""
+def _formatted(record: logging.LogRecord, owner: logging.Filterer | None = None) -> tuple[str, str, str]:
+    """Return the prefix, message and traceback, as the formatter of `owner` redacts them. Leave the record unchanged."""
     try:
         if isinstance(record.msg, dict) and "event" in record.msg:  # structlog leaves these to its formatter.
             fields = dict(record.msg)
             event, trace = fields.pop("event"), fields.pop("exception", None)
             text = " ".join([str(event), *(f"{name}={value!r}" for name, value in fields.items())])
+            values = [event, *fields.values()]
         else:
             text, trace = record.getMessage(), None
+            values = [text]
         if not trace and record.exc_info and record.exc_info[1] is not None:
             trace = "".join(traceback.format_exception(*record.exc_info)).rstrip()
         rest = "".join(f"\n{part}" for part in (trace, record.stack_info) if part)
+        if owner and (output := redaction.redacted(owner, record, [*values, trace, record.stack_info])) is not None:
+            text, rest = output, ""
         when = time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime(record.created))
         return f"{when}.{int(record.msecs):03}Z {record.levelname} {record.name}: ", text, rest
     except Exception as error:

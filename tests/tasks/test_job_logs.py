@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import copy
 import io
+import json
 import logging
 import re
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
@@ -13,6 +16,7 @@ from unittest import mock
 import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
+from django.utils.log import RequireDebugTrue
 
 from django_pgbus import conf, signals, task
 from django_pgbus.exceptions import TaskTimeout
@@ -135,6 +139,96 @@ def test_a_message_is_stored_as_the_projects_filter_has_redacted_it(monkeypatch)
     handler.addFilter(lambda record: setattr(record, "args", ("hidden",)) or True)
     monkeypatch.setattr(logger, "handlers", [handler])
     assert messages(run(lambda: [logger.info("card %s", number) for number in (41, 42)])) == [["card hidden"] * 2]
+
+
+@pytest.fixture
+def handler(monkeypatch):
+    """Return a handler that `logged()` makes the logger's only one."""
+    monkeypatch.setattr(logger, "filters", [])
+    return logging.StreamHandler(io.StringIO())
+
+
+def logged(*handlers, action=lambda: (logger.info("card %s", "VISA"), logger.error('"done"'))):
+    with mock.patch.object(logger, "handlers", list(handlers)):
+        return messages(run(action))[0]
+
+
+def drops_cards(record):
+    return "VISA" not in record.getMessage()
+
+
+def redacts_a_copy(record):
+    record = copy.copy(record)
+    record.msg, record.args = record.getMessage().replace("VISA", "hidden"), ()
+    return record
+
+
+class RedactingFormatter(logging.Formatter):
+    def format(self, record):
+        return super().format(record).replace("VISA", "hidden")
+
+
+class JsonFormatter(logging.Formatter):
+    def format(self, record):
+        return json.dumps({"message": record.getMessage()})
+
+
+@pytest.mark.parametrize("on_logger", [False, True])
+def test_a_dropped_record_is_not_stored_and_the_filter_runs_once(handler, on_logger):
+    seen = []
+    (logger if on_logger else handler).addFilter(lambda record: seen.append(record) or drops_cards(record))
+    assert logged(handler) == ['"done"']
+    assert (len(seen), handler.stream.getvalue()) == (2, '"done"\n')
+
+
+@pytest.mark.skipif(sys.version_info < (3, 12), reason="Filters cannot return a record.")
+@pytest.mark.parametrize("on_logger", [False, True])
+def test_a_filter_that_is_added_later_can_redact_a_copy(handler, on_logger):
+    owner = logger if on_logger else handler
+    owner.addFilter(logging.Filter())
+    assert logged(handler) == ["card VISA", '"done"']
+    owner.addFilter(redacts_a_copy)
+    assert logged(handler) == ["card hidden", '"done"']
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_a_formatters_redaction_wins_over_other_handlers(handler, order):
+    handler.setFormatter(RedactingFormatter())
+    assert logged(*[handler, logging.StreamHandler(io.StringIO())][::order]) == ["card hidden", '"done"']
+
+
+def test_a_formatter_redacts_a_logged_traceback(handler):
+    handler.setFormatter(RedactingFormatter())
+    logged(handler, action=lambda: logger.info("caught", exc_info=ValueError("VISA")))
+    assert StoredLog.objects.get().head.endswith("ValueError: hidden")
+
+
+def test_a_record_below_the_level_of_a_redacting_handler_needs_another_handler(handler):
+    handler.setFormatter(RedactingFormatter())
+    handler.setLevel(logging.ERROR)
+    assert logged(handler) == ['"done"']
+    assert logged(handler, logging.StreamHandler(io.StringIO())) == ["card VISA", '"done"']
+
+
+def test_a_layout_or_a_console_for_debugging_changes_nothing(handler):
+    handler.addFilter(RequireDebugTrue())
+    (other := logging.StreamHandler(io.StringIO())).setFormatter(JsonFormatter())
+    assert logged(handler) == logged(other) == ["card VISA", '"done"']
+
+
+def test_a_filter_may_log(handler):
+    handler.addFilter(lambda record: (record.args and logger.info("inner")) or True)
+    assert logged(logging.StreamHandler(io.StringIO()), handler) == ["card VISA", "inner", '"done"']
+
+
+def test_a_processor_in_structlogs_formatter_redacts(handler):
+    structlog = pytest.importorskip("structlog")
+    formatter = structlog.stdlib.ProcessorFormatter
+    steps = [lambda _, __, fields: fields | {"card": "hidden"}, structlog.processors.JSONRenderer()]
+    handler.setFormatter(formatter(processors=[formatter.remove_processors_meta, *steps]))
+    log = structlog.wrap_logger(logger, [formatter.wrap_for_formatter])
+    plain, redacted = logged(handler, action=lambda: (log.info("paid", new=True), log.info("paid", card="VISA")))
+    assert (plain, json.loads(redacted)["card"]) == ("paid new=True", "hidden")
 
 
 def test_structlog():
