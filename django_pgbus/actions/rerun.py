@@ -47,7 +47,14 @@ class Rerun(Action):
             return None
         if objection := _objection(job):
             raise RefusedError(objection)
+        if latest := operations.successors([job.id]).get(job.id):
+            text = gettext("This job cannot run again, because job %(id)s has continued its work.")
+            raise RefusedError(text % {"id": latest})
         return job
+
+    def is_offered(self, job: Any) -> bool:
+        """Return whether a finished job's page gets the button. Following its restarts could take too long."""
+        return job.topic is None and not _objection(job) and not (job.result or "").startswith('{"restarted_as":')
 
     def ask(self, found: JobDetails) -> Confirmation:
         """Return the confirmation."""
@@ -82,7 +89,7 @@ def _library(job: JobDetails) -> Any:
 
 
 def _objection(job: JobDetails) -> Text:
-    """Return why the job cannot run again, or "" if it can."""
+    """Return why the job's kind, task or arguments keep it from running again, or "" if they do not."""
     is_external = external.describe(job.payload) is not None
     if job.topic is not None or job.event_id is not None:
         return _("A handler's job cannot run again. Publish the event or append the entry again instead.")
@@ -91,8 +98,6 @@ def _objection(job: JobDetails) -> Text:
             "This job cannot run again on its own, because it is or may be part of a chain, a canvas or another "
             "operation. Enqueue that work again from your code."
         )
-    if latest := operations.successors([job.id]).get(job.id):
-        return gettext("This job cannot run again, because job %(id)s has continued its work.") % {"id": latest}
     if (task := task_at(job.task)) is None:
         return _("This job cannot run again, because its task cannot be imported here.")
     try:

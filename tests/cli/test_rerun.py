@@ -167,6 +167,13 @@ def test_a_job_that_cannot_run_on_its_own_is_refused(kind):
     assert not Message.objects.exists()
 
 
+@pytest.mark.parametrize("kind", REFUSED)
+def test_a_refused_job_has_no_button(kind, admin_client):
+    id = REFUSED[kind]()
+    page = admin_client.get(reverse("admin:pgbus_archived_change", args=[id]), follow=True)
+    assert reverse("admin:pgbus_archived_rerun", args=[id]) not in page.text
+
+
 def test_the_admin_asks_first_and_leads_to_the_new_job(admin_client):
     id = finished(plain.enqueue(1, SECRET))
     url = reverse("admin:pgbus_archived_rerun", args=[id])

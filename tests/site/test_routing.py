@@ -169,6 +169,28 @@ def test_a_call_is_never_a_duplicate_of_another_tenants_call(tenants):
         assert notes == [f"debounced of {name.title()}", f"unique of {name.title()}"]
 
 
+def test_a_job_runs_again_in_its_own_tenant(tenants):
+    tenants.shell("""
+        from django.core.management import call_command
+        from django_tenants.utils import schema_context
+        from django_pgbus.testing import run_enqueued
+        from tests.site.routing.notes import tasks
+
+        with schema_context("acme"):
+            jobs = [tasks.unique.enqueue(1), tasks.where.enqueue()]
+        jobs.append(tasks.where.enqueue())
+        run_enqueued()
+        with schema_context("globex"):
+            tasks.unique.enqueue(1)
+            for job in jobs:
+                call_command("pgbus", "rerun", job.id)
+    """)
+    tenants.manage("runworker", "--burst")
+
+    assert tenants.results("where") == ["acme", "public"] * 2
+    assert tenants.column("SELECT text FROM acme.notes_note") == ["unique of Acme"] * 2
+
+
 def test_tenants_migrate_without_their_own_pgbus_tables(tenants):
     assert "pgbus." not in tenants.manage("migrate_schemas", "-v0").stderr
     tenants.shell("""

@@ -76,7 +76,7 @@ class JobActionAdmin(PgbusAdmin):
             and self.may(request, action)
             and not action.objection(row)
         ]
-        if self.place == stats.DONE and row.topic is None and self.has_all(request, *RERUN.permissions):
+        if self.place == stats.DONE and self.has_all(request, *RERUN.permissions) and RERUN.is_offered(row):
             buttons.append({"label": RERUN.label, "url": self.url(RERUN.name, quote(pk)), "destroys": False})
         return buttons
 
