@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime
+from typing import Final
 
+from django.utils.timezone import localtime
 from django.utils.translation import ngettext
 
 from django_pgbus.joblogs.reading import RunLog, logs_of
@@ -16,6 +19,8 @@ from django_pgbus.tasks.payload import decode_result
 from django_pgbus.tasks.policy import SensitiveSteps
 from django_pgbus.tasks.scrubbing import Scrubber
 from django_pgbus.workflows import links
+
+_RECORD_TIME: Final = re.compile(r"^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{3}Z(?= )", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -40,6 +45,18 @@ def shown_logs(view: JobView) -> list[ShownLog]:
         )
         for log in reversed(logs)
     ]
+
+
+def in_local_time(text: str) -> str:
+    """Convert the time of each record in a log from UTC to the current time zone."""
+
+    def convert(match: re.Match[str]) -> str:
+        try:
+            return localtime(datetime.fromisoformat(match[0])).replace(tzinfo=None).isoformat(" ", "milliseconds")
+        except (ValueError, OverflowError):  # A line of a message only looks like a record.
+            return match[0]
+
+    return _RECORD_TIME.sub(convert, text)
 
 
 def _scrubber(view: JobView) -> Callable[[str], str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 from django.urls import reverse
+from django.utils.html import strip_tags
 
 from django_pgbus import task, workflows
 from django_pgbus.models import StoredLog
@@ -85,6 +86,21 @@ def test_text_stays_text(admin_client):
     assert "&lt;b&gt;bold" in html
     assert "\n  Result  forged" in printed
     assert not set("\x1b\x9b\r\u202e") & set(html + printed + pgbus("show", id, "--json").out)
+
+
+@pytest.mark.parametrize("use_tz", [True, False])
+def test_people_see_local_times_and_programs_get_utc(admin_client, settings, use_tz):
+    stored = "2026-01-02 03:04:05.678Z INFO shop: one\n2026-13-45 03:04:05.678Z no date"
+    a_log(id := rows.an_archived().id, stored)
+    settings.TIME_ZONE, settings.USE_TZ = "America/New_York", use_tz
+    for text in page(admin_client, id), pgbus("show", id).out:
+        assert "2026-01-01 22:04:05.678 INFO" in text
+    assert document("show", id)["logs"][0]["text"] == stored
+
+
+def test_a_jobs_page_names_its_task_once(admin_client):
+    job = rows.an_archived()
+    assert strip_tags(page(admin_client, job.id).partition("</head>")[2]).count(job.task) == 1
 
 
 def test_a_log_needs_its_own_permission(login):

@@ -10,7 +10,7 @@ from django.utils.translation import gettext
 from django_pgbus.admin.common import formatting
 from django_pgbus.admin.common.base import PgbusAdmin
 from django_pgbus.reporting.job import JobView
-from django_pgbus.reporting.job_log import shown_logs
+from django_pgbus.reporting.job_log import in_local_time, shown_logs
 
 
 def log_rows(page: PgbusAdmin, request: HttpRequest, view: JobView) -> list[dict[str, Any]]:
@@ -22,7 +22,7 @@ def log_rows(page: PgbusAdmin, request: HttpRequest, view: JobView) -> list[dict
         {
             "delivery": log.delivery,
             "title": title % {"number": log.attempt, "time": formatting.timestamp(log.updated_at)},
-            "text": formatting.printable(log.text),
+            "text": formatting.printable(in_local_time(log.text)),
         }
         for log in shown_logs(view)
     ]

@@ -22,7 +22,7 @@ from django_pgbus.management.cli.jobs import summary
 from django_pgbus.reporting.formatting import timestamp
 from django_pgbus.reporting.health import count_with_noun
 from django_pgbus.reporting.job import JobView, ShownStep, job_to_show, read_job
-from django_pgbus.reporting.job_log import shown_logs
+from django_pgbus.reporting.job_log import in_local_time, shown_logs
 from django_pgbus.reporting.masking import as_json
 from django_pgbus.tasks.lookup import autodiscover
 
@@ -126,7 +126,7 @@ def _render(terminal: Terminal, job: Document, *, all_errors: bool, all_logs: bo
     for log in job["logs"] if all_logs else job["logs"][:1]:
         terminal.line()
         terminal.line(f"Log of attempt {log['attempt']}, as of {timestamp(log['updated_at'])}:")
-        terminal.block(log["text"])
+        terminal.block(in_local_time(log["text"]))
     if not all_logs and (earlier := len(job["logs"][1:])):
         terminal.note(f"Pass --all-logs to see {count_with_noun(earlier, 'earlier log')}.")
     for error in job["errors"] if all_errors else job["errors"][:1]:
