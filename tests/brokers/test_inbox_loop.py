@@ -106,6 +106,16 @@ def test_a_broker_outage_is_logged_once_and_recorded(broker, caplog):
         broker.inject(SUBJECT, job(tasks.ship), id="a")
         until(lambda: Message.objects.exists() and InboxState.objects.filter(error="", failing_since=None))
     assert signals_logged(caplog) == ["broker_lost", "broker_back"]
+    assert loop.failed == 0
+
+
+@committed
+def test_an_unavailable_broker_still_fails_a_burst_after_the_shutdown(broker):
+    with broker.outage(), running() as loop:
+        until(lambda: loop.failed)
+        loop.drain()
+        until(lambda: all(fetcher._is_done for fetcher in loop._fetchers))
+    assert loop.failed == 1
 
 
 @committed

@@ -173,6 +173,7 @@ class Fetcher(Loop):
         self.contact = BrokerContact()
         self.empty_at = float("-inf")  # when the last fetch that found nothing began
         self.draining = False
+        self.is_unavailable = False  # whether the broker has failed so often that `--burst` no longer waits for it
         self._known = KnownInbox("", is_new=False)
         self._unconfirmed: list[Incoming] = []  # the last batch whose acknowledgement failed
         self._is_done = False
@@ -180,11 +181,6 @@ class Fetcher(Loop):
         self._burst = burst
         self._status_at = float("-inf")
         self._received_at = float("-inf")
-
-    @property
-    def is_unavailable(self) -> bool:
-        """Return whether the broker has failed so often that `--burst` no longer waits for it."""
-        return self._failures >= FAILURES_UNTIL_BURST_ENDS
 
     @property
     def drained(self) -> bool:
@@ -215,6 +211,7 @@ class Fetcher(Loop):
         status_is_new = self._read_status(transport)
         began = time.monotonic()
         messages = self._fetch(transport)
+        self.is_unavailable = False  # Only an answer ends an outage. A step that skips the fetch does not.
         before = self.contact
         self.contact = before._replace(answered_at=time.monotonic(), error="", failing_since=None)
         if messages:
@@ -238,6 +235,7 @@ class Fetcher(Loop):
         since = self.contact.failing_since
         self.contact = self.contact._replace(error=reason, failing_since=since or time.monotonic())
         self._status_at = float("-inf")
+        self.is_unavailable |= self._failures >= FAILURES_UNTIL_BURST_ENDS
         if since is None:
             signals.broker_lost.send_robust(type(self), inbox=self.inbox.alias, reason=reason)
             self._on_change()
