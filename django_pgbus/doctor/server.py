@@ -22,7 +22,7 @@ from django_pgbus.schedules.registry import registry
 NEWEST_POSTGRES: Final = 18
 MAX_CLOCK_SKEW_SECONDS: Final = 2.0
 # Connections that a worker process needs in addition to one per job thread: heartbeat, claiming, writing results,
-# moving delayed jobs to their queue, periodic maintenance and LISTEN.
+# LISTEN, periodic maintenance and its supervisor's. Few processes have the last two, so the total is an estimate.
 EXTRA_CONNECTIONS_PER_WORKER: Final = 6
 NEARLY_FULL: Final = 0.9  # A connection limit counts as nearly reached at this fraction.
 

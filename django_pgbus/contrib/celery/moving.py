@@ -75,7 +75,7 @@ class Migration:
                 remaining = self._move_all()
         except self.outages as error:
             raise click.ClickException(
-                f"Stopped after {self.moved} messages, and lost none. Fix this error and run the command again: {error}"
+                f"Stopped after {self.moved} message(s), and lost none. Fix this error and run the command again: {error}"
             ) from error
         click.echo(f"Moved {self.moved} messages from the queues {', '.join(self.queues)}.")
         for line in remaining:
