@@ -93,7 +93,13 @@ class Settings:
     BACKOFF_BASE: float = _setting(
         5.0, "Delay before the first retry. It doubles after each further failure.", unit="s", kind="duration", low=0
     )
-    BACKOFF_CAP: float = _setting(300.0, "Longest delay between two attempts.", unit="s", kind="duration", low=0)
+    BACKOFF_CAP: float = _setting(
+        300.0,
+        "Longest default delay between two attempts, before the jitter is applied.",
+        unit="s",
+        kind="duration",
+        low=0,
+    )
     BACKOFF_JITTER: float = _setting(
         0.15, "Fraction by which each retry delay is varied at random.", kind="share", low=0
     )
@@ -114,7 +120,11 @@ class Settings:
         low=0,
     )
     MAX_PAYLOAD_BYTES: int = _setting(
-        1 << 20, "Maximum size of a job's JSON-encoded arguments.", unit="bytes", kind="count", low=1
+        1 << 20,
+        "Maximum size, as JSON, of a job's arguments, the payload of an event or stream entry, or a workflow step's value.",
+        unit="bytes",
+        kind="count",
+        low=1,
     )
     MAX_WORKFLOW_STEPS: int = _setting(10_000, "Maximum number of steps in one workflow job.", kind="count", low=1)
     WORKFLOW_MESSAGE_RETENTION: float = _setting(
@@ -130,10 +140,17 @@ class Settings:
         ANY_QUEUE,
         "Default for `runworker --streams`: a consumer group (`ledger/totals`), a stream (`ledger`), or all (`*`).",
     )
-    THREADS: int = _setting(10, "Default number of job threads in each worker process.", kind="count", low=1)
+    THREADS: int = _setting(
+        10,
+        "Default for `runworker --threads`: the job threads of each queue group in each worker process. "
+        "If you set it, it also sizes the process pool.",
+        kind="count",
+        low=1,
+    )
     POOL: str = _setting(
         THREAD,
-        "Default for `runworker --pool`: whether a sync job runs in a `thread` or has a `process` to itself.",
+        "Default for `runworker --pool`: whether a sync job runs in a `thread` or has a `process` to itself. "
+        "Celery tasks follow `worker_pool` instead.",
         kind="pool",
     )
     PROCESSES: int = _setting(1, "Default number of worker processes that `runworker` starts.", kind="count", low=1)
@@ -149,7 +166,12 @@ class Settings:
         low=0,
     )
     SHUTDOWN_GRACE: float = _setting(
-        20.0, "How long running jobs have to finish after SIGTERM.", unit="s", kind="duration", low=0
+        20.0,
+        "How long running jobs have to finish after SIGTERM. Celery tasks get unlimited time, "
+        "unless they have `acks_late` and you set this or `--grace`.",
+        unit="s",
+        kind="duration",
+        low=0,
     )
     HEALTH_PORT: int | None = _setting(
         None, "Port of the worker's health endpoint. None disables it.", kind="count?", low=0
@@ -157,7 +179,9 @@ class Settings:
     LIVE_MAX_CLIENTS: int = _setting(
         2000, "Maximum number of open live responses in one ASGI process. More are told to retry.", kind="count", low=1
     )
-    METRICS_TOKEN: str | None = _setting(None, "Bearer token for the metrics endpoint. None allows only staff users.")
+    METRICS_TOKEN: str | None = _setting(
+        None, "Bearer token for the metrics endpoint. Staff users with the permission `pgbus.view_worker` need none."
+    )
     MCP_TOKEN: str | None = _setting(None, "Bearer token for the MCP server over HTTP. None disables HTTP access.")
     MCP_PAYLOADS: bool = _setting(
         False,

@@ -79,8 +79,10 @@ def recurring(
     """
     Run the decorated task on a cron expression or at an interval. Put it above @task; it can be repeated.
 
-    `name` identifies the schedule across deploys and defaults to the task's dotted path. The other arguments are those
-    of `schedule()`. Raises InvalidSchedule or InvalidPayload at import time.
+    `name` identifies the schedule across deploys and defaults to the task's dotted path. A task that was renamed with
+    an alias keeps its first path as that default. The other arguments are those of `schedule()`.
+
+    Raises InvalidSchedule or InvalidPayload at import time.
     """
     if isinstance(cron, Task) or callable(cron):
         raise InvalidSchedule('@recurring needs a timing, as in @recurring("0 8 * * *") or @recurring(every=60).')

@@ -80,8 +80,8 @@ class Stream:
 
     name: 1 to 100 ASCII letters, digits or the characters `_-.:`.
     retention: how long entries are kept, in seconds or as a timedelta. None, the default of a new stream, keeps them
-        forever. Entries that a group has not handled are kept longer. You can change the retention later, and the most
-        recent declaration applies.
+        forever. Entries that a group has not handled are kept longer. You can change the retention later. While
+        the workers of several releases run, the longest one applies.
     partition_size: the number of positions in each partition, by default 10,000,000. Retention drops whole partitions.
         The size is fixed when the stream is created.
 

@@ -35,7 +35,7 @@ def _declare(parser: ArgumentParser) -> None:
         "--order",
         choices=("parked", "wait"),
         default="parked",
-        help="List the keys with the most parked jobs first (the default), or those with the longest wait.",
+        help="List the keys with the most parked jobs first, or those with the longest wait.",
     )
 
 

@@ -79,7 +79,7 @@ class Command(BaseCommand):
             metavar="GROUPS",
             help="Comma-separated consumer groups to run: ledger/totals (one group), ledger (all groups of that "
             "stream) or `*`. Tasks and event handlers then run only if --queues or --events is also given. "
-            "Defaults to all groups, or to none if --queues or --events is given.",
+            "Defaults to the STREAMS setting, or to none if --queues, -Q or --events is given.",
         )
         add(
             "--inboxes",
@@ -161,7 +161,8 @@ class Command(BaseCommand):
             "--grace",
             metavar="SECONDS",
             type=seconds,
-            help="How long running jobs may take to finish during shutdown.",
+            help="How long running jobs may take to finish during shutdown. Celery tasks without acks_late "
+            "get unlimited time.",
         )
         add(
             "--health-port",
