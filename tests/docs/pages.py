@@ -33,6 +33,10 @@ def text_of(page: str) -> str:
     return (DOCS / page).read_text(encoding="utf-8")
 
 
+def is_generated(page: str) -> bool:
+    return text_of(page).startswith("<!-- Written by docs/generate.py")
+
+
 def blocks_of(page: str) -> Iterator[Block]:
     text = text_of(page)
     for found in BLOCK.finditer(text):

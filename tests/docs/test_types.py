@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 import django_pgbus
-from tests.docs.pages import PAGES, ROOT, blocks_of
+from tests.docs.pages import PAGES, ROOT, blocks_of, is_generated
 
 pytestmark = [pytest.mark.extended, pytest.mark.timeout(600)]
 
@@ -91,7 +91,7 @@ def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("typed")
     modules = {"declared_tasks": TASKS}
     for page in PAGES:
-        if page.startswith("guides/") or page == "tutorial.md":
+        if page.startswith(("guides/", "reference/", "tutorial.md")) and not is_generated(page):
             modules |= modules_of(page)
     assert len(modules) > 100
     for name, text in modules.items():
