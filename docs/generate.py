@@ -774,7 +774,7 @@ API, the admin or `django_pgbus.tasks.lifecycle`, which keep related columns con
 `pgbus_task_id`, and queue positions from `pgbus_position`. Columns are NOT NULL unless they are marked nullable.
 
 Each stream also has a table `pgbus_stream_<id>`, partitioned by position, with the columns `position`, `appended_at` and
-`payload`. [The streams guide](../guides/streams.md) explains how other programs can write to it."""
+`payload`. [The streams reference](streams.md) explains how other programs can write to it."""
 
 COMMANDS_INTRO = """# Commands
 
