@@ -6,7 +6,9 @@ Each function is a `main` for the supervisor. It receives its argument as the na
 
 from __future__ import annotations
 
+import atexit
 import ctypes
+import faulthandler
 import os
 import signal
 import subprocess
@@ -151,6 +153,21 @@ def keeps_the_gil(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, r
     thread.start()
     thread.join()
     reports.send(("ended", [7]))
+    while demands.wait(0.05) < ShutdownStage.DRAIN:
+        reports.send(RUNNING)
+    return 0
+
+
+def exits_slowly(plan: ProcessPlan, worker: uuid.UUID, supervisor: uuid.UUID, reports: Reports, name: str) -> int:
+    """Imitate a slow end of the interpreter, without faulthandler or other threads, until the test opens the FIFO."""
+    demands = _begin(reports)
+
+    @atexit.register
+    def finalize() -> None:
+        faulthandler.unregister(signal.SIGUSR2)
+        while ctypes.PyDLL(None).open(argument(plan).encode(), os.O_RDONLY) < 0:
+            pass  # A signal interrupted the call.
+
     while demands.wait(0.05) < ShutdownStage.DRAIN:
         reports.send(RUNNING)
     return 0

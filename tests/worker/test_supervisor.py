@@ -430,6 +430,17 @@ def test_a_c_call_that_keeps_the_gil_is_named_with_what_ran(tmp_path):
     assert run.ends[0]["ending"] == "done"
 
 
+def test_the_watchdog_does_not_kill_a_process_that_exits_slowly(tmp_path):
+    os.mkfifo(fifo := tmp_path / "release")
+    with running("exits_slowly", argument=str(fifo), lease=1.0, beat=0.3) as run:
+        run.child()
+        run.wishes.ask(ShutdownStage.DRAIN)
+        eventually(lambda: run.stalls or run.ends)
+        with fifo.open("r+b", buffering=0):
+            assert run.wait() == 0
+    assert run.ends[0]["ending"] == "done"
+
+
 def test_an_unresponsive_process_is_named_with_its_running_jobs_and_not_killed(monkeypatch):
     """Its threads run while their stacks are told: by a thread that holds the GIL, not by a signal."""
     monkeypatch.setattr(watchdog, "STACK_DUMP_SECONDS", 600.0)  # The busy process may answer late.

@@ -183,9 +183,9 @@ class Child:
         Make the process dump its stack traces from a signal handler, which works even while a C call holds the GIL.
 
         A suspended process is skipped. It would dump the stacks on resuming, while its threads are running, and could
-        crash.
+        crash. So is an exiting process, which the signal would kill once Python has removed the handler.
         """
-        if not self.is_suspended:
+        if not self.is_suspended and self.reported.leaving is None:
             self._signal(DUMP_STACKS_SIGNAL)
 
     @property
