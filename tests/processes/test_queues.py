@@ -184,6 +184,8 @@ def test_an_idle_worker_runs_few_queries_and_writes_one_row_per_heartbeat(runwor
     length = ended - began
     written = {name: n - before[name] for name, n in after.items() if n != before[name] and name != "asked"}
     print(f"two idle processes in {length:.1f} s: {asked / 2:.2f} transactions/s each; rows written {written}")
+    # Each process stores its release when it starts, which may be reported late. A sweep marks it every two minutes.
+    assert written.pop("pgbus_releases", 0) <= 3
     assert set(written) <= {"pgbus_workers", "pgbus_election"}
     assert length / beat <= written["pgbus_workers"] <= 2 * (length / beat + 3)
     assert written.get("pgbus_election", 0) <= length / beat + 3
