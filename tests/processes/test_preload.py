@@ -92,6 +92,13 @@ def test_a_project_that_cannot_be_forked_is_spawned(preloaded, what, logged):
     assert logged in worker.log
 
 
+def test_a_job_in_a_child_has_the_sentry_tags_of_the_project_but_not_of_earlier_jobs(preloaded):
+    preloaded("--pool=process", "--threads=1", ON_IMPORT="sentry tag")
+    first, second = described("tags_child"), described("tags_child")
+    assert first["pid"] == second["pid"]
+    assert first["tags"] == second["tags"] == {"imported": "yes"}
+
+
 def test_sentry_reports_from_a_fork_although_its_thread_was_running(preloaded):
     received = []
 

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import sys
 from collections.abc import Awaitable, Callable, Iterator, Mapping
+from contextvars import Context
 from functools import partial
 from typing import Any, Final
 
@@ -157,6 +158,21 @@ def reported_once(error: BaseException | None, about: Mapping[str, Any]) -> Iter
         if not reported:
             scope.set_extra("pgbus", dict(about))
             sdk.capture_exception(error)
+
+
+@contextlib.contextmanager
+def separate_sentry_scopes(context: Context) -> Iterator[None]:
+    """Fork Sentry's scopes in `context` for the block. They are mutable, so all copies of a context share their tags."""
+    sdk: Any = sys.modules.get("sentry_sdk")
+    if not hasattr(sdk, "isolation_scope"):
+        yield
+        return
+    forked = contextlib.ExitStack()
+    call_safely("forking of Sentry's scopes", context.run, forked.enter_context, sdk.isolation_scope())
+    try:
+        yield
+    finally:
+        call_safely("restoring of Sentry's scopes", context.run, forked.close)
 
 
 def about_job(delivery: Delivery) -> dict[str, Any]:

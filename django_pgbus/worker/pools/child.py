@@ -156,7 +156,8 @@ class _Server:
         done = 0
         while (job := self._next_job(context)) is not None:
             payload, done = job.payload, done + 1
-            outcome = self._run(job)
+            with reporting.separate_sentry_scopes(context.context):
+                outcome = self._run(job)
             is_stopped = self._watch.has_stopped_a_run
             memory = resident_memory() if self._plan.max_memory else 0
             reason = reason_to_recycle(self._plan, jobs=done, memory=memory, age=0.0)

@@ -35,6 +35,10 @@ match getattr(settings, "ON_IMPORT", None):
         sentry_sdk.init(settings.SENTRY_DSN)
         sentry_sdk.capture_message("imported")
         sentry_sdk.flush()
+    case "sentry tag":
+        import sentry_sdk
+
+        sentry_sdk.set_tag("imported", "yes")
 
 
 @task
@@ -45,3 +49,14 @@ def describes():
 @task(pool="process")
 def describes_child():
     return describes.call()
+
+
+@task(pool="process")
+def tags_child():
+    """Return the tags that Sentry has at the start of the job, and set more."""
+    scopes = [sentry_sdk.get_isolation_scope(), sentry_sdk.get_current_scope()]
+    tags = {}
+    for number, scope in enumerate(scopes):
+        tags |= scope.apply_to_event({}, {}).get("tags", {})
+        scope.set_tag(f"scope {number}", "yes")
+    return {"pid": os.getpid(), "tags": tags}
