@@ -1,12 +1,15 @@
 """A job whose program has ended learns of a stop signal that the main thread has not handled yet."""
 
 import signal
+import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
 import pytest
 
+from django_pgbus.isolation.cleanup import adopt_thread, reset_thread
+from django_pgbus.queues.message import current_job, handler_job
 from django_pgbus.tasks.execution import stop_signal
 from django_pgbus.worker.shutdown import ShutdownRequests
 
@@ -38,3 +41,20 @@ def test_a_failed_job_wakes_the_main_thread_to_handle_a_signal(is_signalled, mon
     finally:
         requests.close()
     assert blamed.result() is is_signalled
+
+
+@pytest.mark.parametrize("running", [current_job, handler_job], ids=["task", "event handler"])
+def test_a_failure_is_blamed_on_the_signal_once_the_job_has_started_a_program(running, monkeypatch):
+    monkeypatch.setattr(stop_signal.StopSignal, "received", True)
+    delivery = SimpleNamespace(is_repeatable=True, has_programs=False)
+
+    def start_program():
+        adopt_thread()
+        running.set(delivery)
+        subprocess.run(["true"], check=True)
+        reset_thread(idle=True)
+
+    assert not stop_signal.is_to_blame(delivery, ValueError())
+    with ThreadPoolExecutor(1) as thread:
+        thread.submit(start_program).result()
+    assert stop_signal.is_to_blame(delivery, ValueError())

@@ -68,8 +68,9 @@ class Scope:
     def add_program(self, pid: int) -> None:
         """Record a subprocess that the job has started."""
         self.programs[pid] = time.monotonic()
-        if self.job is not None:
-            self.job.has_programs = True
+        for delivery in (self.job, self.handler):
+            if delivery is not None:
+                delivery.has_programs = True
         _owners.pop(pid, None)
         _owners[pid] = self.programs
         for record in (self.programs, _owners):
